@@ -19,23 +19,23 @@ use jiff::{SignedDuration, Timestamp};
 use taskstore_api::tls::{ClientTls, sha256_hex};
 use x509_parser::pem::Pem;
 
-use crate::certificates::{self, CertificateError, Pair};
+use crate::certificates::{self, CertPair, CertificateError};
 use crate::world::{Authority, Owner};
 
 /// The CAs, as the cluster's CA Secret stores them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Authorities {
     /// The CA that signs new certificates.
-    pub signer: Pair,
-    pub other: Option<Other>,
+    pub signer: CertPair,
+    pub other: Option<SecondCa>,
     /// Value of `spec.tls.rotate` when the newest CA was generated.
     pub made_for: Option<String>,
 }
 
 /// The second CA during a rotation. It is trusted but does not sign.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Other {
-    Next(Pair),
+pub enum SecondCa {
+    Next(CertPair),
     /// Certificate of the previous CA. Its key is not kept, because nothing needs it any more.
     Previous(String),
     /// Certificates of the CAs whose keys are lost. Not every member trusts the signer yet.
@@ -43,7 +43,7 @@ pub enum Other {
 }
 
 impl Authorities {
-    pub fn one(signer: Pair, made_for: Option<String>) -> Self {
+    pub fn one(signer: CertPair, made_for: Option<String>) -> Self {
         Self {
             signer,
             other: None,
@@ -56,9 +56,9 @@ impl Authorities {
         let signer = &self.signer.certificate_pem;
         match &self.other {
             None => signer.clone(),
-            Some(Other::Next(next)) => format!("{signer}{}", next.certificate_pem),
-            Some(Other::Previous(certificate_pem)) => format!("{signer}{certificate_pem}"),
-            Some(Other::Lost(certificates_pem)) => format!("{certificates_pem}{signer}"),
+            Some(SecondCa::Next(next)) => format!("{signer}{}", next.certificate_pem),
+            Some(SecondCa::Previous(certificate_pem)) => format!("{signer}{certificate_pem}"),
+            Some(SecondCa::Lost(certificates_pem)) => format!("{certificates_pem}{signer}"),
         }
     }
 
@@ -67,10 +67,10 @@ impl Authorities {
         &self,
         cluster_id: &str,
         now: Timestamp,
-        life: SignedDuration,
+        lifetime: SignedDuration,
     ) -> Result<ClientTls, CertificateError> {
         let names = vec![names::operator_tls_name(cluster_id)];
-        let leaf = certificates::leaf(&self.signer, names, now, life)?;
+        let leaf = certificates::leaf(&self.signer, names, now, lifetime)?;
         Ok(ClientTls {
             ca_pem: self.bundle_pem(),
             cert_pem: leaf.certificate_pem,
@@ -100,7 +100,7 @@ impl Authorities {
 
     /// Whether certificates of an earlier CA stay in use while they are valid.
     pub fn keeps_certificates(&self) -> bool {
-        matches!(self.other, Some(Other::Lost(_)))
+        matches!(self.other, Some(SecondCa::Lost(_)))
     }
 
     /// Returns the SHA-256 of each certificate in the bundle, in the form that members report.
@@ -110,28 +110,28 @@ impl Authorities {
 
     pub fn step(&self) -> Option<RotationStep> {
         self.other.as_ref().map(|other| match other {
-            Other::Next(_) | Other::Lost(_) => RotationStep::OldSigns,
-            Other::Previous(_) => RotationStep::NewSigns,
+            SecondCa::Next(_) | SecondCa::Lost(_) => RotationStep::OldSigns,
+            SecondCa::Previous(_) => RotationStep::NewSigns,
         })
     }
 
     /// Returns the next state of the rotation. `next` generates the new CA and is called only when a rotation starts.
     pub fn advanced<E>(
         mut self,
-        next: impl FnOnce() -> Result<(Pair, Option<String>), E>,
+        next: impl FnOnce() -> Result<(CertPair, Option<String>), E>,
     ) -> Result<Self, E> {
         self.other = match self.other {
             None => {
                 let (next, made_for) = next()?;
                 self.made_for = made_for;
-                Some(Other::Next(next))
+                Some(SecondCa::Next(next))
             }
-            Some(Other::Next(next)) => {
+            Some(SecondCa::Next(next)) => {
                 let previous = std::mem::replace(&mut self.signer, next);
-                Some(Other::Previous(previous.certificate_pem))
+                Some(SecondCa::Previous(previous.certificate_pem))
             }
-            Some(Other::Lost(certificates_pem)) => Some(Other::Previous(certificates_pem)),
-            Some(Other::Previous(_)) => None,
+            Some(SecondCa::Lost(certificates_pem)) => Some(SecondCa::Previous(certificates_pem)),
+            Some(SecondCa::Previous(_)) => None,
         };
         Ok(self)
     }
@@ -197,7 +197,7 @@ mod tests {
         assert_eq!(known, lost.certificate_pem);
         let first = Authorities {
             signer: signer.clone(),
-            other: Some(Other::Lost(known)),
+            other: Some(SecondCa::Lost(known)),
             made_for: None,
         };
         let second = first.clone().advanced(unused).unwrap();

@@ -9,13 +9,13 @@ use crate::world::Key;
 
 pub struct ByCluster<T> {
     known: Mutex<HashMap<Key, T>>,
-    news: mpsc::Sender<Key>,
+    trigger: mpsc::Sender<Key>,
 }
 
 impl<T: Default> ByCluster<T> {
-    pub fn new(news: mpsc::Sender<Key>) -> Arc<Self> {
+    pub fn new(trigger: mpsc::Sender<Key>) -> Arc<Self> {
         let known = Mutex::default();
-        Arc::new(Self { known, news })
+        Arc::new(Self { known, trigger })
     }
 
     pub fn with<R>(&self, key: &Key, read: impl FnOnce(&mut T) -> R) -> R {
@@ -23,10 +23,10 @@ impl<T: Default> ByCluster<T> {
     }
 
     /// Updates a cluster's state, and triggers a reconcile if the closure returns true.
-    pub async fn tell(&self, key: &Key, is_news: impl FnOnce(&mut T) -> bool) {
-        if self.with(key, is_news) {
+    pub async fn notify(&self, key: &Key, update: impl FnOnce(&mut T) -> bool) {
+        if self.with(key, update) {
             // This fails only after the controller has stopped.
-            let _ = self.news.send(key.clone()).await;
+            let _ = self.trigger.send(key.clone()).await;
         }
     }
 

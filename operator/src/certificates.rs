@@ -15,7 +15,7 @@ use rcgen::{
 };
 use x509_parser::extensions::GeneralName;
 
-use crate::world::{AUTHORITY_LIFE, cluster_name, namespace};
+use crate::world::{CA_LIFETIME, cluster_name, namespace};
 
 /// Certificates are backdated by this much.
 const CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(10);
@@ -24,12 +24,12 @@ const LOCAL_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
 /// A certificate and its key, in PEM.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Pair {
+pub struct CertPair {
     pub certificate_pem: String,
     pub key_pem: String,
 }
 
-impl Pair {
+impl CertPair {
     fn signed(sign: impl FnOnce(&KeyPair) -> Result<Certificate, rcgen::Error>) -> Result<Self> {
         let key = KeyPair::generate()?;
         Ok(Self {
@@ -39,10 +39,10 @@ impl Pair {
     }
 }
 
-impl std::fmt::Debug for Pair {
+impl std::fmt::Debug for CertPair {
     /// Prints no contents, so that keys never reach a log.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Pair")
+        f.write_str("CertPair")
     }
 }
 
@@ -56,13 +56,13 @@ pub enum CertificateError {
     Read(String),
 }
 
-pub fn authority(cluster_id: &str, now: Timestamp) -> Result<Pair> {
-    let mut params = params(Vec::new(), now, AUTHORITY_LIFE)?;
+pub fn authority(cluster_id: &str, now: Timestamp) -> Result<CertPair> {
+    let mut params = params(Vec::new(), now, CA_LIFETIME)?;
     let name = format!("taskstore {cluster_id}");
     params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    Pair::signed(|key| params.self_signed(key))
+    CertPair::signed(|key| params.self_signed(key))
 }
 
 /// Returns the client port's names: every form of the Service name, each member, localhost for sidecar mode, and
@@ -131,31 +131,35 @@ pub fn expires(certificate_pem: &[u8]) -> Result<Timestamp> {
 
 /// Issues a certificate for both server and client authentication.
 pub fn leaf(
-    authority: &Pair,
+    authority: &CertPair,
     names: Vec<String>,
     now: Timestamp,
-    life: SignedDuration,
-) -> Result<Pair> {
+    lifetime: SignedDuration,
+) -> Result<CertPair> {
     let key = KeyPair::from_pem(&authority.key_pem)?;
     let issuer = Issuer::from_ca_cert_pem(&authority.certificate_pem, key)?;
-    let mut params = params(names, now, life)?;
+    let mut params = params(names, now, lifetime)?;
     params.use_authority_key_identifier_extension = true;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![
         ExtendedKeyUsagePurpose::ServerAuth,
         ExtendedKeyUsagePurpose::ClientAuth,
     ];
-    Pair::signed(|key| params.signed_by(key, &issuer))
+    CertPair::signed(|key| params.signed_by(key, &issuer))
 }
 
-fn params(names: Vec<String>, now: Timestamp, life: SignedDuration) -> Result<CertificateParams> {
+fn params(
+    names: Vec<String>,
+    now: Timestamp,
+    lifetime: SignedDuration,
+) -> Result<CertificateParams> {
     let mut params = CertificateParams::new(names)?;
     let at = |moment: Timestamp| {
         let seconds = u64::try_from(moment.as_second()).unwrap_or(0);
         rcgen::date_time_ymd(1970, 1, 1) + std::time::Duration::from_secs(seconds)
     };
     params.not_before = at(now.checked_sub(CLOCK_SKEW).unwrap_or(now));
-    params.not_after = at(now.checked_add(life).unwrap_or(now));
+    params.not_after = at(now.checked_add(lifetime).unwrap_or(now));
     params.distinguished_name = rcgen::DistinguishedName::new();
     Ok(params)
 }
@@ -210,6 +214,6 @@ mod tests {
     #[test]
     fn a_key_never_shows_in_debug_output() {
         let ca = authority("uid", Timestamp::UNIX_EPOCH + 1000 * HOUR).unwrap();
-        assert_eq!(format!("{ca:?}"), "Pair");
+        assert_eq!(format!("{ca:?}"), "CertPair");
     }
 }

@@ -9,50 +9,50 @@ use tokio::sync::{mpsc, watch};
 
 use crate::authorities::Authorities;
 use crate::by_cluster::ByCluster;
-use crate::clients::backups::Orders;
-use crate::clients::issuer::SignerClient;
+use crate::clients::backups::BackupClient;
+use crate::clients::issuer::IssuerClient;
 use crate::clients::members::Members;
 use crate::events::Events;
 use crate::leadership::Role;
 use crate::metrics::Metrics;
-use crate::world::{Answers, Credentials, Key, Lives, key, uid};
+use crate::world::{CertLifetimes, Credentials, Key, Responses, key, uid};
 
 pub struct Context {
     pub client: kube::Client,
     pub members: Arc<Members>,
-    pub orders: Arc<Orders>,
+    pub backups: Arc<BackupClient>,
     pub metrics: Metrics,
     pub events: Events,
     pub role: watch::Receiver<Role>,
     /// Image for clusters that do not set `spec.image`.
     pub default_image: String,
-    pub lives: Lives,
-    pub signer: SignerClient,
+    pub lifetimes: CertLifetimes,
+    pub issuer: IssuerClient,
     /// Whether the watch caches have synced.
     pub is_ready: AtomicBool,
-    held: Arc<ByCluster<Held>>,
+    memory: Arc<ByCluster<ClusterMemory>>,
 }
 
 /// What no watch reports about a cluster, mostly its Secrets. Losing this only repeats a few requests.
 #[derive(Default)]
-pub struct Held {
+pub struct ClusterMemory {
     /// Detects a recreated cluster, which has different Secrets.
     pub cluster_uid: String,
-    pub facts: Credentials,
-    pub answers: Answers,
+    pub credentials: Credentials,
+    pub responses: Responses,
     /// `spec.access.revoked` at the last refresh of the token signing keys.
     pub revoked: Option<String>,
     pub authorities: Option<Authorities>,
     /// Client certificate and CA bundle for the members' admin ports.
     pub tls: Option<ClientTls>,
     /// Generation of the last spec whose pod the API server accepted in a dry run.
-    pub proven_generation: Option<i64>,
+    pub verified_generation: Option<i64>,
     /// The resourceVersion that our last status update replaced. A reconcile that still sees it has a stale cache.
     pub replaced_version: Option<String>,
     /// The namespace is terminating. That is final, so later reconciles do nothing.
-    pub namespace_ends: bool,
+    pub is_namespace_terminating: bool,
     /// Members have reported or failed to connect since this process became leader.
-    pub has_listened: bool,
+    pub has_first_reports: bool,
     /// Consecutive failed reconciles.
     pub failures: u32,
 }
@@ -63,22 +63,22 @@ impl Context {
         client: kube::Client,
         name: String,
         role: watch::Receiver<Role>,
-        news: mpsc::Sender<Key>,
+        trigger: mpsc::Sender<Key>,
         default_image: String,
-        lives: Lives,
+        lifetimes: CertLifetimes,
     ) -> Self {
         Self {
-            members: Members::new(news.clone()),
-            orders: Orders::new(news.clone()),
+            members: Members::new(trigger.clone()),
+            backups: BackupClient::new(trigger.clone()),
             metrics: Metrics::default(),
             events: Events::new(client.clone(), name),
             client,
             role,
             default_image,
-            lives,
-            signer: SignerClient::default(),
+            lifetimes,
+            issuer: IssuerClient::default(),
             is_ready: AtomicBool::new(false),
-            held: ByCluster::new(news),
+            memory: ByCluster::new(trigger),
         }
     }
 
@@ -87,37 +87,37 @@ impl Context {
     }
 
     /// Resets the in-memory state if the cluster was recreated. Returns whether the namespace is terminating.
-    pub fn renew(&self, cluster: &TaskStoreCluster) -> bool {
-        self.held(&key(cluster), |held| {
-            if held.cluster_uid != uid(cluster) {
-                self.orders.all().remove(&key(cluster));
-                *held = Held::default();
-                held.cluster_uid = uid(cluster).to_owned();
+    pub fn reset_if_recreated(&self, cluster: &TaskStoreCluster) -> bool {
+        self.memory(&key(cluster), |memory| {
+            if memory.cluster_uid != uid(cluster) {
+                self.backups.all().remove(&key(cluster));
+                *memory = ClusterMemory::default();
+                memory.cluster_uid = uid(cluster).to_owned();
             }
-            held.namespace_ends
+            memory.is_namespace_terminating
         })
     }
 
-    pub fn held<T>(&self, key: &Key, read: impl FnOnce(&mut Held) -> T) -> T {
-        self.held.with(key, read)
+    pub fn memory<T>(&self, key: &Key, read: impl FnOnce(&mut ClusterMemory) -> T) -> T {
+        self.memory.with(key, read)
     }
 
     /// Drops cached Secrets and token signing keys, because the previous leader may have seen newer ones.
     pub async fn take_over(&self) {
-        self.held.all().clear();
-        self.signer.forget().await;
+        self.memory.all().clear();
+        self.issuer.forget().await;
     }
 
     /// Closes all streams and backup requests. A standby keeps only its watches.
     pub fn stand_by(&self) {
         self.members.all().clear();
-        self.orders.all().clear();
+        self.backups.all().clear();
     }
 
     /// Drops a deleted cluster's state, which closes its streams and backup requests.
     pub fn forget(&self, key: &Key) {
         self.members.all().remove(key);
-        self.orders.all().remove(key);
-        self.held.all().remove(key);
+        self.backups.all().remove(key);
+        self.memory.all().remove(key);
     }
 }

@@ -9,7 +9,7 @@ macro_rules! described_enum {
                 $variant:ident
                 $(($($item:ident: $of:ty),+))?
                 $({ $($(#[$about:meta])* $field:ident: $kind:ty),+ })?
-                => $said:expr;
+                => $reported:expr;
             )+
         }
     ) => {
@@ -23,7 +23,7 @@ macro_rules! described_enum {
             #[allow(unused_variables)]
             pub fn $tell(&self) -> $row {
                 match self {
-                    $(Self::$variant $(($($item),+))? $({ $($field),+ })? => $said,)+
+                    $(Self::$variant $(($($item),+))? $({ $($field),+ })? => $reported,)+
                 }
             }
         }

@@ -4,52 +4,52 @@ use crds::{MemberId, Reason};
 use kube::core::Status;
 
 use crate::certificates::CertificateError;
-use crate::world::short;
+use crate::world::short_id;
 
-/// Cause that the API server gives when it refuses a create in a namespace that is being deleted.
+/// Cause that the API server gives for a rejected create in a terminating namespace.
 const NAMESPACE_TERMINATING: &str = "NamespaceTerminating";
 
 pub type Result<T = (), E = Error> = std::result::Result<T, E>;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("{doing}: {}", said(source))]
+    #[error("{context}: {}", api_message(source))]
     Kubernetes {
-        doing: &'static str,
+        context: &'static str,
         #[source]
         source: kube::Error,
     },
     /// The plan was based on an outdated version. The watch event for the newer one triggers another reconcile.
-    #[error("{doing}: the object changed since this action was planned")]
-    Stale { doing: &'static str },
+    #[error("{context}: the object changed since this action was planned")]
+    Stale { context: &'static str },
     #[error("{kind} {name} exists and does not belong to this cluster")]
     NameTaken { kind: String, name: String },
     /// Garbage collection has not deleted a previous cluster's object yet.
     #[error("{kind} {name} still belongs to a previous cluster with this name")]
     Earlier { kind: String, name: String },
-    #[error("{doing} on {}: {} ({:?})", short(*member), source.message(), source.code())]
+    #[error("{context} on {}: {} ({:?})", short_id(*member), source.message(), source.code())]
     Member {
         member: MemberId,
-        doing: &'static str,
+        context: &'static str,
         #[source]
         source: Box<tonic::Status>,
     },
-    #[error("{doing} on {}: not connected", short(*member))]
+    #[error("{context} on {}: not connected", short_id(*member))]
     NotConnected {
         member: MemberId,
-        doing: &'static str,
+        context: &'static str,
     },
     #[error("spec.recovery.fromClaims lists {claim}: {why}")]
-    ClaimUnfit { claim: String, why: String },
+    PvcUnusable { claim: String, why: String },
     #[error("certificates: {0}")]
     Certificate(#[from] CertificateError),
-    #[error("{doing}: timed out")]
-    TimedOut { doing: &'static str },
+    #[error("{context}: timed out")]
+    TimedOut { context: &'static str },
 }
 
 impl Error {
     /// Returns the metric label and the condition reason. Errors without a reason are transient.
-    fn row(&self) -> (&'static str, Option<Reason>) {
+    fn classify(&self) -> (&'static str, Option<Reason>) {
         match self {
             Self::Kubernetes { .. } => ("kubernetes", Some(Reason::WaitingForApiServer)),
             Self::Stale { .. } => ("stale", None),
@@ -57,33 +57,33 @@ impl Error {
             Self::Earlier { .. } => ("earlier", None),
             Self::Member { .. } => ("member", Some(Reason::WaitingForMembers)),
             Self::NotConnected { .. } => ("not_connected", None),
-            Self::ClaimUnfit { .. } => ("claim_unfit", Some(Reason::AdoptionBlocked)),
+            Self::PvcUnusable { .. } => ("claim_unfit", Some(Reason::AdoptionBlocked)),
             Self::Certificate(_) => ("certificate", Some(Reason::WaitingForCertificates)),
             Self::TimedOut { .. } => ("timed_out", Some(Reason::WaitingForApiServer)),
         }
     }
 
     pub fn kind(&self) -> &'static str {
-        self.row().0
+        self.classify().0
     }
 
     pub fn reason(&self) -> Option<Reason> {
-        self.row().1
+        self.classify().1
     }
 
     /// Whether retries will keep failing until someone grants a permission, raises a quota or changes a policy.
-    pub fn is_refusal(&self) -> bool {
-        self.answer().is_some_and(is_refusal)
+    pub fn is_rejection(&self) -> bool {
+        self.api_status().is_some_and(is_rejection)
     }
 
     /// Nothing can be created in a terminating namespace, and Kubernetes deletes its objects by itself.
-    pub fn says_namespace_ends(&self) -> bool {
-        let details = self.answer().and_then(|status| status.details.as_ref());
+    pub fn is_namespace_terminating(&self) -> bool {
+        let details = self.api_status().and_then(|status| status.details.as_ref());
         let mut causes = details.iter().flat_map(|details| &details.causes);
         causes.any(|cause| cause.reason == NAMESPACE_TERMINATING)
     }
 
-    pub fn answer(&self) -> Option<&Status> {
+    pub fn api_status(&self) -> Option<&Status> {
         match self {
             Self::Kubernetes {
                 source: kube::Error::Api(status),
@@ -95,12 +95,12 @@ impl Error {
 }
 
 /// Whether the request itself was rejected as malformed, forbidden or invalid.
-pub fn is_refusal(answer: &Status) -> bool {
-    matches!(answer.code, 400 | 403 | 422)
+pub fn is_rejection(status: &Status) -> bool {
+    matches!(status.code, 400 | 403 | 422)
 }
 
 /// Prefers the API server's own message.
-fn said(error: &kube::Error) -> String {
+fn api_message(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) if !status.message.is_empty() => status.message.clone(),
         other => other.to_string(),
@@ -116,18 +116,18 @@ pub fn reason(message: &str) -> &str {
 }
 
 /// Converts the error of a change to an object. A missing object counts as changed.
-pub fn outdated(doing: &'static str) -> impl FnOnce(kube::Error) -> Error {
+pub fn outdated(context: &'static str) -> impl FnOnce(kube::Error) -> Error {
     move |source| match &source {
-        kube::Error::Api(status) if status.is_not_found() => Error::Stale { doing },
-        _ => kubernetes(doing)(source),
+        kube::Error::Api(status) if status.is_not_found() => Error::Stale { context },
+        _ => kubernetes(context)(source),
     }
 }
 
 /// Converts a client error. A conflict becomes `Stale`, because the object had changed before our write.
-pub fn kubernetes(doing: &'static str) -> impl FnOnce(kube::Error) -> Error {
+pub fn kubernetes(context: &'static str) -> impl FnOnce(kube::Error) -> Error {
     move |source| match &source {
-        kube::Error::Api(status) if status.is_conflict() => Error::Stale { doing },
-        _ => Error::Kubernetes { doing, source },
+        kube::Error::Api(status) if status.is_conflict() => Error::Stale { context },
+        _ => Error::Kubernetes { context, source },
     }
 }
 
@@ -138,7 +138,7 @@ mod tests {
     /// The responses are from a Kubernetes 1.35 API server.
     #[test]
     fn a_terminating_namespace_differs_from_a_missing_permission() {
-        let refused = |details: serde_json::Value| {
+        let rejected = |details: serde_json::Value| {
             let status = serde_json::json!({
                 "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
                 "message": "no", "reason": "Forbidden", "code": 403, "details": details,
@@ -146,15 +146,15 @@ mod tests {
             let status = serde_json::from_value(status).expect("a Status");
             kubernetes("volume created")(kube::Error::Api(Box::new(status)))
         };
-        let ends = refused(serde_json::json!({
+        let ends = rejected(serde_json::json!({
             "name": "demo-1-1", "kind": "persistentvolumeclaims", "causes": [{
                 "reason": "NamespaceTerminating",
                 "message": "namespace shop is being terminated",
                 "field": "metadata.namespace",
             }],
         }));
-        let forbidden = refused(serde_json::json!({"kind": "persistentvolumeclaims"}));
-        assert!(ends.says_namespace_ends() && ends.is_refusal());
-        assert!(!forbidden.says_namespace_ends() && forbidden.is_refusal());
+        let forbidden = rejected(serde_json::json!({"kind": "persistentvolumeclaims"}));
+        assert!(ends.is_namespace_terminating() && ends.is_rejection());
+        assert!(!forbidden.is_namespace_terminating() && forbidden.is_rejection());
     }
 }

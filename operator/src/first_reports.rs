@@ -12,34 +12,34 @@ use crate::world::{identity, recorded};
 /// quorum loss. So it opens the streams and waits until the Raft leader has reported, or every member has reported or
 /// failed to connect. `was_opening` must be read before `observed` is built, because `observed` lacks any later
 /// reports.
-pub async fn listens_first(scope: &Scope<'_>, was_opening: bool) -> bool {
+pub async fn must_wait(scope: &Scope<'_>, was_opening: bool) -> bool {
     let (cluster, status) = (scope.cluster, recorded(scope.cluster));
     let is_initialized = identity(cluster).is_some_and(|identity| identity.initialized);
     // A cluster that is being deleted gets no new objects, not even the certificate that the streams need.
-    let is_going = cluster.metadata.deletion_timestamp.is_some();
-    if !is_initialized || is_going || scope.held(|held| held.has_listened) {
+    let is_terminating = cluster.metadata.deletion_timestamp.is_some();
+    if !is_initialized || is_terminating || scope.memory(|memory| memory.has_first_reports) {
         return false;
     }
-    let is_deaf = scope.held(|held| held.tls.is_none());
+    let lacks_certificate = scope.memory(|memory| memory.tls.is_none());
     if cluster.spec.paused {
         // A paused cluster gets no writes, so the certificate for the streams cannot be issued. Leave its status
         // unchanged.
-        return is_deaf && is_true(&status.conditions, ConditionType::Paused);
+        return lacks_certificate && is_true(&status.conditions, ConditionType::Paused);
     }
-    if is_deaf {
+    if lacks_certificate {
         // The plan repeats this action and reports any error.
         let _ = apply(scope, &[CertificateAction::EnsureAuthority.into()]).await;
     }
-    listen(scope);
+    sync_streams(scope);
     let is_opening = was_opening || scope.ctx.members.is_opening(&scope.key());
-    let has_listened = scope.observed.leader(status).is_some() || !is_opening;
-    scope.held(|held| held.has_listened = has_listened);
-    !has_listened
+    let has_first_reports = scope.observed.leader(status).is_some() || !is_opening;
+    scope.memory(|memory| memory.has_first_reports = has_first_reports);
+    !has_first_reports
 }
 
 /// Opens and closes status streams so that exactly the wanted members are watched.
-pub fn listen(scope: &Scope<'_>) {
-    if let Some(tls) = scope.held(|held| held.tls.clone()) {
+pub fn sync_streams(scope: &Scope<'_>) {
+    if let Some(tls) = scope.memory(|memory| memory.tls.clone()) {
         let present = Vec::from_iter(scope.observed.pods.values().map(|pod| pod.member));
         let (key, wanted) = (scope.key(), streams::wanted(scope.observed, scope.cluster));
         scope.ctx.members.watch(&key, &tls, wanted, &present);

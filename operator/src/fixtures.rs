@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::Pod;
 use serde_json::Value;
 
 use crate::resources::pod::{Identity, build};
-use crate::world::Start;
+use crate::world::StartMode;
 
 /// Returns the cluster `demo` in the namespace `shop`.
 pub fn cluster(spec: Value) -> TaskStoreCluster {
@@ -23,9 +23,9 @@ pub fn pod(cluster: &TaskStoreCluster) -> Pod {
         member: MemberId::new(1, 1),
         volume: "demo-1-1",
         volume_uid: "volume",
-        ..Identity::NOBODY
+        ..Identity::PLACEHOLDER
     };
-    let mut pod = build(cluster, &identity, "taskstore:1", Start::Serve, true);
+    let mut pod = build(cluster, &identity, "taskstore:1", StartMode::Serve, true);
     pod.metadata.uid = Some("u".into());
     pod.metadata.resource_version = Some("1".into());
     pod

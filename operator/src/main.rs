@@ -10,7 +10,7 @@ use kube::{Client, Config};
 use operator::clients::api_server;
 use operator::context::Context;
 use operator::leadership::{self, Role, Settings};
-use operator::world::Lives;
+use operator::world::CertLifetimes;
 use operator::{controller, server};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, watch};
@@ -19,7 +19,7 @@ use tracing::info;
 use tracing_subscriber::EnvFilter;
 
 /// A full queue applies backpressure to the status streams; nothing is dropped.
-const NEWS: usize = 1_024;
+const TRIGGER_QUEUE: usize = 1_024;
 
 /// The operator allocates many small, short-lived objects.
 #[global_allocator]
@@ -91,14 +91,14 @@ fn duration(text: &str) -> Result<SignedDuration, &'static str> {
 }
 
 async fn start(run: Run) -> anyhow::Result<()> {
-    let lives = Lives {
+    let lifetimes = CertLifetimes {
         leaf: run.certificate_life,
         renew_before: run
             .certificate_renew_before
-            .unwrap_or_else(|| Lives::renewed_before(run.certificate_life)),
+            .unwrap_or_else(|| CertLifetimes::default_renew_before(run.certificate_life)),
         overlap: run.authority_overlap,
     };
-    lives.check().map_err(anyhow::Error::msg)?;
+    lifetimes.check().map_err(anyhow::Error::msg)?;
     let installed = rustls::crypto::ring::default_provider().install_default();
     anyhow::ensure!(
         installed.is_ok(),
@@ -110,7 +110,7 @@ async fn start(run: Run) -> anyhow::Result<()> {
     let config = Config::infer()
         .await
         .context("no kubeconfig or in-cluster configuration found")?;
-    let mut config = api_server::bounded(config);
+    let mut config = api_server::with_timeouts(config);
     // Hidden retries would delay lease renewals and reconciles.
     config.default_retry = false;
     let client = Client::try_from(config)?;
@@ -131,9 +131,11 @@ async fn start(run: Run) -> anyhow::Result<()> {
     let election = leadership::run(client.clone(), settings, role, leader_stop.clone());
     let election = tokio::spawn(election);
 
-    let (wake, news) = mpsc::channel(NEWS);
+    let (trigger, triggers) = mpsc::channel(TRIGGER_QUEUE);
     let (name, image) = (run.pod_name, run.default_image);
-    let ctx = Arc::new(Context::new(client, name, role_seen, wake, image, lives));
+    let ctx = Arc::new(Context::new(
+        client, name, role_seen, trigger, image, lifetimes,
+    ));
     let http = tokio::spawn(server::serve(listener, ctx.clone(), leader_stop.clone()));
     let mut namespaces = run.watch_namespaces;
     namespaces.retain(|namespace| !namespace.is_empty());
@@ -142,7 +144,7 @@ async fn start(run: Run) -> anyhow::Result<()> {
         ?namespaces,
         "operator starting"
     );
-    controller::run(ctx, namespaces, news, stop).await;
+    controller::run(ctx, namespaces, triggers, stop).await;
 
     // Release the Lease only now, so that no other operator acts during our last reconciles.
     leader_stop.cancel();

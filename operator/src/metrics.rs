@@ -15,7 +15,7 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Metric, Registry, Unit};
 
 use self::clusters::Clusters;
-use crate::clients::backups::Orders;
+use crate::clients::backups::BackupClient;
 
 /// Names and values of labels.
 type Labels<const N: usize> = [(&'static str, &'static str); N];
@@ -57,10 +57,10 @@ fn added<M: Metric + Default + Clone>(registry: &mut Registry, name: &str, help:
 
 impl Metrics {
     /// Registers a collector that reads these caches at each scrape.
-    pub fn count(&self, caches: Vec<Store<TaskStoreCluster>>, orders: Arc<Orders>) {
+    pub fn count(&self, caches: Vec<Store<TaskStoreCluster>>, backups: Arc<BackupClient>) {
         let registry = self.registry.write();
         let mut registry = registry.unwrap_or_else(PoisonError::into_inner);
-        registry.register_collector(Box::new(Clusters { caches, orders }));
+        registry.register_collector(Box::new(Clusters { caches, backups }));
     }
 
     pub fn reconciled(&self, outcome: &'static str, took: Duration) {
@@ -107,7 +107,10 @@ mod tests {
             writer.apply_watcher_event(&watcher::Event::Apply(cluster));
         }
         let metrics = Metrics::default();
-        metrics.count(vec![store], Orders::new(tokio::sync::mpsc::channel(1).0));
+        metrics.count(
+            vec![store],
+            BackupClient::new(tokio::sync::mpsc::channel(1).0),
+        );
         metrics.reconciled("settled", Duration::ZERO);
         metrics.action("CreatePod", true);
         metrics.text()
@@ -122,8 +125,8 @@ mod tests {
         let alerts = alerts.expect("the chart has alerts");
         let dashboard = std::fs::read_to_string(format!("{chart}/dashboards/operator.json"));
         let dashboard = dashboard.expect("the chart has a dashboard");
-        let words = dashboard.split(|letter: char| letter != '_' && !letter.is_ascii_lowercase());
-        for name in words.filter(|word| word.starts_with("taskstore_operator_")) {
+        let message = dashboard.split(|letter: char| letter != '_' && !letter.is_ascii_lowercase());
+        for name in message.filter(|word| word.starts_with("taskstore_operator_")) {
             let family = name.trim_end_matches("_total").trim_end_matches("_bucket");
             assert!(told.contains(&format!("# TYPE {family} ")), "{name}");
         }

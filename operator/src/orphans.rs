@@ -11,7 +11,7 @@ use crate::clients::objects::Namespace;
 use crate::error::{Error, Result};
 use crate::observe::Caches;
 use crate::observe::backups::backup;
-use crate::plan::backups::scope::{GRACE, failed};
+use crate::plan::backups::scope::{GRACE_PERIOD, failed};
 use crate::resources::secret::is_published_for;
 use crate::world::Key;
 
@@ -30,7 +30,7 @@ pub async fn delete_ca(client: &Client, caches: &Caches, key: &Key) -> Result {
 }
 
 /// Fails the pending backups whose grace period is over. Returns the time until the next one's ends.
-pub async fn give_up(
+pub async fn fail_backups(
     client: &Client,
     caches: &Caches,
     key: &Key,
@@ -41,16 +41,16 @@ pub async fn give_up(
         let Some(seen) = backup(&object).filter(|seen| seen.is_open()) else {
             continue;
         };
-        let left = (seen.created + GRACE).duration_since(now);
+        let left = (seen.created + GRACE_PERIOD).duration_since(now);
         if left.is_positive() {
             waits.push(left.unsigned_abs());
             continue;
         }
-        let words = format!("TaskStoreCluster {} not found in this namespace", key.1);
+        let message = format!("TaskStoreCluster {} not found in this namespace", key.1);
         let mut wanted = object.as_ref().clone();
-        wanted.status = Some(failed(&seen, words).told(seen.generation, now));
-        let (namespace, doing) = (Namespace::of(client, &wanted), "update backup status");
-        match namespace.replace_status(doing, &wanted).await {
+        wanted.status = Some(failed(&seen, message).told(seen.generation, now));
+        let (namespace, context) = (Namespace::of(client, &wanted), "update backup status");
+        match namespace.replace_status(context, &wanted).await {
             // The watch event for the newer version triggers a retry.
             Ok(_) | Err(Error::Stale { .. }) => {}
             Err(error) => return Err(error),

@@ -15,24 +15,24 @@ use serde_json::json;
 use tokio::process::Child;
 
 use crate::control_plane::{ControlPlane, free_ports, tail};
-use crate::process::{Program, Settings};
+use crate::process::{Binary, Settings};
 
 /// A typical number for a team.
 const CLUSTERS_PER_NAMESPACE: usize = 10;
-/// Caps the requests that this program sends at the same time.
+/// Caps the requests that this binary sends at the same time.
 const AT_ONCE: usize = 32;
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// All clusters count as settled after this long without a pass.
+/// All clusters count as settled after this long without a reconcile.
 const REST: Duration = Duration::from_secs(3);
-/// How long the writes and passes of an operator at rest are counted.
+/// How long the writes and reconciles of an idle operator are counted.
 const WATCHED: Duration = Duration::from_secs(10);
-const PATIENCE: Duration = Duration::from_secs(1_800);
-/// How often each cluster is touched, which causes passes that find nothing to do.
+const TIMEOUT: Duration = Duration::from_secs(1_800);
+/// How often each cluster is touched, which causes reconciles that find nothing to do.
 const ROUNDS: usize = 5;
-/// Clock ticks per second, the unit of processor time in `/proc`.
+/// Clock ticks per second, the unit of CPU time in `/proc`.
 const TICKS: f64 = 100.0;
 
-pub async fn measure(plane: &ControlPlane, program: &Program, clusters: usize) -> Result<()> {
+pub async fn measure(plane: &ControlPlane, binary: &Binary, clusters: usize) -> Result<()> {
     let api: Api<TaskStoreCluster> = Api::all(plane.client.clone());
     let namespaces: Api<Namespace> = Api::all(plane.client.clone());
     for number in 0..clusters.div_ceil(CLUSTERS_PER_NAMESPACE) {
@@ -52,25 +52,25 @@ pub async fn measure(plane: &ControlPlane, program: &Program, clusters: usize) -
     let created = stream::iter((0..clusters).map(create)).buffer_unordered(AT_ONCE);
     created.try_collect::<()>().await?;
 
-    let first = Operator::start(plane, program, "first")?;
+    let first = Operator::start(plane, binary, "first")?;
     let made = first.settle(&api, clusters).await?;
     first.end().await?;
-    let operator = Operator::start(plane, program, "second")?;
+    let operator = Operator::start(plane, binary, "second")?;
     let settled = operator.settle(&api, clusters).await?;
 
-    let (writes, passes) = (writes(&plane.client).await?, operator.passes().await?);
+    let (writes, reconciles) = (writes(&plane.client).await?, operator.reconciles().await?);
     tokio::time::sleep(WATCHED).await;
     let writes = self::writes(&plane.client).await? - writes;
-    let idle_passes = operator.passes().await? - passes;
+    let idle_reconciles = operator.reconciles().await? - reconciles;
     let resident = operator.resident_mib()?;
 
-    let (passes, busy) = (operator.passes().await?, operator.cpu_seconds()?);
+    let (reconciles, busy) = (operator.reconciles().await?, operator.cpu_seconds()?);
     for round in 0..ROUNDS {
         touch(&api, round).await?;
         operator.settle(&api, clusters).await?;
     }
-    let passes = operator.passes().await? - passes;
-    let per_second = passes / (operator.cpu_seconds()? - busy);
+    let reconciles = operator.reconciles().await? - reconciles;
+    let per_second = reconciles / (operator.cpu_seconds()? - busy);
     let highest = operator.resident_mib()?;
     operator.end().await?;
 
@@ -88,7 +88,9 @@ pub async fn measure(plane: &ControlPlane, program: &Program, clusters: usize) -
     println!("resident at rest                        {resident:>8.0} MiB   <= 128 MiB");
     println!("resident after those passes             {highest:>8.0} MiB   <= 128 MiB");
     println!("writes to the API in {seconds} s at rest        {writes:>8.0}             0");
-    println!("passes in {seconds} s at rest                   {idle_passes:>8.0}             0");
+    println!(
+        "passes in {seconds} s at rest                   {idle_reconciles:>8.0}             0"
+    );
     Ok(())
 }
 
@@ -126,9 +128,9 @@ struct Operator {
 }
 
 impl Operator {
-    fn start(plane: &ControlPlane, program: &Program, name: &str) -> Result<Self> {
+    fn start(plane: &ControlPlane, binary: &Binary, name: &str) -> Result<Self> {
         let [port] = free_ports()?;
-        let process = program.start(&Settings {
+        let process = binary.start(&Settings {
             name,
             lease: name,
             kubeconfig: &plane.kubeconfig,
@@ -142,7 +144,7 @@ impl Operator {
             pid,
             port,
             client: Client::try_from(metrics)?,
-            log: program.log(name),
+            log: binary.log(name),
         })
     }
 
@@ -156,26 +158,28 @@ impl Operator {
         Ok(self.process.kill().await?)
     }
 
-    /// Waits until every cluster is settled and no pass is made any more. Returns how long the last pass was
+    /// Waits until every cluster is settled and no reconcile is made any more. Returns how long the last reconcile was
     /// after the call.
     async fn settle(&self, api: &Api<TaskStoreCluster>, clusters: usize) -> Result<Duration> {
         let start = Instant::now();
-        let (mut last, mut passes) = (start, 0.0);
-        while start.elapsed() < PATIENCE {
+        let (mut last, mut reconciles) = (start, 0.0);
+        while start.elapsed() < TIMEOUT {
             tokio::time::sleep(LOOK_EVERY).await;
-            // The operator does not answer right after its start.
-            let now = self.passes().await.unwrap_or(0.0);
-            if now != passes {
-                (last, passes) = (Instant::now(), now);
-            } else if passes >= clusters as f64 && last.elapsed() > REST && are_settled(api).await?
+            // The operator does not respond right after its start.
+            let now = self.reconciles().await.unwrap_or(0.0);
+            if now != reconciles {
+                (last, reconciles) = (Instant::now(), now);
+            } else if reconciles >= clusters as f64
+                && last.elapsed() > REST
+                && are_settled(api).await?
             {
                 return Ok(last - start);
             }
         }
-        anyhow::bail!("not all settled after {PATIENCE:?}:\n{}", tail(&self.log))
+        anyhow::bail!("not all settled after {TIMEOUT:?}:\n{}", tail(&self.log))
     }
 
-    async fn passes(&self) -> Result<f64> {
+    async fn reconciles(&self) -> Result<f64> {
         let text = text(&self.client, "/metrics").await;
         let text = text.with_context(|| format!("metrics on port {}", self.port))?;
         Ok(sum(&text, "taskstore_operator_reconciles_total", |_| true))

@@ -27,15 +27,15 @@ pub struct ControlPlane {
     pub client: Client,
     /// A cluster-admin kubeconfig.
     pub kubeconfig: PathBuf,
-    folder: TempDir,
+    dir: TempDir,
     processes: Vec<Child>,
 }
 
 impl ControlPlane {
     /// Starts all components from the binaries in `kubernetes`.
     pub async fn start(kubernetes: &Path) -> Result<Self> {
-        let folder = tempfile::tempdir()?;
-        let file = |name: &str| folder.path().join(name).display().to_string();
+        let dir = tempfile::tempdir()?;
+        let file = |name: &str| dir.path().join(name).display().to_string();
         let [etcd, peers, port] = free_ports()?;
         std::fs::write(
             file("tokens"),
@@ -44,7 +44,7 @@ impl ControlPlane {
         let accounts = KeyPair::generate()?;
         std::fs::write(file("accounts.key"), accounts.serialize_pem())?;
         std::fs::write(file("accounts.pub"), accounts.public_key_pem())?;
-        let kubeconfig = folder.path().join("kubeconfig");
+        let kubeconfig = dir.path().join("kubeconfig");
         let server = format!(
             "server: https://127.0.0.1:{port}, certificate-authority: {}",
             file("apiserver.crt")
@@ -52,7 +52,7 @@ impl ControlPlane {
         write_kubeconfig(&kubeconfig, &server)?;
 
         let start = |name: &str, arguments: &[String]| {
-            let log = File::create(folder.path().join(name))?;
+            let log = File::create(dir.path().join(name))?;
             Command::new(kubernetes.join(name))
                 .args(arguments)
                 .stdin(Stdio::null())
@@ -88,7 +88,7 @@ impl ControlPlane {
                     "--endpoint-reconciler-type=none".to_owned(),
                     format!("--secure-port={port}"),
                     // The API server makes its own certificate there.
-                    format!("--cert-dir={}", folder.path().display()),
+                    format!("--cert-dir={}", dir.path().display()),
                     format!("--token-auth-file={}", file("tokens")),
                     "--authorization-mode=AlwaysAllow".to_owned(),
                     "--service-account-issuer=https://kubernetes.default.svc".to_owned(),
@@ -104,7 +104,7 @@ impl ControlPlane {
         ];
         let client = match ready(&kubeconfig).await {
             Ok(client) => client,
-            Err(error) => bail!("{error:#}\n{}", tail(&folder.path().join("kube-apiserver"))),
+            Err(error) => bail!("{error:#}\n{}", tail(&dir.path().join("kube-apiserver"))),
         };
         define_kinds(&client).await?;
         processes.push(start(
@@ -121,14 +121,14 @@ impl ControlPlane {
         Ok(Self {
             client,
             kubeconfig,
-            folder,
+            dir,
             processes,
         })
     }
 
-    /// Returns the folder for the logs and kubeconfigs of tested operators.
-    pub fn folder(&self) -> &Path {
-        self.folder.path()
+    /// Returns the directory for the logs and kubeconfigs of tested operators.
+    pub fn dir(&self) -> &Path {
+        self.dir.path()
     }
 
     pub async fn stop(mut self) {

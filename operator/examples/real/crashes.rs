@@ -2,9 +2,9 @@
 //! the operator right after that effect. Each run has its own namespace and process.
 
 use operator::actions::{
-    Action, CertificateAction, Fixture, ObjectAction, PodAction, VolumeAction,
+    Action, CertificateAction, ObjectAction, PodAction, SupportObject, VolumeAction,
 };
-use operator::world::Seen;
+use operator::world::VersionedRef;
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use serde_json::json;
 use crate::control_plane::{tail, write_kubeconfig};
 use crate::effects::Effects;
 use crate::objects::held;
-use crate::process::{Program, Settings};
+use crate::process::{Binary, Settings};
 use crate::proxy;
 use crate::site::Site;
 use crate::stage::Stage;
@@ -32,11 +32,11 @@ use crate::world::World;
 const CLUSTER: &str = "demo";
 /// The shortest `spec.replacement.after` that the schema allows.
 const REPLACED_AFTER: &str = "10s";
-/// A cluster is at rest after this long without a change.
+/// A cluster is settled after this long without a change.
 const REST: Duration = Duration::from_secs(1);
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
-struct Story {
+struct Case {
     name: &'static str,
     /// Number of members at the start. 0 if the cluster does not exist yet.
     from: i32,
@@ -51,15 +51,15 @@ enum Event {
 }
 
 #[rustfmt::skip]
-const STORIES: [Story; 4] = [
-    Story { name: "create-3", from: 0, happens: Event::Created(3) },
-    Story { name: "scale-3-to-5", from: 3, happens: Event::Resized(5) },
-    Story { name: "scale-5-to-3", from: 5, happens: Event::Resized(3) },
-    Story { name: "lose-volume", from: 3, happens: Event::VolumeLost(MemberId(1 << 32 | 2)) },
+const CASES: [Case; 4] = [
+    Case { name: "create-3", from: 0, happens: Event::Created(3) },
+    Case { name: "scale-3-to-5", from: 3, happens: Event::Resized(5) },
+    Case { name: "scale-5-to-3", from: 5, happens: Event::Resized(3) },
+    Case { name: "lose-volume", from: 3, happens: Event::VolumeLost(MemberId(1 << 32 | 2)) },
 ];
 
-/// The effects that a story should have, according to the model.
-struct Told {
+/// The effects that a case should have, according to the model.
+struct Baseline {
     begins: Vec<String>,
     ends: Vec<String>,
     /// Writes to the API server, and calls to members.
@@ -74,48 +74,48 @@ struct Ended {
 
 pub struct Crashes {
     pub stage: Arc<Stage>,
-    pub program: Program,
+    pub binary: Binary,
     /// Number of runs at the same time.
     pub jobs: usize,
 }
 
 impl Crashes {
-    /// Runs the stories. Fails unless every run with a crash ends like the one without.
+    /// Runs the cases. Fails unless every run with a crash ends like the one without.
     pub async fn run(&self, only: Option<&str>) -> Result<()> {
-        let is_wanted = |story: &&Story| only.is_none_or(|only| only == story.name);
-        let stories: Vec<&Story> = STORIES.iter().filter(is_wanted).collect();
-        ensure!(!stories.is_empty(), "no story is called {only:?}");
-        let whole = stream::iter(stories).map(|story| async move {
-            let told = story.told();
-            let ended = self.play(story, &told, None).await;
-            let ended = ended.with_context(|| format!("{} without a crash", story.name))?;
+        let is_wanted = |case: &&Case| only.is_none_or(|only| only == case.name);
+        let cases: Vec<&Case> = CASES.iter().filter(is_wanted).collect();
+        ensure!(!cases.is_empty(), "no story is called {only:?}");
+        let whole = stream::iter(cases).map(|case| async move {
+            let told = case.told();
+            let ended = self.play(case, &told, None).await;
+            let ended = ended.with_context(|| format!("{} without a crash", case.name))?;
             // The number of status updates between two effects depends on timing, so they are not compared.
             let counted = |effect: &&String| !effect.starts_with("update taskstoreclusters/");
             let mut written: Vec<_> = ended.effects.iter().filter(counted).cloned().collect();
             written.sort();
-            // A pass that has not seen a deletion yet may delete the object once more. That changes nothing,
-            // so repeated deletes count once.
+            // A reconcile that has not seen a deletion yet may delete the object once more. That changes nothing, so
+            // repeated deletes count once.
             written.dedup_by(|one, other| one == other && one.starts_with("delete "));
             let other = difference(&told.effects, written);
             if !other.is_empty() {
-                eprintln!("{}: its effects are not the model's:\n{other}", story.name);
+                eprintln!("{}: its effects are not the model's:\n{other}", case.name);
             }
-            anyhow::Ok((story, told, ended, other.is_empty()))
+            anyhow::Ok((case, told, ended, other.is_empty()))
         });
         let whole: Vec<_> = whole.buffered(self.jobs).collect().await;
         let whole = whole.into_iter().collect::<Result<Vec<_>>>()?;
         let is_honest = whole.iter().all(|(.., is_honest)| *is_honest);
         ensure!(is_honest, "the model is not as the real API server");
 
-        let plans = whole.iter().flat_map(|(story, told, ended, _)| {
-            (1..=ended.effects.len()).map(move |at| (*story, told, ended, at))
+        let plans = whole.iter().flat_map(|(case, told, ended, _)| {
+            (1..=ended.effects.len()).map(move |at| (*case, told, ended, at))
         });
         let effects = plans.clone().count();
-        let runs = stream::iter(plans).map(|(story, told, ended, at)| async move {
-            let outcome = self.crash(story, told, ended, at).await;
+        let runs = stream::iter(plans).map(|(case, told, ended, at)| async move {
+            let outcome = self.crash(case, told, ended, at).await;
             if let Err(error) = &outcome {
                 let effect = &ended.effects[at - 1];
-                eprintln!("{}: died of effect {at}, `{effect}`: {error:#}", story.name);
+                eprintln!("{}: died of effect {at}, `{effect}`: {error:#}", case.name);
             }
             outcome.ok()
         });
@@ -133,8 +133,8 @@ impl Crashes {
         Ok(())
     }
 
-    async fn crash(&self, story: &Story, told: &Told, whole: &Ended, at: usize) -> Result<bool> {
-        let run = AssertUnwindSafe(self.play(story, told, Some(at)));
+    async fn crash(&self, case: &Case, told: &Baseline, whole: &Ended, at: usize) -> Result<bool> {
+        let run = AssertUnwindSafe(self.play(case, told, Some(at)));
         let ended = run.catch_unwind().await;
         let ended = ended.map_err(|_| anyhow!("the referee has stopped it"))??;
         let other = difference(&whole.objects, ended.objects);
@@ -142,10 +142,10 @@ impl Crashes {
         Ok(ended.has_crashed)
     }
 
-    async fn play(&self, story: &Story, told: &Told, dies_after: Option<usize>) -> Result<Ended> {
+    async fn play(&self, case: &Case, told: &Baseline, dies_after: Option<usize>) -> Result<Ended> {
         let namespace = match dies_after {
-            None => format!("{}-whole", story.name),
-            Some(at) => format!("{}-{at}", story.name),
+            None => format!("{}-whole", case.name),
+            Some(at) => format!("{}-{at}", case.name),
         };
         let run = Run {
             crashes: self,
@@ -154,10 +154,10 @@ impl Crashes {
             namespace,
         };
         run.open().await?;
-        let played = run.play(story, told, dies_after).await;
+        let played = run.play(case, told, dies_after).await;
         let ended = run.effects.end_operator().await?;
-        let log = || tail(&self.program.log(&run.namespace));
-        let played = played.with_context(|| format!("the operator's last words:\n{}", log()))?;
+        let log = || tail(&self.binary.log(&run.namespace));
+        let played = played.with_context(|| format!("the operator's last message:\n{}", log()))?;
         ensure!(
             ended.is_none(),
             "the operator has ended by itself:\n{}",
@@ -193,13 +193,13 @@ impl Run<'_> {
 
     fn kubeconfig(&self) -> std::path::PathBuf {
         self.crashes
-            .program
-            .folder
+            .binary
+            .dir
             .join(format!("{}.kubeconfig", self.namespace))
     }
 
     fn start(&self, lease: &str) -> Result<()> {
-        let operator = self.crashes.program.start(&Settings {
+        let operator = self.crashes.binary.start(&Settings {
             name: &self.namespace,
             lease,
             kubeconfig: &self.kubeconfig(),
@@ -210,13 +210,13 @@ impl Run<'_> {
         Ok(())
     }
 
-    async fn play(&self, story: &Story, told: &Told, dies_after: Option<usize>) -> Result<Ended> {
-        if story.from > 0 {
-            self.happen(Event::Created(story.from)).await?;
+    async fn play(&self, case: &Case, told: &Baseline, dies_after: Option<usize>) -> Result<Ended> {
+        if case.from > 0 {
+            self.happen(Event::Created(case.from)).await?;
             self.settle(&told.begins).await?;
         }
         self.effects.begin(dies_after);
-        self.happen(story.happens).await?;
+        self.happen(case.happens).await?;
         let has_crashed = tokio::select! {
             () = self.effects.death() => true,
             settled = self.settle(&told.ends) => settled.map(|()| false)?,
@@ -276,7 +276,7 @@ impl Run<'_> {
                 }
             }
         };
-        if tokio::time::timeout(PATIENCE, settled).await.is_err() {
+        if tokio::time::timeout(TIMEOUT, settled).await.is_err() {
             bail!(
                 "never as in the model:\n{}",
                 difference(expected, self.site.summary())
@@ -286,9 +286,9 @@ impl Run<'_> {
     }
 }
 
-impl Story {
-    /// Plays the story in the model world.
-    fn told(&self) -> Told {
+impl Case {
+    /// Plays the case in the model world.
+    fn told(&self) -> Baseline {
         let mut world = World::new();
         if self.from > 0 {
             create(&mut world, self.from);
@@ -316,7 +316,7 @@ impl Story {
         };
         let mut effects = written(&world.done, &mut made);
         effects.extend(kept);
-        Told {
+        Baseline {
             begins,
             ends: world.summary(),
             effects,
@@ -370,13 +370,13 @@ fn writes(action: &Action) -> Vec<String> {
         Action::Certificate(CertificateAction::Delete(member)) => {
             format!("delete secrets/{}", secret(member))
         }
-        Action::Object(ObjectAction::Create(Fixture::ServiceAccount)) => {
+        Action::Object(ObjectAction::Create(SupportObject::ServiceAccount)) => {
             format!("create serviceaccounts/{}", names::service_account(CLUSTER))
         }
-        Action::Object(ObjectAction::Create(Fixture::PeerService)) => {
+        Action::Object(ObjectAction::Create(SupportObject::PeerService)) => {
             format!("create services/{}", names::peer_service(CLUSTER))
         }
-        Action::Object(ObjectAction::Create(Fixture::ClientService)) => {
+        Action::Object(ObjectAction::Create(SupportObject::ClientService)) => {
             format!("create services/{}", names::client_service(CLUSTER))
         }
         Action::Object(ObjectAction::CreateBudget { .. }) => {
@@ -388,15 +388,15 @@ fn writes(action: &Action) -> Vec<String> {
         Action::Volume(VolumeAction::Create(member)) => {
             format!("create persistentvolumeclaims/{}", volume(member))
         }
-        Action::Volume(VolumeAction::MarkFormatted(Seen { member, .. }))
-        | Action::Volume(VolumeAction::Retire(Seen { member, .. }, _)) => {
+        Action::Volume(VolumeAction::MarkFormatted(VersionedRef { member, .. }))
+        | Action::Volume(VolumeAction::Retire(VersionedRef { member, .. }, _)) => {
             format!("patch persistentvolumeclaims/{}", volume(member))
         }
         Action::Pod(PodAction::Create { member, .. }) => format!("create pods/{}", pod(member)),
-        Action::Pod(PodAction::MarkVoter(Seen { member, .. })) => {
+        Action::Pod(PodAction::MarkVoter(VersionedRef { member, .. })) => {
             format!("patch pods/{}", pod(member))
         }
-        Action::Pod(PodAction::Delete(Seen { member, .. }, _)) => {
+        Action::Pod(PodAction::Delete(VersionedRef { member, .. }, _)) => {
             format!("delete pods/{}", pod(member))
         }
         of_members => of_members.to_string(),

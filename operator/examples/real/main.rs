@@ -3,13 +3,13 @@
 //! what this needs.
 //!
 //! ```text
-//!  taskstore-operator ──gate: counts writes, kills──▶ API server ◀── controllers (real)
+//!  taskstore-operator ──proxy: count writes, kill───▶ API server ◀── controllers (real)
 //!          │                                             ▲
 //!          └──admin calls, mutual TLS──▶ members ◀── site: nodes and Raft of the model world
 //! ```
 //!
-//! The model in `tests/model/world` takes the place of kubelets and members, and its referee checks what the
-//! real process does. Every story must end on the real API server as it ends in the model.
+//! The model in `tests/model/world` takes the place of kubelets and members, and its invariants check what the real
+//! process does. Every case must end on the real API server as it ends in the model.
 
 mod benchmark;
 mod control_plane;
@@ -30,7 +30,7 @@ use anyhow::{Result, anyhow};
 use clap::{Parser, ValueEnum};
 use control_plane::ControlPlane;
 use crashes::Crashes;
-use process::Program;
+use process::Binary;
 use stage::Stage;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -38,18 +38,18 @@ use tokio::signal::unix::{SignalKind, signal};
 struct Arguments {
     /// The parts to run. Default: all.
     parts: Vec<Part>,
-    /// Folder that holds the programs of Kubernetes.
+    /// Directory that holds the Kubernetes binaries.
     #[arg(long)]
     kubernetes: PathBuf,
-    /// Program of the operator.
+    /// Path of the operator binary.
     #[arg(long)]
     operator: PathBuf,
     /// Number of clusters for the figures.
     #[arg(long, default_value_t = 50)]
     clusters: usize,
-    /// Name of the only story to run with crashes, like `create-3`. Default: all.
-    #[arg(long)]
-    story: Option<String>,
+    /// Name of the only case to run with crashes, like `create-3`. Default: all.
+    #[arg(long, alias = "story")]
+    case: Option<String>,
     /// Number of crash runs at the same time.
     #[arg(long, default_value_t = 8)]
     jobs: usize,
@@ -80,20 +80,20 @@ async fn main() -> Result<()> {
 async fn run(plane: &ControlPlane, arguments: &Arguments) -> Result<()> {
     let wants = |part| arguments.parts.is_empty() || arguments.parts.contains(&part);
     let stage = Stage::open(plane.client.clone()).await?;
-    let program = Program {
+    let binary = Binary {
         file: arguments.operator.clone(),
-        folder: plane.folder().to_owned(),
+        dir: plane.dir().to_owned(),
     };
     if wants(Part::Figures) {
-        benchmark::measure(plane, &program, arguments.clusters).await?;
+        benchmark::measure(plane, &binary, arguments.clusters).await?;
     }
     if wants(Part::Crashes) {
         let crashes = Crashes {
             stage,
-            program,
+            binary,
             jobs: arguments.jobs,
         };
-        crashes.run(arguments.story.as_deref()).await?;
+        crashes.run(arguments.case.as_deref()).await?;
     }
     Ok(())
 }

@@ -32,12 +32,12 @@ use tonic::{Request, Response, Status};
 use crate::effects::Effects;
 use crate::site::{ADDRESS, Site};
 use crate::stage::Stage;
-use crate::world::{Refused, World};
+use crate::world::{Rejected, World};
 
 /// Longest time between two status messages, as in real members.
 const STATUS_EVERY: Duration = Duration::from_secs(5);
 
-pub async fn listen(stage: Arc<Stage>) -> Result<()> {
+pub async fn sync_streams(stage: Arc<Stage>) -> Result<()> {
     let listener = TcpListener::bind((ADDRESS, ADMIN_PORT)).await;
     let listener = listener.with_context(|| format!("listen on {ADDRESS}:{ADMIN_PORT}"))?;
     tokio::spawn(async move {
@@ -57,10 +57,10 @@ async fn serve(stage: &Stage, socket: TcpStream) -> Result<()> {
     socket.set_nodelay(true)?;
     let hello = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
     let name = hello.client_hello().server_name().map(str::to_owned);
-    let seat = stage.seat(&name.context("no server name")?)?;
-    let config = certificate(&stage.client, &seat.site, seat.member).await?;
+    let simulated = stage.simulated(&name.context("no server name")?)?;
+    let config = certificate(&stage.client, &simulated.site, simulated.member).await?;
     let stream = hello.into_stream(config).await?;
-    let router = tonic::service::Routes::new(AdminServer::new(seat)).into_axum_router();
+    let router = tonic::service::Routes::new(AdminServer::new(simulated)).into_axum_router();
     Builder::new(TokioExecutor::new())
         .http2_only()
         .serve_connection(TokioIo::new(stream), TowerToHyperService::new(router))
@@ -88,13 +88,13 @@ async fn certificate(client: &Client, site: &Site, member: MemberId) -> Result<A
 }
 
 /// One simulated member, as the operator reaches it.
-pub struct Seat {
+pub struct SimulatedMember {
     pub site: Arc<Site>,
     pub member: MemberId,
     pub effects: Option<Arc<Effects>>,
 }
 
-impl Seat {
+impl SimulatedMember {
     async fn act(&self, action: Action) -> Result<(), Status> {
         let effect = action.to_string();
         let done = self.site.act(action).await;
@@ -104,11 +104,11 @@ impl Seat {
     async fn answer<T>(
         &self,
         effect: String,
-        done: Result<Result<(T, bool), Refused>>,
+        done: Result<Result<(T, bool), Rejected>>,
     ) -> Result<T, Status> {
         let (answer, is_new) = match done {
             Ok(Ok(done)) => done,
-            Ok(Err(Refused(why))) => return Err(Status::aborted(why)),
+            Ok(Err(Rejected(why))) => return Err(Status::aborted(why)),
             Err(error) => return Err(Status::unavailable(format!("{error:#}"))),
         };
         // A repeated call has no effect, so it is not recorded.
@@ -123,7 +123,7 @@ type Answer<T> = Result<Response<T>, Status>;
 type Messages<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 #[tonic::async_trait]
-impl Admin for Seat {
+impl Admin for SimulatedMember {
     type WatchStatusStream = Messages<v1::MemberStatus>;
     type BackupStream = Messages<v1::BackupProgress>;
     type ShipLogStream = Messages<v1::LogShipped>;
@@ -225,7 +225,7 @@ impl Admin for Seat {
             Some(known) if known == leader => {
                 Ok(world.raft.reserve(&request.operation_id, request.count))
             }
-            _ => Err(Refused("another one leads")),
+            _ => Err(Rejected("another one leads")),
         };
         let done = self.site.call(reserve).await;
         let members = self.answer(action.to_string(), done).await?;
@@ -267,7 +267,7 @@ impl Admin for Seat {
         Ok(Response::new(v1::SetFencedResponse {}))
     }
 
-    /// These members are of a version without rules of access.
+    /// These members are of a version without access rules.
     async fn set_access(&self, _: Request<v1::SetAccessRequest>) -> Answer<v1::SetAccessResponse> {
         Err(Status::unimplemented("SetAccess"))
     }
@@ -355,7 +355,9 @@ fn status(report: &Report) -> v1::MemberStatus {
 }
 
 fn raft(raft: &Raft) -> v1::RaftStatus {
-    let last = raft.reach.map_or(LogId::default(), |reach| reach.last);
+    let last = raft
+        .position
+        .map_or(LogId::default(), |position| position.last);
     v1::RaftStatus {
         term: raft.term,
         leader_id: raft.leader.map_or(0, |leader| leader.0),
@@ -363,7 +365,7 @@ fn raft(raft: &Raft) -> v1::RaftStatus {
         membership: Some(membership(raft)),
         last_log_term: last.term,
         last_log_index: last.index,
-        committed_index: raft.reach.map_or(0, |reach| reach.committed_index),
+        committed_index: raft.position.map_or(0, |position| position.committed_index),
         peers: raft
             .peers
             .iter()

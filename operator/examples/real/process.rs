@@ -7,11 +7,11 @@ use std::process::Stdio;
 use anyhow::{Context, Result};
 use tokio::process::{Child, Command};
 
-/// The operator's program, and the folder for its files.
-pub struct Program {
+/// The operator's binary, and the directory for its files.
+pub struct Binary {
     pub file: PathBuf,
-    /// Folder for logs and kubeconfigs.
-    pub folder: PathBuf,
+    /// Directory for logs and kubeconfigs.
+    pub dir: PathBuf,
 }
 
 /// The settings of one process.
@@ -26,7 +26,7 @@ pub struct Settings<'a> {
     pub metrics_port: u16,
 }
 
-impl Program {
+impl Binary {
     pub fn start(&self, settings: &Settings<'_>) -> Result<Child> {
         let log = OpenOptions::new()
             .create(true)
@@ -59,6 +59,6 @@ impl Program {
     }
 
     pub fn log(&self, name: &str) -> PathBuf {
-        self.folder.join(format!("{name}.log"))
+        self.dir.join(format!("{name}.log"))
     }
 }

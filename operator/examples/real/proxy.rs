@@ -28,8 +28,7 @@ pub async fn open(client: Client, effects: Arc<Effects>) -> Result<String> {
     Ok(address)
 }
 
-/// Forwards one request in its own task, so that it is completed even if the operator no longer waits for the
-/// answer.
+/// Forwards one request in its own task, so that it is completed even if the operator no longer waits for the response.
 async fn forward(
     State((client, effects)): State<(Client, Arc<Effects>)>,
     request: Request,

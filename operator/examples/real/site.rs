@@ -2,8 +2,8 @@
 //! server.
 //!
 //! ```text
-//!  event ─▶ look: pods, claims, budget ─▶ World::run_nodes ─▶ bind, start, end pods
-//!  admin call ─▶ look ─▶ World::effect, with its referee ─▶ status streams
+//!  event ─▶ look: pods, PVCs, budget ─▶ World::run_nodes ─▶ bind, start, end pods
+//!  admin call ─▶ look ─▶ World::effect, with its checks ─▶ status streams
 //! ```
 
 use operator::actions::Action;
@@ -18,11 +18,11 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::{Api, Client};
 use operator::observe::objects;
-use operator::world::{Life, Observed, PodPhase, Report};
+use operator::world::{Lifecycle, Observed, PodPhase, Report};
 use serde_json::{Value, json};
 use tokio::sync::{Notify, watch};
 
-use crate::world::{Disk, NODES, Refused, World};
+use crate::world::{Disk, NODES, Rejected, World};
 
 /// The address of every pod. The server name in the TLS handshake tells the members apart.
 pub const ADDRESS: &str = "127.74.1.1";
@@ -79,11 +79,11 @@ impl Site {
         reports.remove(&member)?.report.map(|report| *report)
     }
 
-    /// Runs an admin call on the current state. Returns its answer, and whether it has changed anything.
+    /// Runs an admin call on the current state. Returns its response, and whether it has changed anything.
     pub async fn call<T>(
         &self,
-        call: impl FnOnce(&mut World) -> Result<T, Refused>,
-    ) -> anyhow::Result<Result<(T, bool), Refused>> {
+        call: impl FnOnce(&mut World) -> Result<T, Rejected>,
+    ) -> anyhow::Result<Result<(T, bool), Rejected>> {
         let _alone = self.turn.lock().await;
         let is_there = self.look().await?;
         let answer = match is_there {
@@ -93,7 +93,7 @@ impl Site {
                 let answer = call(&mut world);
                 answer.map(|answer| (answer, before != (world.raft.clone(), world.disks.clone())))
             }
-            false => Err(Refused("the cluster is gone")),
+            false => Err(Rejected("the cluster is gone")),
         };
         self.changes.send_replace(());
         self.wake();
@@ -101,7 +101,7 @@ impl Site {
     }
 
     /// Runs an admin call that the model knows as an action of the operator.
-    pub async fn act(&self, action: Action) -> anyhow::Result<Result<((), bool), Refused>> {
+    pub async fn act(&self, action: Action) -> anyhow::Result<Result<((), bool), Rejected>> {
         self.call(|world| {
             let seen = (world.cluster.clone().expect("seen"), Observed::default());
             world.effect(&seen, &action)
@@ -109,8 +109,7 @@ impl Site {
         .await
     }
 
-    /// Returns the model world. Panics once the referee has found a violation, because its own panic poisons
-    /// the lock.
+    /// Returns the model world. Panics once an invariant is violated, because its own panic poisons the lock.
     fn world(&self) -> MutexGuard<'_, World> {
         self.world.lock().expect("the referee found nothing wrong")
     }
@@ -215,7 +214,7 @@ impl Site {
         before: &operator::world::Pod,
         pod: &operator::world::Pod,
     ) -> kube::Result<()> {
-        if pod.life == Life::Deleting {
+        if pod.lifecycle == Lifecycle::Deleting {
             let now = DeleteParams {
                 grace_period_seconds: Some(0),
                 preconditions: Some(Preconditions {

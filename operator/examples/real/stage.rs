@@ -17,7 +17,7 @@ use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 
 use crate::effects::Effects;
-use crate::members::{self, Seat};
+use crate::members::{self, SimulatedMember};
 use crate::site::Site;
 
 type Key = (String, String);
@@ -40,7 +40,7 @@ impl Stage {
         tokio::spawn(stage.clone().watch::<Pod>());
         tokio::spawn(stage.clone().watch::<PersistentVolumeClaim>());
         tokio::spawn(stage.clone().watch::<PodDisruptionBudget>());
-        members::listen(stage.clone()).await?;
+        members::sync_streams(stage.clone()).await?;
         Ok(stage)
     }
 
@@ -56,7 +56,7 @@ impl Stage {
     }
 
     /// Returns the member with this TLS server name, like `m1.i1.<cluster id>.taskstore`.
-    pub fn seat(&self, server_name: &str) -> Result<Seat> {
+    pub fn simulated(&self, server_name: &str) -> Result<SimulatedMember> {
         let unknown = || format!("{server_name} is nobody's");
         let mut parts = server_name.split('.');
         let mut number = |letter| parts.next()?.strip_prefix(letter)?.parse::<u32>().ok();
@@ -71,7 +71,7 @@ impl Stage {
             .find(|site| site.cluster_id() == Some(cluster_id));
         let site = site.with_context(unknown)?.clone();
         let effects = lock(&self.counted).get(&site.namespace).cloned();
-        Ok(Seat {
+        Ok(SimulatedMember {
             site,
             member,
             effects,

@@ -8,113 +8,119 @@ use crds::restore::RestorePhase;
 use crds::{MemberId, TaskStoreRestoreStatus};
 use jiff::Timestamp;
 
-use super::info::Row;
+use super::info::ActionInfo;
 use crate::described_enum::described_enum;
-use crate::world::backups::Ask;
-use crate::world::short;
+use crate::world::backups::Assignment;
+use crate::world::short_id;
 
 described_enum! {
     #[derive(Clone, Debug, PartialEq)]
-    BackupAction, row -> Row {
+    BackupAction, info -> ActionInfo {
         /// Checks that a member can write to the destination.
-        CheckDestination(ask: Ask) => Row::new("CheckDestination",
-            format!("check backup destination from {}", short(ask.member)), "the check leaves no objects behind")
-            .no_news().order();
+        CheckDestination(assignment: Assignment) => ActionInfo::new("CheckDestination",
+            format!("check backup destination from {}", short_id(assignment.member)), "the check leaves no objects behind")
+            .no_event().tracked_in_memory();
 
         /// Creates a TaskStoreBackup for a scheduled or safety backup.
-        Create { name: String } => Row::new("CreateBackup", format!("create backup {name}"),
+        Create { name: String } => ActionInfo::new("CreateBackup", format!("create backup {name}"),
             "backup names are deterministic, and an extra backup is harmless");
 
         /// Has a member write the backup, unless the bucket already contains it.
-        Order {
-            ask: Ask,
+        Write {
+            assignment: Assignment,
             name: String,
             /// Name and checksum of the previous backup.
             previous: Option<(String, String)>
-        } => Row::new("OrderBackup", format!("start backup {name} on {}", short(ask.member)),
-            "backups are atomic and idempotent by name").no_news().order();
+        } => ActionInfo::new("OrderBackup", format!("start backup {name} on {}", short_id(assignment.member)),
+            "backups are atomic and idempotent by name").no_event().tracked_in_memory();
 
-        Note { name: String, version: String, status: Box<TaskStoreBackupStatus> } => noted_backup(name, status);
+        UpdateStatus { name: String, version: String, status: Box<TaskStoreBackupStatus> } => backup_status_update(name, status);
 
         /// Applies the retention policy, sparing `in_use`.
-        Prune(ask: Ask, in_use: BTreeSet<String>) => {
+        Prune(assignment: Assignment, in_use: BTreeSet<String>) => {
             let but = if in_use.is_empty() { String::new() } else { format!(" except {in_use:?}") };
-            Row::new("PruneBackups", format!("prune backups from {}{but}", short(ask.member)),
-                "the spec was rechecked; the newest backup and those in use by a restore are kept").no_news().order()
+            ActionInfo::new("PruneBackups", format!("prune backups from {}{but}", short_id(assignment.member)),
+                "the spec was rechecked; the newest backup and those in use by a restore are kept").no_event().tracked_in_memory()
         };
 
-        NoteRestore { name: String, version: String, status: Box<TaskStoreRestoreStatus> } => {
+        UpdateRestoreStatus { name: String, version: String, status: Box<TaskStoreRestoreStatus> } => {
             let kind = match status.phase {
                 RestorePhase::Completed => "CompleteRestore",
                 RestorePhase::Failed => "FailRestore",
                 _ => "NoteRestore",
             };
-            let words = format!("mark restore {name} {:?}", status.phase);
-            noted(kind, words, &status.message, status.phase.is_final(), status.phase == RestorePhase::Failed)
+            let message = format!("mark restore {name} {:?}", status.phase);
+            status_update(kind, message, &status.message, status.phase.is_final(), status.phase == RestorePhase::Failed)
         };
 
         /// Deletes the object of a backup that is no longer in the bucket.
-        Delete { name: String, uid: String } => Row::new("DeleteBackup", format!("delete backup {name}"),
+        Delete { name: String, uid: String } => ActionInfo::new("DeleteBackup", format!("delete backup {name}"),
             "it has no data in the bucket; deleted by UID");
 
-        CreateDrill {
-            about: String,
+        CreateRestoreTest {
+            location: String,
             lineage: Lineage,
             /// How far the log is known to have been shipped.
             shipped_to: Option<Timestamp>
-        } => Row::new("CreateDrill", "start restore test", "it only reads the bucket and contacts no member");
+        } => ActionInfo::new("CreateDrill", "start restore test", "it only reads the bucket and contacts no member");
 
-        DeleteDrill { uid: String } =>
-            Row::new("DeleteDrill", "delete restore test pod", "it keeps no data; deleted by UID");
+        DeleteRestoreTest { uid: String } =>
+            ActionInfo::new("DeleteDrill", "delete restore test pod", "it keeps no data; deleted by UID");
 
         /// Starts log shipping on one member and stops it on all others.
         Ship {
-            ask: Ask,
+            assignment: Assignment,
             /// The previous shipper, if this operator knows it.
             instead_of: Option<MemberId>
         } => {
-            let before = instead_of.map_or(String::new(), |before| format!(" instead of {}", short(before)));
-            Row::new("ShipLog", format!("ship log from {}{before}", short(ask.member)),
-                "log shipping is idempotent, even from two members at once").order()
+            let before = instead_of.map_or(String::new(), |before| format!(" instead of {}", short_id(before)));
+            ActionInfo::new("ShipLog", format!("ship log from {}{before}", short_id(assignment.member)),
+                "log shipping is idempotent, even from two members at once").tracked_in_memory()
         };
 
-        StopShipping(ask: Ask) => Row::new("StopShipping",
-            format!("stop shipping log from {}", short(ask.member)), "the spec was rechecked").order();
+        StopShipping(assignment: Assignment) => ActionInfo::new("StopShipping",
+            format!("stop shipping log from {}", short_id(assignment.member)), "the spec was rechecked").tracked_in_memory();
     }
 }
 
-fn noted_backup(name: &str, status: &TaskStoreBackupStatus) -> Row {
+fn backup_status_update(name: &str, status: &TaskStoreBackupStatus) -> ActionInfo {
     let kind = match status.phase {
         BackupPhase::Completed if status.verified_at.is_some() => "VerifyBackup",
         BackupPhase::Completed => "CompleteBackup",
         BackupPhase::Failed => "FailBackup",
         _ => "NoteBackup",
     };
-    let mut words = format!("mark backup {name} {:?}", status.phase);
+    let mut message = format!("mark backup {name} {:?}", status.phase);
     if let Some(percent) = status.progress_percent {
-        words += &format!(" {percent}%");
+        message += &format!(" {percent}%");
     }
     if status.verified_at.is_some() {
-        words += ", verified by a restore test";
+        message += ", verified by a restore test";
     }
     let warns = status.phase == BackupPhase::Failed;
-    noted(kind, words, &status.message, status.phase.is_final(), warns)
+    status_update(
+        kind,
+        message,
+        &status.message,
+        status.phase.is_final(),
+        warns,
+    )
 }
 
 /// Describes a status update. Only a final phase produces an Event.
-fn noted(
+fn status_update(
     kind: &'static str,
-    words: String,
+    message: String,
     why: &Option<String>,
-    is_news: bool,
+    emits_event: bool,
     warns: bool,
-) -> Row {
-    let told = why.iter().map(|message| format!(": {message}"));
-    let words = words + &told.collect::<String>();
+) -> ActionInfo {
+    let detail = why.iter().map(|message| format!(": {message}"));
+    let message = message + &detail.collect::<String>();
     let safe = "the update is conditional on the resourceVersion";
-    Row {
-        is_news,
+    ActionInfo {
+        emits_event,
         warns,
-        ..Row::new(kind, words, safe)
+        ..ActionInfo::new(kind, message, safe)
     }
 }

@@ -3,17 +3,17 @@
 use crds::MemberId;
 use crds::status::RotationStep;
 
-use super::info::Row;
+use super::info::ActionInfo;
 use crate::described_enum::described_enum;
-use crate::world::short;
+use crate::world::short_id;
 
-const ENSURED: &str =
+const IDEMPOTENT: &str =
     "an existing Secret is reused, and updates are conditional on the resourceVersion";
 
 described_enum! {
     #[derive(Clone, Debug, PartialEq)]
-    CertificateAction, row -> Row {
-        EnsureAuthority => Row::new("EnsureAuthority", "ensure certificate authority", ENSURED).no_news();
+    CertificateAction, info -> ActionInfo {
+        EnsureAuthority => ActionInfo::new("EnsureAuthority", "ensure certificate authority", IDEMPOTENT).no_event();
 
         /// Advances the CA rotation by one step.
         RotateAuthority {
@@ -22,23 +22,23 @@ described_enum! {
             /// `None` for the last step, which removes the old CA.
             to: Option<RotationStep>
         } => {
-            let words = match to {
+            let message = match to {
                 Some(RotationStep::OldSigns) => "add the new CA to the trust bundle",
                 Some(RotationStep::NewSigns) => "start signing with the new CA",
                 None => "remove the old CA from the trust bundle",
             };
-            Row::new("RotateAuthority", words,
+            ActionInfo::new("RotateAuthority", message,
                 "all members trust the signing CA before and after this step, and a concurrent rotation causes a \
                  conflict")
         };
 
-        EnsureClient => Row::new("EnsureClientCertificate", "ensure client certificate", ENSURED).no_news();
+        EnsureClient => ActionInfo::new("EnsureClientCertificate", "ensure client certificate", IDEMPOTENT).no_event();
 
-        Ensure(member: MemberId) => Row::new("EnsureCertificate",
-            format!("ensure certificate of {}", short(*member)), ENSURED).no_news();
+        Ensure(member: MemberId) => ActionInfo::new("EnsureCertificate",
+            format!("ensure certificate of {}", short_id(*member)), IDEMPOTENT).no_event();
 
-        Delete(member: MemberId) => Row::new("DeleteCertificate",
-            format!("delete certificate of {}", short(*member)),
+        Delete(member: MemberId) => ActionInfo::new("DeleteCertificate",
+            format!("delete certificate of {}", short_id(*member)),
             "the member's volume is retired, so it will not start again");
     }
 }

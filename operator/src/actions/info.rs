@@ -11,49 +11,49 @@ pub enum Recheck {
     /// The PDB allows a change to these voters.
     Voters(BTreeSet<MemberId>),
     /// The quorum tolerates this voter going down.
-    Spared(MemberId, BTreeSet<MemberId>),
+    VoterDown(MemberId, BTreeSet<MemberId>),
     /// No pod of an incarnation older than `new` is left. The user may waive this for any member but `source`.
     EarlierPodsGone { source: MemberId, new: MemberId },
 }
 
 #[derive(Default)]
-pub struct Row {
+pub struct ActionInfo {
     /// The Event reason and metric label. Users match on it, so it must not change.
     pub kind: &'static str,
-    pub words: String,
+    pub message: String,
     /// Why the action can do no harm, even when planned twice, late, or by a second operator.
-    pub is_safe_because: &'static str,
+    pub safety: &'static str,
     pub rechecks: Vec<Recheck>,
-    pub is_news: bool,
+    pub emits_event: bool,
     pub warns: bool,
     /// The action repairs a member or its objects, so the cluster is not settled while it is planned.
     pub heals: bool,
     /// The reconcile continues if the API server rejects the action. A quota or policy may keep rejecting it, and that
     /// must not block healing or scaling in.
-    pub may_wait: bool,
+    pub is_optional: bool,
     /// Only the operator's memory knows whether this was already sent.
-    pub is_order: bool,
+    pub is_tracked_in_memory: bool,
 }
 
-impl Row {
-    pub fn new(kind: &'static str, words: impl Into<String>, safe: &'static str) -> Self {
+impl ActionInfo {
+    pub fn new(kind: &'static str, message: impl Into<String>, safe: &'static str) -> Self {
         Self {
             kind,
-            words: words.into(),
-            is_safe_because: safe,
-            is_news: true,
+            message: message.into(),
+            safety: safe,
+            emits_event: true,
             ..Self::default()
         }
     }
 
-    pub fn after(mut self, rechecks: impl IntoIterator<Item = Recheck>) -> Self {
+    pub fn recheck_first(mut self, rechecks: impl IntoIterator<Item = Recheck>) -> Self {
         self.rechecks.extend(rechecks);
         self
     }
 
     /// For checks that rarely change anything, and requests whose result a later action reports.
-    pub fn no_news(mut self) -> Self {
-        self.is_news = false;
+    pub fn no_event(mut self) -> Self {
+        self.emits_event = false;
         self
     }
 
@@ -62,13 +62,13 @@ impl Row {
         self
     }
 
-    pub fn may_wait(mut self) -> Self {
-        self.may_wait = true;
+    pub fn optional(mut self) -> Self {
+        self.is_optional = true;
         self
     }
 
-    pub fn order(mut self) -> Self {
-        self.is_order = true;
+    pub fn tracked_in_memory(mut self) -> Self {
+        self.is_tracked_in_memory = true;
         self
     }
 }

@@ -5,56 +5,56 @@ use std::collections::BTreeSet;
 use crds::MemberId;
 use crds::status::Survivor;
 
-use super::info::{Recheck, Row};
+use super::info::{ActionInfo, Recheck};
 use crate::described_enum::described_enum;
-use crate::world::{Guard, list, short};
+use crate::world::{Guard, list, short_id};
 
-const OF_LEARNERS: &str =
+const LEARNERS_ONLY: &str =
     "learners do not vote, and the change is rejected if the membership has changed";
 
 described_enum! {
     #[derive(Clone, Debug, PartialEq)]
-    MemberAction, row -> Row {
+    MemberAction, info -> ActionInfo {
         /// Rechecks the survivors of a quorum loss.
         ConfirmLoss(survivors: Vec<Survivor>) => {
             let ids = survivors.iter().map(|survivor| &survivor.id);
-            Row::new("ConfirmLoss", format!("confirm that the only survivors are {}", list(ids)), "the check is read-only")
+            ActionInfo::new("ConfirmLoss", format!("confirm that the only survivors are {}", list(ids)), "the check is read-only")
         };
 
-        Format { member: MemberId, volume_uid: String } => Row::new("Format", format!("format {}", short(*member)),
-            "the member only formats an empty directory, and only if its identity matches").no_news();
+        Format { member: MemberId, volume_uid: String } => ActionInfo::new("Format", format!("format {}", short_id(*member)),
+            "the member only formats an empty directory, and only if its identity matches").no_event();
 
-        Initialize { on: MemberId, voters: Vec<MemberId> } => Row::new("Initialize",
-            format!("initialize on {} with {}", short(*on), list(voters)),
+        Initialize { on: MemberId, voters: Vec<MemberId> } => ActionInfo::new("Initialize",
+            format!("initialize on {} with {}", short_id(*on), list(voters)),
             "every attempt uses the same recorded voters, and only empty formatted disks accept it");
 
-        Reserve { leader: MemberId, count: u32 } => Row::new("ReserveMembers",
-            format!("reserve {count} members at {}", short(*leader)), "the reservation is idempotent per operation");
+        Reserve { leader: MemberId, count: u32 } => ActionInfo::new("ReserveMembers",
+            format!("reserve {count} members at {}", short_id(*leader)), "the reservation is idempotent per operation");
 
-        AddLearners(guard: Guard, members: Vec<MemberId>) => Row::new("AddLearners",
-            format!("add learners {} at {}", list(members), at(guard)), OF_LEARNERS);
+        AddLearners(guard: Guard, members: Vec<MemberId>) => ActionInfo::new("AddLearners",
+            format!("add learners {} at {}", list(members), at(guard)), LEARNERS_ONLY);
 
-        RemoveLearners(guard: Guard, members: Vec<MemberId>) => Row::new("RemoveLearners",
-            format!("remove learners {} at {}", list(members), at(guard)), OF_LEARNERS);
+        RemoveLearners(guard: Guard, members: Vec<MemberId>) => ActionInfo::new("RemoveLearners",
+            format!("remove learners {} at {}", list(members), at(guard)), LEARNERS_ONLY);
 
-        SetVoters(guard: Guard, voters: BTreeSet<MemberId>) => Row::new("SetVoters",
+        SetVoters(guard: Guard, voters: BTreeSet<MemberId>) => ActionInfo::new("SetVoters",
             format!("set voters {} at {}", list(voters), at(guard)),
             "it is one joint consensus change while the PDB blocks evictions, rejected if the membership or term has \
              changed")
-            .after([Recheck::Voters(voters.clone())]);
+            .recheck_first([Recheck::Voters(voters.clone())]);
 
-        TransferLeader(guard: Guard, to: MemberId) => Row::new("TransferLeader",
-            format!("transfer leadership from {} to {}", short(guard.leader), short(*to)),
+        TransferLeader(guard: Guard, to: MemberId) => ActionInfo::new("TransferLeader",
+            format!("transfer leadership from {} to {}", short_id(guard.leader), short_id(*to)),
             "it is a normal Raft election, rejected if the term has changed");
 
         SetFenced { member: MemberId, fenced: bool } => match fenced {
-            true => Row::new("SetFenced", format!("fence {}", short(*member)),
+            true => ActionInfo::new("SetFenced", format!("fence {}", short_id(*member)),
                 "it remains a voter, another voter can lead, and the spec was rechecked"),
-            false => Row::new("SetFenced", format!("unfence {}", short(*member)), "the spec was rechecked"),
+            false => ActionInfo::new("SetFenced", format!("unfence {}", short_id(*member)), "the spec was rechecked"),
         }.heals();
 
-        RaiseFeatureLevel { leader: MemberId, level: u32 } => Row::new("RaiseFeatureLevel",
-            format!("raise feature level to {level} at {}", short(*leader)),
+        RaiseFeatureLevel { leader: MemberId, level: u32 } => ActionInfo::new("RaiseFeatureLevel",
+            format!("raise feature level to {level} at {}", short_id(*leader)),
             "the leader rejects it unless every member supports the level, and the spec was rechecked");
 
         /// Sends the access rules: to each founder before initialization, and to the leader afterwards.
@@ -63,12 +63,12 @@ described_enum! {
             /// Hash of the rules. `None` disables authorization.
             rules: Option<String>
         } => {
-            let words = match rules {
+            let message = match rules {
                 Some(_) => "apply access rules",
                 None => "disable authorization",
             };
-            Row::new("SetAccess", format!("{words} on {}", short(*member)),
-                "the spec was rechecked, and a store that rejects the rules keeps its previous ones").order()
+            ActionInfo::new("SetAccess", format!("{message} on {}", short_id(*member)),
+                "the spec was rechecked, and a store that rejects the rules keeps its previous ones").tracked_in_memory()
         };
     }
 }

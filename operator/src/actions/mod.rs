@@ -13,10 +13,10 @@ use std::fmt;
 
 pub use backups::BackupAction;
 pub use certificates::CertificateAction;
-pub use info::{Recheck, Row};
+pub use info::{ActionInfo, Recheck};
 pub use members::MemberAction;
-pub use objects::{Fixture, ObjectAction, Owned};
-pub use pods::{Cost, PodAction, PodEnd};
+pub use objects::{ObjectAction, Owned, SupportObject};
+pub use pods::{DeleteReason, Disruption, PodAction};
 pub use volumes::VolumeAction;
 
 macro_rules! actions {
@@ -33,9 +33,9 @@ macro_rules! actions {
         })*
 
         impl Action {
-            pub fn row(&self) -> Row {
+            pub fn info(&self) -> ActionInfo {
                 match self {
-                    $(Self::$kind(action) => action.row(),)*
+                    $(Self::$kind(action) => action.info(),)*
                 }
             }
         }
@@ -53,6 +53,6 @@ actions! {
 
 impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.row().words)
+        f.write_str(&self.info().message)
     }
 }

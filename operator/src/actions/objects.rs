@@ -2,19 +2,19 @@
 
 use crds::names;
 
-use super::info::Row;
+use super::info::ActionInfo;
 use crate::described_enum::described_enum;
 use crate::world::Owner;
 
 /// A stateless object that every cluster has exactly one of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fixture {
+pub enum SupportObject {
     ServiceAccount,
     PeerService,
     ClientService,
 }
 
-impl Fixture {
+impl SupportObject {
     pub fn name(self, cluster: &str) -> String {
         match self {
             Self::ServiceAccount => names::service_account(cluster),
@@ -29,7 +29,7 @@ impl Fixture {
 pub enum Owned {
     Volume,
     Pod,
-    Fixture(Fixture),
+    SupportObject(SupportObject),
 }
 
 const CREATED: &str = "creating an existing object has no effect";
@@ -37,27 +37,27 @@ const PATCHED: &str = "the patch is conditional on the resourceVersion";
 
 described_enum! {
     #[derive(Clone, Debug, PartialEq)]
-    ObjectAction, row -> Row {
-        Create(fixture: Fixture) =>
-            Row::new("CreateFixture", format!("create {fixture:?}"), CREATED).heals().may_wait();
+    ObjectAction, info -> ActionInfo {
+        Create(support_object: SupportObject) =>
+            ActionInfo::new("CreateFixture", format!("create {support_object:?}"), CREATED).heals().optional();
 
-        Repair { fixture: Fixture, version: String } =>
-            Row::new("RepairFixture", format!("repair {fixture:?}"), PATCHED).heals().may_wait();
+        Repair { support_object: SupportObject, version: String } =>
+            ActionInfo::new("RepairFixture", format!("repair {support_object:?}"), PATCHED).heals().optional();
 
         SetOwner { kind: Owned, name: String, version: String, owner: Owner } => {
             let owner = if *owner == Owner::Ours { "Cluster" } else { "Nobody" };
-            Row::new("SetOwner", format!("set owner of {name} to {owner}"), PATCHED).may_wait()
+            ActionInfo::new("SetOwner", format!("set owner of {name} to {owner}"), PATCHED).optional()
         };
 
         CreateBudget { min_available: u32 } =>
-            Row::new("CreateBudget", format!("create PDB minAvailable={min_available}"), CREATED);
+            ActionInfo::new("CreateBudget", format!("create PDB minAvailable={min_available}"), CREATED);
 
         /// Happens with every pod change, so it produces no Event.
         SetBudget { min_available: u32, version: String } =>
-            Row::new("SetBudget", format!("set PDB minAvailable={min_available}"),
-                "the update is conditional on the resourceVersion, and no operation has started since it was planned").no_news();
+            ActionInfo::new("SetBudget", format!("set PDB minAvailable={min_available}"),
+                "the update is conditional on the resourceVersion, and no operation has started since it was planned").no_event();
 
-        DeleteBudget { uid: String } => Row::new("DeleteBudget", "delete PDB",
+        DeleteBudget { uid: String } => ActionInfo::new("DeleteBudget", "delete PDB",
             "a single voter has no quorum to protect; deleted by UID");
     }
 }

@@ -4,27 +4,27 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crds::MemberId;
 
-use super::info::{Recheck, Row};
+use super::info::{ActionInfo, Recheck};
 use crate::described_enum::described_enum;
-use crate::world::{Seen, Start, short};
+use crate::world::{StartMode, VersionedRef, short_id};
 
-const UNHARMED: &str = "the member is not voting or serving; deleted by UID";
+const NOT_SERVING: &str = "the member is not voting or serving; deleted by UID";
 
 described_enum! {
     /// Why a pod is deleted.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    PodEnd, is_safe_because -> &'static str {
+    DeleteReason, safety -> &'static str {
         Ended => "the pod has already terminated; deleted by UID";
         Hibernated => "spec.hibernated was rechecked and the PVC is kept; deleted by UID";
         /// The pod was started to inspect its volume and has reported.
-        Inspected => UNHARMED;
+        Inspected => NOT_SERVING;
         /// The volume of the member is retired as well.
         Retired => "its member was removed from the committed membership; deleted by UID";
         QuorumLost => "the recovery was acknowledged and the survivors were rechecked; deleted by UID";
         /// The pod was started to rewrite or restore its volume and has finished.
-        Rewritten => UNHARMED;
+        Rewritten => NOT_SERVING;
         /// Its volume was dropped during bootstrap, or its restore was cancelled.
-        Cancelled => UNHARMED;
+        Cancelled => NOT_SERVING;
         InPlaceRestore =>
             "an in-place restore was requested, the restored data is ready, and the PVC is kept; deleted by UID";
     }
@@ -33,7 +33,7 @@ described_enum! {
 described_enum! {
     /// The effect of a pod change on the quorum.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    Cost, is_safe_because -> &'static str {
+    Disruption, safety -> &'static str {
         /// The member does not run, or it does not vote.
         Nothing => "no voter goes down, and the change is rejected if the pod has changed";
         /// One of these voters goes down.
@@ -43,11 +43,11 @@ described_enum! {
     }
 }
 
-impl Cost {
+impl Disruption {
     /// A single voter has no PDB and no peers to check.
-    fn recheck(&self, pod: &Seen) -> Option<Recheck> {
+    fn recheck(&self, pod: &VersionedRef) -> Option<Recheck> {
         match self {
-            Self::Vote { of } if of.len() > 1 => Some(Recheck::Spared(pod.member, of.clone())),
+            Self::Vote { of } if of.len() > 1 => Some(Recheck::VoterDown(pod.member, of.clone())),
             Self::Vote { .. } | Self::Nothing => None,
         }
     }
@@ -55,39 +55,39 @@ impl Cost {
 
 described_enum! {
     #[derive(Clone, Debug, PartialEq)]
-    PodAction, row -> Row {
-        Create { member: MemberId, volume_uid: String, start: Start, is_voter: bool } => {
+    PodAction, info -> ActionInfo {
+        Create { member: MemberId, volume_uid: String, start: StartMode, is_voter: bool } => {
             let role = if *is_voter { "voter" } else { "non-voter" };
             let source = match start {
-                Start::Rewrite { from } => Some(*from),
-                Start::RewriteAny => Some(*member),
-                Start::Serve | Start::Inspect | Start::Restore => None,
+                StartMode::Rewrite { from } => Some(*from),
+                StartMode::RewriteAny => Some(*member),
+                StartMode::Serve | StartMode::Inspect | StartMode::Restore => None,
             };
-            Row::new("CreatePod", format!("create pod of {} ({start:?}, {role})", short(*member)),
-                "its PVC was rechecked: same UID, not retired").heals().may_wait()
-                .after([Recheck::Volume(*member, volume_uid.clone())])
-                .after(source.map(|source| Recheck::EarlierPodsGone { source, new: *member }))
+            ActionInfo::new("CreatePod", format!("create pod of {} ({start:?}, {role})", short_id(*member)),
+                "its PVC was rechecked: same UID, not retired").heals().optional()
+                .recheck_first([Recheck::Volume(*member, volume_uid.clone())])
+                .recheck_first(source.map(|source| Recheck::EarlierPodsGone { source, new: *member }))
         };
 
-        MarkVoter(pod: Seen) => Row::new("MarkVoter", format!("label {} as voter", short(pod.member)),
+        MarkVoter(pod: VersionedRef) => ActionInfo::new("MarkVoter", format!("label {} as voter", short_id(pod.member)),
             "counting one more pod only makes the PDB stricter");
 
-        Delete(pod: Seen, why: PodEnd) => Row::new("DeletePod",
-            format!("delete pod of {} ({why:?})", short(pod.member)), why.is_safe_because()).heals();
+        Delete(pod: VersionedRef, why: DeleteReason) => ActionInfo::new("DeletePod",
+            format!("delete pod of {} ({why:?})", short_id(pod.member)), why.safety()).heals();
 
         /// Changes the image in place. Only the member's container restarts.
         SetImage {
-            pod: Seen,
+            pod: VersionedRef,
             image: String,
             /// ID of the container that will be replaced.
             replaces: Option<String>,
-            cost: Cost
-        } => Row::new("SetImage", format!("set image of {} to {image}", short(pod.member)), cost.is_safe_because())
-            .heals().may_wait().after(cost.recheck(pod));
+            disruption: Disruption
+        } => ActionInfo::new("SetImage", format!("set image of {} to {image}", short_id(pod.member)), disruption.safety())
+            .heals().optional().recheck_first(disruption.recheck(pod));
 
         /// Changes the images of app containers in place. The member keeps running.
         SetAppImages {
-            pod: Seen,
+            pod: VersionedRef,
             /// Images by container.
             images: BTreeMap<String, String>,
             /// IDs of the containers that will be replaced.
@@ -95,13 +95,13 @@ described_enum! {
         } => {
             let images = images.iter().map(|(container, image)| format!("{container} to {image}"));
             let images = images.collect::<Vec<_>>().join(", ");
-            Row::new("SetAppImages", format!("set app images of {}: {images}", short(pod.member)),
-                "the member keeps running, and the change is rejected if the pod has changed").heals().may_wait()
+            ActionInfo::new("SetAppImages", format!("set app images of {}: {images}", short_id(pod.member)),
+                "the member keeps running, and the change is rejected if the pod has changed").heals().optional()
         };
 
         /// Deletes an outdated pod, which is then recreated for the same member and volume.
-        Renew(pod: Seen, cost: Cost) => Row::new("RenewPod",
-            format!("delete pod of {} (Outdated)", short(pod.member)), cost.is_safe_because())
-            .heals().may_wait().after(cost.recheck(pod));
+        Renew(pod: VersionedRef, disruption: Disruption) => ActionInfo::new("RenewPod",
+            format!("delete pod of {} (Outdated)", short_id(pod.member)), disruption.safety())
+            .heals().optional().recheck_first(disruption.recheck(pod));
     }
 }

@@ -2,48 +2,48 @@
 
 use crds::MemberId;
 
-use super::info::{Recheck, Row};
+use super::info::{ActionInfo, Recheck};
 use crate::described_enum::described_enum;
-use crate::world::{Seen, short};
+use crate::world::{VersionedRef, short_id};
 
 described_enum! {
     #[derive(Clone, Debug, PartialEq)]
-    VolumeAction, row -> Row {
-        Create(member: MemberId) => Row::new("CreateVolume", format!("create PVC of {}", short(*member)),
-            "its member never had a volume and has not joined yet").heals().may_wait();
+    VolumeAction, info -> ActionInfo {
+        Create(member: MemberId) => ActionInfo::new("CreateVolume", format!("create PVC of {}", short_id(*member)),
+            "its member never had a volume and has not joined yet").heals().optional();
 
-        MarkFormatted(volume: Seen) => Row::new("MarkFormatted",
-            format!("mark PVC of {} formatted", short(volume.member)),
+        MarkFormatted(volume: VersionedRef) => ActionInfo::new("MarkFormatted",
+            format!("mark PVC of {} formatted", short_id(volume.member)),
             "the member reported that it formatted this volume");
 
         /// With `kept_for`, the first member of a new store, the PVC is retained whatever the spec says.
-        Retire(volume: Seen, kept_for: Option<MemberId>) => Row::new("RetireVolume",
-            format!("retire PVC of {}", short(volume.member)),
+        Retire(volume: VersionedRef, kept_for: Option<MemberId>) => ActionInfo::new("RetireVolume",
+            format!("retire PVC of {}", short_id(volume.member)),
             "its member is not part of the committed membership or of an operation")
-            .after(kept_for.map(|new| Recheck::EarlierPodsGone { source: new, new }));
+            .recheck_first(kept_for.map(|new| Recheck::EarlierPodsGone { source: new, new }));
 
-        Delete(volume: Seen) => Row::new("DeleteVolume", format!("delete PVC of {}", short(volume.member)),
+        Delete(volume: VersionedRef) => ActionInfo::new("DeleteVolume", format!("delete PVC of {}", short_id(volume.member)),
             "it was never used, or it is retired, its pod is gone and spec.storage.whenScaled is Delete");
 
         /// Deletes a founder's unbound or empty PVC before initialization.
-        GiveUp(volume: Seen) => Row::new("GiveUpVolume", format!("delete unused PVC of {}", short(volume.member)),
+        DeleteUnused(volume: VersionedRef) => ActionInfo::new("GiveUpVolume", format!("delete unused PVC of {}", short_id(volume.member)),
             "the store is not initialized yet, and the delete is rejected if the PVC has changed");
 
         /// `size` is a Kubernetes quantity. A rejection is remembered.
-        Grow(volume: Seen, size: String) => Row::new("GrowVolume",
-            format!("expand PVC of {} to {size}", short(volume.member)),
+        Expand(volume: VersionedRef, size: String) => ActionInfo::new("GrowVolume",
+            format!("expand PVC of {} to {size}", short_id(volume.member)),
             "volumes expand online, and the patch is conditional on the resourceVersion").heals();
 
         /// Labels a PVC from `spec.recovery.fromClaims` as this member's, so that the member can inspect it.
-        Take { claim: String, member: MemberId } => Row::new("TakeVolume",
-            format!("adopt PVC {claim} for {}", short(*member)),
+        Take { claim: String, member: MemberId } => ActionInfo::new("TakeVolume",
+            format!("adopt PVC {claim} for {}", short_id(*member)),
             "spec.recovery.fromClaims lists it and no other cluster uses it; the patch is conditional on the \
              resourceVersion").heals();
 
         /// Relabels the PVC of a former member for a member of a new incarnation.
-        Hand(volume: Seen, to: MemberId) => Row::new("HandVolume",
-            format!("reassign PVC of {} to {}", short(volume.member), short(*to)),
+        Reassign(volume: VersionedRef, to: MemberId) => ActionInfo::new("HandVolume",
+            format!("reassign PVC of {} to {}", short_id(volume.member), short_id(*to)),
             "no pod of the previous incarnation uses it, and the patch is conditional on the resourceVersion")
-            .after([Recheck::EarlierPodsGone { source: volume.member, new: *to }]);
+            .recheck_first([Recheck::EarlierPodsGone { source: volume.member, new: *to }]);
     }
 }

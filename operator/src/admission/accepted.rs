@@ -15,11 +15,11 @@ use crate::world::{Owner, cluster_name, uid};
 
 /// Does nothing if the stored spec is current.
 pub async fn keep(scope: &Scope<'_>) -> Result {
-    let (doing, wanted) = ("save accepted spec", accepted_spec(scope.cluster));
+    let (context, wanted) = ("save accepted spec", accepted_spec(scope.cluster));
     match read(&scope.ctx.client, scope.cluster).await? {
-        None => create(scope, doing, &wanted).await,
+        None => create(scope, context, &wanted).await,
         Some(found) if entry(&found, SPEC) == entry(&wanted, SPEC) => Ok(()),
-        Some(found) => replace(scope, doing, &found.metadata, wanted).await,
+        Some(found) => replace(scope, context, &found.metadata, wanted).await,
     }
 }
 

@@ -9,27 +9,28 @@ use kube::Client;
 use kube::api::PostParams;
 
 use crate::clients::objects::Namespace;
-use crate::error::{Result, is_refusal, kubernetes, reason};
+use crate::error::{Result, is_rejection, kubernetes, reason};
 use crate::observe::objects as seen;
 use crate::resources::pod::Identity;
 use crate::resources::{self, quota, rejected_field, spec_hash};
 use crate::world::{
-    Life, Pod as SeenPod, PodPhase, Start, cluster_name, identity, is_looked_after, recorded, uid,
+    Lifecycle, Pod as SeenPod, PodPhase, StartMode, cluster_name, identity, is_managed, recorded,
+    uid,
 };
 
 /// Each generation is checked once: it is skipped if this process has verified it or status shows it as accepted.
 /// Paused clusters are never checked.
-pub fn is_due(cluster: &TaskStoreCluster, proven_generation: Option<i64>) -> bool {
+pub fn is_due(cluster: &TaskStoreCluster, verified_generation: Option<i64>) -> bool {
     let (status, kind) = (recorded(cluster), ConditionType::Progressing);
-    let is_refused = message(&status.conditions, kind, Reason::InvalidSpec).is_some();
+    let is_rejected = message(&status.conditions, kind, Reason::InvalidSpec).is_some();
     let generation = cluster.metadata.generation;
-    let is_taken_up = status.observed_generation == generation && !is_refused;
-    let is_proven = proven_generation.is_some() && proven_generation == generation;
-    is_looked_after(cluster) && !is_taken_up && !is_proven
+    let is_accepted = status.observed_generation == generation && !is_rejected;
+    let is_verified = verified_generation.is_some() && verified_generation == generation;
+    is_managed(cluster) && !is_accepted && !is_verified
 }
 
 /// Returns the violation if the API server rejects this spec's pod. `kept` is the last accepted spec.
-pub async fn refused(
+pub async fn check(
     client: &Client,
     cluster: &TaskStoreCluster,
     kept: Option<&TaskStoreClusterSpec>,
@@ -50,50 +51,52 @@ pub async fn refused(
         let (field, message) = (field.into(), message.into());
         Ok(Some(Violation { field, message }))
     };
-    let pod = nobody(cluster, default_image);
+    let pod = placeholder(cluster, default_image);
     match dry_run(client, &pod).await? {
         Ok(made) if cluster.spec.template.is_some() && !has_sidecar(&made) => {
-            let words = "sidecar containers need Kubernetes 1.29 or later";
-            return violation("spec.template".into(), words.into());
+            let message = "sidecar containers need Kubernetes 1.29 or later";
+            return violation("spec.template".into(), message.into());
         }
         // A full quota is inconclusive, because the real pod replaces a running one.
-        Err(words) if !words.contains(quota::EXCEEDED) => {
-            let advice = resources::pod::advice(cluster, &words);
-            let field = rejected_field::field(cluster, &words).unwrap_or(suspects);
-            return violation(field, format!("{words}{advice}"));
+        Err(message) if !message.contains(quota::EXCEEDED) => {
+            let advice = resources::pod::advice(cluster, &message);
+            let field = rejected_field::find(cluster, &message).unwrap_or(suspects);
+            return violation(field, format!("{message}{advice}"));
         }
         Ok(_) | Err(_) => {}
     }
     let mut sizes = ["spec.resources", "spec.template"].into_iter();
     if let Some(field) = sizes.find(|field| changed.contains(*field))
         && identity(cluster).is_some_and(|identity| identity.initialized)
-        && let Some(words) = without_room(client, cluster, &pod).await?
+        && let Some(message) = quota_rejection(client, cluster, &pod).await?
     {
-        let words =
-            format!("the new pods exceed the quota, even after the old ones are deleted: {words}");
-        return violation(field.into(), words);
+        let message = format!(
+            "the new pods exceed the quota, even after the old ones are deleted: {message}"
+        );
+        return violation(field.into(), message);
     }
     Ok(None)
 }
 
 /// Returns the quota's message if it has no room for all members with this pod.
-async fn without_room(
+async fn quota_rejection(
     client: &Client,
     cluster: &TaskStoreCluster,
     pod: &Pod,
 ) -> Result<Option<String>> {
     // A limit on pod size may reject the combined pod. Then at least one member must fit.
     for count in [usize::try_from(cluster.spec.replicas).unwrap_or(1), 1] {
-        let Err(words) = dry_run(client, &quota::times(pod.clone(), count)).await? else {
+        let Err(message) = dry_run(client, &quota::times(pod.clone(), count)).await? else {
             break;
         };
-        if words.contains(quota::EXCEEDED) {
+        if message.contains(quota::EXCEEDED) {
             let pods = Namespace::of(client, cluster).listed::<Pod>(cluster_name(cluster));
             let mut pods = pods.await.map_err(kubernetes("list pods"))?;
-            let counts = |pod: SeenPod| pod.life == Life::Present && pod.phase != PodPhase::Ended;
+            let counts =
+                |pod: SeenPod| pod.lifecycle == Lifecycle::Present && pod.phase != PodPhase::Ended;
             pods.retain(|pod| seen::pod(pod, "").is_some_and(counts));
             pods.truncate(count);
-            return Ok(quota::is_too_much(&words, &pods).then_some(words));
+            return Ok(quota::is_too_much(&message, &pods).then_some(message));
         }
     }
     Ok(None)
@@ -106,8 +109,8 @@ async fn dry_run(client: &Client, pod: &Pod) -> Result<Result<Pod, String>> {
         ..PostParams::default()
     };
     match Namespace::of(client, pod).api().create(&how, pod).await {
-        Err(kube::Error::Api(answer)) if is_refusal(&answer) => {
-            Ok(Err(reason(&answer.message).to_owned()))
+        Err(kube::Error::Api(status)) if is_rejection(&status) => {
+            Ok(Err(reason(&status.message).to_owned()))
         }
         made => made.map(Ok).map_err(kubernetes("dry-run pod")),
     }
@@ -121,15 +124,15 @@ fn has_sidecar(made: &Pod) -> bool {
     member.is_some_and(resources::sidecar::is_sidecar)
 }
 
-fn nobody(cluster: &TaskStoreCluster, default_image: &str) -> Pod {
+fn placeholder(cluster: &TaskStoreCluster, default_image: &str) -> Pod {
     let identity = Identity {
         cluster_id: uid(cluster),
-        volume: &names::volume_claim(cluster_name(cluster), Identity::NOBODY.member),
-        ..Identity::NOBODY
+        volume: &names::volume_claim(cluster_name(cluster), Identity::PLACEHOLDER.member),
+        ..Identity::PLACEHOLDER
     };
     // The image is the real one, because a policy may check its registry.
     let image = resources::pod::image(cluster, default_image);
-    let mut pod = resources::pod::build(cluster, &identity, image, Start::Serve, false);
+    let mut pod = resources::pod::build(cluster, &identity, image, StartMode::Serve, false);
     let own = names::service_account(cluster_name(cluster));
     if let Some(spec) = pod.spec.as_mut() {
         // The cluster's own ServiceAccount may not exist yet, so use the namespace's default.

@@ -14,24 +14,24 @@ use tracing::warn;
 use super::scope::Scope;
 use super::writes::create;
 use crate::actions::BackupAction;
-use crate::clients::backups::Asked;
+use crate::clients::backups::PendingRequest;
 use crate::clients::streams::{Target, target};
 use crate::error::{Error, Result};
 use crate::resources::backup::{CREDENTIALS, ENCRYPTION_KEYS};
 use crate::resources::{self, labels};
-use crate::world::Refused;
-use crate::world::backups::Ask;
+use crate::world::Rejected;
+use crate::world::backups::Assignment;
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
 
 pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
     let namespace = scope.namespace;
     match action {
-        BackupAction::CheckDestination(ask) => {
-            asked(scope, ask)?.check(destination(policy(scope)?))
+        BackupAction::CheckDestination(assignment) => {
+            prepare(scope, assignment)?.check(destination(policy(scope)?))
         }
-        BackupAction::Order {
-            ask,
+        BackupAction::Write {
+            assignment,
             name,
             previous,
         } => {
@@ -46,9 +46,9 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
                 previous,
                 bytes_per_second_max: bytes_per_second_max(policy),
             };
-            asked(scope, ask)?.back_up(request);
+            prepare(scope, assignment)?.back_up(request);
         }
-        BackupAction::Prune(ask, in_use) => {
+        BackupAction::Prune(assignment, in_use) => {
             let policy = policy(scope)?;
             let days = policy.keep.days.and_then(|days| u64::try_from(days).ok());
             let request = v1::PruneBackupsRequest {
@@ -59,23 +59,25 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
                 in_use: in_use.iter().cloned().collect(),
                 now_ms: u64::try_from(Timestamp::now().as_millisecond()).unwrap_or(0),
             };
-            asked(scope, ask)?.prune(request);
+            prepare(scope, assignment)?.prune(request);
         }
-        BackupAction::Ship { ask, .. } => {
+        BackupAction::Ship { assignment, .. } => {
             let policy = policy(scope)?;
             let request = v1::ShipLogRequest {
                 destination: Some(destination(policy)),
                 bytes_per_second_max: bytes_per_second_max(policy),
             };
-            asked(scope, ask)?.ship(request, others(scope, ask));
+            prepare(scope, assignment)?.ship(request, others(scope, assignment));
         }
-        BackupAction::StopShipping(ask) => asked(scope, ask)?.stop_shipping(others(scope, ask)),
+        BackupAction::StopShipping(assignment) => {
+            prepare(scope, assignment)?.stop_shipping(others(scope, assignment))
+        }
         BackupAction::Create { name } => {
             let mut backup = object(scope, name);
             backup.metadata.labels = Some(labels(scope.cluster));
             create(scope, "create backup", &backup).await?;
         }
-        BackupAction::Note {
+        BackupAction::UpdateStatus {
             name,
             version,
             status,
@@ -83,10 +85,10 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
             let mut backup = object(scope, name);
             backup.metadata.resource_version = Some(version.clone());
             backup.status = Some(TaskStoreBackupStatus::clone(status));
-            let doing = "update backup status";
-            namespace.replace_status(doing, &backup).await?;
+            let context = "update backup status";
+            namespace.replace_status(context, &backup).await?;
         }
-        BackupAction::NoteRestore {
+        BackupAction::UpdateRestoreStatus {
             name,
             version,
             status,
@@ -96,36 +98,36 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
             restore.metadata.namespace = Some(scope.namespace.name.to_owned());
             restore.metadata.resource_version = Some(version.clone());
             restore.status = Some((**status).clone());
-            let doing = "update restore status";
-            namespace.replace_status(doing, &restore).await?;
+            let context = "update restore status";
+            namespace.replace_status(context, &restore).await?;
         }
         BackupAction::Delete { name, uid } => {
             let deleted = namespace.delete::<TaskStoreBackup>("delete backup", name, uid, None);
             deleted.await?;
         }
-        BackupAction::CreateDrill {
-            about,
+        BackupAction::CreateRestoreTest {
+            location,
             lineage,
             shipped_to,
-        } => drill(scope, about, lineage, *shipped_to).await?,
-        BackupAction::DeleteDrill { uid } => {
-            let (doing, name) = ("delete restore test pod", names::drill(scope.name()));
-            namespace.delete::<Pod>(doing, &name, uid, None).await?;
+        } => create_restore_test(scope, location, lineage, *shipped_to).await?,
+        BackupAction::DeleteRestoreTest { uid } => {
+            let (context, name) = ("delete restore test pod", names::drill(scope.name()));
+            namespace.delete::<Pod>(context, &name, uid, None).await?;
         }
     }
     Ok(())
 }
 
 /// Resolves the member's address and the certificate to connect with.
-fn asked(scope: &Scope<'_>, ask: &Ask) -> Result<Asked> {
-    let (member, doing) = (ask.member, "send backup request");
+fn prepare(scope: &Scope<'_>, assignment: &Assignment) -> Result<PendingRequest> {
+    let (member, context) = (assignment.member, "send backup request");
     let address = scope.observed.pod_of(member).and_then(target);
-    let reach = address.zip(scope.held(|held| held.tls.clone()));
-    let (target, tls) = reach.ok_or(Error::NotConnected { member, doing })?;
-    Ok(Asked {
-        orders: scope.ctx.orders.clone(),
+    let position = address.zip(scope.memory(|memory| memory.tls.clone()));
+    let (target, tls) = position.ok_or(Error::NotConnected { member, context })?;
+    Ok(PendingRequest {
+        client: scope.ctx.backups.clone(),
         key: scope.key(),
-        ask: ask.clone(),
+        assignment: assignment.clone(),
         target,
         tls,
     })
@@ -134,38 +136,44 @@ fn asked(scope: &Scope<'_>, ask: &Ask) -> Result<Asked> {
 fn policy<'a>(scope: &Scope<'a>) -> Result<&'a BackupPolicy> {
     let policy = scope.cluster.spec.backup.as_ref();
     policy.ok_or(Error::Stale {
-        doing: "spec.backup",
+        context: "spec.backup",
     })
 }
 
 /// Returns all other running members. Any of them may still be shipping, if an earlier operator failed to stop it.
-fn others(scope: &Scope<'_>, ask: &Ask) -> Vec<Target> {
+fn others(scope: &Scope<'_>, assignment: &Assignment) -> Vec<Target> {
     let pods = scope.observed.pods.values();
-    let others = pods.filter(|pod| pod.runs() && pod.member != ask.member);
+    let others = pods.filter(|pod| pod.runs() && pod.member != assignment.member);
     others.filter_map(target).collect()
 }
 
 /// Succeeds if another operator has already created the pod.
-async fn drill(
+async fn create_restore_test(
     scope: &Scope<'_>,
-    about: &str,
+    location: &str,
     lineage: &Lineage,
     shipped_to: Option<Timestamp>,
 ) -> Result {
     let from = &policy(scope)?.destination;
     let image = resources::pod::image(scope.cluster, &scope.observed.default_image);
-    let mut pod = resources::restore_test::build(scope.cluster, from, lineage, about, image);
+    let mut pod = resources::restore_test::build(scope.cluster, from, lineage, location, image);
     if let Some(to) = shipped_to {
         let annotations = pod.metadata.annotations.get_or_insert_default();
         annotations.insert(annotation::SHIPPED_TO.to_owned(), to.to_string());
     }
     match create(scope, "create restore test pod", &pod).await {
         // Usually a quota. It must not block the cluster's other actions.
-        Err(error) if error.is_refusal() && !error.says_namespace_ends() => {
+        Err(error) if error.is_rejection() && !error.is_namespace_terminating() => {
             warn!(%error, "failed to create the restore test pod");
-            let (about, words) = (about.to_owned(), error.to_string());
+            let (subject, message) = (location.to_owned(), error.to_string());
             let at = Timestamp::now();
-            scope.held(|held| held.answers.refused_drill = Some(Refused { about, words, at }));
+            scope.memory(|memory| {
+                memory.responses.rejected_restore_test = Some(Rejected {
+                    subject,
+                    message,
+                    at,
+                })
+            });
             Ok(())
         }
         done => done,

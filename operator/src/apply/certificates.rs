@@ -9,18 +9,18 @@ use tracing::warn;
 use super::scope::Scope;
 use super::writes::{create, replace};
 use crate::actions::CertificateAction;
-use crate::authorities::{Authorities, Other, joined};
-use crate::certificates::{self, Pair};
-use crate::context::Held;
+use crate::authorities::{Authorities, SecondCa, joined};
+use crate::certificates::{self, CertPair};
+use crate::context::ClusterMemory;
 use crate::error::{Error, Result};
 use crate::observe::objects::owner;
 use crate::resources::label_of;
 use crate::resources::secret::{self, CA_CERTIFICATE, Leaf, entry};
-use crate::world::{Credentials, Owner, Start, VolumeState, identity};
+use crate::world::{Credentials, Owner, StartMode, VolumeState, identity};
 
 /// The error when another operator is changing the CA.
-const AUTHORITY_MOVED: Error = Error::Stale {
-    doing: "recheck CA",
+const CA_CHANGED: Error = Error::Stale {
+    context: "recheck CA",
 };
 
 pub async fn act(scope: &Scope<'_>, action: &CertificateAction) -> Result {
@@ -35,12 +35,14 @@ pub async fn act(scope: &Scope<'_>, action: &CertificateAction) -> Result {
                 && scope.is_labelled(&found.metadata)
             {
                 let uid = found.metadata.uid.unwrap_or_default();
-                let (namespace, doing) = (scope.namespace, "delete certificate");
-                namespace.delete::<Secret>(doing, &name, &uid, None).await?;
+                let (namespace, context) = (scope.namespace, "delete certificate");
+                namespace
+                    .delete::<Secret>(context, &name, &uid, None)
+                    .await?;
             }
-            scope.held(|held| {
-                held.facts.member_expires.remove(member);
-                held.facts.withdrawn.insert(*member);
+            scope.memory(|memory| {
+                memory.credentials.member_expires.remove(member);
+                memory.credentials.withdrawn.insert(*member);
             });
             Ok(())
         }
@@ -52,49 +54,49 @@ pub async fn act(scope: &Scope<'_>, action: &CertificateAction) -> Result {
 async fn ensure_authority(scope: &Scope<'_>) -> Result {
     let name = names::ca_secret(scope.name());
     let found = read(scope, &name).await?;
-    if let Some((stored, held)) = found.clone().and_then(|found| ours(scope, found)) {
-        return take_up(scope, &stored, held).await;
+    if let Some((stored, cas)) = found.clone().and_then(|found| ours(scope, found)) {
+        return load(scope, &stored, cas).await;
     }
     // The CA in memory may belong to a store that this cluster inspected before it started another one.
-    let known = |known: &mut Held| {
-        let facts = known.facts.authority.as_ref();
+    let known = |known: &mut ClusterMemory| {
+        let facts = known.credentials.authority.as_ref();
         let is_ours = facts.is_none_or(|facts| facts.cluster_id == scope.cluster_id);
         known.authorities.clone().filter(|_| is_ours)
     };
-    let minted = match scope.held(known) {
+    let generated = match scope.memory(known) {
         Some(known) => known,
         None => {
-            let (signer, made_for) = mint(scope)?;
+            let (signer, made_for) = generate_ca(scope)?;
             let lost = in_use(scope).await?;
             if lost.is_some() {
                 let (namespace, cluster) = scope.key();
-                let words = "the CA key is lost; rotating to a new CA";
-                warn!(namespace, cluster, "{words}");
+                let message = "the CA key is lost; rotating to a new CA";
+                warn!(namespace, cluster, "{message}");
             }
             Authorities {
                 signer,
-                other: lost.map(Other::Lost),
+                other: lost.map(SecondCa::Lost),
                 made_for,
             }
         }
     };
-    write_authority(scope, found.as_ref(), &minted).await
+    write_authority(scope, found.as_ref(), &generated).await
 }
 
 /// Advances the CA rotation by one step, unless another operator has done so since this was decided.
 async fn rotate_authority(scope: &Scope<'_>, bundle: &[String]) -> Result {
-    let (stored, held) = stored(scope).await?.ok_or(AUTHORITY_MOVED)?;
-    if held.bundle_sha256() != bundle {
-        return take_up(scope, &stored, held).await;
+    let (stored, cas) = stored(scope).await?.ok_or(CA_CHANGED)?;
+    if cas.bundle_sha256() != bundle {
+        return load(scope, &stored, cas).await;
     }
-    let next = held.advanced(|| mint(scope))?;
+    let next = cas.advanced(|| generate_ca(scope))?;
     write_authority(scope, Some(&stored), &next).await
 }
 
 /// Generates a CA, and returns it with the current `spec.tls.rotate`.
-fn mint(scope: &Scope<'_>) -> Result<(Pair, Option<String>)> {
-    let minted = certificates::authority(&scope.cluster_id, Timestamp::now())?;
-    Ok((minted, scope.cluster.spec.tls.rotate.clone()))
+fn generate_ca(scope: &Scope<'_>) -> Result<(CertPair, Option<String>)> {
+    let generated = certificates::authority(&scope.cluster_id, Timestamp::now())?;
+    Ok((generated, scope.cluster.spec.tls.rotate.clone()))
 }
 
 /// Reads the Secret with the CAs of this store.
@@ -105,52 +107,52 @@ async fn stored(scope: &Scope<'_>) -> Result<Option<(Secret, Authorities)>> {
 
 fn ours(scope: &Scope<'_>, found: Secret) -> Option<(Secret, Authorities)> {
     let is_ours = label_of(&found.metadata, label::CLUSTER_ID) == Some(&scope.cluster_id);
-    let held = secret::authorities(&found).filter(|_| is_ours)?;
-    Some((found, held))
+    let cas = secret::authorities(&found).filter(|_| is_ours)?;
+    Some((found, cas))
 }
 
 /// Writes the CA, then loads whichever is stored: another operator may have won the race.
-async fn write_authority(scope: &Scope<'_>, found: Option<&Secret>, held: &Authorities) -> Result {
-    let wanted = secret::authority(scope.cluster, &scope.cluster_id, held);
+async fn write_authority(scope: &Scope<'_>, found: Option<&Secret>, cas: &Authorities) -> Result {
+    let wanted = secret::authority(scope.cluster, &scope.cluster_id, cas);
     write(scope, found, wanted).await?;
-    let (stored, held) = stored(scope).await?.ok_or(AUTHORITY_MOVED)?;
-    take_up(scope, &stored, held).await
+    let (stored, cas) = stored(scope).await?.ok_or(CA_CHANGED)?;
+    load(scope, &stored, cas).await
 }
 
 /// Publishes and remembers the stored CA. If it differs from the remembered one, all certificates are checked
 /// again, and those from earlier CAs are renewed.
-async fn take_up(scope: &Scope<'_>, stored: &Secret, held: Authorities) -> Result {
-    let (now, lives) = (Timestamp::now(), scope.ctx.lives);
-    let wanted = secret::authority(scope.cluster, &scope.cluster_id, &held);
+async fn load(scope: &Scope<'_>, stored: &Secret, cas: Authorities) -> Result {
+    let (now, lifetimes) = (Timestamp::now(), scope.ctx.lifetimes);
+    let wanted = secret::authority(scope.cluster, &scope.cluster_id, &cas);
     // `whenDeleted` decides whether the CA is deleted with the cluster.
     let wanted_owner = owner(&wanted.metadata, scope.uid());
     if scope.owner(stored)? != wanted_owner {
         write(scope, Some(stored), wanted).await?;
     }
-    publish(scope, &held).await?;
+    publish(scope, &cas).await?;
     // Reuse the operator's client certificate until it is due for renewal.
-    let kept = scope.held(|known| {
-        let facts = known.facts.authority.as_ref()?;
-        let is_good = known.authorities.as_ref() == Some(&held)
+    let kept = scope.memory(|known| {
+        let facts = known.credentials.authority.as_ref()?;
+        let is_good = known.authorities.as_ref() == Some(&cas)
             && facts.cluster_id == scope.cluster_id
-            && facts.own_expires - lives.renew_before > now;
+            && facts.own_expires - lifetimes.renew_before > now;
         Some((known.tls.clone()?, facts.own_expires)).filter(|_| is_good)
     });
     let (tls, own_expires) = match kept {
         Some(kept) => kept,
         None => (
-            held.operator_tls(&scope.cluster_id, now, lives.leaf)?,
-            now.checked_add(lives.leaf).unwrap_or(now),
+            cas.operator_tls(&scope.cluster_id, now, lifetimes.leaf)?,
+            now.checked_add(lifetimes.leaf).unwrap_or(now),
         ),
     };
-    let authority = held.facts(scope.cluster, &scope.cluster_id, wanted_owner, own_expires)?;
-    scope.held(|known| {
-        if known.authorities.as_ref() != Some(&held) {
-            known.facts = Credentials::default();
+    let authority = cas.facts(scope.cluster, &scope.cluster_id, wanted_owner, own_expires)?;
+    scope.memory(|known| {
+        if known.authorities.as_ref() != Some(&cas) {
+            known.credentials = Credentials::default();
         }
-        known.facts.authority = Some(authority);
+        known.credentials.authority = Some(authority);
         known.tls = Some(tls);
-        known.authorities = Some(held);
+        known.authorities = Some(cas);
     });
     Ok(())
 }
@@ -175,7 +177,8 @@ async fn in_use(scope: &Scope<'_>) -> Result<Option<String>> {
     // Running members still use the certificates of deleted Secrets, and only the ConfigMap has their CA. Without such
     // members, the ConfigMap may be from a previous cluster with this name.
     let mut pods = scope.observed.pods.values();
-    let is_served = pods.any(|pod| pod.start == Start::Serve && pod.cluster_id == scope.cluster_id);
+    let is_served =
+        pods.any(|pod| pod.start == StartMode::Serve && pod.cluster_id == scope.cluster_id);
     if bundles.is_empty() && is_served {
         let name = names::ca_config_map(scope.name());
         let found = scope
@@ -190,8 +193,8 @@ async fn in_use(scope: &Scope<'_>) -> Result<Option<String>> {
 }
 
 /// Publishes the CA that clients trust, in a ConfigMap that every pod of the namespace may mount.
-async fn publish(scope: &Scope<'_>, held: &Authorities) -> Result {
-    let wanted = secret::ca_config_map(scope.cluster, &held.bundle_pem());
+async fn publish(scope: &Scope<'_>, cas: &Authorities) -> Result {
+    let wanted = secret::ca_config_map(scope.cluster, &cas.bundle_pem());
     let name = names::ca_config_map(scope.name());
     let Some(found) = scope
         .namespace
@@ -209,7 +212,7 @@ async fn publish(scope: &Scope<'_>, held: &Authorities) -> Result {
         return Err(Error::NameTaken { kind, name });
     }
     if found.data != wanted.data || owner == Owner::Ours || !is_marked {
-        recheck_authority(scope, held).await?;
+        recheck_authority(scope, cas).await?;
         replace(scope, "publish CA", &found.metadata, wanted).await?;
     }
     Ok(())
@@ -218,9 +221,9 @@ async fn publish(scope: &Scope<'_>, held: &Authorities) -> Result {
 /// Ensures that a certificate is valid, has all required names and is stored with the current CA bundle. If its CA's
 /// key is lost, the certificate is kept and only the bundle is updated.
 async fn ensure_leaf(scope: &Scope<'_>, leaf: Leaf) -> Result {
-    let held = scope.held(|held| held.authorities.clone());
-    let held = held.ok_or(Error::Stale { doing: "get CA" })?;
-    let (now, lives, cluster) = (Timestamp::now(), scope.ctx.lives, scope.cluster);
+    let cas = scope.memory(|memory| memory.authorities.clone());
+    let cas = cas.ok_or(Error::Stale { context: "get CA" })?;
+    let (now, lifetimes, cluster) = (Timestamp::now(), scope.ctx.lifetimes, scope.cluster);
     let (names, needed) = match leaf {
         Leaf::Client => (
             certificates::client_names(cluster),
@@ -236,39 +239,39 @@ async fn ensure_leaf(scope: &Scope<'_>, leaf: Leaf) -> Result {
     let good = found.as_ref().and_then(|found| leaf.read(found));
     let good = good.filter(|(pair, expires)| {
         let names = certificates::names_of(pair.certificate_pem.as_bytes());
-        *expires - lives.renew_before > now && needed.is_subset(&names)
+        *expires - lifetimes.renew_before > now && needed.is_subset(&names)
     });
     // A Secret without an owner would outlive the cluster, so it is written again.
     let bundle = found.as_ref().and_then(|it| entry(it, CA_CERTIFICATE));
-    let is_current = owner == Some(Owner::Ours) && bundle == Some(held.bundle_pem());
+    let is_current = owner == Some(Owner::Ours) && bundle == Some(cas.bundle_pem());
     let (pair, expires) = match good {
         Some(good) if is_current => good,
         good => {
-            recheck_authority(scope, &held).await?;
-            let (pair, expires) = match good.filter(|_| held.keeps_certificates()) {
+            recheck_authority(scope, &cas).await?;
+            let (pair, expires) = match good.filter(|_| cas.keeps_certificates()) {
                 Some(kept) => kept,
                 None => (
-                    certificates::leaf(&held.signer, names, now, lives.leaf)?,
-                    now.checked_add(lives.leaf).unwrap_or(now),
+                    certificates::leaf(&cas.signer, names, now, lifetimes.leaf)?,
+                    now.checked_add(lifetimes.leaf).unwrap_or(now),
                 ),
             };
-            let wanted = leaf.build(cluster, &held.bundle_pem(), &pair);
+            let wanted = leaf.build(cluster, &cas.bundle_pem(), &pair);
             write(scope, found.as_ref(), wanted).await?;
             (pair, expires)
         }
     };
-    scope.held(|held| leaf.note(&mut held.facts, &pair, expires));
+    scope.memory(|memory| leaf.record(&mut memory.credentials, &pair, expires));
     Ok(())
 }
 
 /// Verifies that the stored CA is still the one in memory, right before a bundle is written. Another operator may have
 /// advanced the rotation so far that members no longer trust it. The next reconcile then reloads it.
-async fn recheck_authority(scope: &Scope<'_>, held: &Authorities) -> Result {
-    if stored(scope).await?.is_some_and(|(_, it)| it == *held) {
+async fn recheck_authority(scope: &Scope<'_>, cas: &Authorities) -> Result {
+    if stored(scope).await?.is_some_and(|(_, it)| it == *cas) {
         return Ok(());
     }
-    scope.held(|known| known.facts.authority = None);
-    Err(AUTHORITY_MOVED)
+    scope.memory(|known| known.credentials.authority = None);
+    Err(CA_CHANGED)
 }
 
 async fn read(scope: &Scope<'_>, name: &str) -> Result<Option<Secret>> {

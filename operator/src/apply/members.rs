@@ -17,9 +17,9 @@ use super::access;
 use super::scope::Scope;
 use super::status::write_status;
 use crate::actions::MemberAction;
-use crate::clients::calls::within;
+use crate::clients::calls::with_timeout;
 use crate::error::{Error, Result};
-use crate::world::{Guard, Report, Told, identity, short};
+use crate::world::{AppliedRules, Guard, Report, identity, short_id};
 
 /// A call returns only once its change is committed.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
@@ -38,7 +38,7 @@ pub async fn act(scope: &Scope<'_>, action: &MemberAction) -> Result {
             let voters = named(voters);
             let request = v1::InitializeRequest { voters };
             let initialize = async |to: &mut Client| to.initialize(request).await;
-            ask(scope, *on, "initialize", initialize).await?;
+            call_member(scope, *on, "initialize", initialize).await?;
         }
         MemberAction::Reserve { leader, count } => reserve(scope, *leader, *count).await?,
         MemberAction::AddLearners(guard, members) => {
@@ -62,17 +62,17 @@ pub async fn act(scope: &Scope<'_>, action: &MemberAction) -> Result {
                 expected_term: guard.term,
             };
             let transfer = async |to: &mut Client| to.transfer_leader(request).await;
-            ask(scope, guard.leader, "transfer leadership", transfer).await?;
+            call_member(scope, guard.leader, "transfer leadership", transfer).await?;
         }
         MemberAction::SetFenced { member, fenced } => {
             let request = v1::SetFencedRequest { fenced: *fenced };
             let set = async |to: &mut Client| to.set_fenced(request).await;
-            ask(scope, *member, "set fenced", set).await?;
+            call_member(scope, *member, "set fenced", set).await?;
         }
         MemberAction::RaiseFeatureLevel { leader, level } => {
             let request = v1::RaiseFeatureLevelRequest { level: *level };
             let raise = async |to: &mut Client| to.raise_feature_level(request).await;
-            ask(scope, *leader, "raise feature level", raise).await?;
+            call_member(scope, *leader, "raise feature level", raise).await?;
         }
         MemberAction::SetAccess { member, rules } => set_access(scope, *member, rules).await?,
     }
@@ -81,33 +81,33 @@ pub async fn act(scope: &Scope<'_>, action: &MemberAction) -> Result {
 
 /// An initialized store that rejects the rules keeps its previous ones, and a condition reports the error.
 async fn set_access(scope: &Scope<'_>, member: MemberId, rules: &Option<String>) -> Result {
-    let issuer = scope.observed.signer.issuer();
+    let issuer = scope.observed.issuer.issuer();
     let request = v1::SetAccessRequest {
         access: access::message(scope.cluster, issuer),
     };
-    let doing = "apply access rules";
-    let mut client = client(scope, member, doing)?;
-    let answer = within(CALL_TIMEOUT, client.set_access(request)).await;
+    let context = "apply access rules";
+    let mut client = client(scope, member, context)?;
+    let response = with_timeout(CALL_TIMEOUT, client.set_access(request)).await;
     let identity = identity(scope.cluster).filter(|known| known.initialized);
-    let mistake = match answer {
+    let rejection = match response {
         Ok(_) => None,
-        Err(refusal) if refusal.code() == Code::InvalidArgument && identity.is_some() => {
-            Some(refusal.message().to_owned())
+        Err(status) if status.code() == Code::InvalidArgument && identity.is_some() => {
+            Some(status.message().to_owned())
         }
-        Err(refusal) if refusal.code() == Code::Unimplemented => {
+        Err(status) if status.code() == Code::Unimplemented => {
             let why = "its image does not support access rules; set a newer one in spec.image";
-            return Err(refused(member, doing)(Status::unimplemented(why)));
+            return Err(call_error(member, context)(Status::unimplemented(why)));
         }
-        Err(refusal) => return Err(refused(member, doing)(refusal)),
+        Err(status) => return Err(call_error(member, context)(status)),
     };
     // A founder loses the rules if it restarts before initialization, so they are sent again to the leader.
     if let Some(identity) = identity {
-        let told = Told {
+        let applied = AppliedRules {
             incarnation: identity.incarnation,
             rules: rules.clone(),
-            refused: mistake,
+            rejected: rejection,
         };
-        scope.held(|held| held.answers.told_rules = Some(told));
+        scope.memory(|memory| memory.responses.applied_rules = Some(applied));
     }
     Ok(())
 }
@@ -125,8 +125,8 @@ fn format(scope: &Scope<'_>, member: MemberId, volume_uid: &str) -> Result {
     };
     let mut client = client(scope, member, "format")?;
     let formatted = async move {
-        match within(CALL_TIMEOUT, client.format(request)).await {
-            Ok(_) => info!(member = short(member), "volume formatted"),
+        match with_timeout(CALL_TIMEOUT, client.format(request)).await {
+            Ok(_) => info!(member = short_id(member), "volume formatted"),
             Err(error) => {
                 warn!(%error, "failed to format volume");
                 tokio::time::sleep(FORMAT_RETRY).await;
@@ -134,38 +134,38 @@ fn format(scope: &Scope<'_>, member: MemberId, volume_uid: &str) -> Result {
         }
     };
     let members = &scope.ctx.members;
-    members.format_beside(&scope.key(), member, formatted);
+    members.spawn_format(&scope.key(), member, formatted);
     Ok(())
 }
 
 /// Reserves member ids through the Raft log, and records them in status before anything is created for them.
 async fn reserve(scope: &Scope<'_>, leader: MemberId, count: u32) -> Result {
-    let doing = "reserve members";
+    let context = "reserve members";
     let mut status = scope.cluster.status.clone().unwrap_or_default();
-    let operation = status.operation.as_mut().ok_or(Error::Stale { doing })?;
-    let step = operation.job.joining().ok_or(Error::Stale { doing })?;
+    let operation = status.operation.as_mut().ok_or(Error::Stale { context })?;
+    let step = operation.job.joining().ok_or(Error::Stale { context })?;
     let request = v1::ReserveMembersRequest {
         operation_id: operation.id.clone(),
         count,
     };
     let reserve = async |to: &mut Client| to.reserve_members(request).await;
-    let reserved = ask(scope, leader, doing, reserve).await?;
+    let reserved = call_member(scope, leader, context, reserve).await?;
     *step = JoinStep::CreateMembers(reserved.member_ids.into_iter().map(MemberId).collect());
     write_status(scope.ctx, scope.cluster, status).await
 }
 
 /// Fails unless the survivor's log position is unchanged and it does not lead a quorum.
 async fn confirm(scope: &Scope<'_>, survivor: &Survivor) -> Result {
-    let doing = "recheck survivor";
+    let context = "recheck survivor";
     let first = async |to: &mut Client| {
         let stream = to.watch_status(v1::WatchStatusRequest {}).await?;
         stream.into_inner().message().await.map(Response::new)
     };
-    let first = ask(scope, survivor.id, doing, first).await?;
+    let first = call_member(scope, survivor.id, context, first).await?;
     let raft = first.and_then(|status| Report::read(&status).raft);
-    match raft.and_then(|raft| raft.reach) {
-        Some(reach) if reach.last == survivor.last_log => Ok(()),
-        _ => Err(Error::Stale { doing }),
+    match raft.and_then(|raft| raft.position) {
+        Some(position) if position.last == survivor.last_log => Ok(()),
+        _ => Err(Error::Stale { context }),
     }
 }
 
@@ -173,7 +173,7 @@ async fn change_membership(
     scope: &Scope<'_>,
     guard: &Guard,
     change: Change,
-    doing: &'static str,
+    context: &'static str,
 ) -> Result {
     let request = v1::ChangeMembershipRequest {
         change: Some(change),
@@ -184,7 +184,9 @@ async fn change_membership(
         expected_term: guard.term,
     };
     let change = async |to: &mut Client| to.change_membership(request).await;
-    ask(scope, guard.leader, doing, change).await.map(drop)
+    call_member(scope, guard.leader, context, change)
+        .await
+        .map(drop)
 }
 
 fn named(scope: &Scope<'_>, member: MemberId) -> v1::Member {
@@ -193,31 +195,31 @@ fn named(scope: &Scope<'_>, member: MemberId) -> v1::Member {
 }
 
 /// Returns a client over the connection of the member's status stream.
-fn client(scope: &Scope<'_>, member: MemberId, doing: &'static str) -> Result<Client> {
+fn client(scope: &Scope<'_>, member: MemberId, context: &'static str) -> Result<Client> {
     let client = scope.ctx.members.client(&scope.key(), member);
-    client.ok_or(Error::NotConnected { member, doing })
+    client.ok_or(Error::NotConnected { member, context })
 }
 
-async fn ask<T>(
+async fn call_member<T>(
     scope: &Scope<'_>,
     member: MemberId,
-    doing: &'static str,
+    context: &'static str,
     call: impl AsyncFnOnce(&mut Client) -> Result<Response<T>, Status>,
 ) -> Result<T> {
-    let mut client = client(scope, member, doing)?;
-    let answer = within(CALL_TIMEOUT, call(&mut client)).await;
-    let answer = answer.map_err(refused(member, doing))?;
-    Ok(answer.into_inner())
+    let mut client = client(scope, member, context)?;
+    let response = with_timeout(CALL_TIMEOUT, call(&mut client)).await;
+    let response = response.map_err(call_error(member, context))?;
+    Ok(response.into_inner())
 }
 
 /// A failed precondition means that the plan was stale. Other errors are reported in status and retried with backoff,
 /// so that a permanent one cannot cause a busy loop.
-fn refused(member: MemberId, doing: &'static str) -> impl FnOnce(Status) -> Error {
+fn call_error(member: MemberId, context: &'static str) -> impl FnOnce(Status) -> Error {
     move |source| match source.code() {
-        Code::Aborted => Error::Stale { doing },
+        Code::Aborted => Error::Stale { context },
         _ => Error::Member {
             member,
-            doing,
+            context,
             source: Box::new(source),
         },
     }
@@ -229,10 +231,10 @@ mod tests {
 
     #[test]
     fn only_a_failed_precondition_is_stale() {
-        let outdated = refused(MemberId(1), "set voters")(Status::aborted("term 3, not 2"));
+        let outdated = call_error(MemberId(1), "set voters")(Status::aborted("term 3, not 2"));
         assert!(matches!(outdated, Error::Stale { .. }), "{outdated}");
         let no = Status::failed_precondition("m4 is no learner");
-        let error = refused(MemberId(1), "set voters")(no);
+        let error = call_error(MemberId(1), "set voters")(no);
         assert_eq!(error.reason(), Some(crds::Reason::WaitingForMembers));
         assert!(error.to_string().contains("m4 is no learner"), "{error}");
     }

@@ -32,26 +32,26 @@ use crate::world::{Budget, Pod as SeenPod};
 pub use scope::Scope;
 
 pub async fn apply(scope: &Scope<'_>, actions: &[Action]) -> Result {
-    let mut refused = None;
-    for alike in actions.chunk_by(|one, other| one.row().kind == other.row().kind) {
-        let doing = "recheck cluster";
-        scope.namespace.recheck(doing, scope.cluster).await?;
+    let mut rejected = None;
+    for alike in actions.chunk_by(|one, other| one.info().kind == other.info().kind) {
+        let context = "recheck cluster";
+        scope.namespace.recheck(context, scope.cluster).await?;
         let done = join_all(alike.iter().map(|action| perform(scope, action)));
         for (action, done) in alike.iter().zip(done.await) {
             match done {
-                Err(error) if error.is_refusal() && action.row().may_wait => {
-                    refused.get_or_insert(error);
+                Err(error) if error.is_rejection() && action.info().is_optional => {
+                    rejected.get_or_insert(error);
                 }
                 done => done?,
             }
         }
     }
-    refused.map_or(Ok(()), Err)
+    rejected.map_or(Ok(()), Err)
 }
 
 async fn perform(scope: &Scope<'_>, action: &Action) -> Result {
-    let row = action.row();
-    for fact in &row.rechecks {
+    let info = action.info();
+    for fact in &info.rechecks {
         recheck(scope, fact).await?;
     }
     let outcome = match action {
@@ -62,8 +62,8 @@ async fn perform(scope: &Scope<'_>, action: &Action) -> Result {
         Action::Member(action) => members::act(scope, action).await,
         Action::Backup(action) => backups::act(scope, action).await,
     };
-    scope.ctx.metrics.action(row.kind, outcome.is_ok());
-    if outcome.is_ok() && row.is_news {
+    scope.ctx.metrics.action(info.kind, outcome.is_ok());
+    if outcome.is_ok() && info.emits_event {
         info!(namespace = scope.namespace.name, cluster = scope.name(), %action, "done");
         scope.ctx.events.done(scope.cluster, action);
     }
@@ -76,18 +76,21 @@ async fn recheck(scope: &Scope<'_>, fact: &Recheck) -> Result {
         Recheck::Voters(voters) => {
             check_budget(scope, |budget, pods| budget.allows(voters, pods)).await
         }
-        Recheck::Spared(member, of) => {
-            check_budget(scope, |budget, pods| budget.spares(*member, of, pods)).await
+        Recheck::VoterDown(member, of) => {
+            check_budget(scope, |budget, pods| budget.allows_down(*member, of, pods)).await
         }
         // Two incarnations must not run at once without the user's consent.
         Recheck::EarlierPodsGone { source, new } => {
-            let doing = "recheck pods";
+            let context = "recheck pods";
             let accepted = &scope.cluster.spec.recovery.accept_unconfirmed;
-            let mut earlier = pods(scope, doing).await?.into_iter().map(|pod| pod.member);
+            let mut earlier = pods(scope, context)
+                .await?
+                .into_iter()
+                .map(|pod| pod.member);
             let is_left = earlier.any(|it| {
                 it.incarnation() < new.incarnation() && (it == *source || !accepted.contains(&it))
             });
-            (!is_left).then_some(()).ok_or(Error::Stale { doing })
+            (!is_left).then_some(()).ok_or(Error::Stale { context })
         }
     }
 }
@@ -98,20 +101,20 @@ async fn check_budget(
     scope: &Scope<'_>,
     allows: impl FnOnce(&Budget, &[SeenPod]) -> bool,
 ) -> Result {
-    let doing = "recheck PodDisruptionBudget";
+    let context = "recheck PodDisruptionBudget";
     let name = crds::names::disruption_budget(scope.name());
-    let budget = scope.namespace.get::<PodDisruptionBudget>(doing, &name);
-    let (budget, pods) = tokio::try_join!(budget, pods(scope, doing))?;
+    let budget = scope.namespace.get::<PodDisruptionBudget>(context, &name);
+    let (budget, pods) = tokio::try_join!(budget, pods(scope, context))?;
     let is_allowed = budget.is_some_and(|found| {
         let is_any_fenced = scope.observed.is_any_fenced();
         allows(&seen::budget(&found, scope.cluster, is_any_fenced), &pods)
     });
-    is_allowed.then_some(()).ok_or(Error::Stale { doing })
+    is_allowed.then_some(()).ok_or(Error::Stale { context })
 }
 
-async fn pods(scope: &Scope<'_>, doing: &'static str) -> Result<Vec<SeenPod>> {
+async fn pods(scope: &Scope<'_>, context: &'static str) -> Result<Vec<SeenPod>> {
     let found = scope.namespace.listed::<Pod>(scope.name()).await;
-    let found = found.map_err(kubernetes(doing))?;
+    let found = found.map_err(kubernetes(context))?;
     let pods = found.iter().filter_map(|pod| seen::pod(pod, ""));
     Ok(pods.collect())
 }

@@ -1,7 +1,7 @@
 //! Writes Services, the ServiceAccount, owner references and the PDB.
 
 use crds::{TaskStoreCluster, names};
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim as Claim, Pod, Service, ServiceAccount};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim as Pvc, Pod, Service, ServiceAccount};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget as Budget;
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::scope::Scope;
 use super::writes::{create, patch, replace};
-use crate::actions::{Fixture, ObjectAction, Owned};
+use crate::actions::{ObjectAction, Owned, SupportObject};
 use crate::error::{Error, Result};
 use crate::resources::{self, disruption_budget, service};
 use crate::world::Owner;
@@ -20,22 +20,25 @@ pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result {
         disruption_budget::build(cluster, min_available, scope.observed.is_any_fenced())
     };
     match action {
-        ObjectAction::Create(fixture) => match service_of(cluster, *fixture) {
+        ObjectAction::Create(support_object) => match service_of(cluster, *support_object) {
             Some(service) => create(scope, "create Service", &service).await,
             None => {
                 let account = resources::service_account(cluster);
                 create(scope, "create ServiceAccount", &account).await
             }
         },
-        ObjectAction::Repair { fixture, version } => {
+        ObjectAction::Repair {
+            support_object,
+            version,
+        } => {
             // A service account has no fields that could drift.
-            let Some(wanted) = service_of(cluster, *fixture) else {
+            let Some(wanted) = service_of(cluster, *support_object) else {
                 return Ok(());
             };
-            let (doing, name) = ("repair Service", wanted.name_any());
-            let found = scope.namespace.metadata::<Service>(doing, &name).await?;
-            let change = service::repair(&found.ok_or(Error::Stale { doing })?, &wanted);
-            patch::<Service>(scope, doing, &name, version, change).await
+            let (context, name) = ("repair Service", wanted.name_any());
+            let found = scope.namespace.metadata::<Service>(context, &name).await?;
+            let change = service::repair(&found.ok_or(Error::Stale { context })?, &wanted);
+            patch::<Service>(scope, context, &name, version, change).await
         }
         ObjectAction::SetOwner {
             kind,
@@ -45,14 +48,16 @@ pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result {
         } => {
             let references = (*owner == Owner::Ours).then(|| resources::owner(cluster));
             let change = json!({ "metadata": { "ownerReferences": references.as_slice() } });
-            let doing = "set owner reference";
+            let context = "set owner reference";
             match kind {
-                Owned::Volume => patch::<Claim>(scope, doing, name, version, change).await,
-                Owned::Pod => patch::<Pod>(scope, doing, name, version, change).await,
-                Owned::Fixture(Fixture::ServiceAccount) => {
-                    patch::<ServiceAccount>(scope, doing, name, version, change).await
+                Owned::Volume => patch::<Pvc>(scope, context, name, version, change).await,
+                Owned::Pod => patch::<Pod>(scope, context, name, version, change).await,
+                Owned::SupportObject(SupportObject::ServiceAccount) => {
+                    patch::<ServiceAccount>(scope, context, name, version, change).await
                 }
-                Owned::Fixture(_) => patch::<Service>(scope, doing, name, version, change).await,
+                Owned::SupportObject(_) => {
+                    patch::<Service>(scope, context, name, version, change).await
+                }
             }
         }
         ObjectAction::CreateBudget { min_available } => {
@@ -77,16 +82,16 @@ pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result {
         }
         ObjectAction::DeleteBudget { uid } => {
             let name = names::disruption_budget(scope.name());
-            let (namespace, doing) = (scope.namespace, "delete PodDisruptionBudget");
-            namespace.delete::<Budget>(doing, &name, uid, None).await
+            let (namespace, context) = (scope.namespace, "delete PodDisruptionBudget");
+            namespace.delete::<Budget>(context, &name, uid, None).await
         }
     }
 }
 
-fn service_of(cluster: &TaskStoreCluster, fixture: Fixture) -> Option<Service> {
-    match fixture {
-        Fixture::ServiceAccount => None,
-        Fixture::PeerService => Some(service::peers(cluster)),
-        Fixture::ClientService => Some(service::clients(cluster)),
+fn service_of(cluster: &TaskStoreCluster, support_object: SupportObject) -> Option<Service> {
+    match support_object {
+        SupportObject::ServiceAccount => None,
+        SupportObject::PeerService => Some(service::peers(cluster)),
+        SupportObject::ClientService => Some(service::clients(cluster)),
     }
 }

@@ -12,11 +12,11 @@ use super::volumes;
 use super::writes::{create, patch};
 use crate::actions::PodAction;
 use crate::error::{Error, Result, outdated};
-use crate::resources::{placement::Place, pod, sidecar};
-use crate::world::{Seen, Start};
+use crate::resources::{placement::Placement, pod, sidecar};
+use crate::world::{StartMode, VersionedRef};
 
 pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
-    let name = |pod: &Seen| names::pod(scope.name(), pod.member);
+    let name = |pod: &VersionedRef| names::pod(scope.name(), pod.member);
     match action {
         PodAction::Create {
             member,
@@ -24,11 +24,11 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
             start,
             is_voter,
         } => {
-            let (doing, volume) = ("create pod", volumes::name(scope, *member));
-            let restore = scope.observed.restore_order(scope.cluster);
-            let restore = restore.filter(|_| *start == Start::Restore);
-            if *start == Start::Restore && restore.is_none() {
-                return Err(Error::Stale { doing });
+            let (context, volume) = ("create pod", volumes::name(scope, *member));
+            let restore = scope.observed.restore_request(scope.cluster);
+            let restore = restore.filter(|_| *start == StartMode::Restore);
+            if *start == StartMode::Restore && restore.is_none() {
+                return Err(Error::Stale { context });
             }
             let identity = pod::Identity {
                 cluster_id: &scope.cluster_id,
@@ -36,11 +36,11 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
                 volume: &volume,
                 volume_uid,
                 restore,
-                place: Place::of(scope.cluster, scope.observed, *member),
+                placement: Placement::of(scope.cluster, scope.observed, *member),
             };
             let image = pod::image(scope.cluster, &scope.observed.default_image);
             let pod = pod::build(scope.cluster, &identity, image, *start, *is_voter);
-            create(scope, doing, &pod).await
+            create(scope, context, &pod).await
         }
         PodAction::MarkVoter(pod) => {
             let change = json!({ "metadata": { "labels": { label::VOTER: label::TRUE } } });
@@ -74,8 +74,8 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
             images,
             replaces,
         } => {
-            let doing = "set app images";
-            let app = sidecar::App::of(scope.cluster).ok_or(Error::Stale { doing })?;
+            let context = "set app images";
+            let app = sidecar::App::of(scope.cluster).ok_or(Error::Stale { context })?;
             let annotations = json!({
                 annotation::APP_IMAGES: sidecar::named(&app.images()),
                 annotation::REPLACED_APP_CONTAINERS: replaces.join(","),
@@ -87,12 +87,12 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
                 };
                 (list, name.as_str(), image.as_str())
             });
-            set_images(scope, doing, pod, annotations, images).await
+            set_images(scope, context, pod, annotations, images).await
         }
     }
 }
 
-async fn delete(scope: &Scope<'_>, pod: &Seen, version: Option<&str>) -> Result {
+async fn delete(scope: &Scope<'_>, pod: &VersionedRef, version: Option<&str>) -> Result {
     let (namespace, name) = (scope.namespace, names::pod(scope.name(), pod.member));
     let deleted = namespace.delete::<Pod>("delete pod", &name, &pod.uid, version);
     deleted.await
@@ -102,8 +102,8 @@ async fn delete(scope: &Scope<'_>, pod: &Seen, version: Option<&str>) -> Result 
 /// pod is preserved.
 async fn set_images<'a>(
     scope: &Scope<'_>,
-    doing: &'static str,
-    pod: &Seen,
+    context: &'static str,
+    pod: &VersionedRef,
     annotations: Value,
     images: impl IntoIterator<Item = (&'static str, &'a str, &'a str)>,
 ) -> Result {
@@ -118,5 +118,5 @@ async fn set_images<'a>(
     let (name, how) = (names::pod(scope.name(), pod.member), PatchParams::default());
     let pods = scope.namespace.api::<Pod>();
     let patched = pods.patch(&name, &how, &change).await;
-    patched.map(drop).map_err(outdated(doing))
+    patched.map(drop).map_err(outdated(context))
 }

@@ -6,7 +6,7 @@ use kube::api::ObjectMeta;
 use kube::{Resource, ResourceExt};
 
 use crate::clients::objects::Namespace;
-use crate::context::{Context, Held};
+use crate::context::{ClusterMemory, Context};
 use crate::error::{Error, Result};
 use crate::observe::objects::owner;
 use crate::resources::label_of;
@@ -49,8 +49,8 @@ impl<'a> Scope<'a> {
     }
 
     /// Accesses this process's in-memory state for the cluster.
-    pub fn held<T>(&self, read: impl FnOnce(&mut Held) -> T) -> T {
-        self.ctx.held(&self.key(), read)
+    pub fn memory<T>(&self, read: impl FnOnce(&mut ClusterMemory) -> T) -> T {
+        self.ctx.memory(&self.key(), read)
     }
 
     /// Fails if the owner is a previous cluster with this name.

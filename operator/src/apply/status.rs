@@ -8,9 +8,9 @@ use crate::error::{Error, Result};
 use crate::world::key;
 
 /// Whether the cache is behind this process's own last status update.
-pub fn is_overtaken(ctx: &Context, cluster: &TaskStoreCluster) -> bool {
+pub fn is_cache_stale(ctx: &Context, cluster: &TaskStoreCluster) -> bool {
     let seen = &cluster.metadata.resource_version;
-    seen.is_some() && ctx.held(&key(cluster), |held| held.replaced_version == *seen)
+    seen.is_some() && ctx.memory(&key(cluster), |memory| memory.replaced_version == *seen)
 }
 
 /// Writes the status if it differs, and only onto the version that it was computed from.
@@ -23,10 +23,10 @@ pub async fn write_status(
         return Ok(());
     }
     let replaced = &cluster.metadata.resource_version;
-    if is_overtaken(ctx, cluster) {
+    if is_cache_stale(ctx, cluster) {
         // This reconcile has already written status, for example to record reserved member IDs.
         return Err(Error::Stale {
-            doing: "update status",
+            context: "update status",
         });
     }
     let mut wanted = cluster.clone();
@@ -35,8 +35,8 @@ pub async fn write_status(
     let namespace = Namespace::of(&ctx.client, cluster);
     let version = namespace.replace_status("update status", &wanted).await?;
     ctx.events.written(cluster, &status);
-    ctx.held(&key(cluster), |held| {
-        held.replaced_version = replaced.clone().filter(|_| version != *replaced);
+    ctx.memory(&key(cluster), |memory| {
+        memory.replaced_version = replaced.clone().filter(|_| version != *replaced);
     });
     Ok(())
 }

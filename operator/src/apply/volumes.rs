@@ -3,7 +3,7 @@
 use crds::names::{self, annotation, label};
 use crds::{MemberId, TaskStoreCluster, quantity};
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::PersistentVolumeClaim as Claim;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim as Pvc;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use serde_json::{Value, json};
 use tracing::warn;
@@ -14,7 +14,7 @@ use crate::actions::VolumeAction;
 use crate::error::{Error, Result, reason};
 use crate::observe::objects::{is_taken, volume as read};
 use crate::resources::{self, label_of};
-use crate::world::{Refused, Seen, short};
+use crate::world::{Rejected, VersionedRef, short_id};
 
 pub async fn act(scope: &Scope<'_>, action: &VolumeAction) -> Result {
     let labels = |labels: Value| json!({ "metadata": { "labels": labels } });
@@ -25,43 +25,43 @@ pub async fn act(scope: &Scope<'_>, action: &VolumeAction) -> Result {
         }
         VolumeAction::MarkFormatted(volume) => {
             let change = labels(json!({ label::FORMATTED: label::TRUE }));
-            change_claim(scope, "mark PVC formatted", volume, change).await
+            patch_pvc(scope, "mark PVC formatted", volume, change).await
         }
         VolumeAction::Retire(volume, kept_for) => {
             let mut change = labels(json!({ label::RETIRED: label::TRUE }));
             if kept_for.is_some() {
                 change["metadata"]["annotations"] = json!({ annotation::KEPT: label::TRUE });
             }
-            change_claim(scope, "retire PVC", volume, change).await
+            patch_pvc(scope, "retire PVC", volume, change).await
         }
         VolumeAction::Delete(volume) => remove(scope, volume, None).await,
-        VolumeAction::GiveUp(volume) => remove(scope, volume, Some(&volume.version)).await,
-        VolumeAction::Grow(volume, size) => grow(scope, volume, size).await,
-        VolumeAction::Take { claim, member } => take(scope, claim, *member).await,
+        VolumeAction::DeleteUnused(volume) => remove(scope, volume, Some(&volume.version)).await,
+        VolumeAction::Expand(volume, size) => expand(scope, volume, size).await,
+        VolumeAction::Take { claim, member } => adopt(scope, claim, *member).await,
         // A single patch changes both labels, so that the volume always has exactly one member.
-        VolumeAction::Hand(volume, to) => {
+        VolumeAction::Reassign(volume, to) => {
             let change = labels(json!({
                 label::MEMBER_ID: to.to_string(),
                 label::INCARNATION: to.incarnation().to_string(),
             }));
-            change_claim(scope, "reassign PVC", volume, change).await
+            patch_pvc(scope, "reassign PVC", volume, change).await
         }
     }
 }
 
-async fn change_claim(
+async fn patch_pvc(
     scope: &Scope<'_>,
-    doing: &'static str,
-    volume: &Seen,
+    context: &'static str,
+    volume: &VersionedRef,
     change: Value,
 ) -> Result {
     let name = name(scope, volume.member);
-    patch::<Claim>(scope, doing, &name, &volume.version, change).await
+    patch::<Pvc>(scope, context, &name, &volume.version, change).await
 }
 
-async fn remove(scope: &Scope<'_>, volume: &Seen, version: Option<&str>) -> Result {
+async fn remove(scope: &Scope<'_>, volume: &VersionedRef, version: Option<&str>) -> Result {
     let (namespace, name) = (scope.namespace, name(scope, volume.member));
-    let deleted = namespace.delete::<Claim>("delete PVC", &name, &volume.uid, version);
+    let deleted = namespace.delete::<Pvc>("delete PVC", &name, &volume.uid, version);
     deleted.await
 }
 
@@ -74,33 +74,38 @@ pub fn name(scope: &Scope<'_>, member: MemberId) -> String {
 }
 
 /// A rejection is remembered instead of returned, because the plan decides when to retry.
-async fn grow(scope: &Scope<'_>, volume: &Seen, size: &str) -> Result {
+async fn expand(scope: &Scope<'_>, volume: &VersionedRef, size: &str) -> Result {
     let change = json!({ "spec": { "resources": { "requests": { "storage": size } } } });
-    let grown = change_claim(scope, "expand PVC", volume, change).await;
-    let refusal = grown.as_ref().err().and_then(Error::answer);
-    let Some(answer) = refusal.filter(|it| it.is_forbidden() || it.is_invalid()) else {
+    let grown = patch_pvc(scope, "expand PVC", volume, change).await;
+    let rejection = grown.as_ref().err().and_then(Error::api_status);
+    let Some(api_status) = rejection.filter(|it| it.is_forbidden() || it.is_invalid()) else {
         return grown;
     };
-    let refused = Refused {
-        about: quantity::units(&Quantity(size.to_owned())).unwrap_or(0),
-        words: reason(&answer.message).to_owned(),
+    let rejected = Rejected {
+        subject: quantity::units(&Quantity(size.to_owned())).unwrap_or(0),
+        message: reason(&api_status.message).to_owned(),
         at: Timestamp::now(),
     };
-    let (member, words) = (short(volume.member), &refused.words);
-    warn!(member, words, "failed to expand PVC");
-    scope.held(|held| held.answers.refused_growth.insert(volume.member, refused));
+    let (member, error) = (short_id(volume.member), &rejected.message);
+    warn!(member, error, "failed to expand PVC");
+    scope.memory(|memory| {
+        memory
+            .responses
+            .rejected_expansion
+            .insert(volume.member, rejected)
+    });
     Ok(())
 }
 
 /// Labels a PVC as `member`'s, unless another cluster uses it. It may not have our labels yet, so it is not in the
 /// cache.
-async fn take(scope: &Scope<'_>, claim: &str, member: MemberId) -> Result {
-    let doing = "adopt PVC";
-    let unfit = |why: &str| Error::ClaimUnfit {
+async fn adopt(scope: &Scope<'_>, claim: &str, member: MemberId) -> Result {
+    let context = "adopt PVC";
+    let unfit = |why: &str| Error::PvcUnusable {
         claim: claim.to_owned(),
         why: why.to_owned(),
     };
-    let found = scope.namespace.metadata::<Claim>(doing, claim).await?;
+    let found = scope.namespace.metadata::<Pvc>(context, claim).await?;
     let meta = found.ok_or_else(|| unfit("PVC not found"))?;
     if meta.deletion_timestamp.is_some() {
         return Err(unfit("the PVC is being deleted"));
@@ -111,7 +116,7 @@ async fn take(scope: &Scope<'_>, claim: &str, member: MemberId) -> Result {
     let is_retired = label_of(&meta, label::RETIRED) == Some(label::TRUE);
     let user = label_of(&meta, label::CLUSTER).filter(|it| *it != scope.name() && !is_retired);
     if let Some(user) = user {
-        let found = scope.namespace.metadata::<TaskStoreCluster>(doing, user);
+        let found = scope.namespace.metadata::<TaskStoreCluster>(context, user);
         if found.await?.is_some() {
             return Err(unfit(&format!(
                 "the PVC is in use by TaskStoreCluster {user}"
@@ -124,15 +129,15 @@ async fn take(scope: &Scope<'_>, claim: &str, member: MemberId) -> Result {
     let annotations = json!({ annotation::TAKEN: meta.uid, annotation::KEPT: null });
     let change = json!({ "metadata": { "labels": labels, "annotations": annotations } });
     let version = meta.resource_version.unwrap_or_default();
-    patch::<Claim>(scope, doing, claim, &version, change).await
+    patch::<Pvc>(scope, context, claim, &version, change).await
 }
 
 /// Verifies against the API server that a member's PVC is the expected one and not retired. Members on recreated
 /// volumes may lack acknowledged entries and could elect each other.
 pub async fn recheck(scope: &Scope<'_>, member: MemberId, uid: &str) -> Result {
-    let doing = "recheck PVC";
-    let found = scope.namespace.get(doing, &name(scope, member)).await?;
+    let context = "recheck PVC";
+    let found = scope.namespace.get(context, &name(scope, member)).await?;
     let volume = found.as_ref().and_then(|claim| read(claim, ""));
     let volume = volume.filter(|it| it.uid == uid && it.member == member && it.is_in_use());
-    volume.map(drop).ok_or(Error::Stale { doing })
+    volume.map(drop).ok_or(Error::Stale { context })
 }

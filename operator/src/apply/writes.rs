@@ -16,23 +16,23 @@ use crate::resources::add_metadata;
 const OURS: &str = "taskstore.dev/";
 
 /// Creates an object. Succeeds as well if the object already exists and belongs to this cluster.
-pub async fn create<K: Namespaced>(scope: &Scope<'_>, doing: &'static str, object: &K) -> Result {
+pub async fn create<K: Namespaced>(scope: &Scope<'_>, context: &'static str, object: &K) -> Result {
     let api = scope.namespace.api();
     match api.create(&PostParams::default(), object).await {
         Err(kube::Error::Api(status)) if status.is_already_exists() => {
             let (kind, name) = (K::kind(&()).into_owned(), object.name_any());
-            let found = scope.namespace.metadata::<K>(doing, &name).await?;
+            let found = scope.namespace.metadata::<K>(context, &name).await?;
             let is_ours = found.is_none_or(|found| scope.is_labelled(&found));
             is_ours.then_some(()).ok_or(Error::NameTaken { kind, name })
         }
-        created => created.map(drop).map_err(kubernetes(doing)),
+        created => created.map(drop).map_err(kubernetes(context)),
     }
 }
 
 /// Replaces exactly the version in `found`, preserving labels and annotations set by others.
 pub async fn replace<K: Namespaced>(
     scope: &Scope<'_>,
-    doing: &'static str,
+    context: &'static str,
     found: &ObjectMeta,
     mut object: K,
 ) -> Result {
@@ -48,13 +48,13 @@ pub async fn replace<K: Namespaced>(
     object.meta_mut().resource_version = found.resource_version.clone();
     let (api, name) = (scope.namespace.api::<K>(), object.name_any());
     let replaced = api.replace(&name, &PostParams::default(), &object).await;
-    replaced.map(drop).map_err(outdated(doing))
+    replaced.map(drop).map_err(outdated(context))
 }
 
 /// Sends a merge patch. Returns `Stale` if the object has changed or was deleted.
 pub async fn patch<K: Namespaced>(
     scope: &Scope<'_>,
-    doing: &'static str,
+    context: &'static str,
     name: &str,
     version: &str,
     mut change: Value,
@@ -62,5 +62,5 @@ pub async fn patch<K: Namespaced>(
     change["metadata"]["resourceVersion"] = json!(version);
     let (api, how) = (scope.namespace.api::<K>(), PatchParams::default());
     let patched = api.patch(name, &how, &Patch::Merge(&change)).await;
-    patched.map(drop).map_err(outdated(doing))
+    patched.map(drop).map_err(outdated(context))
 }

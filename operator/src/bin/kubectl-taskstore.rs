@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use operator::clients::api_server;
-use operator::plugin::{Place, plan, restart, status, switchover};
+use operator::plugin::{Session, plan, restart, status, switchover};
 
 #[derive(Parser)]
 #[command(
@@ -20,14 +20,14 @@ use operator::plugin::{Place, plan, restart, status, switchover};
 )]
 struct Cli {
     #[command(flatten)]
-    at: At,
+    connection: Connection,
     #[command(subcommand)]
     command: Command,
 }
 
 /// Connection options. Defaults are the same as kubectl's.
 #[derive(Args)]
-struct At {
+struct Connection {
     /// Path to the kubeconfig file. Default: the one kubectl uses.
     #[arg(long, global = true)]
     kubeconfig: Option<PathBuf>,
@@ -83,11 +83,11 @@ async fn main() -> ExitCode {
 async fn run(cli: Cli) -> anyhow::Result<String> {
     // Sets the TLS provider of this process. An error would mean that one is already set, which is fine.
     let _ = rustls::crypto::ring::default_provider().install_default();
-    let config = config(&cli.at).await?;
-    let namespace = cli.at.namespace;
+    let config = config(&cli.connection).await?;
+    let namespace = cli.connection.namespace;
     let namespace = namespace.unwrap_or_else(|| config.default_namespace.clone());
-    let client = Client::try_from(api_server::bounded(config))?;
-    let open = async |cluster: &str| Place::open(client, &namespace, cluster).await;
+    let client = Client::try_from(api_server::with_timeouts(config))?;
+    let open = async |cluster: &str| Session::open(client, &namespace, cluster).await;
     match &cli.command {
         Command::Status { cluster } => status::run(&open(cluster).await?).await,
         Command::Plan { cluster } => plan::run(&open(cluster).await?).await,
@@ -98,18 +98,18 @@ async fn run(cli: Cli) -> anyhow::Result<String> {
     }
 }
 
-async fn config(at: &At) -> anyhow::Result<Config> {
-    if at.kubeconfig.is_none() && at.context.is_none() {
+async fn config(connection: &Connection) -> anyhow::Result<Config> {
+    if connection.kubeconfig.is_none() && connection.context.is_none() {
         return Config::infer()
             .await
             .context("no kubeconfig or in-cluster configuration found");
     }
-    let found = match &at.kubeconfig {
+    let found = match &connection.kubeconfig {
         Some(path) => Kubeconfig::read_from(path)?,
         None => Kubeconfig::read()?,
     };
     let options = KubeConfigOptions {
-        context: at.context.clone(),
+        context: connection.context.clone(),
         ..KubeConfigOptions::default()
     };
     Ok(Config::from_custom_kubeconfig(found, &options).await?)

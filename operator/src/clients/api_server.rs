@@ -2,7 +2,7 @@
 //!
 //! An API server can die without closing its connections, and HTTP/1 has no ping to tell a dead server from an idle
 //! one. So the server is asked to end each watch after `WATCH_SECONDS`, and a connection that receives nothing for
-//! `SILENCE_MAX` is closed.
+//! `IDLE_TIMEOUT` is closed.
 //!
 //! HTTP/2 has pings, but hyper sends everything over one connection, and the API server limits the streams of
 //! each. The watches of a dozen namespaces would use them up and block all other requests.
@@ -15,16 +15,16 @@ use kube::runtime::watcher;
 /// Includes the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Also applies to idle connections, so none to a dead server outlives it.
-const SILENCE_MAX: Duration = Duration::from_secs(22);
-/// Shorter than `SILENCE_MAX`, so that an idle watch is not mistaken for a dead one.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(22);
+/// Shorter than `IDLE_TIMEOUT`, so that an idle watch is not mistaken for a dead one.
 const WATCH_SECONDS: u32 = 18;
 
-pub fn bounded(mut config: Config) -> Config {
+pub fn with_timeouts(mut config: Config) -> Config {
     config.connect_timeout = Some(CONNECT_TIMEOUT);
-    config.read_timeout = Some(SILENCE_MAX);
+    config.read_timeout = Some(IDLE_TIMEOUT);
     config
 }
 
-pub fn watching() -> watcher::Config {
+pub fn watch_config() -> watcher::Config {
     watcher::Config::default().timeout(WATCH_SECONDS)
 }

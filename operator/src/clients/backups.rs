@@ -18,13 +18,14 @@ use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::{Code, Status};
 
-use super::calls::{DIAL_TIMEOUT, dial, within};
-use super::report::moment;
+use super::calls::{DIAL_TIMEOUT, dial, with_timeout};
+use super::report::timestamp;
 use super::streams::Target;
 use crate::by_cluster::ByCluster;
 use crate::world::Key;
 use crate::world::backups::{
-    Ask, Failure, Heard, Order, Orders as Known, Pruned, Shipped, Verdict, Writing,
+    Assignment, BackupProgress, BackupRequests, DestinationCheck, Failure, PruneResult, Request,
+    RequestState, ShippingStatus,
 };
 
 /// A member tries each operation on the bucket for up to 30 s.
@@ -32,35 +33,37 @@ const CHECK_TIMEOUT: Duration = Duration::from_mins(4);
 const PRUNE_TIMEOUT: Duration = Duration::from_mins(30);
 /// Time limit for opening a stream. A member sends the first message of a stream at once.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(20);
-/// Minimum time between two updates of `Shipped::to`.
+/// Minimum time between two updates of `ShippingStatus::to`.
 const SHIPPED_EVERY: Duration = Duration::from_mins(1);
 
 /// A request that is ready to be sent.
-pub struct Asked {
-    pub orders: Arc<Orders>,
+pub struct PendingRequest {
+    pub client: Arc<BackupClient>,
     pub key: Key,
-    pub ask: Ask,
+    pub assignment: Assignment,
     pub target: Target,
     pub tls: ClientTls,
 }
 
-pub type Orders = ByCluster<Desk>;
+pub type BackupClient = ByCluster<Tracker>;
 
 #[derive(Default)]
-pub struct Desk {
-    known: Known,
+pub struct Tracker {
+    known: BackupRequests,
     /// Running requests, by the type of their result. Dropping the task cancels the request.
     tasks: HashMap<TypeId, AbortOnDropHandle<()>>,
     /// Since when the log should have been shipped but, according to the members' reports, was not.
     unshipped_since: Option<Instant>,
 }
 
-impl Desk {
-    fn note_shipping(&mut self, now: Instant) {
-        let order = self.known.shipping.as_ref();
-        let behind = order.map_or(Some(Duration::ZERO), |order| match &order.heard {
-            Heard::News(news) if news.problem.is_empty() && !news.is_starting => Some(news.behind),
-            Heard::News(_) | Heard::Nothing | Heard::Failed(_) => None,
+impl Tracker {
+    fn track_shipping(&mut self, now: Instant) {
+        let tracked = self.known.shipping.as_ref();
+        let behind = tracked.map_or(Some(Duration::ZERO), |tracked| match &tracked.state {
+            RequestState::Reported(news) if news.problem.is_empty() && !news.is_starting => {
+                Some(news.behind)
+            }
+            RequestState::Reported(_) | RequestState::Pending | RequestState::Failed(_) => None,
         });
         match behind {
             Some(Duration::ZERO) => self.unshipped_since = None,
@@ -71,11 +74,11 @@ impl Desk {
 }
 
 /// Selects the slot for one kind of request.
-type Kind<T> = fn(&mut Known) -> &mut Option<Order<T>>;
+type Slot<T> = fn(&mut BackupRequests) -> &mut Option<Request<T>>;
 
-impl Orders {
-    pub fn known(&self, key: &Key) -> Known {
-        self.with(key, |desk| desk.known.clone())
+impl BackupClient {
+    pub fn known(&self, key: &Key) -> BackupRequests {
+        self.with(key, |tracker| tracker.known.clone())
     }
 
     /// Returns for how long the log of a cluster should have been shipped but was not.
@@ -84,20 +87,20 @@ impl Orders {
     }
 }
 
-impl Asked {
+impl PendingRequest {
     /// Checks that a member can write, read, list and delete at a destination.
     pub fn check(self, destination: v1::BackupDestination) {
-        let kind: Kind<Verdict> = |known| &mut known.check;
-        self.give(kind, move |mut client, _| async move {
+        let slot: Slot<DestinationCheck> = |known| &mut known.check;
+        self.send(slot, move |mut client, _| async move {
             let request = v1::CheckDestinationRequest {
                 destination: Some(destination),
             };
-            let answer = within(CHECK_TIMEOUT, client.check_destination(request)).await?;
-            let answer = answer.into_inner();
-            let lacks = Some((answer.missing, answer.reason));
-            Ok(Verdict {
-                lacks: lacks.filter(|(missing, _)| !missing.is_empty()),
-                incarnation_max: u16::try_from(answer.incarnation_max).unwrap_or(u16::MAX),
+            let response = with_timeout(CHECK_TIMEOUT, client.check_destination(request)).await?;
+            let response = response.into_inner();
+            let missing_permission = Some((response.missing, response.reason));
+            Ok(DestinationCheck {
+                missing_permission: missing_permission.filter(|(missing, _)| !missing.is_empty()),
+                incarnation_max: u16::try_from(response.incarnation_max).unwrap_or(u16::MAX),
                 at: Timestamp::now(),
             })
         });
@@ -105,95 +108,99 @@ impl Asked {
 
     /// If an earlier TaskStoreBackup with this name created the backup, reports [`BackupProgress::Found`].
     pub fn back_up(self, request: v1::BackupRequest) {
-        let kind: Kind<Writing> = |known| &mut known.backup;
-        self.give(kind, move |mut client, told| async move {
+        let slot: Slot<BackupProgress> = |known| &mut known.backup;
+        self.send(slot, move |mut client, reporter| async move {
             let is_taken = |status: &Status| status.code() == Code::AlreadyExists;
-            let mut ended = written(&mut client, request.clone(), &told).await;
+            let mut ended = follow_backup(&mut client, request.clone(), &reporter).await;
             let is_found = ended.as_ref().is_err_and(is_taken);
             if is_found {
                 // A request without a UID accepts any backup of this store that has the name.
                 let uid = String::new();
                 let any = v1::BackupRequest { uid, ..request };
-                ended = written(&mut client, any, &told).await;
+                ended = follow_backup(&mut client, any, &reporter).await;
             }
             match ended {
-                Ok(facts) if is_found => Ok(Writing::Found(facts)),
-                Ok(facts) => Ok(Writing::Done(facts)),
-                Err(status) if is_taken(&status) => Ok(Writing::Taken(status.message().to_owned())),
+                Ok(facts) if is_found => Ok(BackupProgress::Found(facts)),
+                Ok(facts) => Ok(BackupProgress::Done(facts)),
+                Err(status) if is_taken(&status) => {
+                    Ok(BackupProgress::NameTaken(status.message().to_owned()))
+                }
                 Err(status) => Err(status),
             }
         });
     }
 
     pub fn prune(self, request: v1::PruneBackupsRequest) {
-        let kind: Kind<Pruned> = |known| &mut known.prune;
-        self.give(kind, move |mut client, _| async move {
-            let answer = within(PRUNE_TIMEOUT, client.prune_backups(request)).await?;
-            let answer = answer.into_inner();
-            Ok(Pruned {
-                deleted: answer.deleted.into_iter().collect(),
-                kept: answer.kept.into_iter().collect(),
-                is_put_off: answer.put_off,
+        let slot: Slot<PruneResult> = |known| &mut known.prune;
+        self.send(slot, move |mut client, _| async move {
+            let response = with_timeout(PRUNE_TIMEOUT, client.prune_backups(request)).await?;
+            let response = response.into_inner();
+            Ok(PruneResult {
+                deleted: response.deleted.into_iter().collect(),
+                kept: response.kept.into_iter().collect(),
+                is_postponed: response.put_off,
             })
         });
     }
 
     /// Starts log shipping on this member, and stops it on all others that are reachable.
     pub fn ship(self, request: v1::ShipLogRequest, others: Vec<Target>) {
-        let kind: Kind<Shipped> = |known| &mut known.shipping;
+        let slot: Slot<ShippingStatus> = |known| &mut known.shipping;
         let tls = self.tls.clone();
-        self.give(kind, move |mut client, told| async move {
+        self.send(slot, move |mut client, reporter| async move {
             end_shipping(&others, &tls).await;
-            let stream = within(OPEN_TIMEOUT, client.ship_log(request)).await?;
-            follow(stream.into_inner(), &told).await?;
-            let words = "the member stopped shipping the log";
-            Err(Status::unavailable(words))
+            let stream = with_timeout(OPEN_TIMEOUT, client.ship_log(request)).await?;
+            follow_shipping(stream.into_inner(), &reporter).await?;
+            let message = "the member stopped shipping the log";
+            Err(Status::unavailable(message))
         });
     }
 
     pub fn stop_shipping(self, others: Vec<Target>) {
-        let kind: Kind<Shipped> = |known| &mut known.shipping;
+        let slot: Slot<ShippingStatus> = |known| &mut known.shipping;
         let tls = self.tls.clone();
-        self.give(kind, move |mut client, _| async move {
+        self.send(slot, move |mut client, _| async move {
             end_shipping(&others, &tls).await;
             let nowhere = v1::ShipLogRequest::default();
-            within(OPEN_TIMEOUT, client.ship_log(nowhere)).await?;
-            Ok(Shipped::default())
+            with_timeout(OPEN_TIMEOUT, client.ship_log(nowhere)).await?;
+            Ok(ShippingStatus::default())
         });
     }
 
     /// Replaces the previous request of this kind. `work` returns the final outcome.
-    fn give<T, F>(
+    fn send<T, F>(
         self,
-        kind: Kind<T>,
-        work: impl FnOnce(admin::Client, Told<T>) -> F + Send + 'static,
+        slot: Slot<T>,
+        call: impl FnOnce(admin::Client, Reporter<T>) -> F + Send + 'static,
     ) where
         T: Clone + PartialEq + Send + 'static,
         F: Future<Output = Result<T, Status>> + Send,
     {
-        let told = Told {
-            orders: self.orders.clone(),
+        let reporter = Reporter {
+            client: self.client.clone(),
             key: self.key.clone(),
-            given: Timestamp::now(),
-            kind,
+            sent_at: Timestamp::now(),
+            slot,
         };
-        self.orders.with(&self.key, |desk| {
-            *kind(&mut desk.known) = Some(Order {
-                ask: self.ask,
-                given: told.given,
-                heard: Heard::Nothing,
+        self.client.with(&self.key, |tracker| {
+            *slot(&mut tracker.known) = Some(Request {
+                assignment: self.assignment,
+                sent_at: reporter.sent_at,
+                state: RequestState::Pending,
             });
             let task = tokio::spawn(async move {
                 let ended = match dial(&self.target, self.tls).await {
-                    Ok(client) => work(client, told.clone()).await,
+                    Ok(client) => call(client, reporter.clone()).await,
                     Err(status) => Err(status),
                 };
-                let failed = |status: Status| Heard::Failed(failure(&status));
-                told.heard(ended.map_or_else(failed, Heard::News)).await;
+                let failed = |status: Status| RequestState::Failed(failure(&status));
+                reporter
+                    .state(ended.map_or_else(failed, RequestState::Reported))
+                    .await;
             });
             let task = AbortOnDropHandle::new(task);
-            desk.tasks.insert(TypeId::of::<T>(), task);
-            desk.note_shipping(Instant::now());
+            tracker.tasks.insert(TypeId::of::<T>(), task);
+            tracker.track_shipping(Instant::now());
         });
     }
 }
@@ -201,7 +208,7 @@ impl Asked {
 fn failure(status: &Status) -> Failure {
     use Code::{DataLoss, InvalidArgument, PermissionDenied};
     Failure {
-        words: status.message().to_owned(),
+        message: status.message().to_owned(),
         // Retrying cannot fix an invalid request, a missing permission or corrupt data.
         is_final: matches!(status.code(), InvalidArgument | PermissionDenied | DataLoss),
         at: Timestamp::now(),
@@ -210,70 +217,70 @@ fn failure(status: &Status) -> Failure {
 
 /// Records the progress of one request.
 #[derive(Clone)]
-struct Told<T> {
-    orders: Arc<Orders>,
+struct Reporter<T> {
+    client: Arc<BackupClient>,
     key: Key,
-    given: Timestamp,
-    kind: Kind<T>,
+    sent_at: Timestamp,
+    slot: Slot<T>,
 }
 
-impl<T: PartialEq> Told<T> {
-    async fn news(&self, news: T) {
-        self.heard(Heard::News(news)).await;
+impl<T: PartialEq> Reporter<T> {
+    async fn reported(&self, news: T) {
+        self.state(RequestState::Reported(news)).await;
     }
 
     /// Stores the outcome and triggers a reconcile if it changed. Does nothing if the request was superseded.
-    async fn heard(&self, heard: Heard<T>) {
-        let is_news = |desk: &mut Desk| {
-            let order = (self.kind)(&mut desk.known).as_mut();
-            let Some(order) = order.filter(|order| order.given == self.given) else {
+    async fn state(&self, state: RequestState<T>) {
+        let has_changed = |tracker: &mut Tracker| {
+            let tracked = (self.slot)(&mut tracker.known).as_mut();
+            let Some(tracked) = tracked.filter(|tracked| tracked.sent_at == self.sent_at) else {
                 return false;
             };
-            let is_news = order.heard != heard;
-            order.heard = heard;
-            desk.note_shipping(Instant::now());
-            is_news
+            let has_changed = tracked.state != state;
+            tracked.state = state;
+            tracker.track_shipping(Instant::now());
+            has_changed
         };
-        self.orders.tell(&self.key, is_news).await;
+        self.client.notify(&self.key, has_changed).await;
     }
 }
 
 /// Follows a backup to completion and returns the contents of its manifest.
-async fn written(
+async fn follow_backup(
     client: &mut admin::Client,
     request: v1::BackupRequest,
-    told: &Told<Writing>,
+    reporter: &Reporter<BackupProgress>,
 ) -> Result<Box<TaskStoreBackupStatus>, Status> {
-    let stream = within(OPEN_TIMEOUT, client.backup(request)).await?;
+    let stream = with_timeout(OPEN_TIMEOUT, client.backup(request)).await?;
     let mut stream = stream.into_inner();
     while let Some(progress) = stream.message().await? {
-        match Writing::read(&progress) {
-            Writing::Done(facts) => return Ok(facts),
-            under_way => told.news(under_way).await,
+        match BackupProgress::read(&progress) {
+            BackupProgress::Done(facts) => return Ok(facts),
+            under_way => reporter.reported(under_way).await,
         }
     }
-    let words = "the member stopped writing the backup";
-    Err(Status::unavailable(words))
+    let message = "the member stopped writing the backup";
+    Err(Status::unavailable(message))
 }
 
 /// Best effort: two members that ship at once double the cost but do no harm.
 async fn end_shipping(members: &[Target], tls: &ClientTls) {
-    let told = members.iter().map(|member| async {
+    let reporter = members.iter().map(|member| async {
         let mut client = dial(member, tls.clone()).await?;
         let nowhere = v1::ShipLogRequest::default();
-        within(DIAL_TIMEOUT, client.ship_log(nowhere)).await
+        with_timeout(DIAL_TIMEOUT, client.ship_log(nowhere)).await
     });
-    join_all(told).await;
+    join_all(reporter).await;
 }
 
 /// Reports problems immediately, and progress once a minute.
-async fn follow(
+async fn follow_shipping(
     mut stream: tonic::Streaming<v1::LogShipped>,
-    told: &Told<Shipped>,
+    reporter: &Reporter<ShippingStatus>,
 ) -> Result<(), Status> {
-    let mut shown = Shipped {
+    let mut current = ShippingStatus {
         since: Timestamp::now(),
-        ..Shipped::default()
+        ..ShippingStatus::default()
     };
     let mut to = None;
     let mut next = Instant::now();
@@ -282,16 +289,16 @@ async fn follow(
             message = stream.message() => {
                 let Some(message) = message? else { return Ok(()) };
                 let is_there = message.shipped_to.is_some();
-                to = Some(message.wall_time_ms).filter(|_| is_there).and_then(moment).or(to);
-                shown = shown.then(message, Timestamp::now());
+                to = Some(message.wall_time_ms).filter(|_| is_there).and_then(timestamp).or(to);
+                current = current.then(message, Timestamp::now());
             }
-            () = tokio::time::sleep_until(next), if shown.to != to => {}
+            () = tokio::time::sleep_until(next), if current.to != to => {}
         }
-        if Instant::now() >= next && shown.to != to {
-            shown.to = to;
+        if Instant::now() >= next && current.to != to {
+            current.to = to;
             next = Instant::now() + SHIPPED_EVERY;
         }
-        told.news(shown.clone()).await;
+        reporter.reported(current.clone()).await;
     }
 }
 
@@ -300,51 +307,51 @@ mod tests {
     use crds::MemberId;
 
     use super::*;
-    use crate::world::backups::About;
+    use crate::world::backups::Subject;
 
     #[test]
     fn the_unshipped_time_resets_when_a_member_reports_success() {
-        let order = |heard| {
-            Some(Order {
-                ask: Ask::first(About::Rights("bucket".into()), MemberId(1)),
-                given: Timestamp::UNIX_EPOCH,
-                heard,
+        let tracked = |state| {
+            Some(Request {
+                assignment: Assignment::first(Subject::Permissions("bucket".into()), MemberId(1)),
+                sent_at: Timestamp::UNIX_EPOCH,
+                state,
             })
         };
-        let problem = |words: &str| {
-            Heard::News(Shipped {
-                problem: words.into(),
-                ..Shipped::default()
+        let problem = |message: &str| {
+            RequestState::Reported(ShippingStatus {
+                problem: message.into(),
+                ..ShippingStatus::default()
             })
         };
-        let starting = Heard::News(Shipped {
+        let starting = RequestState::Reported(ShippingStatus {
             is_starting: true,
-            ..Shipped::default()
+            ..ShippingStatus::default()
         });
-        let late = Heard::News(Shipped {
+        let late = RequestState::Reported(ShippingStatus {
             behind: Duration::from_mins(2),
-            ..Shipped::default()
+            ..ShippingStatus::default()
         });
         let (wake, _news) = tokio::sync::mpsc::channel(1);
-        let orders = Orders::new(wake);
+        let client = BackupClient::new(wake);
         let rows = [
-            (order(Heard::Nothing), Some(60)),
-            (order(problem("AccessDenied")), Some(120)),
-            (order(starting), Some(180)),
-            (order(problem("")), None),
-            (order(late), Some(60 + 120)),
-            (order(problem("")), None),
-            (order(problem("AccessDenied")), Some(60)),
+            (tracked(RequestState::Pending), Some(60)),
+            (tracked(problem("AccessDenied")), Some(120)),
+            (tracked(starting), Some(180)),
+            (tracked(problem("")), None),
+            (tracked(late), Some(60 + 120)),
+            (tracked(problem("")), None),
+            (tracked(problem("AccessDenied")), Some(60)),
             (None, None),
         ];
         let (mut now, key) = (Instant::now(), ("shop".into(), "demo".into()));
         for (shipping, seconds) in rows {
-            orders.with(&key, |desk| {
-                desk.known.shipping = shipping;
-                desk.note_shipping(now);
+            client.with(&key, |tracker| {
+                tracker.known.shipping = shipping;
+                tracker.track_shipping(now);
             });
             now += Duration::from_mins(1);
-            let unshipped = orders.unshipped(&key, now);
+            let unshipped = client.unshipped(&key, now);
             assert_eq!(unshipped, seconds.map(Duration::from_secs));
         }
     }

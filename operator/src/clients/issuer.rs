@@ -13,41 +13,44 @@ use tokio::time::timeout;
 use tracing::warn;
 
 use crate::error::{Error, kubernetes};
-use crate::world::{Issuer, Member, Signer, unknown_keys};
+use crate::world::{Issuer, IssuerState, Member, unknown_keys};
 
 const ISSUER: &str = "/.well-known/openid-configuration";
 const KEYS: &str = "/openid/v1/jwks";
 /// The default binding that lets every ServiceAccount read both paths.
 const BINDING: &str = "system:service-account-issuer-discovery";
 /// For both requests together. Short, because a reconcile is waiting.
-const PATIENCE: Duration = Duration::from_secs(5);
+const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
-pub struct SignerClient(Mutex<Signer>);
+pub struct IssuerClient(Mutex<IssuerState>);
 
 #[derive(Deserialize)]
 struct Configuration {
     issuer: String,
 }
 
-impl SignerClient {
+impl IssuerClient {
     /// Returns the cached result, refreshing it if it is due. Unknown keys reported by `members` shorten the interval.
     pub async fn known(
         &self,
         client: &Client,
         members: &BTreeMap<MemberId, Member>,
         is_due: bool,
-    ) -> Signer {
+    ) -> IssuerState {
         let mut known = self.0.lock().await;
         let now = Timestamp::now();
         let next = known.next(unknown_keys(members));
         if is_due || next.is_none_or(|next| next <= now) {
-            let answer = timeout(PATIENCE, ask(client)).await;
-            *known = match answer.unwrap_or(Err(Error::TimedOut { doing: KEYS })) {
-                Ok(issuer) => Signer::Known { issuer, asked: now },
+            let response = timeout(DISCOVERY_TIMEOUT, discover(client)).await;
+            *known = match response.unwrap_or(Err(Error::TimedOut { context: KEYS })) {
+                Ok(issuer) => IssuerState::Known {
+                    issuer,
+                    fetched_at: now,
+                },
                 Err(error) => {
                     warn!(%error, "failed to discover the ServiceAccount token issuer");
-                    let why = match error.is_refusal() {
+                    let why = match error.is_rejection() {
                         true => {
                             format!(
                                 "{error}; the ClusterRoleBinding {BINDING} grants this permission"
@@ -55,7 +58,10 @@ impl SignerClient {
                         }
                         false => error.to_string(),
                     };
-                    Signer::Unread { why, asked: now }
+                    IssuerState::Failed {
+                        why,
+                        fetched_at: now,
+                    }
                 }
             };
         }
@@ -64,11 +70,11 @@ impl SignerClient {
 
     /// Drops the cached result, because another operator may have sent stores a newer one.
     pub async fn forget(&self) {
-        *self.0.lock().await = Signer::default();
+        *self.0.lock().await = IssuerState::default();
     }
 }
 
-async fn ask(client: &Client) -> Result<Issuer, Error> {
+async fn discover(client: &Client) -> Result<Issuer, Error> {
     let get = |path| Request::get(path).body(Vec::new()).expect("a valid path");
     let about = client.request::<Configuration>(get(ISSUER)).await;
     let keys = client.request_text(get(KEYS)).await;
@@ -92,7 +98,7 @@ mod tests {
     #[tokio::test]
     async fn the_issuer_is_cached_until_a_refresh_fails() {
         let forbids = Arc::new(AtomicBool::new(false));
-        let answer = |text: &'static str| {
+        let response = |text: &'static str| {
             let forbids = forbids.clone();
             get(async move || match forbids.load(Ordering::Relaxed) {
                 true => Err(StatusCode::FORBIDDEN),
@@ -100,10 +106,10 @@ mod tests {
             })
         };
         let api_server = Router::new()
-            .route(ISSUER, answer(r#"{"issuer": "https://issuer"}"#))
-            .route(KEYS, answer(r#"{"keys": []}"#));
+            .route(ISSUER, response(r#"{"issuer": "https://issuer"}"#))
+            .route(KEYS, response(r#"{"keys": []}"#));
         let client = Client::new(api_server, "default");
-        let signer = SignerClient::default();
+        let signer = IssuerClient::default();
         let known = async |is_due| signer.known(&client, &BTreeMap::new(), is_due).await;
         let issuer = Issuer {
             url: "https://issuer".into(),
@@ -113,7 +119,7 @@ mod tests {
         forbids.store(true, Ordering::Relaxed);
         assert_eq!(known(false).await.issuer(), Some(&issuer));
         match known(true).await {
-            Signer::Unread { why, .. } => assert!(why.contains(BINDING), "{why}"),
+            IssuerState::Failed { why, .. } => assert!(why.contains(BINDING), "{why}"),
             other => panic!("{other:?}"),
         }
     }

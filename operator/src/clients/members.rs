@@ -21,20 +21,20 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 use tracing::debug;
 
-use super::calls::{DIAL_TIMEOUT, dial, within};
+use super::calls::{DIAL_TIMEOUT, dial, with_timeout};
 use super::streams::Target;
 use crate::backoff::backoff;
 use crate::by_cluster::ByCluster;
-use crate::world::{Key, Link, Member, Report};
+use crate::world::{Key, Member, Report, StreamState};
 
 /// A member sends its status at least every 5 s, so this tolerates two missed messages.
-const SILENCE_MAX: Duration = Duration::from_secs(12);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(12);
 /// Short, because the operator is usually waiting for a new pod to start listening.
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(2);
 /// Rate limit for reports of unknown signing keys. Unauthenticated callers choose these key IDs and must not be able to
 /// keep the operator busy.
-const KEY_PAUSE: Duration = Duration::from_mins(1);
+const UNKNOWN_KEY_INTERVAL: Duration = Duration::from_mins(1);
 
 pub type Members = ByCluster<Cluster>;
 
@@ -92,7 +92,7 @@ impl Members {
             cluster.known.retain(|member, _| present.contains(member));
             for (member, known) in &mut cluster.known {
                 if !watched.contains_key(member) {
-                    known.link = Link::Unwatched;
+                    known.stream_state = StreamState::Unwatched;
                 }
             }
             for (member, target) in targets {
@@ -100,8 +100,14 @@ impl Members {
                     continue;
                 }
                 let report = cluster.known.remove(&member).and_then(|known| known.report);
-                let link = Link::Silent;
-                cluster.known.insert(member, Member { link, report });
+                let stream_state = StreamState::Silent;
+                cluster.known.insert(
+                    member,
+                    Member {
+                        stream_state,
+                        report,
+                    },
+                );
                 let stream = follow(self.clone(), key.clone(), member, target.clone());
                 let opened = Watched {
                     target,
@@ -115,50 +121,58 @@ impl Members {
     }
 
     /// Runs a format call in the background, unless one is already in flight. The next report shows the outcome.
-    pub fn format_beside(
+    pub fn spawn_format(
         self: &Arc<Self>,
         key: &Key,
         member: MemberId,
-        order: impl Future<Output = ()> + Send + 'static,
+        call: impl Future<Output = ()> + Send + 'static,
     ) {
         if !self.with(key, |cluster| cluster.formatting.insert(member)) {
             return;
         }
         let (this, key) = (self.clone(), key.clone());
         tokio::spawn(async move {
-            order.await;
+            call.await;
             this.with(&key, |cluster| cluster.formatting.remove(&member));
             // The next reconcile retries the call if it failed.
-            this.tell(&key, |_| true).await;
+            this.notify(&key, |_| true).await;
         });
     }
 
     /// Stores a member's state, and triggers a reconcile if it changed.
-    async fn note(&self, key: &Key, member: MemberId, now: Member) {
-        let is_news = |cluster: &mut Cluster| {
+    async fn update(&self, key: &Key, member: MemberId, now: Member) {
+        let has_changed = |cluster: &mut Cluster| {
             let Some(watched) = cluster.watched.get_mut(&member) else {
                 return false;
             };
             let is_first = !std::mem::replace(&mut watched.is_tried, true);
             let before = cluster.known.insert(member, now.clone());
-            let is_news = is_first || before.as_ref() != Some(&now);
-            if is_news {
+            let has_changed = is_first || before.as_ref() != Some(&now);
+            if has_changed {
                 debug!(%member, ?before, ?now, "member status changed");
             }
-            is_news
+            has_changed
         };
-        self.tell(key, is_news).await;
+        self.notify(key, has_changed).await;
     }
 
-    async fn lost(&self, key: &Key, member: MemberId) {
+    async fn disconnected(&self, key: &Key, member: MemberId) {
         let report = self.with(key, |cluster| {
             if let Some(watched) = cluster.watched.get_mut(&member) {
                 watched.client = None;
             }
             cluster.known.get(&member)?.report.clone()
         });
-        let link = Link::Silent;
-        self.note(key, member, Member { link, report }).await;
+        let stream_state = StreamState::Silent;
+        self.update(
+            key,
+            member,
+            Member {
+                stream_state,
+                report,
+            },
+        )
+        .await;
     }
 }
 
@@ -168,20 +182,20 @@ async fn follow(members: Arc<Members>, key: Key, member: MemberId, target: Targe
     while let Some(tls) = members.with(&key, |cluster| cluster.tls.clone()) {
         // The box frees the memory of the handshake before the stream opens.
         let ended = match Box::pin(dial(&target, tls)).await {
-            Ok(client) => listen(&members, &key, member, client, &mut failures).await,
+            Ok(client) => read_stream(&members, &key, member, client, &mut failures).await,
             Err(error) => Err(error),
         };
         if let Err(error) = ended {
             debug!(address = %target.address, %error, "member status stream failed");
         }
-        members.lost(&key, member).await;
+        members.disconnected(&key, member).await;
         failures = failures.saturating_add(1);
         tokio::time::sleep(backoff(failures, BACKOFF_MIN, BACKOFF_MAX)).await;
     }
 }
 
 /// Reads one stream to its end. Any message resets the backoff.
-async fn listen(
+async fn read_stream(
     members: &Members,
     key: &Key,
     member: MemberId,
@@ -189,25 +203,34 @@ async fn listen(
     failures: &mut u32,
 ) -> Result<(), Status> {
     let opened = client.watch_status(v1::WatchStatusRequest {});
-    let mut stream = within(DIAL_TIMEOUT, opened).await?.into_inner();
+    let mut stream = with_timeout(DIAL_TIMEOUT, opened).await?.into_inner();
     members.with(key, |cluster| {
         if let Some(watched) = cluster.watched.get_mut(&member) {
             watched.client = Some(client);
         }
     });
     let (mut unknown_key, mut key_since) = (String::new(), None::<Instant>);
-    while let Some(status) = within(SILENCE_MAX, stream.message()).await? {
+    while let Some(status) = with_timeout(IDLE_TIMEOUT, stream.message()).await? {
         *failures = 0;
         let mut report = Box::new(Report::read(&status));
         if report.unknown_key != unknown_key
-            && key_since.is_none_or(|since| since.elapsed() >= KEY_PAUSE)
+            && key_since.is_none_or(|since| since.elapsed() >= UNKNOWN_KEY_INTERVAL)
         {
             unknown_key.clone_from(&report.unknown_key);
             key_since = Some(Instant::now());
         }
         report.unknown_key.clone_from(&unknown_key);
-        let (link, report) = (Link::Connected, Some(report));
-        members.note(key, member, Member { link, report }).await;
+        let (stream_state, report) = (StreamState::Connected, Some(report));
+        members
+            .update(
+                key,
+                member,
+                Member {
+                    stream_state,
+                    report,
+                },
+            )
+            .await;
     }
     Ok(())
 }

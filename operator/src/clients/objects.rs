@@ -52,17 +52,17 @@ impl<'a> Namespace<'a> {
         Api::namespaced(self.client.clone(), self.name)
     }
 
-    pub async fn get<K: Namespaced>(self, doing: &'static str, name: &str) -> Result<Option<K>> {
-        self.api().get_opt(name).await.map_err(kubernetes(doing))
+    pub async fn get<K: Namespaced>(self, context: &'static str, name: &str) -> Result<Option<K>> {
+        self.api().get_opt(name).await.map_err(kubernetes(context))
     }
 
     pub async fn metadata<K: Namespaced>(
         self,
-        doing: &'static str,
+        context: &'static str,
         name: &str,
     ) -> Result<Option<ObjectMeta>> {
         let found = self.api::<K>().get_metadata_opt(name).await;
-        Ok(found.map_err(kubernetes(doing))?.map(|it| it.metadata))
+        Ok(found.map_err(kubernetes(context))?.map(|it| it.metadata))
     }
 
     /// Lists the objects that are labelled for a cluster.
@@ -75,18 +75,18 @@ impl<'a> Namespace<'a> {
     /// changed or is gone.
     pub async fn replace_status<K: Namespaced>(
         self,
-        doing: &'static str,
+        context: &'static str,
         object: &K,
     ) -> Result<Option<String>> {
         let (name, how) = (object.name_any(), PostParams::default());
         let replaced = self.api().replace_status(&name, &how, object).await;
-        Ok(replaced.map_err(outdated(doing))?.resource_version())
+        Ok(replaced.map_err(outdated(context))?.resource_version())
     }
 
     /// Deletes the object only if it has this UID and, if given, this resourceVersion.
     pub async fn delete<K: Namespaced>(
         self,
-        doing: &'static str,
+        context: &'static str,
         name: &str,
         uid: &str,
         version: Option<&str>,
@@ -97,18 +97,18 @@ impl<'a> Namespace<'a> {
         });
         match self.api::<K>().delete(name, &how).await {
             Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),
-            deleted => deleted.map(drop).map_err(kubernetes(doing)),
+            deleted => deleted.map(drop).map_err(kubernetes(context)),
         }
     }
 
     /// Returns an error unless this version of the object is still the newest.
-    pub async fn recheck<K: Namespaced>(self, doing: &'static str, object: &K) -> Result {
+    pub async fn recheck<K: Namespaced>(self, context: &'static str, object: &K) -> Result {
         let (found, seen) = (
-            self.metadata::<K>(doing, &object.name_any()).await?,
+            self.metadata::<K>(context, &object.name_any()).await?,
             object.meta(),
         );
         let found =
             found.filter(|it| it.resource_version == seen.resource_version && it.uid == seen.uid);
-        found.map(drop).ok_or(Error::Stale { doing })
+        found.map(drop).ok_or(Error::Stale { context })
     }
 }

@@ -13,13 +13,13 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use taskstore_api::v1;
 
-use crate::world::backups::{Shipped, Writing};
-use crate::world::{Filled, Phase, Raft, Reach, Report, quorum};
+use crate::world::backups::{BackupProgress, ShippingStatus};
+use crate::world::{LogPosition, Phase, Raft, Report, RestoreProgress, quorum};
 
 impl Report {
     pub fn read(status: &v1::MemberStatus) -> Self {
         let identity = status.identity.clone().unwrap_or_default();
-        let (told, stamped) = (status.raft.as_ref(), status.stamped.as_ref());
+        let (reported, stamped) = (status.raft.as_ref(), status.stamped.as_ref());
         Self {
             phase: phase(status),
             member: MemberId(identity.member_id),
@@ -27,9 +27,9 @@ impl Report {
             version: status.version.clone(),
             initialized: status.initialized,
             damage: status.damage.clone(),
-            raft: told.map(|told| raft(told, status.feature_level_max)),
+            raft: reported.map(|reported| raft(reported, status.feature_level_max)),
             stamped: stamped.map(|it| lineage(&it.cluster_id, it.incarnation)),
-            filled: status.restore.as_ref().map(filled),
+            restore_progress: status.restore.as_ref().map(filled),
             is_disk_high_water: status.disk_high_water,
             is_fenced: status.fenced,
             bundle: status.bundle_sha256.clone(),
@@ -38,19 +38,19 @@ impl Report {
     }
 }
 
-fn filled(restore: &v1::RestoreStatus) -> Filled {
+fn filled(restore: &v1::RestoreStatus) -> RestoreProgress {
     let problem = restore.problem.clone();
     match &restore.facts {
-        Some(facts) => Filled::Done {
+        Some(facts) => RestoreProgress::Done {
             restored: Box::new(restored(facts)),
             is_end: facts.is_end,
         },
-        None if restore.outlived_by > 0 => {
-            Filled::Outlived(u16::try_from(restore.outlived_by).unwrap_or(u16::MAX))
-        }
-        None if restore.refused => Filled::Refused(problem),
-        None if !problem.is_empty() => Filled::Failing(problem),
-        None => Filled::Reading {
+        None if restore.outlived_by > 0 => RestoreProgress::IncarnationTaken(
+            u16::try_from(restore.outlived_by).unwrap_or(u16::MAX),
+        ),
+        None if restore.refused => RestoreProgress::Rejected(problem),
+        None if !problem.is_empty() => RestoreProgress::Failing(problem),
+        None => RestoreProgress::Reading {
             percent: percent(restore.bytes_done, restore.bytes_total.max(1))
                 .max(u8::from(restore.bytes_done > 0)),
         },
@@ -85,8 +85,8 @@ fn lineage(cluster_id: &str, incarnation: u32) -> Lineage {
     }
 }
 
-fn log_id(told: Option<v1::LogId>) -> LogId {
-    let v1::LogId { term, index } = told.unwrap_or_default();
+fn log_id(reported: Option<v1::LogId>) -> LogId {
+    let v1::LogId { term, index } = reported.unwrap_or_default();
     LogId { term, index }
 }
 
@@ -113,17 +113,17 @@ fn raft(raft: &v1::RaftStatus, own_level_max: u32) -> Raft {
     let peers = raft.peers.iter();
     let peers = peers.map(|known| (MemberId(known.member_id), health(known)));
     let peers: BTreeMap<MemberId, Health> = peers.collect();
-    let told = raft.membership.clone().unwrap_or_default();
+    let reported = raft.membership.clone().unwrap_or_default();
     let ids = |ids: &[u64]| ids.iter().copied().map(MemberId).collect();
     let membership = Membership {
-        log_id: log_id(told.log_id),
-        voters: ids(&told.voters),
-        joint: ids(&told.voters_outgoing),
-        learners: ids(&told.learners),
+        log_id: log_id(reported.log_id),
+        voters: ids(&reported.voters),
+        joint: ids(&reported.voters_outgoing),
+        learners: ids(&reported.learners),
     };
     let is_reached = |voter| peers.get(&voter) != Some(&Health::Unreachable);
     let leads_a_quorum = raft.leads && quorum::is_quorum(&membership, is_reached);
-    let reach = Reach {
+    let position = LogPosition {
         last: LogId {
             term: raft.last_log_term,
             index: raft.last_log_index,
@@ -142,10 +142,10 @@ fn raft(raft: &v1::RaftStatus, own_level_max: u32) -> Raft {
         leads: raft.leads,
         leader: (raft.leader_id != 0).then_some(MemberId(raft.leader_id)),
         membership,
-        is_committed: told.committed,
+        is_committed: reported.committed,
         peers,
         // Members of an earlier version report no term.
-        reach: (!leads_a_quorum && reach.last.term > 0).then_some(reach),
+        position: (!leads_a_quorum && position.last.term > 0).then_some(position),
     }
 }
 
@@ -158,7 +158,7 @@ fn health(peer: &v1::PeerStatus) -> Health {
     }
 }
 
-impl Writing {
+impl BackupProgress {
     pub fn read(progress: &v1::BackupProgress) -> Self {
         let phase = match progress.phase() {
             v1::BackupPhase::Verifying => BackupPhase::Verifying,
@@ -168,14 +168,14 @@ impl Writing {
             }
         };
         let percent = percent(progress.bytes_done, progress.bytes_total);
-        Self::UnderWay { phase, percent }
+        Self::InProgress { phase, percent }
     }
 }
 
 fn facts(facts: v1::BackupFacts) -> TaskStoreBackupStatus {
     let count = |number: u64| Some(i64::try_from(number).unwrap_or(i64::MAX));
     // The time is rounded up, because a restore to the second before would not find this backup.
-    let taken_at = moment(facts.created_at_ms.saturating_add(999));
+    let taken_at = timestamp(facts.created_at_ms.saturating_add(999));
     TaskStoreBackupStatus {
         lineage: Some(lineage(&facts.cluster_id, facts.incarnation)),
         log_id: Some(log_id(facts.log_id)),
@@ -189,19 +189,19 @@ fn facts(facts: v1::BackupFacts) -> TaskStoreBackupStatus {
     }
 }
 
-impl Shipped {
+impl ShippingStatus {
     /// Applies a member's message, except for the `to` field.
     pub fn then(self, message: v1::LogShipped, now: Timestamp) -> Self {
         let is_as_before = message.problem.is_empty() == self.problem.is_empty()
             && message.starting == self.is_starting;
         // The end of a gap is rounded up, because a restore to the second before would still end in the gap.
-        let rounded_up = |ms: u64| moment(ms.saturating_add(999)).filter(|_| ms > 0);
+        let rounded_up = |ms: u64| timestamp(ms.saturating_add(999)).filter(|_| ms > 0);
         Self {
             to: self.to,
             is_starting: message.starting,
             problem: message.problem,
             since: if is_as_before { self.since } else { now },
-            gap: moment(message.gap_from_ms).zip(rounded_up(message.gap_to_ms)),
+            gap: timestamp(message.gap_from_ms).zip(rounded_up(message.gap_to_ms)),
             behind: Duration::from_millis(message.behind_ms),
             from: rounded_up(message.chain_from_ms),
         }
@@ -209,7 +209,7 @@ impl Shipped {
 }
 
 /// Converts a time in milliseconds to whole seconds, as they are written to status.
-pub fn moment(ms: u64) -> Option<Timestamp> {
+pub fn timestamp(ms: u64) -> Option<Timestamp> {
     Some(whole_seconds(i64::try_from(ms).ok()?).0)
 }
 
@@ -243,13 +243,13 @@ mod tests {
                 learners: vec![3],
                 ..v1::Membership::default()
             };
-            let told = v1::RaftStatus {
+            let reported = v1::RaftStatus {
                 leads: true,
                 membership: Some(membership),
                 peers: (2..).zip(peers).map(peer).collect(),
                 ..v1::RaftStatus::default()
             };
-            raft(&told, 3).feature_level_max
+            raft(&reported, 3).feature_level_max
         };
         assert_eq!(known(&[3, 2]), 2);
         assert_eq!(known(&[4, 4]), 3, "the leader itself knows no more");
@@ -288,13 +288,13 @@ mod tests {
                 bytes_total,
                 facts: None,
             };
-            let told = Writing::UnderWay {
+            let reported = BackupProgress::InProgress {
                 phase: BackupPhase::Running,
                 percent: expected,
             };
             assert_eq!(
-                Writing::read(&progress),
-                told,
+                BackupProgress::read(&progress),
+                reported,
                 "{bytes_done} of {bytes_total}"
             );
         }

@@ -25,7 +25,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use term::{Decision, Seen, decide};
+use term::{Decision, ObservedLease, decide};
 
 /// Another operator may take the Lease when it has seen no renewal for this long.
 pub const TERM: Duration = Duration::from_secs(10);
@@ -78,7 +78,7 @@ pub async fn run(
 struct Candidate {
     leases: Api<Lease>,
     settings: Settings,
-    seen: Option<Seen>,
+    seen: Option<ObservedLease>,
     renewed_at: Option<Instant>,
 }
 
@@ -90,7 +90,7 @@ impl Candidate {
             (at + RENEW_DEADLINE).saturating_duration_since(started)
         });
         let time_left = time_left.max(Duration::from_millis(1));
-        let outcome = tokio::time::timeout(time_left, self.look_and_write(started)).await;
+        let outcome = tokio::time::timeout(time_left, self.try_acquire(started)).await;
         let outcome = outcome.map_err(|_| "timed out".to_owned());
         let outcome = outcome.and_then(|done| done.map_err(|error| error.to_string()));
         let held = outcome.unwrap_or_else(|error| {
@@ -105,27 +105,27 @@ impl Candidate {
         if now == Role::Standby {
             self.renewed_at = None;
         }
-        if tell(role, now) {
+        if publish_role(role, now) {
             info!(role = ?now, identity = %self.settings.identity, "leadership changed");
         }
         RETRY_EVERY.saturating_sub(started.elapsed())
     }
 
-    async fn look_and_write(&mut self, started: Instant) -> Result<bool, kube::Error> {
+    async fn try_acquire(&mut self, started: Instant) -> Result<bool, kube::Error> {
         let (name, how) = (&self.settings.name, PostParams::default());
         let found = self.leases.get_opt(name).await?;
         // A holder's term starts at the response. Starting it at the request would end it too early.
         let now = Instant::now();
-        self.seen = found.map(|lease| Seen::then(self.seen.as_ref(), lease, now));
+        self.seen = found.map(|lease| ObservedLease::update(self.seen.as_ref(), lease, now));
         let wanted = self.lease();
         let written = match decide(&self.settings.identity, self.seen.as_ref(), started) {
-            Decision::Stand => return Ok(false),
+            Decision::Wait => return Ok(false),
             Decision::Create => self.leases.create(&how, &wanted).await,
             Decision::Take | Decision::Renew => self.leases.replace(name, &how, &wanted).await,
         };
         match written {
             Ok(lease) => {
-                self.seen = Some(Seen::then(None, lease, Instant::now()));
+                self.seen = Some(ObservedLease::update(None, lease, Instant::now()));
                 self.renewed_at = Some(started);
                 Ok(true)
             }
@@ -181,7 +181,7 @@ impl Candidate {
 
 /// Publishes the role if it changed, and returns whether it did. A renewal must not notify anyone, because every
 /// notification queues all clusters.
-fn tell(role: &watch::Sender<Role>, now: Role) -> bool {
+fn publish_role(role: &watch::Sender<Role>, now: Role) -> bool {
     role.send_if_modified(|known| std::mem::replace(known, now) != now)
 }
 
@@ -192,9 +192,9 @@ mod tests {
     #[test]
     fn a_renewal_notifies_nobody() {
         let (role, mut seen) = watch::channel(Role::Standby);
-        assert!(tell(&role, Role::Leading));
+        assert!(publish_role(&role, Role::Leading));
         assert_eq!(*seen.borrow_and_update(), Role::Leading);
-        assert!(!tell(&role, Role::Leading));
+        assert!(!publish_role(&role, Role::Leading));
         assert!(!seen.has_changed().expect("the sender is there"));
     }
 }

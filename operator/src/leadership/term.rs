@@ -6,15 +6,15 @@ use k8s_openapi::api::coordination::v1::Lease;
 
 /// A Lease, and when this process first saw this version of it, on its own monotonic clock.
 #[derive(Clone, Debug)]
-pub struct Seen {
+pub struct ObservedLease {
     pub lease: Lease,
     pub since: Instant,
 }
 
-impl Seen {
+impl ObservedLease {
     /// Returns what is known once the Lease was read again. An unchanged version keeps its age, which measures how
     /// long the holder has been silent. Every write changes the version, whoever makes it.
-    pub fn then(last: Option<&Self>, lease: Lease, now: Instant) -> Self {
+    pub fn update(last: Option<&Self>, lease: Lease, now: Instant) -> Self {
         let version = &lease.metadata.resource_version;
         let same = last.filter(|last| last.lease.metadata.resource_version == *version);
         let since = same.map_or(now, |same| same.since);
@@ -27,12 +27,12 @@ pub enum Decision {
     Create,
     Take,
     Renew,
-    Stand,
+    Wait,
 }
 
 /// Decides what the operator `me` does about the Lease now.
-pub fn decide(me: &str, seen: Option<&Seen>, now: Instant) -> Decision {
-    let Some(Seen { lease, since }) = seen else {
+pub fn decide(me: &str, seen: Option<&ObservedLease>, now: Instant) -> Decision {
+    let Some(ObservedLease { lease, since }) = seen else {
         return Decision::Create;
     };
     let spec = lease.spec.clone().unwrap_or_default();
@@ -42,7 +42,7 @@ pub fn decide(me: &str, seen: Option<&Seen>, now: Instant) -> Decision {
         None | Some("") => Decision::Take,
         Some(holder) if holder == me => Decision::Renew,
         Some(_) if now >= *since + term => Decision::Take,
-        Some(_) => Decision::Stand,
+        Some(_) => Decision::Wait,
     }
 }
 
@@ -52,12 +52,17 @@ mod tests {
     use crate::leadership::{RENEW_DEADLINE, RETRY_EVERY, TERM};
     use serde_json::json;
 
-    fn seen(last: Option<&Seen>, version: &str, holder: Option<&str>, now: Instant) -> Seen {
+    fn seen(
+        last: Option<&ObservedLease>,
+        version: &str,
+        holder: Option<&str>,
+        now: Instant,
+    ) -> ObservedLease {
         let lease = json!({
             "metadata": {"resourceVersion": version},
             "spec": {"holderIdentity": holder, "leaseDurationSeconds": TERM.as_secs()},
         });
-        Seen::then(last, serde_json::from_value(lease).unwrap(), now)
+        ObservedLease::update(last, serde_json::from_value(lease).unwrap(), now)
     }
 
     #[test]
@@ -74,7 +79,7 @@ mod tests {
         let first = seen(None, "1", Some("b"), start);
         let until = start + TERM;
         let just_before = until - Duration::from_millis(1);
-        assert_eq!(decide("a", Some(&first), just_before), Decision::Stand);
+        assert_eq!(decide("a", Some(&first), just_before), Decision::Wait);
         assert_eq!(decide("a", Some(&first), until), Decision::Take);
     }
 
@@ -86,7 +91,7 @@ mod tests {
         assert_eq!(seen(Some(&first), "1", Some("b"), later).since, start);
         let renewed = seen(Some(&first), "2", Some("b"), later);
         let decision = |at| decide("a", Some(&renewed), at);
-        assert_eq!(decision(start + TERM), Decision::Stand);
+        assert_eq!(decision(start + TERM), Decision::Wait);
         assert_eq!(decision(later + TERM), Decision::Take);
     }
 

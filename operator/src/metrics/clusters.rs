@@ -20,17 +20,17 @@ use prometheus_client::registry::Unit;
 use tokio::time::Instant;
 
 use super::Labels;
-use crate::clients::backups::Orders;
+use crate::clients::backups::BackupClient;
 use crate::world::{Key, key, recorded};
 
 const NAMED_MAX: usize = 100;
 
 /// The type, status and reason of a condition.
-type Said = (ConditionType, &'static str, Reason);
+type ConditionKey = (ConditionType, &'static str, Reason);
 
 pub struct Clusters {
     pub caches: Vec<Store<TaskStoreCluster>>,
-    pub orders: Arc<Orders>,
+    pub backups: Arc<BackupClient>,
 }
 
 impl fmt::Debug for Clusters {
@@ -45,7 +45,7 @@ impl Collector for Clusters {
         conditions(&mut encoder, &clusters)?;
         let now = (Timestamp::now(), Instant::now());
         let windows = clusters.iter().filter_map(|cluster| {
-            let unshipped = self.orders.unshipped(&key(cluster), now.1);
+            let unshipped = self.backups.unshipped(&key(cluster), now.1);
             let known = backup_age(cluster, now.0).into_iter();
             let known = known.chain(unshipped.map(|age| (true, age)));
             let (is_shipped, window) = known.max_by_key(|(_, window)| *window)?;
@@ -56,21 +56,21 @@ impl Collector for Clusters {
 }
 
 fn conditions(encoder: &mut DescriptorEncoder<'_>, all: &[Arc<TaskStoreCluster>]) -> fmt::Result {
-    let mut counts = BTreeMap::<Said, i64>::new();
+    let mut counts = BTreeMap::<ConditionKey, i64>::new();
     // Condition types are ordered by severity, so the worst clusters come first.
-    let mut troubles = BTreeSet::new();
+    let mut unhealthy = BTreeSet::new();
     for cluster in all {
-        said(cluster).for_each(|said| *counts.entry(said).or_default() += 1);
-        let theirs = BTreeSet::from_iter(said(cluster).filter(is_trouble));
+        condition_keys(cluster).for_each(|key| *counts.entry(key).or_default() += 1);
+        let theirs = BTreeSet::from_iter(condition_keys(cluster).filter(needs_attention));
         if !theirs.is_empty() {
-            troubles.insert((theirs, key(cluster)));
+            unhealthy.insert((theirs, key(cluster)));
         }
     }
     let counts = counts.into_iter().map(|(it, count)| (labels(it), count));
     let help = "Clusters, by condition, status and reason";
     gauges(encoder, ("clusters", help, None), counts)?;
 
-    let worst = troubles.iter().take(NAMED_MAX);
+    let worst = unhealthy.iter().take(NAMED_MAX);
     let worst =
         worst.flat_map(|(all, key)| all.iter().map(|it| ((named(key), labels(*it)), 1_i64)));
     let help = "1 for each cluster condition that needs attention; limited to 100 clusters";
@@ -124,7 +124,7 @@ fn shipping(is_shipped: bool) -> Labels<1> {
     [("log_shipping", if is_shipped { "true" } else { "false" })]
 }
 
-fn labels((condition, status, reason): Said) -> Labels<3> {
+fn labels((condition, status, reason): ConditionKey) -> Labels<3> {
     [
         ("condition", condition.as_str()),
         ("status", status),
@@ -133,7 +133,7 @@ fn labels((condition, status, reason): Said) -> Labels<3> {
 }
 
 /// Returns only known conditions: those written by others must not create new series.
-fn said(cluster: &TaskStoreCluster) -> impl Iterator<Item = Said> {
+fn condition_keys(cluster: &TaskStoreCluster) -> impl Iterator<Item = ConditionKey> {
     recorded(cluster).conditions.iter().filter_map(|known| {
         let mut statuses = ["True", "False", "Unknown"].into_iter();
         let status = statuses.find(|word| *word == known.status)?;
@@ -143,7 +143,7 @@ fn said(cluster: &TaskStoreCluster) -> impl Iterator<Item = Said> {
 }
 
 /// Whether a condition needs attention.
-fn is_trouble((condition, status, reason): &Said) -> bool {
+fn needs_attention((condition, status, reason): &ConditionKey) -> bool {
     use ConditionType::{Degraded, Paused, Progressing, Reconciling, Stalled};
     match condition {
         Degraded | Paused => *status == "True",

@@ -19,7 +19,7 @@ pub fn status_of<'a>(status: &'a PodStatus, container: &str) -> Option<&'a Conta
         .find(|known| known.name == container)
 }
 
-pub fn is_beside(spec: &PodSpec) -> bool {
+pub fn is_sidecar_mode(spec: &PodSpec) -> bool {
     let mut init = spec.init_containers.iter().flatten();
     init.any(|container| container.name == MEMBER_CONTAINER)
 }
@@ -28,11 +28,11 @@ pub fn is_beside(spec: &PodSpec) -> bool {
 /// is unreachable and the container status is stale.
 pub fn is_member_ready(member: Option<&ContainerStatus>, pod: Option<&PodCondition>) -> bool {
     let is_ready = member.is_some_and(|member| member.ready);
-    let is_heard = pod.is_some_and(|pod| {
+    let is_node_reachable = pod.is_some_and(|pod| {
         let reason = pod.reason.as_deref().unwrap_or_default();
         pod.status == "True" || OF_CONTAINERS.contains(&reason)
     });
-    is_ready && is_heard
+    is_ready && is_node_reachable
 }
 
 /// Returns the kubelet's reason and message for a container that does not start.
@@ -45,14 +45,14 @@ pub fn waits_for(container: &ContainerStatus) -> Option<(&str, Option<&str>)> {
 pub fn app(
     spec: &PodSpec,
     status: &PodStatus,
-    noted: impl Fn(&str) -> Option<String>,
+    annotation_value: impl Fn(&str) -> Option<String>,
 ) -> Option<App> {
-    if !is_beside(spec) {
+    if !is_sidecar_mode(spec) {
         return None;
     }
-    let images = noted(annotation::APP_IMAGES);
+    let images = annotation_value(annotation::APP_IMAGES);
     let images = images.and_then(|images| serde_json::from_str(&images).ok());
-    let replaced = noted(annotation::REPLACED_APP_CONTAINERS);
+    let replaced = annotation_value(annotation::REPLACED_APP_CONTAINERS);
     let is_replaced = |id: &str| {
         let mut replaced = replaced.iter().flat_map(|ids| ids.split(','));
         replaced.any(|replaced| replaced == id)
@@ -70,14 +70,14 @@ pub fn app(
         if let Some(id) = id {
             app.containers.insert(container.name.clone(), id.to_owned());
         }
-        let trouble = trouble(known, id.is_some_and(is_replaced));
-        let trouble = trouble.map(|words| format!("{} {words}", container.name));
-        app.trouble = app.trouble.or(trouble);
+        let problem = problem(known, id.is_some_and(is_replaced));
+        let problem = problem.map(|message| format!("{} {message}", container.name));
+        app.problem = app.problem.or(problem);
     }
     Some(app)
 }
 
-fn trouble(container: Option<&ContainerStatus>, is_replaced: bool) -> Option<String> {
+fn problem(container: Option<&ContainerStatus>, is_replaced: bool) -> Option<String> {
     match container {
         None => Some("has not started".into()),
         Some(_) if is_replaced => Some("still runs the previous image".into()),
@@ -93,7 +93,7 @@ fn trouble(container: Option<&ContainerStatus>, is_replaced: bool) -> Option<Str
 #[cfg(test)]
 mod tests {
     use crate::observe::objects;
-    use crate::world::{Pod, PodPhase, Trouble};
+    use crate::world::{Pod, PodPhase, PodProblem};
     use serde_json::{Value, json};
 
     /// Returns a pod with a member and an app that have the given statuses.
@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn a_failing_app_does_not_affect_its_member() {
-        for (phase, app, words) in [
+        for (phase, app, message) in [
             (
                 "Running",
                 waiting("CrashLoopBackOff"),
@@ -162,11 +162,11 @@ mod tests {
         ] {
             let app = container("app", false, "a", app);
             let pod = seen(phase, running("taskstore", "m"), app, unready());
-            assert!(pod.ready && pod.runs(), "{words}");
+            assert!(pod.ready && pod.runs(), "{message}");
             assert_eq!(pod.container.as_deref(), Some("m"));
-            assert_eq!(pod.trouble, None);
+            assert_eq!(pod.problem, None);
             let app = pod.app.unwrap();
-            assert_eq!(app.trouble.as_deref(), Some(words));
+            assert_eq!(app.problem.as_deref(), Some(message));
             assert_eq!(app.images["app"], "app:1");
             assert_eq!(app.containers["app"], "a");
         }
@@ -177,14 +177,14 @@ mod tests {
         let app = || running("app", "a");
         let broken = container("taskstore", false, "m", waiting("CrashLoopBackOff"));
         let pod = seen("Running", broken, app(), unready());
-        let words = Trouble::Container("CrashLoopBackOff: back-off 10s".into());
+        let message = PodProblem::Container("CrashLoopBackOff: back-off 10s".into());
         assert_eq!(
-            (pod.ready, pod.runs(), pod.trouble),
-            (false, false, Some(words))
+            (pod.ready, pod.runs(), pod.problem),
+            (false, false, Some(message))
         );
         let starting = container("taskstore", false, "", waiting("PodInitializing"));
         let pod = seen("Pending", starting, app(), unready());
-        assert_eq!((pod.phase, pod.trouble), (PodPhase::Pending, None));
+        assert_eq!((pod.phase, pod.problem), (PodPhase::Pending, None));
     }
 
     #[test]
@@ -195,7 +195,7 @@ mod tests {
         let well = json!({"type": "Ready", "status": "True"});
         let pod = seen("Running", member, app, well);
         assert!(pod.ready);
-        assert_eq!(pod.app.unwrap().trouble, None);
+        assert_eq!(pod.app.unwrap().problem, None);
     }
 
     #[test]
@@ -203,7 +203,7 @@ mod tests {
         let well = json!({"type": "Ready", "status": "True"});
         let (member, old) = (running("taskstore", "m"), running("app", "old"));
         let app = seen("Running", member, old, well).app.unwrap();
-        let words = "app still runs the previous image";
-        assert_eq!(app.trouble.as_deref(), Some(words));
+        let message = "app still runs the previous image";
+        assert_eq!(app.problem.as_deref(), Some(message));
     }
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use crds::{TaskStoreBackup, TaskStoreCluster, TaskStoreRestore};
 use kube::ResourceExt;
 
-use super::objects::life;
-use crate::world::backups::{Backup, Backups, Orders};
+use super::objects::lifecycle;
+use crate::world::backups::{Backup, BackupRequests, Backups};
 
 impl Backups {
     /// `restores` come from all namespaces, because clones are often created in another one.
@@ -21,7 +21,7 @@ impl Backups {
             objects: objects.map(|one| (one.name.clone(), one)).collect(),
             is_any_in_use: in_use.contains(&None),
             in_use: in_use.into_iter().flatten().collect(),
-            orders: Orders::default(),
+            requests: BackupRequests::default(),
         }
     }
 }
@@ -34,7 +34,7 @@ pub fn backup(object: &TaskStoreBackup) -> Option<Backup> {
         version: meta.resource_version.clone()?,
         created: meta.creation_timestamp.as_ref()?.0,
         generation: meta.generation,
-        life: life(meta),
+        lifecycle: lifecycle(meta),
         status: object.status.clone().unwrap_or_default(),
     })
 }

@@ -9,24 +9,24 @@ use kube::ResourceExt;
 use kube::runtime::watcher::Event;
 use serde::de::DeserializeOwned;
 
-use super::kinds::{OfCluster, Packed};
+use super::kinds::{ClusterObject, Packed};
 use crate::world::Key;
 
 /// The objects of one kind, each kept as a `V`.
 #[derive(Clone)]
-pub struct Cache<V>(Arc<RwLock<Known<V>>>);
+pub struct Cache<V>(Arc<RwLock<Index<V>>>);
 
-struct Known<V> {
+struct Index<V> {
     /// The objects by namespace and name, each with its cluster.
     objects: HashMap<Key, (Key, V)>,
     /// The names of the objects of each cluster.
     names: BTreeMap<Key, BTreeSet<String>>,
     /// Buffer for a list that is still being read.
     listed: Vec<(Key, (Key, V))>,
-    is_filled: bool,
+    is_synced: bool,
 }
 
-impl<V> Known<V> {
+impl<V> Index<V> {
     fn insert(&mut self, key: Key, (cluster, value): (Key, V)) {
         // The label of the object may have named another cluster before.
         self.remove(&key);
@@ -48,36 +48,36 @@ impl<V> Known<V> {
 
 impl<V: Clone> Default for Cache<V> {
     fn default() -> Self {
-        Self(Arc::new(RwLock::new(Known {
+        Self(Arc::new(RwLock::new(Index {
             objects: HashMap::new(),
             names: BTreeMap::new(),
             listed: Vec::new(),
-            is_filled: false,
+            is_synced: false,
         })))
     }
 }
 
 impl<V: Clone> Cache<V> {
     /// Returns a cache with fixed content.
-    pub fn filled<K: OfCluster + Into<V>>(objects: impl IntoIterator<Item = K>) -> Self {
+    pub fn filled<K: ClusterObject + Into<V>>(objects: impl IntoIterator<Item = K>) -> Self {
         let cache = Self::default();
         for event in objects
             .into_iter()
             .map(Event::InitApply)
             .chain([Event::InitDone])
         {
-            cache.note(event, K::into);
+            cache.apply(event, K::into);
         }
         cache
     }
 
     /// Applies a watch event and returns the clusters to reconcile. A relist takes effect only once it is complete.
-    pub fn note<K: OfCluster>(&self, event: Event<K>, keep: impl Fn(K) -> V) -> Vec<Key> {
+    pub fn apply<K: ClusterObject>(&self, event: Event<K>, keep: impl Fn(K) -> V) -> Vec<Key> {
         let entry = |mut object: K| {
             let namespace = object.namespace()?;
             let cluster = (namespace.clone(), object.cluster()?.to_owned());
             object.meta_mut().managed_fields = None;
-            object.slim();
+            object.strip();
             // Cloning drops the spare capacity of the parsed object, which saves memory.
             Some((
                 (namespace, object.name_any()),
@@ -85,41 +85,41 @@ impl<V: Clone> Cache<V> {
             ))
         };
         let mut known = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        let mut woken = BTreeSet::new();
+        let mut affected = BTreeSet::new();
         match event {
             Event::Init => known.listed.clear(),
             Event::InitApply(object) => known.listed.extend(entry(object)),
             Event::Apply(object) => {
                 if let Some((key, entry)) = entry(object) {
-                    woken.insert(entry.0.clone());
+                    affected.insert(entry.0.clone());
                     known.insert(key, entry);
                 }
             }
             Event::Delete(object) => {
                 let key = (object.namespace().unwrap_or_default(), object.name_any());
-                woken.extend(known.objects.get(&key).map(|(cluster, _)| cluster.clone()));
+                affected.extend(known.objects.get(&key).map(|(cluster, _)| cluster.clone()));
                 known.remove(&key);
             }
             // Deletions during a broken watch produce no events, so reconcile every cluster.
             Event::InitDone => {
-                woken.extend(take(&mut known.names).into_keys());
-                (known.objects, known.is_filled) = (HashMap::new(), true);
+                affected.extend(take(&mut known.names).into_keys());
+                (known.objects, known.is_synced) = (HashMap::new(), true);
                 for (key, entry) in take(&mut known.listed) {
-                    woken.insert(entry.0.clone());
+                    affected.insert(entry.0.clone());
                     known.insert(key, entry);
                 }
             }
         }
-        Vec::from_iter(woken)
+        Vec::from_iter(affected)
     }
 
-    fn known(&self) -> RwLockReadGuard<'_, Known<V>> {
+    fn known(&self) -> RwLockReadGuard<'_, Index<V>> {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether the initial list is complete.
-    pub fn is_filled(&self) -> bool {
-        self.known().is_filled
+    pub fn is_synced(&self) -> bool {
+        self.known().is_synced
     }
 
     pub fn of(&self, cluster: &Key) -> Vec<V> {
@@ -170,26 +170,26 @@ mod tests {
     #[test]
     fn the_index_follows_events_and_relists() {
         let cache = Cache::default();
-        let mut woken = Vec::new();
-        let mut tell = |event: Event<Pod>| {
-            woken = cache.note(event, |pod| pod.name_any());
+        let mut affected = Vec::new();
+        let mut send = |event: Event<Pod>| {
+            affected = cache.apply(event, |pod| pod.name_any());
             ["one", "two"].map(|cluster| cache.of(&("shop".into(), cluster.into())).join(" "))
         };
-        tell(Event::Init);
-        tell(Event::InitApply(pod("a", "one")));
-        tell(Event::InitApply(pod("b", "two")));
-        assert!(!cache.is_filled());
-        assert_eq!(tell(Event::InitDone), ["a", "b"]);
-        assert!(cache.is_filled());
-        assert_eq!(tell(Event::Apply(pod("c", "one"))), ["a c", "b"]);
-        assert_eq!(tell(Event::Apply(pod("a", "two"))), ["c", "a b"]);
-        assert_eq!(tell(Event::Delete(pod("c", "one"))), ["", "a b"]);
+        send(Event::Init);
+        send(Event::InitApply(pod("a", "one")));
+        send(Event::InitApply(pod("b", "two")));
+        assert!(!cache.is_synced());
+        assert_eq!(send(Event::InitDone), ["a", "b"]);
+        assert!(cache.is_synced());
+        assert_eq!(send(Event::Apply(pod("c", "one"))), ["a c", "b"]);
+        assert_eq!(send(Event::Apply(pod("a", "two"))), ["c", "a b"]);
+        assert_eq!(send(Event::Delete(pod("c", "one"))), ["", "a b"]);
         // The watch was interrupted, and b was deleted meanwhile.
-        tell(Event::Init);
-        let unchanged = tell(Event::InitApply(pod("a", "one")));
+        send(Event::Init);
+        let unchanged = send(Event::InitApply(pod("a", "one")));
         assert_eq!(unchanged, ["", "a b"], "the list is not complete");
-        assert_eq!(tell(Event::InitDone), ["a", ""]);
-        let woken: Vec<_> = woken.iter().map(|(_, cluster)| cluster).collect();
-        assert_eq!(woken, ["one", "two"], "who has lost one hears of it too");
+        assert_eq!(send(Event::InitDone), ["a", ""]);
+        let affected: Vec<_> = affected.iter().map(|(_, cluster)| cluster).collect();
+        assert_eq!(affected, ["one", "two"], "who has lost one hears of it too");
     }
 }

@@ -5,17 +5,20 @@ use std::sync::Arc;
 use crds::{TaskStoreCluster, TaskStoreRestore};
 use kube::ResourceExt;
 
-use crate::world::{InPlace, RestoreOrder};
+use crate::world::{InPlaceRestore, RestoreRequest};
 
 /// Returns the unfinished ones, oldest first. Skips those that are being deleted or belong to a previous cluster with
 /// this name.
-pub fn in_place(cluster: &TaskStoreCluster, restores: &[Arc<TaskStoreRestore>]) -> Vec<InPlace> {
+pub fn in_place(
+    cluster: &TaskStoreCluster,
+    restores: &[Arc<TaskStoreRestore>],
+) -> Vec<InPlaceRestore> {
     let mut found = Vec::from_iter(restores.iter().filter_map(|it| read(it, cluster)));
     found.sort_by(|one, other| (one.created, &one.uid).cmp(&(other.created, &other.uid)));
     found
 }
 
-fn read(restore: &TaskStoreRestore, cluster: &TaskStoreCluster) -> Option<InPlace> {
+fn read(restore: &TaskStoreRestore, cluster: &TaskStoreCluster) -> Option<InPlaceRestore> {
     let word = restore.spec.cluster.in_place.clone()?;
     let status = restore.status.clone().unwrap_or_default();
     let is_ours = status.cluster_uid.is_none() || status.cluster_uid == cluster.metadata.uid;
@@ -23,7 +26,7 @@ fn read(restore: &TaskStoreRestore, cluster: &TaskStoreCluster) -> Option<InPlac
         return None;
     }
     let source = status.source.clone();
-    Some(InPlace {
+    Some(InPlaceRestore {
         name: restore.name_any(),
         uid: restore.uid()?,
         version: restore.resource_version()?,
@@ -32,7 +35,7 @@ fn read(restore: &TaskStoreRestore, cluster: &TaskStoreCluster) -> Option<InPlac
         identity: word.identity,
         safety_backup: word.safety_backup,
         spec: restore.spec.clone(),
-        order: source.map(|source| RestoreOrder {
+        request: source.map(|source| RestoreRequest {
             source,
             upto: restore.spec.upto.clone(),
         }),

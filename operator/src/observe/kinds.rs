@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use crate::resources::label_of;
 
 /// An object that belongs to a cluster. Changing it triggers a reconcile of that cluster.
-pub trait OfCluster: Resource + Clone + Send + 'static {
+pub trait ClusterObject: Resource + Clone + Send + 'static {
     /// Returns the name of the cluster. Owner references do not help, because retained volumes have no owner.
     fn cluster(&self) -> Option<&str> {
         label_of(self.meta(), label::CLUSTER)
@@ -25,7 +25,7 @@ pub trait OfCluster: Resource + Clone + Send + 'static {
 
     /// Removes the fields that the operator never reads. They are most of an object, and there are thousands
     /// of objects.
-    fn slim(&mut self) {}
+    fn strip(&mut self) {}
 }
 
 /// An object as JSON text. This takes a third of the memory of the parsed object, and most objects are not
@@ -46,18 +46,18 @@ impl<K: DeserializeOwned> Packed<K> {
     }
 }
 
-impl OfCluster for Pod {
-    fn slim(&mut self) {
-        self.status.iter_mut().for_each(slim_status);
+impl ClusterObject for Pod {
+    fn strip(&mut self) {
+        self.status.iter_mut().for_each(strip_status);
         let Some(spec) = self.spec.take() else { return };
-        let slim = |container: Container| Container {
+        let strip = |container: Container| Container {
             name: container.name,
             image: container.image,
             args: container.args,
             restart_policy: container.restart_policy,
             ..Container::default()
         };
-        let all = |containers: Vec<Container>| containers.into_iter().map(slim).collect();
+        let all = |containers: Vec<Container>| containers.into_iter().map(strip).collect();
         let volumes = spec.volumes.into_iter().flatten();
         let is_read = |volume: &Volume| {
             volume.secret.is_some()
@@ -73,7 +73,7 @@ impl OfCluster for Pod {
     }
 }
 
-fn slim_status(status: &mut PodStatus) {
+fn strip_status(status: &mut PodStatus) {
     let is_read = |known: &PodCondition| ["Ready", "PodScheduled"].contains(&known.type_.as_str());
     if let Some(conditions) = &mut status.conditions {
         conditions.retain(is_read);
@@ -90,25 +90,25 @@ fn slim_status(status: &mut PodStatus) {
     }
 }
 
-impl OfCluster for PersistentVolumeClaim {}
-impl OfCluster for Service {}
-impl OfCluster for ServiceAccount {}
-impl OfCluster for ConfigMap {}
-impl OfCluster for PodDisruptionBudget {}
+impl ClusterObject for PersistentVolumeClaim {}
+impl ClusterObject for Service {}
+impl ClusterObject for ServiceAccount {}
+impl ClusterObject for ConfigMap {}
+impl ClusterObject for PodDisruptionBudget {}
 
-impl OfCluster for TaskStoreCluster {
+impl ClusterObject for TaskStoreCluster {
     fn cluster(&self) -> Option<&str> {
         self.metadata.name.as_deref()
     }
 }
 
-impl OfCluster for TaskStoreBackup {
+impl ClusterObject for TaskStoreBackup {
     fn cluster(&self) -> Option<&str> {
         Some(&self.spec.cluster)
     }
 }
 
-impl OfCluster for TaskStoreRestore {
+impl ClusterObject for TaskStoreRestore {
     /// Returns the target cluster. The source cluster only has to keep its backups and needs no reconcile.
     fn cluster(&self) -> Option<&str> {
         Some(&self.spec.cluster.name)
@@ -150,11 +150,11 @@ mod tests {
                 "containerStatuses": [container("taskstore"), container("app")],
             }))
             .unwrap();
-            let mut slim = whole.clone();
-            slim.slim();
+            let mut strip = whole.clone();
+            strip.strip();
             assert!(objects::pod(&whole, "uid").is_some());
-            assert_eq!(objects::pod(&slim, "uid"), objects::pod(&whole, "uid"));
-            assert_eq!(Packed::from(slim.clone()).unpack(), slim);
+            assert_eq!(objects::pod(&strip, "uid"), objects::pod(&whole, "uid"));
+            assert_eq!(Packed::from(strip.clone()).unpack(), strip);
         }
     }
 }

@@ -17,6 +17,6 @@ mod secrets;
 mod snapshot;
 
 pub use cache::Cache;
-pub use kinds::{OfCluster, Packed};
+pub use kinds::{ClusterObject, Packed};
 pub use nodes::Nodes;
 pub use snapshot::{Caches, observe};

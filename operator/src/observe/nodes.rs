@@ -15,10 +15,10 @@ use crate::resources::placement::ZONE;
 
 /// Prefix of Kubernetes' own taints. They mark a node as unhealthy or closed, so they rule it out even if a
 /// pod tolerates them.
-const OF_KUBERNETES: &str = "node.kubernetes.io/";
+const SYSTEM_TAINT_PREFIX: &str = "node.kubernetes.io/";
 /// Key prefixes of taints that mark a node for removal. Autoscalers and cloud tools set them instead of cordoning the
 /// node, or before.
-const REMOVAL: [&str; 7] = [
+const REMOVAL_TAINTS: [&str; 7] = [
     "ToBeDeletedByClusterAutoscaler",
     // Karpenter renamed the taint in version 1.
     "karpenter.sh/disrupted",
@@ -31,20 +31,20 @@ const REMOVAL: [&str; 7] = [
 
 #[derive(Clone, Default)]
 pub struct Nodes {
-    known: Arc<RwLock<Known>>,
+    known: Arc<RwLock<Index>>,
     /// Minor version of the API server, fetched on first use.
     server_minor: Arc<OnceCell<Option<u32>>>,
 }
 
 #[derive(Default)]
-struct Known {
-    nodes: BTreeMap<String, Kept>,
+struct Index {
+    nodes: BTreeMap<String, NodeInfo>,
     /// Buffer for a list that is still being read.
-    listed: BTreeMap<String, Kept>,
+    listed: BTreeMap<String, NodeInfo>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-struct Kept {
+struct NodeInfo {
     labels: BTreeMap<String, String>,
     taints: Vec<Taint>,
     /// Whether the node is cordoned or has a taint for its removal.
@@ -56,20 +56,20 @@ struct Kept {
 impl Nodes {
     /// Applies a watch event and returns whether anything relevant changed. Most updates, such as heartbeats, are
     /// irrelevant.
-    pub fn note(&self, event: Event<Node>) -> bool {
+    pub fn apply(&self, event: Event<Node>) -> bool {
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
         match event {
             Event::Apply(node) => {
-                let (name, kept) = keep(node);
-                known.nodes.insert(name, kept.clone()) != Some(kept)
+                let (name, node_info) = summarize(node);
+                known.nodes.insert(name, node_info.clone()) != Some(node_info)
             }
-            Event::Delete(node) => known.nodes.remove(&keep(node).0).is_some(),
+            Event::Delete(node) => known.nodes.remove(&summarize(node).0).is_some(),
             Event::Init => {
                 known.listed.clear();
                 false
             }
             Event::InitApply(node) => {
-                known.listed.extend([keep(node)]);
+                known.listed.extend([summarize(node)]);
                 false
             }
             Event::InitDone => {
@@ -81,7 +81,7 @@ impl Nodes {
         }
     }
 
-    fn known(&self) -> RwLockReadGuard<'_, Known> {
+    fn known(&self) -> RwLockReadGuard<'_, Index> {
         self.known.read().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -109,8 +109,11 @@ impl Nodes {
     /// Whether all eligible nodes have a zone label, including those that are temporarily unschedulable.
     pub fn have_zones(&self, pod: &PodSpec) -> bool {
         let known = self.known();
-        let meant = known.nodes.iter().filter(|(name, it)| it.suits(name, pod));
-        let has_zone = meant.map(|(_, kept)| kept.labels.contains_key(ZONE));
+        let meant = known
+            .nodes
+            .iter()
+            .filter(|(name, it)| it.is_eligible(name, pod));
+        let has_zone = meant.map(|(_, node_info)| node_info.labels.contains_key(ZONE));
         has_zone.min().unwrap_or(false)
     }
 
@@ -122,26 +125,30 @@ impl Nodes {
         }
         let (pod, known) = (pod(), self.known());
         let mut others = known.nodes.iter().filter(|it| !used.contains(&&**it.0));
-        let found = others.find(|(name, kept)| kept.takes(name, &pod));
+        let found = others.find(|(name, node_info)| node_info.accepts(name, &pod));
         found.map(|(name, _)| name.clone())
     }
 }
 
-fn keep(node: Node) -> (String, Kept) {
+fn summarize(node: Node) -> (String, NodeInfo) {
     let spec = node.spec.unwrap_or_default();
     let taints = spec.taints.unwrap_or_default().into_iter();
     let keeps_away = taints.filter(|taint| taint.effect != "PreferNoSchedule");
     let mut taints: Vec<Taint> = keeps_away.collect();
     taints.iter_mut().for_each(|taint| taint.time_added = None);
-    let is_for_removal = |taint: &Taint| REMOVAL.iter().any(|start| taint.key.starts_with(start));
+    let is_for_removal = |taint: &Taint| {
+        REMOVAL_TAINTS
+            .iter()
+            .any(|start| taint.key.starts_with(start))
+    };
     let info = node.status.and_then(|status| status.node_info);
-    let kept = Kept {
+    let node_info = NodeInfo {
         labels: node.metadata.labels.unwrap_or_default(),
         is_leaving: spec.unschedulable == Some(true) || taints.iter().any(is_for_removal),
         taints,
         minor: info.and_then(|info| minor(&info.kubelet_version)),
     };
-    (node.metadata.name.unwrap_or_default(), kept)
+    (node.metadata.name.unwrap_or_default(), node_info)
 }
 
 /// Reads the minor version from one like `v1.31.4+k3s1`.
@@ -155,18 +162,19 @@ fn leading_number(text: &str) -> Option<u32> {
     text[..end.unwrap_or(text.len())].parse().ok()
 }
 
-impl Kept {
+impl NodeInfo {
     /// Whether the node would accept the pod now, if it has room.
-    fn takes(&self, name: &str, pod: &PodSpec) -> bool {
-        let is_closed = |taint: &Taint| taint.key.starts_with(OF_KUBERNETES);
-        !self.is_leaving && !self.taints.iter().any(is_closed) && self.suits(name, pod)
+    fn accepts(&self, name: &str, pod: &PodSpec) -> bool {
+        let is_closed = |taint: &Taint| taint.key.starts_with(SYSTEM_TAINT_PREFIX);
+        !self.is_leaving && !self.taints.iter().any(is_closed) && self.is_eligible(name, pod)
     }
 
     /// Whether the pod's selectors and tolerations match, ignoring the node's health.
-    fn suits(&self, name: &str, pod: &PodSpec) -> bool {
+    fn is_eligible(&self, name: &str, pod: &PodSpec) -> bool {
         let tolerations = || pod.tolerations.iter().flatten();
         let is_tolerated = |taint: &Taint| {
-            taint.key.starts_with(OF_KUBERNETES) || tolerations().any(|it| tolerates(it, taint))
+            taint.key.starts_with(SYSTEM_TAINT_PREFIX)
+                || tolerations().any(|it| tolerates(it, taint))
         };
         let mut labels = pod.node_selector.iter().flatten();
         let affinity = pod.affinity.as_ref();
@@ -239,20 +247,20 @@ mod tests {
     #[test]
     fn only_scheduling_changes_trigger_a_reconcile() {
         let nodes = Nodes::default();
-        assert!(!nodes.note(Event::Init));
-        assert!(!nodes.note(Event::InitApply(node("a", json!({})))));
-        assert!(!nodes.note(Event::InitApply(node("b", json!({"unschedulable": true})))));
+        assert!(!nodes.apply(Event::Init));
+        assert!(!nodes.apply(Event::InitApply(node("a", json!({})))));
+        assert!(!nodes.apply(Event::InitApply(node("b", json!({"unschedulable": true})))));
         assert!(!nodes.is_leaving("b"), "the list is not complete");
-        assert!(nodes.note(Event::InitDone));
+        assert!(nodes.apply(Event::InitDone));
         assert!(nodes.is_leaving("b") && !nodes.is_leaving("a"));
-        assert!(!nodes.note(Event::Apply(node("a", json!({"podCIDR": "10.0.0.0/24"})))));
-        assert!(nodes.note(Event::Apply(node("a", json!({"unschedulable": true})))));
-        assert!(nodes.note(Event::Delete(node("a", json!({})))));
-        assert!(!nodes.note(Event::Delete(node("a", json!({})))));
+        assert!(!nodes.apply(Event::Apply(node("a", json!({"podCIDR": "10.0.0.0/24"})))));
+        assert!(nodes.apply(Event::Apply(node("a", json!({"unschedulable": true})))));
+        assert!(nodes.apply(Event::Delete(node("a", json!({})))));
+        assert!(!nodes.apply(Event::Delete(node("a", json!({})))));
         // The watch was interrupted, and nothing has changed meanwhile.
-        nodes.note(Event::Init);
-        nodes.note(Event::InitApply(node("b", json!({"unschedulable": true}))));
-        assert!(!nodes.note(Event::InitDone));
+        nodes.apply(Event::Init);
+        nodes.apply(Event::InitApply(node("b", json!({"unschedulable": true}))));
+        assert!(!nodes.apply(Event::InitDone));
     }
 
     #[test]
@@ -270,7 +278,7 @@ mod tests {
             let (key, effect) = taint.rsplit_once(':').unwrap();
             let nodes = Nodes::default();
             let spec = json!({"taints": [{"key": key, "effect": effect}]});
-            nodes.note(Event::Apply(node("a", spec)));
+            nodes.apply(Event::Apply(node("a", spec)));
             assert_eq!(nodes.is_leaving("a"), is_leaving, "{taint}");
             let tolerant = json!({"containers": [], "tolerations": [{"operator": "Exists"}]});
             let free = nodes.free(&["b", "b"], || serde_json::from_value(tolerant).unwrap());
@@ -289,14 +297,14 @@ mod tests {
         let pod: PodSpec = serde_json::from_value(json!({"containers": []})).unwrap();
         let nodes = Nodes::default();
         assert!(!nodes.have_zones(&pod), "no node is known");
-        nodes.note(label("a", Some("a"), json!({})));
+        nodes.apply(label("a", Some("a"), json!({})));
         assert!(nodes.have_zones(&pod));
         let control = json!({"taints": [{"key": "control", "effect": "NoSchedule"}]});
-        nodes.note(label("control", None, control));
+        nodes.apply(label("control", None, control));
         assert!(nodes.have_zones(&pod), "members never run there");
-        nodes.note(label("b", None, json!({"unschedulable": true})));
+        nodes.apply(label("b", None, json!({"unschedulable": true})));
         assert!(!nodes.have_zones(&pod), "it may be opened again");
-        nodes.note(label("b", Some("b"), json!({})));
+        nodes.apply(label("b", Some("b"), json!({})));
         assert!(nodes.have_zones(&pod));
     }
 
@@ -318,15 +326,15 @@ mod tests {
         }});
         old.status = serde_json::from_value(info).unwrap();
         let nodes = Nodes::default();
-        nodes.note(Event::Apply(old));
+        nodes.apply(Event::Apply(old));
         assert_eq!(nodes.kubelet_minor("a"), Some(31));
         assert_eq!(nodes.kubelet_minor("b"), None);
     }
 
     /// Whether a node with this spec takes a pod with this one.
-    fn takes(node_spec: Value, pod: Value) -> bool {
+    fn accepts(node_spec: Value, pod: Value) -> bool {
         let nodes = Nodes::default();
-        nodes.note(Event::Apply(node("a", node_spec)));
+        nodes.apply(Event::Apply(node("a", node_spec)));
         let mut pod = pod;
         pod["containers"] = json!([]);
         let pod: PodSpec = serde_json::from_value(pod).unwrap();
@@ -352,9 +360,13 @@ mod tests {
         ] {
             let taint = json!({"taints": [{"key": key, "value": "v", "effect": effect}]});
             let pod = json!({"tolerations": [toleration]});
-            assert_eq!(takes(taint.clone(), pod.clone()), expected, "{taint} {pod}");
+            assert_eq!(
+                accepts(taint.clone(), pod.clone()),
+                expected,
+                "{taint} {pod}"
+            );
         }
-        assert!(!takes(json!({"unschedulable": true}), json!({})));
+        assert!(!accepts(json!({"unschedulable": true}), json!({})));
     }
 
     #[test]
@@ -383,7 +395,7 @@ mod tests {
             (affinity(json!({"matchFields": [name]})), true),
             (affinity(json!({})), false),
         ] {
-            assert_eq!(takes(json!({}), pod.clone()), expected, "{pod}");
+            assert_eq!(accepts(json!({}), pod.clone()), expected, "{pod}");
         }
     }
 }

@@ -14,13 +14,13 @@ use kube::{Resource, ResourceExt};
 use serde::Serialize;
 use serde_json::json;
 
-use super::app::{app, is_beside, is_member_ready, status_of, waits_for};
+use super::app::{app, is_member_ready, is_sidecar_mode, status_of, waits_for};
 use crate::authorities::fingerprints;
 use crate::resources::secret::{CA_CERTIFICATE, is_published_for};
 use crate::resources::{self, annotation_of as annotation, label_of as label};
 use crate::world::{
-    Access, Budget, Drift, Life, Object, Owner, Pod, PodPhase, Restore, RestoreOrder, Start,
-    Trouble, Volume, VolumeState, key, uid,
+    BackupAccess, Budget, Drift, Lifecycle, Object, Owner, Pod, PodPhase, PodProblem, Restore,
+    RestoreRequest, StartMode, Volume, VolumeState, key, uid,
 };
 
 const ZONE_LABELS: [&str; 2] = [
@@ -38,10 +38,10 @@ pub fn owner(meta: &ObjectMeta, cluster_uid: &str) -> Owner {
     }
 }
 
-pub(super) fn life(meta: &ObjectMeta) -> Life {
+pub(super) fn lifecycle(meta: &ObjectMeta) -> Lifecycle {
     match meta.deletion_timestamp {
-        Some(_) => Life::Deleting,
-        None => Life::Present,
+        Some(_) => Lifecycle::Deleting,
+        None => Lifecycle::Present,
     }
 }
 
@@ -82,7 +82,7 @@ pub fn service(
     cluster: &TaskStoreCluster,
 ) -> Object {
     let mut known = object(found, wanted, cluster);
-    if !resources::service::is_described(&found.metadata, &wanted.metadata) {
+    if !resources::service::has_spec_metadata(&found.metadata, &wanted.metadata) {
         known.drift = Drift::Changed;
     }
     known
@@ -121,8 +121,8 @@ pub fn volume(claim: &core::PersistentVolumeClaim, cluster_uid: &str) -> Option<
         is_kept: annotation(meta, annotation::KEPT).is_some(),
         is_taken: is_taken(meta),
         owner: owner(meta, cluster_uid),
-        life: life(meta),
-        asked: annotation(meta, annotation::STORAGE).map(str::to_owned),
+        lifecycle: lifecycle(meta),
+        immutable_settings: annotation(meta, annotation::STORAGE).map(str::to_owned),
         requested_bytes: bytes(resources.and_then(|known| known.requests.as_ref())).unwrap_or(0),
         capacity_bytes: bytes(status.and_then(|known| known.capacity.as_ref())),
     })
@@ -134,13 +134,13 @@ pub fn pod(pod: &core::Pod, cluster_uid: &str) -> Option<Pod> {
     let status = pod.status.clone().unwrap_or_default();
     let container = resources::pod::member_container(spec)?;
     let arguments = container.args.as_deref().unwrap_or_default();
-    let noted = |key: &str| annotation(meta, key).map(str::to_owned);
+    let annotation_value = |key: &str| annotation(meta, key).map(str::to_owned);
     let known = status_of(&status, MEMBER_CONTAINER);
-    let is_beside = is_beside(spec);
+    let is_sidecar_mode = is_sidecar_mode(spec);
     let state = known.and_then(|known| known.state.as_ref());
     let is_running = state.is_some_and(|state| state.running.is_some());
     let phase = match status.phase.as_deref() {
-        Some("Pending") if is_beside && is_running => PodPhase::Running,
+        Some("Pending") if is_sidecar_mode && is_running => PodPhase::Running,
         Some("Pending") | None => PodPhase::Pending,
         Some("Running") => PodPhase::Running,
         Some("Failed" | "Succeeded") => PodPhase::Ended,
@@ -148,7 +148,7 @@ pub fn pod(pod: &core::Pod, cluster_uid: &str) -> Option<Pod> {
     };
     let conditions = status.conditions.as_deref().unwrap_or_default();
     let ready = conditions.iter().find(|known| known.type_ == "Ready");
-    let is_ready = match is_beside {
+    let is_ready = match is_sidecar_mode {
         false => ready.is_some_and(|known| known.status == "True"),
         true => is_member_ready(known, ready),
     };
@@ -158,15 +158,16 @@ pub fn pod(pod: &core::Pod, cluster_uid: &str) -> Option<Pod> {
     let seen = status.observed_generation;
     let is_seen = seen.is_none_or(|seen| meta.generation.is_none_or(|now| seen >= now));
     // After a change of the image, the old container runs on until the kubelet sees the change.
-    let is_replaced = running.is_some() && running == noted(annotation::REPLACED_CONTAINER);
+    let is_replaced =
+        running.is_some() && running == annotation_value(annotation::REPLACED_CONTAINER);
     let created = meta.creation_timestamp.as_ref();
     let mut zones = ZONE_LABELS.iter().filter_map(|key| label(meta, key));
     let image = container.image.clone().unwrap_or_default();
     let started_image = match is_replaced {
-        true => noted(annotation::REPLACED_IMAGE),
+        true => annotation_value(annotation::REPLACED_IMAGE),
         false => Some(image.clone()),
     };
-    let revision = noted(annotation::RENDERER_REVISION);
+    let revision = annotation_value(annotation::RENDERER_REVISION);
     Some(Pod {
         name: meta.name.clone()?,
         uid: meta.uid.clone()?,
@@ -176,38 +177,38 @@ pub fn pod(pod: &core::Pod, cluster_uid: &str) -> Option<Pod> {
         created: created.map_or(Timestamp::UNIX_EPOCH, |time| time.0),
         phase,
         ready: is_ready && !is_replaced && is_seen,
-        life: life(meta),
+        lifecycle: lifecycle(meta),
         owner: owner(meta, cluster_uid),
         start: start(arguments),
         is_voter: label(meta, label::VOTER) == Some(label::TRUE),
         ip: status.pod_ip.clone().filter(|ip| !ip.is_empty()),
         node: spec.node_name.clone(),
         zone: zones.next().map(str::to_owned),
-        template_hash: noted(annotation::TEMPLATE_HASH).unwrap_or_default(),
+        template_hash: annotation_value(annotation::TEMPLATE_HASH).unwrap_or_default(),
         renderer_revision: revision.and_then(|text| text.parse().ok()).unwrap_or(0),
         image,
-        named_image: noted(annotation::IMAGE),
-        restarted_at: noted(annotation::RESTARTED_AT).and_then(|time| time.parse().ok()),
+        named_image: annotation_value(annotation::IMAGE),
+        restarted_at: annotation_value(annotation::RESTARTED_AT).and_then(|time| time.parse().ok()),
         container: running,
         started_image: started_image.unwrap_or_default(),
-        trouble: trouble_of(&status, MEMBER_CONTAINER),
-        app: app(spec, &status, noted),
-        backup_access: Access::given(meta, spec),
+        problem: problem_of(&status, MEMBER_CONTAINER),
+        app: app(spec, &status, annotation_value),
+        backup_access: BackupAccess::of_pod(meta, spec),
     })
 }
 
-fn start(arguments: &[String]) -> Start {
+fn start(arguments: &[String]) -> StartMode {
     let value = |flag: &str| {
         let mut arguments = arguments.iter();
         arguments.find_map(|argument| argument.strip_prefix(flag))
     };
     let has = |flag| value(flag).is_some();
     match value("--rewrite-from=").and_then(MemberId::parse) {
-        Some(from) => Start::Rewrite { from },
-        None if has("--rewrite-any") => Start::RewriteAny,
-        None if has("--inspect") => Start::Inspect,
-        None if has("--restore=") => Start::Restore,
-        None => Start::Serve,
+        Some(from) => StartMode::Rewrite { from },
+        None if has("--rewrite-any") => StartMode::RewriteAny,
+        None if has("--inspect") => StartMode::Inspect,
+        None if has("--restore=") => StartMode::Restore,
+        None => StartMode::Serve,
     }
 }
 
@@ -230,7 +231,7 @@ pub fn restore(found: Option<&TaskStoreRestore>, cluster: &TaskStoreCluster) -> 
     match status.source {
         _ if status.phase.is_final() || !is_ours => Restore::Ended,
         None => Restore::Pending,
-        Some(source) => Restore::Ordered(Box::new(RestoreOrder {
+        Some(source) => Restore::Resolved(Box::new(RestoreRequest {
             source,
             upto: found.spec.upto.clone(),
         })),
@@ -238,7 +239,7 @@ pub fn restore(found: Option<&TaskStoreRestore>, cluster: &TaskStoreCluster) -> 
 }
 
 /// Returns why the pod cannot be scheduled or why this container does not start.
-pub(super) fn trouble_of(status: &core::PodStatus, container: &str) -> Option<Trouble> {
+pub(super) fn problem_of(status: &core::PodStatus, container: &str) -> Option<PodProblem> {
     let conditions = status.conditions.as_deref().unwrap_or_default();
     let unschedulable = conditions.iter().find(|known| {
         let reasons = [Some("Unschedulable"), Some("SchedulerError")];
@@ -247,11 +248,11 @@ pub(super) fn trouble_of(status: &core::PodStatus, container: &str) -> Option<Tr
             && reasons.contains(&known.reason.as_deref())
     });
     if let Some(condition) = unschedulable {
-        let words = condition.message.clone().unwrap_or_default();
-        return Some(Trouble::Unschedulable(words));
+        let message = condition.message.clone().unwrap_or_default();
+        return Some(PodProblem::Unschedulable(message));
     }
     let (reason, message) = waits_for(status_of(status, container)?)?;
-    Some(Trouble::Container(match message {
+    Some(PodProblem::Container(match message {
         Some(message) => format!("{reason}: {message}"),
         None => reason.to_owned(),
     }))
@@ -307,7 +308,7 @@ mod tests {
         let mut object = resources::disruption_budget::build(&cluster(), 3, false);
         let closed = budget(&object, &cluster(), false);
         assert_eq!(closed.object.drift, Drift::None);
-        assert!(closed.is_closed_for_certain(3));
+        assert!(closed.is_closed(3));
         let selector = object.spec.as_mut().unwrap().selector.as_mut().unwrap();
         selector.match_expressions = Some(vec![LabelSelectorRequirement {
             key: "x".into(),
@@ -316,7 +317,7 @@ mod tests {
         }]);
         let narrowed = budget(&object, &cluster(), false);
         assert_eq!(narrowed.object.drift, Drift::Changed);
-        assert!(!narrowed.is_closed_for_certain(3));
+        assert!(!narrowed.is_closed(3));
     }
 
     #[test]
@@ -336,7 +337,7 @@ mod tests {
         assert_eq!(budget(&object, &beside, false).object.drift, Drift::Changed);
         // The spec no longer fences the member, but the member does not know that yet.
         assert_eq!(budget(&object, &alone, true).object.drift, Drift::Changed);
-        assert!(!budget(&object, &beside, false).is_closed_for_certain(3));
+        assert!(!budget(&object, &beside, false).is_closed(3));
     }
 
     #[test]

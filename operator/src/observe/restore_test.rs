@@ -9,11 +9,11 @@ use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Deserialize;
 
-use super::objects::{life, owner, trouble_of};
+use super::objects::{lifecycle, owner, problem_of};
 use crate::resources::annotation_of;
 use crate::resources::restore_test::CONTAINER;
 use crate::world::backups::interrupted;
-use crate::world::{DrillPod, Owner};
+use crate::world::{Owner, RestoreTestPod};
 
 /// The container's termination message, written by the `taskstore` binary.
 #[derive(Deserialize)]
@@ -25,7 +25,11 @@ enum Report {
         gap: Option<String>,
     },
     /// `is_final` means that a retry would fail the same way.
-    Problem { words: String, is_final: bool },
+    Problem {
+        #[serde(rename = "words")]
+        message: String,
+        is_final: bool,
+    },
 }
 
 #[derive(Deserialize)]
@@ -47,63 +51,63 @@ struct OfLineage {
 }
 
 /// Returns `None` for other pods, and for restore tests of a previous cluster with this name.
-pub fn drill(pod: &core::Pod, cluster_uid: &str) -> Option<DrillPod> {
+pub fn read(pod: &core::Pod, cluster_uid: &str) -> Option<RestoreTestPod> {
     let meta = &pod.metadata;
     let status = pod.status.clone().unwrap_or_default();
-    let about = annotation_of(meta, annotation::DRILL_OF)?;
+    let location = annotation_of(meta, annotation::DRILL_OF)?;
     let shipped_to = annotation_of(meta, annotation::SHIPPED_TO);
     if owner(meta, cluster_uid) != Owner::Ours {
         return None;
     }
     let phase = status.phase.as_deref();
     let pending =
-        matches!(phase, None | Some("Pending")).then(|| match trouble_of(&status, CONTAINER) {
-            Some(trouble) => trouble.words().to_owned(),
+        matches!(phase, None | Some("Pending")).then(|| match problem_of(&status, CONTAINER) {
+            Some(problem) => problem.message().to_owned(),
             None => "no reason reported".to_owned(),
         });
     let end = matches!(phase, Some("Succeeded" | "Failed"));
-    Some(DrillPod {
+    Some(RestoreTestPod {
         uid: meta.uid.clone()?,
         created: meta.creation_timestamp.as_ref()?.0,
-        life: life(meta),
-        about: about.to_owned(),
+        lifecycle: lifecycle(meta),
+        location: location.to_owned(),
         shipped_to: shipped_to.and_then(|to| to.parse().ok()),
         pending,
-        end: end.then(|| ended(about, meta.creation_timestamp.as_ref(), &status)),
+        end: end.then(|| ended(location, meta.creation_timestamp.as_ref(), &status)),
     })
 }
 
-fn ended(about: &str, created: Option<&Time>, status: &core::PodStatus) -> Drill {
+fn ended(location: &str, created: Option<&Time>, status: &core::PodStatus) -> Drill {
     let mut containers = status.container_statuses.iter().flatten();
     let ended = containers.find_map(|known| known.state.as_ref()?.terminated.as_ref());
     let at = ended.and_then(|it| it.finished_at.as_ref()).or(created);
     let message = ended.and_then(|ended| ended.message.as_deref());
     let report = message.and_then(|message| serde_json::from_str(message).ok());
-    let mut drill = interrupted(at.map_or(Timestamp::UNIX_EPOCH, |at| at.0), about, None);
+    let mut result = interrupted(at.map_or(Timestamp::UNIX_EPOCH, |at| at.0), location, None);
     match report {
         Some(Report::Drilled {
             restorable,
             compared,
             gap,
         }) => {
-            drill.outcome = DrillOutcome::Passed;
-            drill.restorable = Some(restored(restorable));
-            (drill.compared, drill.gap) = (compared, gap);
+            result.outcome = DrillOutcome::Passed;
+            result.restorable = Some(restored(restorable));
+            (result.compared, result.gap) = (compared, gap);
         }
-        Some(Report::Problem { words, is_final }) => {
-            drill.message = Some(words);
+        Some(Report::Problem { message, is_final }) => {
+            result.message = Some(message);
             if is_final {
-                drill.outcome = DrillOutcome::Failed;
+                result.outcome = DrillOutcome::Failed;
             }
         }
         // Without a report, the container was killed.
         None => {
             let reason = ended.and_then(|ended| ended.reason.as_deref());
             let reason = reason.or(status.reason.as_deref()).unwrap_or("no reason");
-            drill.message = Some(format!("the pod was killed: {reason}"));
+            result.message = Some(format!("the pod was killed: {reason}"));
         }
     }
-    drill
+    result
 }
 
 fn restored(facts: Facts) -> Restored {
@@ -143,8 +147,8 @@ mod tests {
             }]},
         });
         let pod = serde_json::from_value(pod).expect("a pod");
-        assert_eq!(drill(&pod, "another"), None, "an earlier cluster's");
-        drill(&pod, "c-uid")
+        assert_eq!(read(&pod, "another"), None, "an earlier cluster's");
+        read(&pod, "c-uid")
             .expect("a drill")
             .end
             .expect("it has ended")
@@ -168,15 +172,15 @@ mod tests {
             "as it is written"
         );
         let problem = |is_final: bool| {
-            let said = json!({"problem": {"words": "a is damaged", "is_final": is_final}});
-            end_of("Error", Some(&said.to_string()))
+            let reported = json!({"problem": {"words": "a is damaged", "is_final": is_final}});
+            end_of("Error", Some(&reported.to_string()))
         };
         assert_eq!(problem(true).message.as_deref(), Some("a is damaged"));
         assert_eq!(problem(true).outcome, DrillOutcome::Failed);
         assert_eq!(problem(false).outcome, DrillOutcome::Interrupted);
         let killed = end_of("OOMKilled", None);
         assert_eq!(killed.outcome, DrillOutcome::Interrupted);
-        let words = killed.message.expect("why");
-        assert!(words.contains("OOMKilled"), "{words}");
+        let message = killed.message.expect("why");
+        assert!(message.contains("OOMKilled"), "{message}");
     }
 }

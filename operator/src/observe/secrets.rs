@@ -9,7 +9,7 @@ use taskstore_api::tls::client_config;
 use crate::certificates;
 use crate::clients::objects::Namespace;
 use crate::resources::secret::{CA_CERTIFICATE, CLIENT_CERTIFICATE, CLIENT_KEY};
-use crate::world::{ClientSecret, Credentials};
+use crate::world::{Credentials, SecretState};
 
 /// Members reject shorter tokens.
 const TOKEN_CHARS_MIN: usize = 32;
@@ -17,7 +17,7 @@ const TOKEN_CHARS_MIN: usize = 32;
 type Check = fn(&Secret) -> Result<(), String>;
 
 /// A valid Secret is re-read only if `is_due`.
-pub async fn look(
+pub async fn validate(
     namespace: Namespace<'_>,
     cluster: &TaskStoreCluster,
     known: &mut Credentials,
@@ -35,12 +35,12 @@ pub async fn look(
             *known = None;
             continue;
         };
-        if is_due || *known != Some((name.clone(), ClientSecret::Good)) {
+        if is_due || *known != Some((name.clone(), SecretState::Valid)) {
             let found = namespace.api().get_opt(name).await?;
             let state = match found.as_ref().map(check) {
-                None => ClientSecret::Missing,
-                Some(Ok(())) => ClientSecret::Good,
-                Some(Err(why)) => ClientSecret::Invalid(why),
+                None => SecretState::Missing,
+                Some(Ok(())) => SecretState::Valid,
+                Some(Err(why)) => SecretState::Invalid(why),
             };
             *known = Some((name.clone(), state));
         }
@@ -68,8 +68,8 @@ pub fn clients_ca(found: &Secret) -> Result<(), String> {
 pub fn tokens(found: &Secret) -> Result<(), String> {
     for (name, token) in found.data.iter().flatten() {
         if String::from_utf8_lossy(&token.0).trim().chars().count() < TOKEN_CHARS_MIN {
-            let words = format!("token {name} is shorter than {TOKEN_CHARS_MIN} characters");
-            return Err(words);
+            let message = format!("token {name} is shorter than {TOKEN_CHARS_MIN} characters");
+            return Err(message);
         }
     }
     Ok(())
@@ -124,8 +124,10 @@ mod tests {
             };
             match (check(&secret), expected) {
                 (Ok(()), Ok(())) => {}
-                (Err(said), Err(words)) => assert!(said.starts_with(words), "{said}"),
-                (said, _) => panic!("{said:?} instead of {expected:?}"),
+                (Err(reported), Err(message)) => {
+                    assert!(reported.starts_with(message), "{reported}")
+                }
+                (reported, _) => panic!("{reported:?} instead of {expected:?}"),
             }
         }
     }

@@ -16,12 +16,11 @@ use super::cache::Cache;
 use super::in_place::in_place;
 use super::kinds::Packed;
 use super::nodes::Nodes;
-use super::restore_test::drill;
 use super::{objects, secrets};
 use crate::clients::objects::Namespace;
 use crate::resources;
 use crate::world::{
-    Backups, Observed, Pod, PodPhase, Reading, Restore, cluster_name, identity, job, key, uid,
+    Backups, Observed, Pod, PodPhase, Restore, SecretPoll, cluster_name, identity, job, key, uid,
 };
 
 /// The watch caches of one namespace, or of all.
@@ -60,25 +59,25 @@ pub async fn observe(
         None => tokio::try_join!(namespace.listed(name), namespace.listed(name))?,
     };
     let volumes = claims.iter().filter_map(|it| objects::volume(it, uid));
-    let drill_name = names::drill(name);
-    let mut drills = pods.iter().filter(|pod| pod.name_any() == drill_name);
-    let drill = drills.find_map(|pod| drill(pod, uid));
+    let test_name = names::drill(name);
+    let mut tests = pods.iter().filter(|pod| pod.name_any() == test_name);
+    let restore_test = tests.find_map(|pod| super::restore_test::read(pod, uid));
     let pods = pods.iter().filter_map(|pod| objects::pod(pod, uid));
     let pods: BTreeMap<String, Pod> = pods.map(|pod| (pod.name.clone(), pod)).collect();
-    let published = caches.config_maps.is_filled().then(|| {
+    let published = caches.config_maps.is_synced().then(|| {
         let found = caches.config_maps.read(&own, &names::ca_config_map(name));
         found.map_or_else(Vec::new, |found| objects::published(&found, cluster))
     });
-    let seen = Reading::of(cluster, pods.values(), published.as_ref(), Timestamp::now());
+    let seen = SecretPoll::of(cluster, pods.values(), published.as_ref(), Timestamp::now());
     let credentials = &mut known.credentials;
     let read = credentials.read.as_ref();
     credentials.is_stale = read.is_none_or(|read| read.is_outdated(&seen));
     let is_due = credentials.is_stale || pods.values().any(|pod| pod.phase == PodPhase::Pending);
-    secrets::look(namespace, cluster, credentials, is_due).await?;
+    secrets::validate(namespace, cluster, credentials, is_due).await?;
     let nodes = pods.values().filter_map(|pod| pod.node.as_deref());
     let nodes: Vec<&str> = nodes.collect();
     let leaving = nodes.iter().filter(|node| caches.nodes.is_leaving(node));
-    let leaving_nodes = leaving.map(|node| (*node).to_owned()).collect();
+    let draining_nodes = leaving.map(|node| (*node).to_owned()).collect();
     let old_nodes = old_nodes(client, &caches.nodes, &nodes, cluster).await;
     let common = || resources::pod::common(cluster);
     let is_spread = cluster.spec.scheduling.spread == Spread::Required;
@@ -90,7 +89,7 @@ pub async fn observe(
     let mut backups = Backups::of(cluster, &caches.backups.of(&own), &all_restores);
     // An unknown restore in a namespace that cannot be watched may be reading any backup, so pruning waits until that
     // cache has synced.
-    backups.is_any_in_use |= !caches.restores_elsewhere.iter().all(Cache::is_filled);
+    backups.is_any_in_use |= !caches.restores_elsewhere.iter().all(Cache::is_synced);
     let service = |wanted: core::Service| {
         let found = caches.services.read(&own, &wanted.name_any())?;
         Some(objects::service(&found, &wanted, cluster))
@@ -107,14 +106,14 @@ pub async fn observe(
         account: account.map(|it| objects::object(&it, &wanted, cluster)),
         published,
         budget: budget.map(|it| objects::budget(&it, cluster, known.is_any_fenced())),
-        leaving_nodes,
+        draining_nodes,
         old_nodes,
         has_zones,
         free_node,
         backups,
         restore: restore(namespace, cluster).await?,
         in_place: in_place(cluster, &caches.restores.of(&own)),
-        drill,
+        restore_test,
         ..known
     })
 }

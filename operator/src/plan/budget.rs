@@ -41,14 +41,14 @@ pub fn plan(draft: &mut Draft<'_>) {
 
 /// Returns the wanted `minAvailable`. None for a single voter, which has no quorum to protect.
 fn wanted(draft: &mut Draft<'_>) -> Option<u32> {
-    let (seats, voters) = (draft.seats(), draft.voters());
-    if seats.len().max(draft.replicas()) <= 1 {
+    let (roster, voters) = (draft.roster(), draft.voters());
+    if roster.len().max(draft.replicas()) <= 1 {
         return None;
     }
     let as_count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
     let known = draft.observed.budget.as_ref();
-    let counted = draft.observed.pods_counted();
-    let closed = as_count(counted.max(seats.len()).max(draft.replicas()))
+    let counted = draft.observed.voter_pod_count();
+    let closed = as_count(counted.max(roster.len()).max(draft.replicas()))
         .max(known.map_or(0, |known| known.min_available));
     if draft.operation().is_some() || !draft.identity.initialized {
         return Some(closed);
@@ -85,9 +85,9 @@ fn is_running(draft: &Draft<'_>, member: MemberId) -> bool {
 
 /// Whether no eviction can be admitted and none is in progress. If not, records a wait.
 pub fn is_closed(draft: &mut Draft<'_>) -> bool {
-    let counted = draft.observed.pods_counted();
+    let counted = draft.observed.voter_pod_count();
     let budget = draft.observed.budget.as_ref();
-    let is_closed = budget.is_some_and(|budget| budget.is_closed_for_certain(counted));
+    let is_closed = budget.is_some_and(|budget| budget.is_closed(counted));
     if !is_closed {
         draft.wait(match budget {
             Some(budget) if budget.disrupted > 0 => Waiting::Evictions,

@@ -7,7 +7,7 @@ use crds::MemberId;
 use super::draft::Draft;
 use super::waiting::Waiting;
 use crate::actions::MemberAction;
-use crate::world::{Leader, Life, VolumeState};
+use crate::world::{Leader, Lifecycle, VolumeState};
 
 /// A membership change and the leader that performs it. A scale-out only adds members, a scale-in only removes them,
 /// and a replacement does both.
@@ -23,7 +23,7 @@ impl<'a> Change<'a> {
     }
 
     /// Whether the new members are voters and the old ones are gone.
-    pub fn is_made(&self) -> bool {
+    pub fn is_done(&self) -> bool {
         self.voters() == *self.leader.voters()
     }
 
@@ -50,7 +50,7 @@ pub fn set_voters(draft: &mut Draft<'_>, leader: &Leader<'_>, voters: BTreeSet<M
     let stays = voters.contains(&leader.id);
     match stays {
         true => draft.act(MemberAction::SetVoters(leader.guard(), voters)),
-        false => transfer(draft, leader, &voters),
+        false => transfer_leadership(draft, leader, &voters),
     }
     stays
 }
@@ -64,13 +64,17 @@ pub fn drop_learners(draft: &mut Draft<'_>, leader: &Leader<'_>) {
 /// that are being deleted count as gone.
 pub fn is_gone(draft: &Draft<'_>, member: MemberId) -> bool {
     let volume = draft.observed.volume_of(member);
-    volume.is_none_or(|it| it.state == VolumeState::Retired || it.life == Life::Deleting)
+    volume.is_none_or(|it| it.state == VolumeState::Retired || it.lifecycle == Lifecycle::Deleting)
         && draft.observed.present_pod(member).is_none()
 }
 
 /// Transfers leadership to the oldest remaining voter that is caught up and not fenced. Members on draining nodes are
 /// the last choice, because they would have to transfer it again.
-pub fn transfer(draft: &mut Draft<'_>, leader: &Leader<'_>, remaining: &BTreeSet<MemberId>) {
+pub fn transfer_leadership(
+    draft: &mut Draft<'_>,
+    leader: &Leader<'_>,
+    remaining: &BTreeSet<MemberId>,
+) {
     let (observed, from) = (draft.observed, leader.id);
     let can_lead = remaining.iter().copied().filter(|member| {
         *member != from
@@ -78,7 +82,7 @@ pub fn transfer(draft: &mut Draft<'_>, leader: &Leader<'_>, remaining: &BTreeSet
             && !observed.was_fenced(*member)
             && observed.present_pod(*member).is_some()
     });
-    let Some(to) = can_lead.min_by_key(|member| observed.must_move(*member)) else {
+    let Some(to) = can_lead.min_by_key(|member| observed.is_node_draining(*member)) else {
         return draft.wait(Waiting::NoSuccessor(from));
     };
     draft.wait(Waiting::HandOver { from, to });

@@ -6,11 +6,11 @@ use crds::{MemberId, TaskStoreCluster, TaskStoreClusterStatus};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::pod_diff::Wanted;
-use super::reports::{Readiness, Rotating, Ruled};
+use super::pod_diff::DesiredPod;
+use super::reports::{AccessState, BackupReadiness, RotationProgress};
 use super::waiting::Waiting;
-use crate::actions::{Action, CertificateAction, PodAction, PodEnd};
-use crate::world::backups::Orders;
+use crate::actions::{Action, CertificateAction, DeleteReason, PodAction};
+use crate::world::backups::BackupRequests;
 use crate::world::{self, Leader, Observed, Volume};
 
 /// After this time an operation is reported as overdue, and steps that may never finish are abandoned.
@@ -24,11 +24,11 @@ pub struct Plan {
     pub waiting: Vec<Waiting>,
     pub wake_at: Option<Timestamp>,
     /// `None` without `spec.backup`, or if the backup phase was skipped.
-    pub backup_ready: Option<Readiness>,
+    pub backup_ready: Option<BackupReadiness>,
     /// The CA rotation in progress.
-    pub rotation: Option<Rotating>,
+    pub rotation: Option<RotationProgress>,
     /// `None` leaves the AccessReady condition unchanged.
-    pub ruled: Option<Ruled>,
+    pub access_state: Option<AccessState>,
 }
 
 impl Plan {
@@ -43,7 +43,7 @@ impl Plan {
 }
 
 /// Placeholder until an identity is recorded.
-static NOBODY: Identity = Identity {
+static PLACEHOLDER: Identity = Identity {
     cluster_id: String::new(),
     incarnation: 0,
     founders: Vec::new(),
@@ -58,7 +58,7 @@ pub struct Draft<'a> {
     pub identity: &'a Identity,
     pub recorded: &'a TaskStoreClusterStatus,
     pub leader: Option<Leader<'a>>,
-    pub wanted: Wanted<'a>,
+    pub desired: DesiredPod<'a>,
     pub plan: Plan,
     /// The members of each merged wait, by its index in `plan.waiting`.
     shared: Vec<(usize, Vec<MemberId>)>,
@@ -75,10 +75,10 @@ impl<'a> Draft<'a> {
             cluster,
             observed,
             now,
-            identity: world::identity(cluster).unwrap_or(&NOBODY),
+            identity: world::identity(cluster).unwrap_or(&PLACEHOLDER),
             recorded,
             leader: observed.leader(recorded),
-            wanted: Wanted::of(cluster, observed),
+            desired: DesiredPod::of(cluster, observed),
             plan,
             shared: Vec::new(),
         }
@@ -89,8 +89,8 @@ impl<'a> Draft<'a> {
         self.leader.filter(|_| self.identity.initialized)
     }
 
-    pub fn orders(&self) -> &'a Orders {
-        &self.observed.backups.orders
+    pub fn requests(&self) -> &'a BackupRequests {
+        &self.observed.backups.requests
     }
 
     pub fn act(&mut self, action: impl Into<Action>) {
@@ -99,7 +99,7 @@ impl<'a> Draft<'a> {
 
     /// Deletes a member's certificate and returns true once it is gone. Requeues immediately, because Secrets are not
     /// watched.
-    pub fn withdraw_certificate(&mut self, member: MemberId) -> bool {
+    pub fn delete_certificate(&mut self, member: MemberId) -> bool {
         let is_gone = self.observed.credentials.withdrawn.contains(&member);
         if !is_gone {
             self.act(CertificateAction::Delete(member));
@@ -109,7 +109,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Deletes a member's pod. Returns false if there is none, or if it is being deleted already.
-    pub fn end_pod(&mut self, member: MemberId, why: PodEnd) -> bool {
+    pub fn delete_pod(&mut self, member: MemberId, why: DeleteReason) -> bool {
         let pod = self.observed.present_pod(member);
         if let Some(pod) = pod {
             self.act(PodAction::Delete(pod.seen(), why));
@@ -140,14 +140,14 @@ impl<'a> Draft<'a> {
     }
 
     /// Whether this time has been reached. If not, schedules a requeue for it.
-    pub fn has_come(&mut self, at: Timestamp) -> bool {
+    pub fn is_due_at(&mut self, at: Timestamp) -> bool {
         if at > self.now {
             self.wake_at(at);
         }
         at <= self.now
     }
 
-    pub fn note_backup(&mut self, change: impl FnOnce(&mut BackupStatus)) {
+    pub fn record_backup(&mut self, change: impl FnOnce(&mut BackupStatus)) {
         let mut backup = self.plan.backup();
         change(&mut backup);
         if backup != self.plan.backup() {
@@ -156,14 +156,19 @@ impl<'a> Draft<'a> {
     }
 
     /// Records the committed membership that the leader reports.
-    pub fn note_membership(&mut self) {
+    pub fn record_membership(&mut self) {
         if let Some(leader) = self.leader {
             self.plan.progress.membership = Some(leader.raft.membership.clone());
         }
     }
 
     /// The incarnation is taken from the founders' IDs.
-    pub fn note_identity(&mut self, cluster_id: &str, founders: Vec<MemberId>, initialized: bool) {
+    pub fn record_identity(
+        &mut self,
+        cluster_id: &str,
+        founders: Vec<MemberId>,
+        initialized: bool,
+    ) {
         self.plan.progress.identity = Some(Identity {
             cluster_id: cluster_id.to_owned(),
             incarnation: founders.first().map_or(1, |first| first.incarnation()),
@@ -193,7 +198,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Whether this is the member's original PVC, and not a recreated one with the same name.
-    pub fn is_the_one(&self, volume: &Volume) -> bool {
+    pub fn is_original(&self, volume: &Volume) -> bool {
         let known = self.recorded_volume(volume.member);
         known.is_none_or(|uid| uid == volume.uid)
     }
@@ -202,7 +207,7 @@ impl<'a> Draft<'a> {
     pub fn own_volume(&self, member: MemberId) -> Option<&'a Volume> {
         self.observed
             .volume_of(member)
-            .filter(|it| self.is_the_one(it))
+            .filter(|it| self.is_original(it))
     }
 
     /// Returns every member ID that appears on a PVC, in status or in the membership.
@@ -297,7 +302,7 @@ impl Draft<'_> {
 
     pub fn wake_when_overdue(&mut self) {
         if let Some(deadline) = self.deadline() {
-            self.has_come(deadline);
+            self.is_due_at(deadline);
         }
     }
 
@@ -309,9 +314,9 @@ impl Draft<'_> {
 
     /// Extends the deadline of an operation that is making progress. Each extension writes status, so it happens only
     /// after half of the time has elapsed.
-    pub fn put_off_deadline(&mut self) {
+    pub fn extend_deadline(&mut self) {
         let half = OPERATION_OVERDUE_AFTER / 2;
-        if self.deadline().is_some_and(|at| self.has_come(at - half)) {
+        if self.deadline().is_some_and(|at| self.is_due_at(at - half)) {
             self.renew_deadline();
             self.wake_at(self.now + half);
         }

@@ -10,7 +10,7 @@ use crds::status::{Health, MemberStatus};
 use jiff::Timestamp;
 
 use crate::plan::draft::Draft;
-use crate::world::{Leader, Life, Observed, Phase, VolumeState};
+use crate::world::{Leader, Lifecycle, Observed, Phase, VolumeState};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
@@ -49,8 +49,9 @@ pub fn volume(observed: &Observed, member: MemberId, volume_uid: Option<&str>) -
     };
     let is_another = volume_uid.is_some_and(|uid| uid != volume.uid);
     // A terminating PVC exists as long as a pod uses it.
-    let is_going = volume.life == Life::Deleting && observed.pod_of(member).is_none();
-    if is_another || is_going {
+    let is_terminating =
+        volume.lifecycle == Lifecycle::Deleting && observed.pod_of(member).is_none();
+    if is_another || is_terminating {
         Some(Loss::VolumeGone)
     } else if volume.state == VolumeState::Retired {
         Some(Loss::VolumeRetired)
@@ -85,11 +86,11 @@ pub fn since(
     let volume_uid = known.and_then(|known| known.pvc_uid.as_deref());
     of(observed, leader, member, volume_uid)?;
     let since = known.and_then(|known| known.lost_since.as_ref());
-    Some(since.map_or_else(|| begins(now), |since| since.0))
+    Some(since.map_or_else(|| round_up(now), |since| since.0))
 }
 
 /// Rounds up to the whole seconds that status stores, so that a timeout starting then is never too short.
-pub fn begins(now: Timestamp) -> Timestamp {
+pub fn round_up(now: Timestamp) -> Timestamp {
     let is_whole = now.subsec_nanosecond() == 0;
     Timestamp::from_second(now.as_second() + i64::from(!is_whole)).unwrap_or(now)
 }
@@ -106,15 +107,15 @@ impl Draft<'_> {
     }
 
     /// Whether a lost member is due for replacement. If it is not due yet, schedules a requeue.
-    pub fn is_lost_for_good(&mut self, leader: &Leader<'_>, member: MemberId) -> bool {
+    pub fn is_due_for_replacement(&mut self, leader: &Leader<'_>, member: MemberId) -> bool {
         let since = self.lost_since(leader, member);
-        since.is_some_and(|since| self.has_come(self.due(member, since)))
+        since.is_some_and(|since| self.is_due_at(self.due(member, since)))
     }
 
     /// Returns when to replace a voter that has been lost since `since`.
     pub fn due(&self, member: MemberId, since: Timestamp) -> Timestamp {
         let is_drained = self.cluster.spec.replacement.on_drain == OnDrain::Replace
-            && self.observed.is_without_node(member);
+            && self.observed.is_unschedulable(member);
         if is_drained {
             return since;
         }

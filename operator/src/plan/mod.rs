@@ -35,10 +35,10 @@ use restore::in_place;
 use crate::world::Observed;
 
 pub use draft::Plan;
-pub use maintenance::hibernation::is_asleep;
-pub use pod_diff::{Due, Wanted, outdated};
+pub use maintenance::hibernation::is_hibernated;
+pub use pod_diff::{DesiredPod, PodChange, outdated};
 pub use replace::spread::spread_paused_until;
-pub use roster::{Seat, is_beside, roster};
+pub use roster::{MemberRole, is_restoring_in_place, roster};
 pub use waiting::Waiting;
 
 pub fn plan(cluster: &TaskStoreCluster, observed: &Observed, now: Timestamp) -> Plan {
@@ -60,14 +60,14 @@ pub fn plan(cluster: &TaskStoreCluster, observed: &Observed, now: Timestamp) -> 
 }
 
 fn phases(draft: &mut Draft<'_>) {
-    draft.note_membership();
+    draft.record_membership();
     objects::plan(draft, &draft.identity.cluster_id);
     ca_rotation::plan(draft);
 
     // Hibernation, restore and recovery exclude everything else.
-    if is_asleep(draft.cluster, &draft.plan.progress) {
-        in_place::put_off(draft);
-        backups::put_off(draft);
+    if is_hibernated(draft.cluster, &draft.plan.progress) {
+        in_place::postpone(draft);
+        backups::postpone(draft);
         return hibernation::plan(draft);
     }
     if restore::plan(draft) {

@@ -6,11 +6,11 @@ use crds::{MemberId, TaskStoreCluster};
 use jiff::Timestamp;
 
 use crate::resources::{pod as rendered, revisions, sidecar};
-use crate::world::{App, Life, Observed, Owner, Pod, PodPhase, Start, audiences};
+use crate::world::{App, Lifecycle, Observed, Owner, Pod, PodPhase, StartMode, audiences};
 
 /// The change that a pod needs to match the spec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Due {
+pub enum PodChange {
     /// Only the image annotation differs; the image itself is right.
     Name,
     /// The member's image, changed in place.
@@ -23,7 +23,7 @@ pub enum Due {
 }
 
 /// The images and hashes that every pod should have, with a hash for each revision in use.
-pub struct Wanted<'a> {
+pub struct DesiredPod<'a> {
     named_image: Option<&'a String>,
     restarted_at: Option<Timestamp>,
     pub image: &'a str,
@@ -36,7 +36,7 @@ pub struct Wanted<'a> {
     hashes: BTreeMap<u32, String>,
 }
 
-impl<'a> Wanted<'a> {
+impl<'a> DesiredPod<'a> {
     pub fn of(cluster: &'a TaskStoreCluster, observed: &'a Observed) -> Self {
         let app = sidecar::App::of(cluster);
         let app_images = app.as_ref().map(sidecar::App::images).unwrap_or_default();
@@ -56,21 +56,26 @@ impl<'a> Wanted<'a> {
         }
     }
 
-    pub fn due(&self, pod: &Pod) -> Option<Due> {
-        let due = self.apart_from_version(pod)?;
+    pub fn change(&self, pod: &Pod) -> Option<PodChange> {
+        let due = self.change_on_current_nodes(pod)?;
         let node = pod.node.as_ref();
         let is_old = node.is_some_and(|node| self.old_nodes.contains(node));
         let is_new = |app: &App, name| app.images.get(name) != self.app_images.get(name);
         let is_ignored = match (due, &pod.app) {
-            (Due::Image, Some(_)) => is_old,
-            (Due::App, Some(app)) => is_old && self.sidecars.iter().any(|name| is_new(app, name)),
+            (PodChange::Image, Some(_)) => is_old,
+            (PodChange::App, Some(app)) => {
+                is_old && self.sidecars.iter().any(|name| is_new(app, name))
+            }
             _ => false,
         };
-        Some(if is_ignored { Due::Template } else { due })
+        Some(if is_ignored { PodChange::Template } else { due })
     }
 
-    fn apart_from_version(&self, pod: &Pod) -> Option<Due> {
-        if pod.life == Life::Deleting || pod.phase == PodPhase::Ended || pod.owner == Owner::Other {
+    fn change_on_current_nodes(&self, pod: &Pod) -> Option<PodChange> {
+        if pod.lifecycle == Lifecycle::Deleting
+            || pod.phase == PodPhase::Ended
+            || pod.owner == Owner::Other
+        {
             return None;
         }
         let hash = self.hashes.get(&pod.renderer_revision);
@@ -81,28 +86,28 @@ impl<'a> Wanted<'a> {
             self.audience.is_some() && app.is_some_and(|app| app.audience != self.audience);
         // Neither is `restartedAt`: a GitOps tool may remove or revert it, which must not cause a second restart.
         if is_rendered_otherwise || lacks_token || self.restarted_at > pod.restarted_at {
-            Some(Due::Template)
+            Some(PodChange::Template)
         } else if pod.named_image.as_ref() == self.named_image {
             // A pod keeps its image while `spec.image` is unset, so a new default restarts nothing.
             app.is_some_and(|app| app.images != self.app_images)
-                .then_some(Due::App)
+                .then_some(PodChange::App)
         } else if pod.image == self.image {
-            Some(Due::Name)
+            Some(PodChange::Name)
         } else {
-            Some(Due::Image)
+            Some(PodChange::Image)
         }
     }
 
     /// Returns the pending change if it needs a container restart.
-    pub fn restart(&self, pod: &Pod) -> Option<Due> {
-        self.due(pod).filter(|due| *due != Due::Name)
+    pub fn restart(&self, pod: &Pod) -> Option<PodChange> {
+        self.change(pod).filter(|due| *due != PodChange::Name)
     }
 }
 
 /// Returns the members whose pod needs a restart to match the spec.
 pub fn outdated(cluster: &TaskStoreCluster, observed: &Observed) -> Vec<MemberId> {
-    let wanted = Wanted::of(cluster, observed);
-    let is_outdated = |pod: &&Pod| pod.start == Start::Serve && wanted.restart(pod).is_some();
+    let wanted = DesiredPod::of(cluster, observed);
+    let is_outdated = |pod: &&Pod| pod.start == StartMode::Serve && wanted.restart(pod).is_some();
     let pods = observed.pods.values().filter(is_outdated);
     Vec::from_iter(BTreeSet::from_iter(pods.map(|pod| pod.member)))
 }

@@ -6,44 +6,44 @@ use crds::{MemberId, Reason};
 use jiff::Timestamp;
 
 use crate::described_enum::described_enum;
-use crate::world::{ClientSecret, clock, list};
+use crate::world::{SecretState, format_time, list};
 
 /// The state, reason and message of a condition.
-pub type Said = (State, Reason, String);
+pub type Condition = (State, Reason, String);
 
-pub fn yes(reason: Reason, message: impl Into<String>) -> Said {
+pub fn yes(reason: Reason, message: impl Into<String>) -> Condition {
     (State::True, reason, message.into())
 }
 
-pub fn no(reason: Reason, message: impl Into<String>) -> Said {
+pub fn no(reason: Reason, message: impl Into<String>) -> Condition {
     (State::False, reason, message.into())
 }
 
-pub fn unknown(reason: Reason, message: impl Into<String>) -> Said {
+pub fn unknown(reason: Reason, message: impl Into<String>) -> Condition {
     (State::Unknown, reason, message.into())
 }
 
 /// Input for the BackupReady and BackupVerified conditions.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Readiness {
+pub struct BackupReadiness {
     /// Validation error in `spec.backup`, and which backups it disables.
     pub invalid: Option<String>,
-    pub standing: Standing,
+    pub destination_state: DestinationState,
     /// Why the log is not shipped although it should be.
     pub unshipped: Option<String>,
     /// A restore, possibly in another Kubernetes cluster, may be reading expired backups.
-    pub is_pruning_put_off: bool,
-    pub verified: Said,
+    pub is_pruning_postponed: bool,
+    pub verified: Condition,
 }
 
 /// Whether backups can be written to the destination.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum DestinationState {
     Accepted,
     Unchecked(String),
     /// Permanent until the destination or its permissions change.
-    Refused {
-        words: String,
+    Rejected {
+        message: String,
         at: Timestamp,
     },
     Unavailable(String),
@@ -51,25 +51,25 @@ pub enum Standing {
 
 /// A CA rotation in progress, and what it waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rotating {
+pub struct RotationProgress {
     pub step: RotationStep,
     /// Members that do not report which CAs they trust.
-    pub unheard: Vec<MemberId>,
+    pub unreported: Vec<MemberId>,
     /// Members that still use an earlier CA bundle. The kubelet updates their files within two minutes.
     pub behind: Vec<MemberId>,
     /// End of the overlap period for clients. `None` once it has passed.
     pub clients_until: Option<Timestamp>,
 }
 
-impl Rotating {
-    pub fn words(&self) -> String {
-        let words = match self.step {
+impl RotationProgress {
+    pub fn message(&self) -> String {
+        let message = match self.step {
             RotationStep::OldSigns => "the new CA is trusted and will start signing",
             RotationStep::NewSigns => "the new CA is signing and the old CA will be removed",
         };
         let mut waits = Vec::new();
-        if !self.unheard.is_empty() {
-            waits.push(format!("{} can be reached", list(&self.unheard)));
+        if !self.unreported.is_empty() {
+            waits.push(format!("{} can be reached", list(&self.unreported)));
         }
         if !self.behind.is_empty() {
             waits.push(format!("the bundle is loaded by {}", list(&self.behind)));
@@ -77,12 +77,12 @@ impl Rotating {
         if let Some(until) = self.clients_until {
             waits.push(format!(
                 "the overlap period for clients ends at {}",
-                clock(until)
+                format_time(until)
             ));
         }
         let once = if waits.is_empty() { "" } else { " once " };
         format!(
-            "CA rotation in progress: {words}{once}{}",
+            "CA rotation in progress: {message}{once}{}",
             waits.join(", and ")
         )
     }
@@ -91,18 +91,18 @@ impl Rotating {
 described_enum! {
     /// Input for the AccessReady condition.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    Ruled, told -> (Reason, String) {
+    AccessState, condition -> (Reason, String) {
         Open => (Reason::RulesCount, "authorization is disabled".into());
 
-        Counts => (Reason::RulesCount, "the rules in spec.access are in effect".into());
+        Applied => (Reason::RulesCount, "the rules in spec.access are in effect".into());
 
         TooEarly { level: u32, needed: u32 } => (Reason::RulesTooEarly, format!(
             "authorization is not enforced yet: access rules need feature level {needed}, and the store stays at \
              {level} until every member runs a newer image",
         ));
 
-        Refused(words: String) => (Reason::RulesRefused, format!(
-            "spec.access: {words}; the last valid rules stay in effect until this is fixed",
+        Rejected(message: String) => (Reason::RulesRefused, format!(
+            "spec.access: {message}; the last valid rules stay in effect until this is fixed",
         ));
 
         WaitForPods(members: Vec<MemberId>) => (Reason::RulesWaitForPods, format!(
@@ -110,17 +110,17 @@ described_enum! {
             list(members),
         ));
 
-        Tokens(name: String, state: ClientSecret) => match state {
-            ClientSecret::Invalid(what) =>
+        Tokens(name: String, state: SecretState) => match state {
+            SecretState::Invalid(what) =>
                 (Reason::SecretInvalid, format!("Secret {name} referenced by spec.access is invalid: {what}")),
-            ClientSecret::Missing | ClientSecret::Good => (Reason::SecretMissing, format!(
+            SecretState::Missing | SecretState::Valid => (Reason::SecretMissing, format!(
                 "Secret {name} referenced by spec.access was not found, so its tokens are rejected",
             )),
         };
 
-        KeysUnread(words: String) => (Reason::KeysUnread, format!(
+        KeysUnread(message: String) => (Reason::KeysUnread, format!(
             "cannot fetch the ServiceAccount token signing keys (JWKS); until this is fixed, new tokens may be \
-             rejected and revoked keys may stay valid: {words}",
+             rejected and revoked keys may stay valid: {message}",
         ));
     }
 }

@@ -9,7 +9,7 @@ use super::draft::Draft;
 use crate::world::Leader;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Seat {
+pub enum MemberRole {
     /// A voter, or a founder before initialization. The PDB selects its pod.
     Voter,
     Learner,
@@ -18,14 +18,14 @@ pub enum Seat {
 }
 
 impl Draft<'_> {
-    pub fn seats(&self) -> BTreeMap<MemberId, Seat> {
+    pub fn roster(&self) -> BTreeMap<MemberId, MemberRole> {
         roster(&self.plan.progress, self.leader.as_ref())
     }
 
     pub fn voters(&self) -> BTreeSet<MemberId> {
-        let mut seats = self.seats();
-        seats.retain(|_, seat| *seat == Seat::Voter);
-        seats.into_keys().collect()
+        let mut roster = self.roster();
+        roster.retain(|_, role| *role == MemberRole::Voter);
+        roster.into_keys().collect()
     }
 }
 
@@ -34,39 +34,39 @@ impl Draft<'_> {
 pub fn roster(
     progress: &TaskStoreClusterStatus,
     leader: Option<&Leader<'_>>,
-) -> BTreeMap<MemberId, Seat> {
-    let mut seats = BTreeMap::new();
+) -> BTreeMap<MemberId, MemberRole> {
+    let mut roster = BTreeMap::new();
     let Some(identity) = &progress.identity else {
-        return seats;
+        return roster;
     };
-    let mut add = |seat, members: &mut dyn Iterator<Item = &MemberId>| {
-        seats.extend(members.map(|member| (*member, seat)));
+    let mut add = |role, members: &mut dyn Iterator<Item = &MemberId>| {
+        roster.extend(members.map(|member| (*member, role)));
     };
     let operation = progress.operation.as_ref().filter(|_| identity.initialized);
     match operation.map(|operation| &operation.job) {
         Some(Job::ScaleOut(step) | Job::Replace(_, step)) => {
-            add(Seat::Joining, &mut step.members().iter())
+            add(MemberRole::Joining, &mut step.members().iter())
         }
         // An adoption also starts the members of a possibly uncommitted membership.
         Some(Job::Adopt(AdoptStep::Inspect(all) | AdoptStep::Start(all))) => {
-            add(Seat::Learner, &mut all.iter())
+            add(MemberRole::Learner, &mut all.iter())
         }
         _ => {}
     }
     let reported = leader.map(|leader| &leader.raft.membership);
     match reported.or(progress.membership.as_ref()) {
         Some(known) if identity.initialized => {
-            add(Seat::Learner, &mut known.learners.iter());
-            add(Seat::Voter, &mut known.voters.union(&known.joint));
+            add(MemberRole::Learner, &mut known.learners.iter());
+            add(MemberRole::Voter, &mut known.voters.union(&known.joint));
         }
         // No member has reported the initial membership yet.
-        _ => add(Seat::Voter, &mut identity.founders.iter()),
+        _ => add(MemberRole::Voter, &mut identity.founders.iter()),
     }
-    seats
+    roster
 }
 
 /// Whether this is the new member of an in-place restore, which is outside the membership until the cutover.
-pub fn is_beside(progress: &TaskStoreClusterStatus, member: MemberId) -> bool {
+pub fn is_restoring_in_place(progress: &TaskStoreClusterStatus, member: MemberId) -> bool {
     let job = progress.operation.as_ref().map(|operation| &operation.job);
     matches!(job, Some(Job::RestoreInPlace(step)) if step.ordered().new == member)
 }

@@ -5,29 +5,35 @@ use std::collections::BTreeSet;
 use crds::{MemberId, Reason};
 use jiff::Timestamp;
 
-use super::reports::{Said, yes};
+use super::reports::{Condition, yes};
 use crate::described_enum::described_enum;
-use crate::world::{ClientSecret, Filled, clock, list, short};
+use crate::world::{RestoreProgress, SecretState, format_time, list, short_id};
 
-pub struct Told {
-    pub said: Said,
+pub struct WaitInfo {
+    pub condition: Condition,
     /// Members or their data are at risk, so the Degraded condition reports this too.
     pub degrades: bool,
 }
 
-fn wait(reason: Reason, words: impl Into<String>) -> Told {
-    let (said, degrades) = (yes(reason, words), false);
-    Told { said, degrades }
+fn wait(reason: Reason, message: impl Into<String>) -> WaitInfo {
+    let (condition, degrades) = (yes(reason, message), false);
+    WaitInfo {
+        condition,
+        degrades,
+    }
 }
 
-fn harm(reason: Reason, words: String) -> Told {
-    let (said, degrades) = (yes(reason, words), true);
-    Told { said, degrades }
+fn degraded(reason: Reason, message: String) -> WaitInfo {
+    let (condition, degrades) = (yes(reason, message), true);
+    WaitInfo {
+        condition,
+        degrades,
+    }
 }
 
 described_enum! {
     #[derive(Clone, Debug, PartialEq, Eq)]
-    Waiting, told -> Told {
+    Waiting, info -> WaitInfo {
         Paused =>
             wait(Reason::PausedBySpec, "spec.paused is set; reconciliation is suspended until it is unset");
 
@@ -45,22 +51,22 @@ described_enum! {
              taskstore.dev/retired=true or deleted", names.join(", "),
         ));
 
-        VolumesBeforeClaims(names: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
+        UnlistedVolumes(names: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
             "found PVCs of a previous cluster with this name that are not in spec.recovery.fromClaims ({}): remove \
              the field to adopt them, add them to it, or label them taskstore.dev/retired=true",
             names.join(", "),
         ));
 
-        ClaimUnusable { claim: String, what: String } => wait(Reason::AdoptionBlocked, format!(
+        PvcUnusable { claim: String, what: String } => wait(Reason::AdoptionBlocked, format!(
             "cannot recover from PVC {claim}: {what}; remove it from spec.recovery.fromClaims to continue without it",
         ));
 
-        ClaimsOfSeveralStores(ids: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
+        PvcsOfSeveralStores(ids: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
             "the PVCs in spec.recovery.fromClaims belong to several stores ({}): list the PVCs of only one", ids.join(", "),
         ));
 
         /// Adoption lacks a quorum, but these PVCs could be used for a recovery.
-        ClaimsToName(claims: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
+        RecoverablePvcs(claims: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
             "if no other PVC can be recovered, set spec.recovery.fromClaims to [{}]: a new incarnation then starts \
              from the volume with the most recent log, and writes that only other volumes had are lost", claims.join(", "),
         ));
@@ -90,14 +96,14 @@ described_enum! {
             "waiting for old pods to terminate: {}", list(members),
         ));
 
-        PodsStarting(members: Vec<MemberId>, trouble: Option<String>) => {
-            let trouble = trouble.as_ref().map_or(String::new(), |trouble| format!(": {trouble}"));
-            wait(Reason::WaitingForPods, format!("waiting for pods to start: {}{trouble}", list(members)))
+        PodsStarting(members: Vec<MemberId>, problem: Option<String>) => {
+            let problem = problem.as_ref().map_or(String::new(), |problem| format!(": {problem}"));
+            wait(Reason::WaitingForPods, format!("waiting for pods to start: {}{problem}", list(members)))
         };
 
         Unschedulable {
             members: Vec<MemberId>,
-            trouble: String,
+            problem: String,
             /// The cause is the required anti-affinity between members.
             lacks_node: bool
         } => {
@@ -105,58 +111,58 @@ described_enum! {
                 true => "; spec.scheduling.spread is Required, so each member needs its own node: add a node",
                 false => "",
             };
-            wait(Reason::WaitingForPods, format!("pods cannot be scheduled: {}: {trouble}{missing}", list(members)))
+            wait(Reason::WaitingForPods, format!("pods cannot be scheduled: {}: {problem}{missing}", list(members)))
         };
 
         FailedPodPause(member: MemberId) => wait(Reason::WaitingForPods, format!(
-            "the pod of {} terminated right after starting; recreating it shortly", short(*member),
+            "the pod of {} terminated right after starting; recreating it shortly", short_id(*member),
         ));
 
         Reports(members: Vec<MemberId>) => wait(Reason::WaitingForMembers, format!(
             "waiting for members to report: {}", list(members),
         ));
 
-        VolumeLost(member: MemberId) => harm(Reason::VolumeLost, format!(
-            "the volume of {} is missing, empty or was replaced; a member ID is never reused with a new volume", short(*member),
+        VolumeLost(member: MemberId) => degraded(Reason::VolumeLost, format!(
+            "the volume of {} is missing, empty or was replaced; a member ID is never reused with a new volume", short_id(*member),
         ));
 
         /// The PVCs were recreated, perhaps by a backup tool, and there is no leader.
-        VolumesExchanged(members: Vec<MemberId>) => harm(Reason::VolumeLost, format!(
+        VolumesRecreated(members: Vec<MemberId>) => degraded(Reason::VolumeLost, format!(
             "the PVCs of {} were recreated, and members do not start on them automatically; to recover from these \
              volumes, delete this cluster with spec.storage.whenDeleted set to Retain, then recreate it with the PVCs \
              in spec.recovery.fromClaims", list(members),
         ));
 
-        VolumesGoing(members: Vec<MemberId>) => wait(Reason::VolumeLost, format!(
+        VolumesTerminating(members: Vec<MemberId>) => wait(Reason::VolumeLost, format!(
             "the PVCs of {} are terminating and will be lost when their pods stop, so the operator will not stop \
              them; with three or more members, delete one pod at a time and wait for its replacement to catch up; \
              otherwise scale out first", list(members),
         ));
 
-        KeptAwake(members: Vec<MemberId>) => harm(Reason::VolumeLost, format!(
+        HibernationBlocked(members: Vec<MemberId>) => degraded(Reason::VolumeLost, format!(
             "cannot hibernate: the PVCs of {} are terminating and would be lost when their pods stop; unset \
              spec.hibernated so that these members can be replaced", list(members),
         ));
 
         Damaged(member: MemberId, what: String) =>
-            harm(Reason::MemberDamaged, format!("{} cannot use its disk: {what}", short(*member)));
+            degraded(Reason::MemberDamaged, format!("{} cannot use its disk: {what}", short_id(*member)));
 
-        TooOld(members: Vec<MemberId>, known: u32, needed: u32) => harm(Reason::MemberTooOld, format!(
+        TooOld(members: Vec<MemberId>, known: u32, needed: u32) => degraded(Reason::MemberTooOld, format!(
             "{} cannot start: the image supports feature levels up to {known}, but the store is at {needed}; the \
              volume is intact, so use a newer image", list(members),
         ));
 
-        VolumeRetired(member: MemberId) => harm(Reason::VolumeRetired, format!(
+        VolumeRetired(member: MemberId) => degraded(Reason::VolumeRetired, format!(
             "the PVC of {} is labelled taskstore.dev/retired, but {0} is still a member; its pod is not recreated \
-             until the label is removed", short(*member),
+             until the label is removed", short_id(*member),
         ));
 
-        ClientSecret(name: String, state: ClientSecret) => wait(Reason::WaitingForCertificates, match state {
-            ClientSecret::Missing => {
+        TlsSecret(name: String, state: SecretState) => wait(Reason::WaitingForCertificates, match state {
+            SecretState::Missing => {
                 format!("Secret {name} referenced by spec.tls was not found; members cannot start without it")
             }
-            ClientSecret::Invalid(what) => format!("Secret {name} referenced by spec.tls is invalid: {what}"),
-            ClientSecret::Good => format!("Secret {name} is valid"),
+            SecretState::Invalid(what) => format!("Secret {name} referenced by spec.tls is invalid: {what}"),
+            SecretState::Valid => format!("Secret {name} is valid"),
         });
 
         Leader => wait(Reason::WaitingForLeader, "waiting for a leader");
@@ -168,28 +174,28 @@ described_enum! {
         ));
 
         HandOver { from: MemberId, to: MemberId } => wait(Reason::WaitingForHandOver, format!(
-            "transferring leadership from {} to {} before it stops", short(*from), short(*to),
+            "transferring leadership from {} to {} before it stops", short_id(*from), short_id(*to),
         ));
 
         NoSuccessor(leader: MemberId) => wait(Reason::WaitingForHandOver, format!(
-            "leader {} is about to stop, but no remaining voter is caught up enough to take over", short(*leader),
+            "leader {} is about to stop, but no remaining voter is caught up enough to take over", short_id(*leader),
         ));
 
         Rejoin(member: MemberId) => wait(Reason::WaitingForCatchUp, format!(
-            "waiting for {} to be Ready and caught up after its update", short(*member),
+            "waiting for {} to be Ready and caught up after its update", short_id(*member),
         ));
 
-        App(member: MemberId, trouble: String, until: Timestamp) => wait(Reason::WaitingForPods, format!(
-            "waiting for the app containers of {} to be Ready after their update, until {} at the latest: {trouble}",
-            short(*member), clock(*until),
+        App(member: MemberId, problem: String, until: Timestamp) => wait(Reason::WaitingForPods, format!(
+            "waiting for the app containers of {} to be Ready after their update, until {} at the latest: {problem}",
+            short_id(*member), format_time(*until),
         ));
 
-        TurnBlocked { next: MemberId, by: Vec<MemberId> } => wait(Reason::WaitingForMembers, format!(
+        UpdateBlocked { next: MemberId, by: Vec<MemberId> } => wait(Reason::WaitingForMembers, format!(
             "{} will be updated once all other voters are reachable, caught up and Ready; waiting for {}",
-            short(*next), list(by),
+            short_id(*next), list(by),
         ));
 
-        Turns(members: Vec<MemberId>) => wait(Reason::RollingOut, format!(
+        PendingUpdates(members: Vec<MemberId>) => wait(Reason::RollingOut, format!(
             "still to be updated, one at a time: {}", list(members),
         ));
 
@@ -202,16 +208,16 @@ described_enum! {
         ));
 
         ReplacementPause { member: MemberId, at: Timestamp } => wait(Reason::WaitingForReplacement, format!(
-            "{} will be replaced at {} unless it recovers first", short(*member), clock(*at),
+            "{} will be replaced at {} unless it recovers first", short_id(*member), format_time(*at),
         ));
 
         ReplacementLimit { member: MemberId, max: i32, at: Timestamp } => wait(Reason::ReplacementLimit, format!(
             "{} needs to be replaced, but spec.replacement.maxPerHour ({max}) has been reached; it will be replaced \
-             at {} unless it recovers first", short(*member), clock(*at),
+             at {} unless it recovers first", short_id(*member), format_time(*at),
         ));
 
         NothingToReplaceFrom(member: MemberId) => wait(Reason::NothingToReplaceFrom, format!(
-            "{} is the only voter, so there is no replica to rebuild it from", short(*member),
+            "{} is the only voter, so there is no replica to rebuild it from", short_id(*member),
         ));
 
         /// `void` is the outdated nonce in the spec, if any.
@@ -222,12 +228,12 @@ described_enum! {
             wait(Reason::WaitingForAcknowledgement, format!(
                 "quorum is lost; to force a recovery, set spec.recovery.acknowledge to {nonce}: the store then \
                  restarts from {} alone and may lose the writes described in status.recovery.lossBound{given}",
-                short(*source),
+                short_id(*source),
             ))
         };
 
         Incarnations(member: MemberId) => wait(Reason::Recovering, format!(
-            "{} is checking the bucket for incarnations already in use", short(*member),
+            "{} is checking the bucket for incarnations already in use", short_id(*member),
         ));
 
         /// Pods of the old incarnation that are stuck terminating.
@@ -236,7 +242,7 @@ described_enum! {
             wait(Reason::WaitingForPodDeletion, match members.contains(source) {
                 true => format!(
                     "the store will recover from {}, but its pod has not terminated; unset spec.recovery.acknowledge \
-                     to choose again", short(*source),
+                     to choose again", short_id(*source),
                 ),
                 false => format!(
                     "cannot confirm that the pods of {} have terminated: delete their nodes, or list {ids} in \
@@ -246,9 +252,9 @@ described_enum! {
         };
 
         Rewrite(from: MemberId) =>
-            wait(Reason::Recovering, format!("rewriting the volume of {} for the new incarnation", short(*from)));
+            wait(Reason::Recovering, format!("rewriting the volume of {} for the new incarnation", short_id(*from)));
 
-        RestoreOrder { name: String, has_ended: bool } => wait(Reason::WaitingForRestore, match has_ended {
+        RestoreRequest { name: String, has_ended: bool } => wait(Reason::WaitingForRestore, match has_ended {
             false => format!("waiting for TaskStoreRestore {name}, which provides the cluster's initial data"),
             true => format!(
                 "TaskStoreRestore {name} failed or belongs to another cluster; delete this cluster and create a new \
@@ -256,37 +262,37 @@ described_enum! {
             ),
         });
 
-        Restore(member: MemberId, filled: Option<Filled>) => {
-            let member = short(*member);
-            let words = match filled {
-                Some(Filled::Refused(words)) => format!("nothing was restored: {words}"),
-                Some(Filled::Reading { percent: 100 }) =>
+        Restore(member: MemberId, filled: Option<RestoreProgress>) => {
+            let member = short_id(*member);
+            let message = match filled {
+                Some(RestoreProgress::Rejected(message)) => format!("nothing was restored: {message}"),
+                Some(RestoreProgress::Reading { percent: 100 }) =>
                     format!("{member} has restored the backup and is replaying the log"),
-                Some(Filled::Reading { percent }) =>
+                Some(RestoreProgress::Reading { percent }) =>
                     format!("{member} is restoring from the bucket: {percent}%"),
-                Some(Filled::Failing(words)) => format!("{member} is retrying to read the bucket: {words}"),
-                Some(Filled::Outlived(highest)) =>
+                Some(RestoreProgress::Failing(message)) => format!("{member} is retrying to read the bucket: {message}"),
+                Some(RestoreProgress::IncarnationTaken(highest)) =>
                     format!("the bucket already has incarnation {highest}; replacing {member} with a member of a \
                         higher one"),
-                Some(Filled::Done { .. }) | None => format!("{member} is restoring from the bucket"),
+                Some(RestoreProgress::Done { .. }) | None => format!("{member} is restoring from the bucket"),
             };
-            let is_refused = matches!(filled, Some(Filled::Refused(_)));
-            wait(if is_refused { Reason::RestoreRefused } else { Reason::Restoring }, words)
+            let is_rejected = matches!(filled, Some(RestoreProgress::Rejected(_)));
+            wait(if is_rejected { Reason::RestoreRefused } else { Reason::Restoring }, message)
         };
 
         /// A member is to be fenced, and no other voter could lead.
         Successor(member: MemberId) => wait(Reason::WaitingForSuccessor, format!(
-            "{} will be fenced once another voter that is not in spec.fenced is reachable and caught up", short(*member),
+            "{} will be fenced once another voter that is not in spec.fenced is reachable and caught up", short_id(*member),
         ));
 
-        VolumesGrowing(members: Vec<MemberId>) => wait(Reason::WaitingForVolumes, format!(
+        VolumesExpanding(members: Vec<MemberId>) => wait(Reason::WaitingForVolumes, format!(
             "waiting for the PVCs of {} to expand", list(members),
         ));
 
-        GrowthRefused { members: Vec<MemberId>, words: String, way_out: WayOut } => {
-            let otherwise = way_out.words();
-            harm(Reason::VolumeGrowthRefused, format!(
-                "cannot expand the PVCs of {}: {words}; enable allowVolumeExpansion on the storage class, or \
+        ExpansionRejected { members: Vec<MemberId>, message: String, remedy: Remedy } => {
+            let otherwise = remedy.message();
+            degraded(Reason::VolumeGrowthRefused, format!(
+                "cannot expand the PVCs of {}: {message}; enable allowVolumeExpansion on the storage class, or \
                  {otherwise}", list(members),
             ))
         };
@@ -307,23 +313,23 @@ described_enum! {
 described_enum! {
     /// How to get larger volumes when the storage class cannot expand them.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    WayOut, words -> &'static str {
+    Remedy, message -> &'static str {
         /// Each member can be rebuilt from the others.
         Successors =>
             "delete the PVC and pod of one member at a time and wait for its replacement to catch up: replacements \
              get volumes of the new size";
         ScaleOut => "scale out to 3 first, because this is the only copy of the data";
         /// The volume holds nothing that is not in the bucket.
-        Order => "delete the cluster and restore again with a larger storage.size";
+        RestoreAgain => "delete the cluster and restore again with a larger storage.size";
     }
 }
 
 impl Waiting {
     pub fn reason(&self) -> Reason {
-        self.told().said.1
+        self.info().condition.1
     }
 
-    pub fn words(&self) -> String {
-        self.told().said.2
+    pub fn message(&self) -> String {
+        self.info().condition.2
     }
 }

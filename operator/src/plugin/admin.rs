@@ -12,33 +12,33 @@ use k8s_openapi::api::core::v1::{Pod, Secret};
 use taskstore_api::admin::{self, ClientTls};
 use taskstore_api::v1;
 
-use super::Place;
+use super::Session;
 use crate::resources::secret;
 use crate::world::identity;
 
-const PATIENCE: Duration = Duration::from_secs(5);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 /// The certificate is discarded after one command.
-const LIFE: SignedDuration = SignedDuration::from_hours(1);
+const CERT_LIFETIME: SignedDuration = SignedDuration::from_hours(1);
 
 /// A client that the members accept as the operator.
-pub struct Reach<'a> {
-    place: &'a Place,
+pub struct AdminConnector<'a> {
+    session: &'a Session,
     cluster_id: String,
     tls: ClientTls,
 }
 
-impl<'a> Reach<'a> {
-    pub async fn open(place: &'a Place) -> Result<Self> {
-        let identity = identity(&place.cluster).context("the cluster has no identity yet")?;
+impl<'a> AdminConnector<'a> {
+    pub async fn open(session: &'a Session) -> Result<Self> {
+        let identity = identity(&session.cluster).context("the cluster has no identity yet")?;
         let cluster_id = identity.cluster_id.clone();
-        let name = names::ca_secret(place.name());
+        let name = names::ca_secret(session.name());
         let doing = || format!("get Secret {name}, which is needed to connect to members");
-        let found = place.api::<Secret>().get(&name).await;
+        let found = session.api::<Secret>().get(&name).await;
         let known = secret::authorities(&found.with_context(doing)?);
         let known = known.with_context(|| format!("Secret {name} contains no CA"))?;
-        let tls = known.operator_tls(&cluster_id, Timestamp::now(), LIFE)?;
+        let tls = known.operator_tls(&cluster_id, Timestamp::now(), CERT_LIFETIME)?;
         Ok(Self {
-            place,
+            session,
             cluster_id,
             tls,
         })
@@ -46,10 +46,10 @@ impl<'a> Reach<'a> {
 
     /// Opens a client of one member's admin port.
     pub async fn member(&self, member: MemberId) -> Result<admin::Client> {
-        let pod = names::pod(self.place.name(), member);
+        let pod = names::pod(self.session.name(), member);
         let server_name = names::member_tls_name(&self.cluster_id, member);
         let forwarded = self
-            .place
+            .session
             .api::<Pod>()
             .portforward(&pod, &[ADMIN_PORT])
             .await;
@@ -59,16 +59,19 @@ impl<'a> Reach<'a> {
         Ok(admin::connect_over(stream, &pod, &server_name, self.tls.clone()).await?)
     }
 
-    pub async fn ask(
+    pub async fn statuses(
         &self,
         members: impl IntoIterator<Item = MemberId>,
     ) -> BTreeMap<MemberId, Result<v1::MemberStatus>> {
         let asked = members.into_iter().map(|member| async move {
-            let told = tokio::time::timeout(PATIENCE, self.status(member)).await;
-            let told = told.unwrap_or_else(|_| {
-                Err(anyhow::anyhow!("timed out after {} s", PATIENCE.as_secs()))
+            let status = tokio::time::timeout(STATUS_TIMEOUT, self.status(member)).await;
+            let status = status.unwrap_or_else(|_| {
+                Err(anyhow::anyhow!(
+                    "timed out after {} s",
+                    STATUS_TIMEOUT.as_secs()
+                ))
             });
-            (member, told)
+            (member, status)
         });
         join_all(asked).await.into_iter().collect()
     }
@@ -83,10 +86,10 @@ impl<'a> Reach<'a> {
 
 /// Returns the leader: of all members that claim to lead, the one with the highest term.
 pub fn leader<'a>(
-    told: impl IntoIterator<Item = (&'a MemberId, &'a Result<v1::MemberStatus>)>,
+    status: impl IntoIterator<Item = (&'a MemberId, &'a Result<v1::MemberStatus>)>,
 ) -> Option<(MemberId, &'a v1::RaftStatus)> {
-    let leads = told.into_iter().filter_map(|(member, told)| {
-        let raft = told.as_ref().ok()?.raft.as_ref()?;
+    let leads = status.into_iter().filter_map(|(member, status)| {
+        let raft = status.as_ref().ok()?.raft.as_ref()?;
         raft.leads.then_some((*member, raft))
     });
     leads.max_by_key(|(_, raft)| raft.term)

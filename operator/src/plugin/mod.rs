@@ -27,12 +27,12 @@ use crate::clients::objects::Namespaced;
 use crate::world::{cluster_name, namespace};
 
 /// The queried cluster, as it was when the command started.
-pub struct Place {
+pub struct Session {
     pub client: Client,
     pub cluster: TaskStoreCluster,
 }
 
-impl Place {
+impl Session {
     pub async fn open(client: Client, namespace: &str, name: &str) -> Result<Self> {
         let clusters: Api<TaskStoreCluster> = Api::namespaced(client.clone(), namespace);
         let cluster = clusters

@@ -11,39 +11,39 @@ use crds::{ConditionType, Reason, TaskStoreCluster, Violation};
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
-use super::Place;
-use super::snapshot::look;
+use super::Session;
+use super::snapshot::snapshot;
 use crate::plan::{Plan, plan};
-use crate::world::{clock, list, recorded, short};
+use crate::world::{format_time, list, recorded, short_id};
 
-pub async fn run(place: &Place) -> Result<String> {
-    let mut refused = Vec::from_iter(obstacles(&place.cluster).iter().map(Violation::to_string));
-    if refused.is_empty() {
-        refused.extend(template_refused(&place.cluster).map(str::to_owned));
+pub async fn run(session: &Session) -> Result<String> {
+    let mut rejected = Vec::from_iter(obstacles(&session.cluster).iter().map(Violation::to_string));
+    if rejected.is_empty() {
+        rejected.extend(dry_run_error(&session.cluster).map(str::to_owned));
     }
-    if !refused.is_empty() {
-        return Ok(format!("{UNTIL_CORRECTED}:\n  {}\n", refused.join("\n  ")));
+    if !rejected.is_empty() {
+        return Ok(format!("{UNTIL_CORRECTED}:\n  {}\n", rejected.join("\n  ")));
     }
-    let observed = look(place).await?;
-    let plan = plan(&place.cluster, &observed, Timestamp::now());
-    Ok(words(&place.cluster, &plan))
+    let observed = snapshot(session).await?;
+    let plan = plan(&session.cluster, &observed, Timestamp::now());
+    Ok(render(&session.cluster, &plan))
 }
 
 const UNTIL_CORRECTED: &str =
     "The spec is invalid. The last valid spec stays in effect until this is fixed";
 
 /// Only the operator performs the dry run, so its result is quoted from the condition.
-fn template_refused(cluster: &TaskStoreCluster) -> Option<&str> {
+fn dry_run_error(cluster: &TaskStoreCluster) -> Option<&str> {
     let (status, kind) = (recorded(cluster), ConditionType::Progressing);
-    let said = message(&status.conditions, kind, Reason::InvalidSpec);
-    said.filter(|_| status.observed_generation == cluster.metadata.generation)
+    let reported = message(&status.conditions, kind, Reason::InvalidSpec);
+    reported.filter(|_| status.observed_generation == cluster.metadata.generation)
 }
 
-pub fn words(cluster: &TaskStoreCluster, plan: &Plan) -> String {
+pub fn render(cluster: &TaskStoreCluster, plan: &Plan) -> String {
     let mut text = String::new();
     if plan.must_record(cluster) {
         text.push_str("The operator would first update the status:\n");
-        for line in news(cluster, plan) {
+        for line in status_changes(cluster, plan) {
             text.push_str(&format!("  {line}\n"));
         }
     }
@@ -53,23 +53,23 @@ pub fn words(cluster: &TaskStoreCluster, plan: &Plan) -> String {
             false => "The operator would:\n",
         });
         for action in &plan.actions {
-            let row = action.row();
-            let unless = match row.is_order {
+            let info = action.info();
+            let unless = match info.is_tracked_in_memory {
                 true => " (unless the operator has already requested it)",
                 false => "",
             };
-            let (words, safe) = (row.words, row.is_safe_because);
-            text += &format!("  {words}{unless}\n    safe: {safe}\n");
+            let (summary, safe) = (info.message, info.safety);
+            text += &format!("  {summary}{unless}\n    safe: {safe}\n");
         }
     }
     if !plan.waiting.is_empty() {
         text.push_str("Waiting:\n");
         for waiting in &plan.waiting {
-            text.push_str(&format!("  {}: {}\n", waiting.reason(), waiting.words()));
+            text.push_str(&format!("  {}: {}\n", waiting.reason(), waiting.message()));
         }
     }
     if let Some(rotation) = &plan.rotation {
-        text.push_str(&format!("{}.\n", rotation.words()));
+        text.push_str(&format!("{}.\n", rotation.message()));
     }
     if text.is_empty() {
         text.push_str("Nothing to do: the cluster matches its spec.\n");
@@ -77,14 +77,14 @@ pub fn words(cluster: &TaskStoreCluster, plan: &Plan) -> String {
     if let Some(at) = plan.wake_at {
         text.push_str(&format!(
             "Next reconcile at {}, unless something changes earlier.\n",
-            clock(at)
+            format_time(at)
         ));
     }
     text
 }
 
 /// Returns one line for each recorded field that changes.
-fn news(cluster: &TaskStoreCluster, plan: &Plan) -> Vec<String> {
+fn status_changes(cluster: &TaskStoreCluster, plan: &Plan) -> Vec<String> {
     let before = json!(recorded(cluster));
     let after = json!(plan.progress);
     let fields = [&before, &after].into_iter().filter_map(Value::as_object);
@@ -103,7 +103,10 @@ pub fn operation(operation: &Operation) -> String {
     let job = operation.job.fields();
     let mut parts = vec![format!("{:?}, step {:?}", job.kind, job.step)];
     parts.extend(Some(list(&job.members)).filter(|members| !members.is_empty()));
-    parts.extend(job.replaces.map(|old| format!("replaces {}", short(old))));
-    parts.push(format!("since {}", clock(operation.started_at.0)));
+    parts.extend(
+        job.replaces
+            .map(|old| format!("replaces {}", short_id(old))),
+    );
+    parts.push(format!("since {}", format_time(operation.started_at.0)));
     parts.join(", ")
 }

@@ -7,23 +7,23 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{Patch, PatchParams};
 use serde_json::json;
 
-use super::Place;
+use super::Session;
 
 /// Flux reverts fields whose manager's name starts with `kubectl`.
 const FIELD_MANAGER: &str = "taskstore-restart";
 
-pub async fn run(place: &Place, now: Timestamp) -> Result<String> {
-    let spec = &place.cluster.spec;
+pub async fn run(session: &Session, now: Timestamp) -> Result<String> {
+    let spec = &session.cluster.spec;
     let at = next(spec.restarted_at.as_ref(), now);
     let change = Patch::Merge(json!({ "spec": { "restartedAt": at } }));
     let how = PatchParams {
         field_manager: Some(FIELD_MANAGER.to_owned()),
         ..PatchParams::default()
     };
-    let clusters = place.api::<TaskStoreCluster>();
-    let patched = clusters.patch(place.name(), &how, &change).await;
-    patched.with_context(|| format!("set spec.restartedAt of {}", place.full_name()))?;
-    Ok(words(place))
+    let clusters = session.api::<TaskStoreCluster>();
+    let patched = clusters.patch(session.name(), &how, &change).await;
+    patched.with_context(|| format!("set spec.restartedAt of {}", session.full_name()))?;
+    Ok(render(session))
 }
 
 /// Returns a time later than the last restart, even if that was set by a clock that is ahead. An earlier time would
@@ -33,12 +33,12 @@ fn next(last: Option<&Time>, now: Timestamp) -> Time {
     Time(after.map_or(now, |after| after.max(now)))
 }
 
-fn words(place: &Place) -> String {
-    let name = place.full_name();
-    if place.cluster.spec.paused {
+fn render(session: &Session) -> String {
+    let name = session.full_name();
+    if session.cluster.spec.paused {
         return format!("{name} is paused: its members restart once spec.paused is false.\n");
     }
-    let (namespace, cluster) = (place.namespace(), place.name());
+    let (namespace, cluster) = (session.namespace(), session.name());
     format!(
         "Rolling restart of {name} requested, leader last. To wait for it:\n  kubectl wait taskstorecluster/{cluster} \
          --namespace {namespace} --for=condition=Progressing=False --timeout=10m\n"

@@ -13,28 +13,29 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt;
 use kube::api::ListParams;
 
-use super::Place;
-use super::admin::Reach;
+use super::Session;
+use super::admin::AdminConnector;
 use crate::clients::objects::{Namespace, Namespaced};
 use crate::clients::streams;
 use crate::observe::objects::owner;
-use crate::observe::{Cache, Caches, OfCluster, Packed, observe};
+use crate::observe::{Cache, Caches, ClusterObject, Packed, observe};
 use crate::resources::secret::{self, Leaf, entry};
 use crate::world::{
-    Credentials, Link, Member, Observed, PodPhase, Report, VolumeState, identity, recorded, uid,
+    Credentials, Member, Observed, PodPhase, Report, StreamState, VolumeState, identity, recorded,
+    uid,
 };
 
-pub async fn look(place: &Place) -> Result<Observed> {
-    let cluster = &place.cluster;
-    let caches = caches(place).await?;
+pub async fn snapshot(session: &Session) -> Result<Observed> {
+    let cluster = &session.cluster;
+    let caches = caches(session).await?;
     let seen = async |known| {
-        let seen = observe(&place.client, &caches, cluster, known).await;
+        let seen = observe(&session.client, &caches, cluster, known).await;
         seen.context("read the cluster's objects")
     };
     let mut known = seen(Observed::default()).await?;
-    known.credentials = credentials(place, &known).await?;
+    known.credentials = credentials(session, &known).await?;
     if identity(cluster).is_some() {
-        known.members = members(place, &known).await?;
+        known.members = members(session, &known).await?;
     }
     if let Some(template) = &recorded(cluster).template {
         known.default_image.clone_from(&template.image);
@@ -46,28 +47,28 @@ pub async fn look(place: &Place) -> Result<Observed> {
 }
 
 /// Lists each kind once, as a watch does when it begins.
-async fn caches(place: &Place) -> Result<Caches> {
+async fn caches(session: &Session) -> Result<Caches> {
     Ok(Caches {
-        pods: ours(place).await?,
-        claims: ours(place).await?,
-        services: ours(place).await?,
-        accounts: ours(place).await?,
-        budgets: ours(place).await?,
-        backups: all(place).await?,
-        restores: all(place).await?,
+        pods: ours(session).await?,
+        claims: ours(session).await?,
+        services: ours(session).await?,
+        accounts: ours(session).await?,
+        budgets: ours(session).await?,
+        backups: all(session).await?,
+        restores: all(session).await?,
         // Do not require permission to list ConfigMaps and nodes.
         ..Caches::default()
     })
 }
 
-async fn ours<K: Namespaced + OfCluster>(place: &Place) -> Result<Cache<Packed<K>>> {
-    let namespace = Namespace::of(&place.client, &place.cluster);
-    let found = namespace.listed::<K>(place.name()).await;
+async fn ours<K: Namespaced + ClusterObject>(session: &Session) -> Result<Cache<Packed<K>>> {
+    let namespace = Namespace::of(&session.client, &session.cluster);
+    let found = namespace.listed::<K>(session.name()).await;
     Ok(Cache::filled(found.with_context(listing::<K>)?))
 }
 
-async fn all<K: Namespaced + OfCluster>(place: &Place) -> Result<Cache<Arc<K>>> {
-    let found = place.api::<K>().list(&ListParams::default()).await;
+async fn all<K: Namespaced + ClusterObject>(session: &Session) -> Result<Cache<Arc<K>>> {
+    let found = session.api::<K>().list(&ListParams::default()).await;
     Ok(Cache::filled(found.with_context(listing::<K>)?))
 }
 
@@ -76,39 +77,45 @@ fn listing<K: Namespaced>() -> String {
 }
 
 /// Queries every running member, and keeps only the reports that the operator would watch.
-async fn members(place: &Place, objects: &Observed) -> Result<BTreeMap<MemberId, Member>> {
-    let reach = Reach::open(place).await?;
+async fn members(session: &Session, objects: &Observed) -> Result<BTreeMap<MemberId, Member>> {
+    let admin = AdminConnector::open(session).await?;
     let running = objects.pods.values();
     let running = running.filter(|pod| pod.phase != PodPhase::Ended && pod.ip.is_some());
-    let told = reach.ask(running.map(|pod| pod.member)).await;
-    let members = told.into_iter().map(|(member, told)| {
-        let report = told.ok().map(|status| Box::new(Report::read(&status)));
-        let link = match report {
-            Some(_) => Link::Connected,
-            None => Link::Silent,
+    let statuses = admin.statuses(running.map(|pod| pod.member)).await;
+    let members = statuses.into_iter().map(|(member, statuses)| {
+        let report = statuses.ok().map(|status| Box::new(Report::read(&status)));
+        let stream_state = match report {
+            Some(_) => StreamState::Connected,
+            None => StreamState::Silent,
         };
-        (member, Member { link, report })
+        (
+            member,
+            Member {
+                stream_state,
+                report,
+            },
+        )
     });
     let mut all = objects.clone();
     all.members = members.collect();
-    let heeded = streams::wanted(&all, &place.cluster);
+    let heeded = streams::wanted(&all, &session.cluster);
     for (member, known) in &mut all.members {
         if !heeded.contains_key(member) {
-            known.link = Link::Unwatched;
+            known.stream_state = StreamState::Unwatched;
         }
     }
     Ok(all.members)
 }
 
 /// Rebuilds the operator's in-memory credentials from the Secrets.
-async fn credentials(place: &Place, objects: &Observed) -> Result<Credentials> {
+async fn credentials(session: &Session, objects: &Observed) -> Result<Credentials> {
     let mut known = Credentials::default();
-    let authority = read(place, &names::ca_secret(place.name())).await?;
+    let authority = read(session, &names::ca_secret(session.name())).await?;
     let stored = authority.and_then(|it| Some((secret::authorities(&it)?, it)));
     let Some((stored, authority)) = stored else {
         return Ok(known);
     };
-    let cluster = &place.cluster;
+    let cluster = &session.cluster;
     if let Some(cluster_id) = authority.labels().get(label::CLUSTER_ID) {
         let owner = owner(&authority.metadata, uid(cluster));
         // The operator's own certificate exists only in its memory, so treat it as never expiring.
@@ -121,17 +128,17 @@ async fn credentials(place: &Place, objects: &Observed) -> Result<Credentials> {
     // Assume that retired members' certificates are deleted, unless one is found below.
     known.withdrawn = retired.map(|volume| volume.member).collect();
     for leaf in members.into_iter().map(Leaf::Member).chain([Leaf::Client]) {
-        if let Some(found) = read(place, &leaf.secret(cluster)).await?
+        if let Some(found) = read(session, &leaf.secret(cluster)).await?
             && entry(&found, secret::CA_CERTIFICATE) == Some(stored.bundle_pem())
             && let Some((pair, expires)) = leaf.read(&found)
         {
-            leaf.note(&mut known, &pair, expires);
+            leaf.record(&mut known, &pair, expires);
         }
     }
     Ok(known)
 }
 
-async fn read(place: &Place, name: &str) -> Result<Option<Secret>> {
-    let found = place.api::<Secret>().get_opt(name).await;
+async fn read(session: &Session, name: &str) -> Result<Option<Secret>> {
+    let found = session.api::<Secret>().get_opt(name).await;
     found.with_context(|| format!("get Secret {name}"))
 }

@@ -6,31 +6,31 @@ use crds::status::{MemberStatus, TaskStoreClusterStatus};
 use crds::{MemberId, TaskStoreCluster};
 use taskstore_api::v1;
 
-use super::admin::{Reach, leader};
-use super::{Place, plan, table};
-use crate::world::{clock, recorded, short};
+use super::admin::{AdminConnector, leader};
+use super::{Session, plan, table};
+use crate::world::{format_time, recorded, short_id};
 
-pub async fn run(place: &Place) -> Result<String> {
-    let live = live(place).await;
-    Ok(words(&place.cluster, &place.full_name(), &live))
+pub async fn run(session: &Session) -> Result<String> {
+    let live = live(session).await;
+    Ok(render(&session.cluster, &session.full_name(), &live))
 }
 
 /// Returns the leader's Raft status, which includes the lag of its peers.
-async fn live(place: &Place) -> Result<(MemberId, v1::RaftStatus)> {
-    let reach = Reach::open(place).await?;
-    let members = recorded(&place.cluster).members.iter();
-    let told = reach.ask(members.map(|member| member.id)).await;
-    if let Some((member, raft)) = leader(&told) {
+async fn live(session: &Session) -> Result<(MemberId, v1::RaftStatus)> {
+    let admin = AdminConnector::open(session).await?;
+    let members = recorded(&session.cluster).members.iter();
+    let statuses = admin.statuses(members.map(|member| member.id)).await;
+    if let Some((member, raft)) = leader(&statuses) {
         return Ok((member, raft.clone()));
     }
-    let silent = told.into_iter().find_map(|(member, told)| {
-        let error = told.err()?;
-        Some(error.context(format!("no leader is reachable; {}", short(member))))
+    let silent = statuses.into_iter().find_map(|(member, statuses)| {
+        let error = statuses.err()?;
+        Some(error.context(format!("no leader is reachable; {}", short_id(member))))
     });
     Err(silent.unwrap_or_else(|| anyhow::anyhow!("there is no leader")))
 }
 
-pub fn words(
+pub fn render(
     cluster: &TaskStoreCluster,
     name: &str,
     live: &Result<(MemberId, v1::RaftStatus)>,
@@ -52,7 +52,7 @@ pub fn words(
     match live {
         Ok((leader, raft)) => text.push_str(&format!(
             "Leader {}, term {}, last index {}, commit index {}, state hash {}\n",
-            short(*leader),
+            short_id(*leader),
             raft.term,
             raft.last_log_index,
             raft.committed_index,
@@ -76,13 +76,13 @@ fn members(status: &TaskStoreClusterStatus, live: Option<&(MemberId, v1::RaftSta
     ];
     let rows = status.members.iter().map(|member| {
         let or_none = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
-        let since = member.since.as_ref().map(|since| clock(since.0));
+        let since = member.since.as_ref().map(|since| format_time(since.0));
         let role = match status.leader.as_ref() == Some(&member.pod) {
             true => format!("{:?}, leader", member.role),
             false => format!("{:?}", member.role),
         };
         [
-            short(member.id),
+            short_id(member.id),
             member.pod.clone(),
             role,
             format!("{:?}", member.health),
@@ -90,14 +90,14 @@ fn members(status: &TaskStoreClusterStatus, live: Option<&(MemberId, v1::RaftSta
             or_none(&member.node),
             or_none(&member.zone),
             or_none(&member.version),
-            behind(member, live),
+            lag(member, live),
         ]
     });
     table(header, rows)
 }
 
 /// Returns how many log entries a member is behind. The leader rounds the number up to a power of two.
-fn behind(member: &MemberStatus, live: Option<&(MemberId, v1::RaftStatus)>) -> String {
+fn lag(member: &MemberStatus, live: Option<&(MemberId, v1::RaftStatus)>) -> String {
     let Some((leader, raft)) = live else {
         return "?".to_owned();
     };

@@ -5,49 +5,49 @@ use crds::MemberId;
 use crds::status::MemberStatus;
 use taskstore_api::v1;
 
-use super::Place;
-use super::admin::{Reach, leader};
-use crate::world::short;
+use super::Session;
+use super::admin::{AdminConnector, leader};
+use crate::world::short_id;
 
-pub async fn run(place: &Place, to: Option<&str>) -> Result<String> {
-    let status = place
+pub async fn run(session: &Session, to: Option<&str>) -> Result<String> {
+    let status = session
         .cluster
         .status
         .as_ref()
         .context("the cluster has no status yet")?;
     let to = to.map(|to| named(&status.members, to)).transpose()?;
-    let reach = Reach::open(place).await?;
-    let told = reach.ask(status.members.iter().map(|it| it.id)).await;
-    let Some((from, raft)) = leader(&told) else {
-        let silent = told.iter().map(|(member, told)| match told {
-            Ok(_) => format!("{} is not the leader", short(*member)),
-            Err(error) => format!("{}: {error:#}", short(*member)),
+    let admin = AdminConnector::open(session).await?;
+    let statuses = admin.statuses(status.members.iter().map(|it| it.id)).await;
+    let Some((from, raft)) = leader(&statuses) else {
+        let silent = statuses.iter().map(|(member, statuses)| match statuses {
+            Ok(_) => format!("{} is not the leader", short_id(*member)),
+            Err(error) => format!("{}: {error:#}", short_id(*member)),
         });
         let silent: Vec<String> = silent.collect();
         bail!("there is no leader: {}", silent.join("; "));
     };
     if to == Some(from) {
-        let (from, term) = (short(from), raft.term);
+        let (from, term) = (short_id(from), raft.term);
         return Ok(format!("{from} is already the leader, in term {term}.\n"));
     }
     let request = v1::TransferLeaderRequest {
         to: to.map_or(0, |to| to.0),
         expected_term: raft.term,
     };
-    let mut client = reach.member(from).await?;
-    let answer = match client.transfer_leader(request).await {
-        Ok(answer) => answer.into_inner(),
-        Err(refusal) => bail!(
+    let mut client = admin.member(from).await?;
+    let response = match client.transfer_leader(request).await {
+        Ok(response) => response.into_inner(),
+        Err(rejection) => bail!(
             "{} failed to transfer leadership: {}",
-            short(from),
-            refusal.message()
+            short_id(from),
+            rejection.message()
         ),
     };
     Ok(format!(
         "{} is now the leader, in term {} (previously {}, in term {}).\n",
-        short(MemberId(answer.leader_id)),
-        answer.term,
-        short(from),
+        short_id(MemberId(response.leader_id)),
+        response.term,
+        short_id(from),
         raft.term
     ))
 }
@@ -55,11 +55,11 @@ pub async fn run(place: &Place, to: Option<&str>) -> Result<String> {
 /// Accepts a pod name, a short name like `m3`, or a full ID.
 fn named(members: &[MemberStatus], text: &str) -> Result<MemberId> {
     let is_meant = |member: &&MemberStatus| {
-        member.pod == text || short(member.id) == text || member.id.to_string() == text
+        member.pod == text || short_id(member.id) == text || member.id.to_string() == text
     };
     let found = members.iter().find(is_meant).map(|member| member.id);
     found.with_context(|| {
-        let known: Vec<String> = members.iter().map(|member| short(member.id)).collect();
+        let known: Vec<String> = members.iter().map(|member| short_id(member.id)).collect();
         format!(
             "unknown member {text}; the members are {}",
             known.join(", ")

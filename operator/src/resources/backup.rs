@@ -11,9 +11,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use serde_json::json;
 
-use super::mounts::{SECRET_MODE, claimed, mount};
+use super::mounts::{SECRET_MODE, mount, pvc_volume};
 use super::{label_of, manifest};
-use crate::world::Access;
+use crate::world::BackupAccess;
 
 const CREDENTIALS_DIR: &str = "/credentials";
 /// Subdirectories of `CREDENTIALS_DIR`.
@@ -22,11 +22,11 @@ pub const ENCRYPTION_KEYS: &str = "keys";
 /// AKS injects workload identity only into pods with this label.
 const AZURE_IDENTITY: &str = "azure.workload.identity/use";
 
-impl Access {
-    pub fn of(destination: &Destination) -> Access {
+impl BackupAccess {
+    pub fn of(destination: &Destination) -> BackupAccess {
         let name = |secret: &Option<SecretName>| secret.as_ref().map(|secret| secret.name.clone());
         let claim = destination.volume_claim.as_ref();
-        Access {
+        BackupAccess {
             azure_identity: destination.url.starts_with("azure://")
                 && destination.credentials.is_none(),
             credentials: name(&destination.credentials),
@@ -36,14 +36,14 @@ impl Access {
     }
 
     /// Reads the access that an existing pod has.
-    pub fn given(metadata: &ObjectMeta, spec: &PodSpec) -> Access {
+    pub fn of_pod(metadata: &ObjectMeta, spec: &PodSpec) -> BackupAccess {
         let of = |name: &str| {
             let mut volumes = spec.volumes.iter().flatten();
             volumes.find(|volume| volume.name == name)
         };
         let secret = |name: &str| of(name)?.secret.as_ref()?.secret_name.clone();
         let claim = of(BACKUP_FOLDER_VOLUME).and_then(|it| it.persistent_volume_claim.as_ref());
-        Access {
+        BackupAccess {
             azure_identity: label_of(metadata, AZURE_IDENTITY).is_some(),
             credentials: secret(BACKUP_VOLUME),
             encryption_keys: secret(BACKUP_KEYS_VOLUME),
@@ -52,7 +52,7 @@ impl Access {
     }
 
     /// Whether this access covers `wanted`. An extra Azure identity is fine, because the app may have requested it.
-    pub fn suffices(&self, wanted: &Access) -> bool {
+    pub fn suffices(&self, wanted: &BackupAccess) -> bool {
         let mut needed = self.clone();
         needed.azure_identity &= wanted.azure_identity;
         needed == *wanted
@@ -74,7 +74,7 @@ impl Access {
             let arguments = container.args.get_or_insert_default();
             arguments.push(format!("--backup-credentials-dir={CREDENTIALS_DIR}"));
         }
-        for (secret, name, folder) in [
+        for (secret, name, dir) in [
             (self.credentials, BACKUP_VOLUME, CREDENTIALS),
             (self.encryption_keys, BACKUP_KEYS_VOLUME, ENCRYPTION_KEYS),
         ] {
@@ -82,10 +82,10 @@ impl Access {
             let secret =
                 json!({"secretName": secret, "defaultMode": SECRET_MODE, "optional": true});
             let volume = manifest(json!({"name": name, "secret": secret}));
-            mount(spec, volume, &format!("{CREDENTIALS_DIR}/{folder}"));
+            mount(spec, volume, &format!("{CREDENTIALS_DIR}/{dir}"));
         }
         if let Some(claim) = &self.volume_claim {
-            mount(spec, claimed(BACKUP_FOLDER_VOLUME, claim), VOLUME_DIR);
+            mount(spec, pvc_volume(BACKUP_FOLDER_VOLUME, claim), VOLUME_DIR);
         }
     }
 }
@@ -98,10 +98,10 @@ mod tests {
 
     #[test]
     fn an_extra_azure_identity_is_allowed() {
-        let of = |azure_identity, credentials: Option<&str>| Access {
+        let of = |azure_identity, credentials: Option<&str>| BackupAccess {
             azure_identity,
             credentials: credentials.map(str::to_owned),
-            ..Access::default()
+            ..BackupAccess::default()
         };
         assert!(of(true, Some("s3")).suffices(&of(false, Some("s3"))));
         assert!(of(true, None).suffices(&of(true, None)));
@@ -124,10 +124,10 @@ mod tests {
             (["", "", "nfs"], vec!["/backups"]),
             (["", "locks", "nfs"], vec![keys, "/backups"]),
         ];
-        for (names, folders) in rows {
+        for (names, dirs) in rows {
             let [credentials, encryption_keys, volume_claim] =
                 names.map(|name| Some(name.to_owned()).filter(|name| !name.is_empty()));
-            let access = Access {
+            let access = BackupAccess {
                 azure_identity: false,
                 credentials,
                 encryption_keys,
@@ -135,19 +135,19 @@ mod tests {
             };
             let mut spec = bare.clone();
             access.clone().mount(&mut spec);
-            assert_eq!(Access::given(&ObjectMeta::default(), &spec), access);
+            assert_eq!(BackupAccess::of_pod(&ObjectMeta::default(), &spec), access);
             let volumes = spec.volumes.iter().flatten();
             let mut secrets = volumes.filter_map(|volume| volume.secret.as_ref());
             assert!(secrets.all(|secret| secret.optional == Some(true)));
             let container = &spec.containers[0];
             let told = container.args.iter().flatten().map(String::as_str);
             let told: Vec<&str> = told.collect();
-            let has_secret = folders.iter().any(|folder| *folder != "/backups");
+            let has_secret = dirs.iter().any(|dir| *dir != "/backups");
             let dir = "--backup-credentials-dir=/credentials";
             assert_eq!(told, vec![dir; usize::from(has_secret)]);
             let mounts = container.volume_mounts.iter().flatten();
             let paths: Vec<&str> = mounts.map(|mount| mount.mount_path.as_str()).collect();
-            assert_eq!(paths, folders);
+            assert_eq!(paths, dirs);
         }
     }
 }

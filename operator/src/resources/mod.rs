@@ -72,7 +72,7 @@ pub fn annotation_of<'a>(meta: &'a ObjectMeta, key: &str) -> Option<&'a str> {
 }
 
 /// Copies labels or annotations.
-fn texts<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {
+fn string_map<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {
     let copied = pairs.map(|(key, value)| (key.to_owned(), value.to_owned()));
     copied.into()
 }
@@ -80,7 +80,7 @@ fn texts<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {
 /// Returns the labels of all objects of a cluster. `app.kubernetes.io/instance` is omitted on purpose: Argo CD treats
 /// objects with it as its own and prunes those not in Git, such as retained PVCs.
 pub fn labels(cluster: &TaskStoreCluster) -> BTreeMap<String, String> {
-    texts([
+    string_map([
         (label::APP_NAME, label::APP_NAME_VALUE),
         (label::MANAGED_BY, label::MANAGED_BY_VALUE),
         (label::CLUSTER, cluster_name(cluster)),
@@ -94,7 +94,7 @@ pub fn member_labels(
     member: MemberId,
 ) -> BTreeMap<String, String> {
     let mut labels = labels(cluster);
-    labels.extend(texts([
+    labels.extend(string_map([
         (label::APP_COMPONENT, label::COMPONENT_MEMBER),
         (label::CLUSTER_ID, cluster_id),
         (label::INCARNATION, &member.incarnation().to_string()),
@@ -105,7 +105,7 @@ pub fn member_labels(
 
 /// Returns the selector of Services: every member's pod of the cluster.
 pub fn member_selector(cluster: &TaskStoreCluster) -> BTreeMap<String, String> {
-    texts([
+    string_map([
         (label::APP_COMPONENT, label::COMPONENT_MEMBER),
         (label::CLUSTER, cluster_name(cluster)),
     ])

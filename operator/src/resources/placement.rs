@@ -26,14 +26,14 @@ const WEIGHT: i32 = 100;
 
 /// Scheduling inputs at the time a member's pod is created.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Place {
+pub struct Placement {
     /// The member that this one replaces.
     pub replaces: Option<MemberId>,
     /// Whether every node for members has a zone label. False if the operator may not read nodes.
     pub has_zones: bool,
 }
 
-impl Place {
+impl Placement {
     pub fn of(cluster: &TaskStoreCluster, observed: &Observed, member: MemberId) -> Self {
         let job = job(cluster).map(Job::fields);
         Self {
@@ -46,22 +46,27 @@ impl Place {
 }
 
 /// Adds the rules for one member's pod to those of the user.
-pub fn keep_apart(cluster: &TaskStoreCluster, member: MemberId, place: Place, spec: &mut PodSpec) {
-    let others = || others(cluster, member, place.replaces);
+pub fn add_spread_rules(
+    cluster: &TaskStoreCluster,
+    member: MemberId,
+    placement: Placement,
+    spec: &mut PodSpec,
+) {
+    let others = || others(cluster, member, placement.replaces);
     // Preferred rules have no exception: a lost member's node is often dead, and looks free until it is tainted.
     let all = || all_members(cluster);
     let is_required = cluster.spec.scheduling.spread == Spread::Required;
     let mut preferred = vec![apart(HOSTNAME, all())];
-    if !(is_required && place.has_zones) {
+    if !(is_required && placement.has_zones) {
         preferred.push(apart(ZONE, all()));
     }
     let constraint = if is_required {
         require(spec, apart(HOSTNAME, others()));
-        place
+        placement
             .has_zones
             .then(|| spread(ZONE, "DoNotSchedule", others()))
     } else {
-        preferred.extend(place.replaces.map(|_| apart(HOSTNAME, others())));
+        preferred.extend(placement.replaces.map(|_| apart(HOSTNAME, others())));
         // Sharing a node is worse than sharing a zone, so two rules penalize it.
         Some(spread(HOSTNAME, "ScheduleAnyway", all()))
     };
@@ -124,7 +129,7 @@ mod tests {
     /// Returns what a new member's pod asks of the scheduler: its affinity, and its topology constraints.
     fn rules(spec: Value, has_zones: bool) -> (Value, Value) {
         let cluster = fixtures::cluster(spec);
-        let place = Place {
+        let placement = Placement {
             replaces: Some(MemberId(2)),
             has_zones,
         };
@@ -139,7 +144,7 @@ mod tests {
             ],
         });
         let mut pod: PodSpec = serde_json::from_value(theirs).expect("a pod");
-        keep_apart(&cluster, MemberId(4), place, &mut pod);
+        add_spread_rules(&cluster, MemberId(4), placement, &mut pod);
         (json!(pod.affinity), json!(pod.topology_spread_constraints))
     }
 

@@ -15,13 +15,13 @@ use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, Volume};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
 
-use super::mounts::{claimed, entries, mount, projected};
-use super::placement::{self, Place};
+use super::mounts::{entries, mount, projected, pvc_volume};
+use super::placement::{self, Placement};
 use super::secret::{CA_CERTIFICATE, CLIENT_CERTIFICATE, CLIENT_KEY, PEER_CERTIFICATE, PEER_KEY};
 use super::spec_hash::{self, RENDERER_REVISION};
 use super::template::{SHUTDOWN_DELAY_MS, template};
-use super::{add_metadata, member_labels, metadata, restore, sidecar, texts};
-use crate::world::{Access, RestoreOrder, Start, cluster_name, namespace};
+use super::{add_metadata, member_labels, metadata, restore, sidecar, string_map};
+use crate::world::{BackupAccess, RestoreRequest, StartMode, cluster_name, namespace};
 
 const DATA_DIR: &str = "/data";
 const TLS_DIR: &str = "/tls";
@@ -36,19 +36,19 @@ pub struct Identity<'a> {
     pub volume: &'a str,
     pub volume_uid: &'a str,
     /// Set for `StartMode::Restore`.
-    pub restore: Option<&'a RestoreOrder>,
-    pub place: Place,
+    pub restore: Option<&'a RestoreRequest>,
+    pub placement: Placement,
 }
 
 impl Identity<'_> {
     /// A placeholder that matches no real member, because incarnations start at 1.
-    pub const NOBODY: Identity<'static> = Identity {
+    pub const PLACEHOLDER: Identity<'static> = Identity {
         cluster_id: "",
         member: MemberId(0),
         volume: "",
         volume_uid: "",
         restore: None,
-        place: Place {
+        placement: Placement {
             replaces: None,
             has_zones: false,
         },
@@ -59,14 +59,14 @@ pub fn build(
     cluster: &TaskStoreCluster,
     identity: &Identity<'_>,
     image: &str,
-    start: Start,
+    start: StartMode,
     is_voter: bool,
 ) -> Pod {
     let mut labels = member_labels(cluster, identity.cluster_id, identity.member);
     if is_voter {
         labels.insert(label::VOTER.into(), label::TRUE.into());
     }
-    if let Some(replaced) = identity.place.replaces {
+    if let Some(replaced) = identity.placement.replaces {
         labels.insert(label::REPLACES.into(), replaced.to_string());
     }
     if let Some(access) = access(cluster, identity, start) {
@@ -76,7 +76,7 @@ pub fn build(
         spec_hash::hash(&cluster.spec),
         RENDERER_REVISION.to_string(),
     );
-    let mut annotations = texts([
+    let mut annotations = string_map([
         (annotation::TEMPLATE_HASH, &hash),
         (annotation::RENDERER_REVISION, &revision),
     ]);
@@ -108,9 +108,9 @@ pub fn build(
 }
 
 /// Returns a hint to append if the API server rejects a pod because of its user IDs.
-pub fn advice(cluster: &TaskStoreCluster, refusal: &str) -> &'static str {
+pub fn advice(cluster: &TaskStoreCluster, rejection: &str) -> &'static str {
     match cluster.spec.user_ids {
-        UserIds::Fixed if refusal.contains("security context constraint") => {
+        UserIds::Fixed if rejection.contains("security context constraint") => {
             "; set spec.userIds to Assigned, because this namespace assigns user IDs"
         }
         _ => "",
@@ -124,26 +124,31 @@ pub fn image<'a>(cluster: &'a TaskStoreCluster, default: &'a str) -> &'a str {
 
 /// Renders a representative member pod.
 pub fn common(cluster: &TaskStoreCluster) -> PodSpec {
-    spec(cluster, &Identity::NOBODY, "", Start::Serve)
+    spec(cluster, &Identity::PLACEHOLDER, "", StartMode::Serve)
 }
 
-fn spec(cluster: &TaskStoreCluster, identity: &Identity<'_>, image: &str, start: Start) -> PodSpec {
-    let alone = alone(cluster, identity, image, start);
+fn spec(
+    cluster: &TaskStoreCluster,
+    identity: &Identity<'_>,
+    image: &str,
+    start: StartMode,
+) -> PodSpec {
+    let standalone = standalone(cluster, identity, image, start);
     let mut spec = match (sidecar::App::of(cluster), start) {
-        (None, _) => alone,
-        (Some(app), Start::Serve) => app.around(cluster, alone),
-        (Some(app), _) => app.around_nothing(cluster, alone),
+        (None, _) => standalone,
+        (Some(app), StartMode::Serve) => app.with_member(cluster, standalone),
+        (Some(app), _) => app.member_only(cluster, standalone),
     };
-    placement::keep_apart(cluster, identity.member, identity.place, &mut spec);
+    placement::add_spread_rules(cluster, identity.member, identity.placement, &mut spec);
     spec
 }
 
 /// Renders a member without app containers and placement rules.
-pub(super) fn alone(
+pub(super) fn standalone(
     cluster: &TaskStoreCluster,
     identity: &Identity<'_>,
     image: &str,
-    start: Start,
+    start: StartMode,
 ) -> PodSpec {
     let mut spec = template(cluster);
     spec.hostname = Some(names::pod(cluster_name(cluster), identity.member));
@@ -151,7 +156,11 @@ pub(super) fn alone(
         container.image = Some(image.to_owned());
         container.args = Some(arguments(cluster, identity, start));
     }
-    mount(&mut spec, claimed(DATA_VOLUME, identity.volume), DATA_DIR);
+    mount(
+        &mut spec,
+        pvc_volume(DATA_VOLUME, identity.volume),
+        DATA_DIR,
+    );
     mount(&mut spec, tls_volume(cluster, identity.member), TLS_DIR);
     if let Some(secret) = &cluster.spec.tls.client_ca_secret_name {
         let bundle = entries(secret, &[(CA_CERTIFICATE, CA_CERTIFICATE)]);
@@ -170,12 +179,16 @@ pub(super) fn alone(
 }
 
 /// Returns the bucket access for a restore source, or else for the cluster's own backups.
-fn access(cluster: &TaskStoreCluster, identity: &Identity<'_>, start: Start) -> Option<Access> {
-    let restored = identity.restore.map(|order| &order.source.destination);
+fn access(
+    cluster: &TaskStoreCluster,
+    identity: &Identity<'_>,
+    start: StartMode,
+) -> Option<BackupAccess> {
+    let restored = identity.restore.map(|request| &request.source.destination);
     let policy = cluster.spec.backup.as_ref();
-    let own = policy.filter(|_| start == Start::Serve);
+    let own = policy.filter(|_| start == StartMode::Serve);
     let destination = restored.or(own.map(|policy| &policy.destination))?;
-    Some(Access::of(destination))
+    Some(BackupAccess::of(destination))
 }
 
 /// Returns the member's container, which is the only one in its pod or the first of the init containers.
@@ -185,7 +198,7 @@ pub fn member_container(spec: &PodSpec) -> Option<&Container> {
         .find(|container| container.name == MEMBER_CONTAINER)
 }
 
-fn arguments(cluster: &TaskStoreCluster, identity: &Identity<'_>, start: Start) -> Vec<String> {
+fn arguments(cluster: &TaskStoreCluster, identity: &Identity<'_>, start: StartMode) -> Vec<String> {
     let host = names::member_host(cluster_name(cluster), namespace(cluster), identity.member);
     let mut arguments = vec![
         "member".to_owned(),
@@ -208,15 +221,15 @@ fn arguments(cluster: &TaskStoreCluster, identity: &Identity<'_>, start: Start) 
         arguments.push(format!("--log-budget-bytes={bytes}"));
     }
     match start {
-        Start::Serve => arguments.push(format!("--shutdown-delay-ms={SHUTDOWN_DELAY_MS}")),
-        Start::Inspect => arguments.push("--inspect".to_owned()),
-        Start::Rewrite { from } => arguments.push(format!("--rewrite-from={from}")),
-        Start::RewriteAny => arguments.push("--rewrite-any".to_owned()),
-        Start::Restore => {
-            if let Some(RestoreOrder { source, upto }) = identity.restore {
+        StartMode::Serve => arguments.push(format!("--shutdown-delay-ms={SHUTDOWN_DELAY_MS}")),
+        StartMode::Inspect => arguments.push("--inspect".to_owned()),
+        StartMode::Rewrite { from } => arguments.push(format!("--rewrite-from={from}")),
+        StartMode::RewriteAny => arguments.push("--rewrite-any".to_owned()),
+        StartMode::Restore => {
+            if let Some(RestoreRequest { source, upto }) = identity.restore {
                 let (from, lineage) = (&source.destination, &source.lineage);
-                let order = restore::order(from, lineage, source.backup.as_deref(), upto);
-                arguments.push(format!("--restore={order}"));
+                let request = restore::argument(from, lineage, source.backup.as_deref(), upto);
+                arguments.push(format!("--restore={request}"));
                 // The access rules are sent once there is a leader. Until then the store denies everything.
                 if cluster.spec.access.is_some() {
                     arguments.push("--restore-closed".to_owned());
@@ -265,15 +278,15 @@ mod tests {
             "spec": {"containers": [{"name": "app", "image": "app:1"}]},
         });
         let successor = Identity {
-            place: Place {
+            placement: Placement {
                 replaces: Some(MemberId::new(1, 2)),
                 has_zones: false,
             },
-            ..Identity::NOBODY
+            ..Identity::PLACEHOLDER
         };
         for (template, team) in [(Value::Null, "blue"), (template, "mail")] {
             let cluster = fixtures::cluster(json!({"podMetadata": asked, "template": template}));
-            let metadata = build(&cluster, &successor, "", Start::Serve, true).metadata;
+            let metadata = build(&cluster, &successor, "", StartMode::Serve, true).metadata;
             let (labels, annotations) = (metadata.labels.unwrap(), metadata.annotations.unwrap());
             assert_eq!((&*labels["team"], &*labels["tier"]), (team, "db"));
             assert_eq!(annotations["note"], "pods");
@@ -310,13 +323,13 @@ mod tests {
     /// The message is from an OpenShift API server.
     #[test]
     fn a_rejected_user_id_gets_a_hint() {
-        let refusal = "pods \"demo-1-1\" is forbidden: unable to validate against any security context constraint: \
+        let rejection = "pods \"demo-1-1\" is forbidden: unable to validate against any security context constraint: \
                        [provider restricted-v2: .spec.securityContext.fsGroup: Invalid value: [65532]]";
         let mut cluster = fixtures::cluster(json!({}));
-        assert!(advice(&cluster, refusal).contains("spec.userIds to Assigned"));
+        assert!(advice(&cluster, rejection).contains("spec.userIds to Assigned"));
         assert_eq!(advice(&cluster, "exceeded quota"), "");
         cluster.spec.user_ids = UserIds::Assigned;
-        assert_eq!(advice(&cluster, refusal), "");
+        assert_eq!(advice(&cluster, rejection), "");
     }
 
     #[test]

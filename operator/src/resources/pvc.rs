@@ -6,11 +6,11 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
 
-use super::{manifest, member_labels, metadata, owner_of_data, texts};
+use super::{manifest, member_labels, metadata, owner_of_data, string_map};
 use crate::world::cluster_name;
 
 /// Returns the value of [`annotation::STORAGE`].
-pub fn asked(cluster: &TaskStoreCluster) -> String {
+pub fn immutable_settings(cluster: &TaskStoreCluster) -> String {
     let storage = &cluster.spec.storage;
     let class = storage.class_name.as_deref().unwrap_or_default();
     let log_bytes = quantity::units(&storage.log_budget).unwrap_or(0);
@@ -28,7 +28,10 @@ pub fn build(
     PersistentVolumeClaim {
         metadata: ObjectMeta {
             labels: Some(member_labels(cluster, cluster_id, member)),
-            annotations: Some(texts([(annotation::STORAGE, &asked(cluster))])),
+            annotations: Some(string_map([(
+                annotation::STORAGE,
+                &immutable_settings(cluster),
+            )])),
             owner_references: owner_of_data(cluster),
             ..metadata(cluster, name)
         },

@@ -27,9 +27,9 @@ pub fn times(mut pod: Pod, count: usize) -> Pod {
 
 /// Whether the rejected request exceeds the quota even after these pods are gone. The message looks like `exceeded
 /// quota: team, requested: requests.memory=9Gi, used: requests.memory=3Gi, limited: requests.memory=4Gi`.
-pub fn is_too_much(refusal: &str, replaced: &[Pod]) -> bool {
+pub fn is_too_much(rejection: &str, replaced: &[Pod]) -> bool {
     let amounts = |title: &str| {
-        let mut parts = refusal.split(", ");
+        let mut parts = rejection.split(", ");
         let list = parts.find_map(|part| part.strip_prefix(title));
         let list = list.unwrap_or_default().split(',');
         list.filter_map(|one| one.split_once('='))
@@ -87,7 +87,7 @@ mod tests {
         let one = pod(&cluster(spec));
         assert_eq!(taken(&times(one.clone(), 3), "cpu"), nano("1800m").unwrap());
         let running = vec![one; 3];
-        for (requested, used, limited, is_refused) in [
+        for (requested, used, limited, is_rejected) in [
             (
                 "requests.cpu=2",
                 "requests.cpu=1800m",
@@ -105,10 +105,10 @@ mod tests {
                 true,
             ),
         ] {
-            let words = format!(
+            let message = format!(
                 "exceeded quota: team, requested: {requested}, used: {used}, limited: {limited}"
             );
-            assert_eq!(is_too_much(&words, &running), is_refused, "{words}");
+            assert_eq!(is_too_much(&message, &running), is_rejected, "{message}");
         }
     }
 }

@@ -10,18 +10,18 @@ const TEMPLATE: &str = "spec.template";
 
 /// Returns the field whose value appears in the message. The API server only knows the rendered object, so it cannot
 /// name the field itself.
-pub fn field(cluster: &TaskStoreCluster, refusal: &str) -> Option<String> {
+pub fn find(cluster: &TaskStoreCluster, rejection: &str) -> Option<String> {
     let spec = serde_json::to_value(&cluster.spec).ok()?;
     let mut found = Vec::new();
-    collect("spec", &spec, refusal, &mut found);
+    collect("spec", &spec, rejection, &mut found);
     let (_, field) = found.into_iter().max_by_key(|(chars, _)| *chars)?;
     let is_below = field.starts_with(&format!("{TEMPLATE}."));
     Some(if is_below { TEMPLATE.into() } else { field })
 }
 
-fn collect(path: &str, value: &Value, refusal: &str, found: &mut Vec<(usize, String)>) {
+fn collect(path: &str, value: &Value, rejection: &str, found: &mut Vec<(usize, String)>) {
     let note = |text: &str, found: &mut Vec<_>| {
-        if text.len() >= VALUE_CHARS_MIN && has_word(refusal, text) {
+        if text.len() >= VALUE_CHARS_MIN && has_word(rejection, text) {
             found.push((text.len(), path.to_owned()));
         }
     };
@@ -33,12 +33,12 @@ fn collect(path: &str, value: &Value, refusal: &str, found: &mut Vec<(usize, Str
                 if key.contains(['/', '.', '-', ' ']) {
                     note(key, found);
                 }
-                collect(&format!("{path}.{key}"), value, refusal, found);
+                collect(&format!("{path}.{key}"), value, rejection, found);
             }
         }
         Value::Array(items) => {
             for (index, item) in items.iter().enumerate() {
-                collect(&format!("{path}[{index}]"), item, refusal, found);
+                collect(&format!("{path}[{index}]"), item, rejection, found);
             }
         }
         Value::Null | Value::Bool(_) | Value::Number(_) => {}
@@ -78,7 +78,7 @@ mod tests {
             "template": {"spec": {"containers": [{"name": "app", "image": "app:1"}]}},
         });
         let cluster = fixtures::cluster(spec);
-        for (refusal, named) in [
+        for (rejection, named) in [
             (
                 "no PriorityClass with name hihg was found",
                 "spec.scheduling.priorityClassName",
@@ -107,9 +107,9 @@ mod tests {
             ("exceeded quota: small", ""),
         ] {
             assert_eq!(
-                field(&cluster, refusal).unwrap_or_default(),
+                find(&cluster, rejection).unwrap_or_default(),
                 named,
-                "{refusal}"
+                "{rejection}"
             );
         }
     }

@@ -7,14 +7,14 @@ use serde_json::json;
 use super::backup::{CREDENTIALS, ENCRYPTION_KEYS};
 
 /// Refers to credentials and keys by directory, so it contains no secrets.
-pub fn order(
+pub fn argument(
     from: &Destination,
     lineage: &Lineage,
     backup: Option<&str>,
     upto: &RestoreUpto,
 ) -> String {
     let time = upto.time.as_ref();
-    let mut order = json!({
+    let mut fields = json!({
         "url": from.url,
         "endpoint": from.endpoint,
         "region": from.region,
@@ -29,10 +29,10 @@ pub fn order(
         "uptoIndex": upto.index,
         "uptoTimeMs": time.map(|time| time.0.as_millisecond()),
     });
-    if let Some(fields) = order.as_object_mut() {
+    if let Some(fields) = fields.as_object_mut() {
         fields.retain(|_, value| !value.is_null());
     }
-    order.to_string()
+    fields.to_string()
 }
 
 #[cfg(test)]
@@ -58,14 +58,14 @@ mod tests {
             time: Some(Time("2026-01-31T12:00:00Z".parse().expect("a time"))),
         };
         assert_eq!(
-            order(&from, &lineage, None, &upto),
+            argument(&from, &lineage, None, &upto),
             "{\"clusterId\":\"lost\",\"incarnation\":4,\"pathStyle\":true,\
              \"uptoTimeMs\":1769860800000,\"url\":\"s3://bucket/team\"}"
         );
         let secret = |name: &str| Some(SecretName { name: name.into() });
         from.credentials = secret("bucket");
         from.encryption_keys = secret("locks");
-        let with_secrets = order(&from, &lineage, Some("b"), &RestoreUpto::default());
+        let with_secrets = argument(&from, &lineage, Some("b"), &RestoreUpto::default());
         for told in [
             "\"credentials\":\"backup\"",
             "\"encryptionKeys\":\"keys\"",

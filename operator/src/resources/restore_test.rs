@@ -11,8 +11,8 @@ use serde_json::json;
 
 use super::mounts::mount;
 use super::template::template;
-use super::{add_metadata, labels, manifest, metadata, restore, texts};
-use crate::world::{Access, cluster_name};
+use super::{add_metadata, labels, manifest, metadata, restore, string_map};
+use crate::world::{BackupAccess, cluster_name};
 
 pub const CONTAINER: &str = "drill";
 const SCRATCH: &str = "scratch";
@@ -26,27 +26,27 @@ pub fn build(
     cluster: &TaskStoreCluster,
     from: &Destination,
     lineage: &Lineage,
-    about: &str,
+    location: &str,
     image: &str,
 ) -> Pod {
-    let access = Access::of(from);
+    let access = BackupAccess::of(from);
     let mut labels = labels(cluster);
     labels.insert(label::APP_COMPONENT.into(), label::COMPONENT_DRILL.into());
     labels.extend(access.labels());
     let mut metadata = ObjectMeta {
         labels: Some(labels),
-        annotations: Some(texts([(annotation::DRILL_OF, about)])),
+        annotations: Some(string_map([(annotation::DRILL_OF, location)])),
         ..metadata(cluster, names::drill(cluster_name(cluster)))
     };
     add_metadata(&mut metadata, &cluster.spec.pod_metadata);
-    let order = restore::order(from, lineage, None, &RestoreUpto::default());
+    let argument = restore::argument(from, lineage, None, &RestoreUpto::default());
     let arguments = vec![
         "drill".to_owned(),
-        format!("--order={order}"),
+        format!("--order={argument}"),
         format!("--scratch-dir={SCRATCH_DIR}"),
         format!("--report={REPORT}"),
     ];
-    let mut spec = alone(cluster, image, arguments);
+    let mut spec = standalone(cluster, image, arguments);
     access.mount(&mut spec);
     Pod {
         metadata,
@@ -56,7 +56,7 @@ pub fn build(
 }
 
 /// Renders a member's pod without ports and probes, and with scratch space for the restored data.
-fn alone(cluster: &TaskStoreCluster, image: &str, arguments: Vec<String>) -> PodSpec {
+fn standalone(cluster: &TaskStoreCluster, image: &str, arguments: Vec<String>) -> PodSpec {
     let template = template(cluster);
     let containers = template.containers.into_iter().map(|member| Container {
         name: CONTAINER.into(),
@@ -116,14 +116,14 @@ mod tests {
         assert!(!labels.contains_key(label::MEMBER_ID) && !labels.contains_key(label::VOTER));
         let mut selected = member_selector(&cluster).into_iter();
         assert!(selected.any(|(key, value)| labels.get(&key) != Some(&value)));
-        let given = |pod: &Pod| Access::given(&pod.metadata, pod.spec.as_ref().unwrap());
-        assert_eq!(given(&pod), Access::of(from));
+        let of_pod = |pod: &Pod| BackupAccess::of_pod(&pod.metadata, pod.spec.as_ref().unwrap());
+        assert_eq!(of_pod(&pod), BackupAccess::of(from));
         let azure = Destination {
             url: "azure://container".into(),
             ..Default::default()
         };
         let pod = build(&cluster, &azure, &lineage, "b", "i");
-        let by_identity = Access::of(&azure);
-        assert!(by_identity.azure_identity && given(&pod) == by_identity);
+        let by_identity = BackupAccess::of(&azure);
+        assert!(by_identity.azure_identity && of_pod(&pod) == by_identity);
     }
 }

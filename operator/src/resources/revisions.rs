@@ -13,10 +13,10 @@ use super::placement::{HOSTNAME, ZONE, all_members, apart, require, spread};
 use super::pod::{self, Identity};
 use super::sidecar;
 use super::spec_hash::{self, RENDERER_REVISION};
-use crate::world::{Start, cluster_name};
+use crate::world::{StartMode, cluster_name};
 
 /// The spec fields that revision 1 knew. Setting any other outdates its pods.
-const KNOWN_TO_THE_FIRST: &[&str] = &[
+const REVISION_1_FIELDS: &[&str] = &[
     "/backup/destination/credentials",
     "/backup/destination/encryptionKeys",
     "/backup/destination/volumeClaim",
@@ -35,27 +35,27 @@ const KNOWN_TO_THE_FIRST: &[&str] = &[
 /// The hash is the same for all members. Returns `None` for the revision of a newer operator.
 pub fn template_hash(cluster: &TaskStoreCluster, revision: u32) -> Option<String> {
     let fields = spec_hash::inputs(&cluster.spec);
-    let is_known = |field: &String| KNOWN_TO_THE_FIRST.contains(&field.as_str());
+    let is_known = |field: &String| REVISION_1_FIELDS.contains(&field.as_str());
     match revision {
-        1 if fields.keys().all(is_known) => Some(of_the_first(cluster)),
+        1 if fields.keys().all(is_known) => Some(revision_1_hash(cluster)),
         // No pod of the first renderer has this hash, so all of them are outdated.
         1 | RENDERER_REVISION => Some(spec_hash::hash(&cluster.spec)),
         _ => None,
     }
 }
 
-fn of_the_first(cluster: &TaskStoreCluster) -> String {
-    let nobody = Identity {
-        volume: &names::volume_claim(cluster_name(cluster), Identity::NOBODY.member),
-        ..Identity::NOBODY
+fn revision_1_hash(cluster: &TaskStoreCluster) -> String {
+    let placeholder = Identity {
+        volume: &names::volume_claim(cluster_name(cluster), Identity::PLACEHOLDER.member),
+        ..Identity::PLACEHOLDER
     };
-    let mut alone = pod::alone(cluster, &nobody, "", Start::Serve);
-    keep_apart(cluster, &mut alone);
+    let mut standalone = pod::standalone(cluster, &placeholder, "", StartMode::Serve);
+    add_spread_rules(cluster, &mut standalone);
     let template = cluster.spec.template.as_ref();
     let rendered = match template.zip(sidecar::App::of(cluster)) {
-        None => serde_json::to_vec(&sorted(&alone)),
+        None => serde_json::to_vec(&sorted(&standalone)),
         Some((template, app)) => {
-            let mut pod = app.around(cluster, alone);
+            let mut pod = app.with_member(cluster, standalone);
             // Images that can change in place were not hashed.
             let init = pod.init_containers.iter_mut().flatten();
             let sidecars = init.filter(|container| sidecar::is_sidecar(container));
@@ -73,7 +73,7 @@ fn of_the_first(cluster: &TaskStoreCluster) -> String {
 }
 
 /// Revision 1 always spread over zones, and made no exception for a replacement.
-fn keep_apart(cluster: &TaskStoreCluster, spec: &mut PodSpec) {
+fn add_spread_rules(cluster: &TaskStoreCluster, spec: &mut PodSpec) {
     let is_required = cluster.spec.scheduling.spread == Spread::Required;
     let unsatisfiable = match is_required {
         true => "DoNotSchedule",

@@ -7,9 +7,9 @@ use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{annotation_of, metadata, owner_of_data, texts};
-use crate::authorities::{Authorities, Other};
-use crate::certificates::{self, Pair};
+use super::{annotation_of, metadata, owner_of_data, string_map};
+use crate::authorities::{Authorities, SecondCa};
+use crate::certificates::{self, CertPair};
 use crate::world::{Credentials, Key, cluster_name, key};
 
 pub const CA_CERTIFICATE: &str = "ca.crt";
@@ -31,12 +31,12 @@ pub fn authority(cluster: &TaskStoreCluster, cluster_id: &str, known: &Authoriti
     let signer = of(AUTHORITY, &known.signer);
     let entries = match &known.other {
         None => signer.to_vec(),
-        Some(Other::Next(next)) => [signer, of(NEXT, next)].concat(),
-        Some(Other::Previous(certificate_pem)) => {
+        Some(SecondCa::Next(next)) => [signer, of(NEXT, next)].concat(),
+        Some(SecondCa::Previous(certificate_pem)) => {
             [&signer[..], &[(PREVIOUS_CERTIFICATE, certificate_pem)]].concat()
         }
         // Omit `ca.key`, so that an older operator does not mistake this for a CA that can sign.
-        Some(Other::Lost(certificates_pem)) => {
+        Some(SecondCa::Lost(certificates_pem)) => {
             let lost = [(CA_CERTIFICATE, certificates_pem.as_str())];
             [&lost[..], &of(NEXT, &known.signer)].concat()
         }
@@ -44,7 +44,7 @@ pub fn authority(cluster: &TaskStoreCluster, cluster_id: &str, known: &Authoriti
     let name = names::ca_secret(cluster_name(cluster));
     let mut secret = secret(cluster, name, "Opaque", &entries);
     let made_for = known.made_for.as_ref();
-    secret.metadata.annotations = made_for.map(|word| texts([(annotation::ROTATE, word)]));
+    secret.metadata.annotations = made_for.map(|word| string_map([(annotation::ROTATE, word)]));
     let labels = secret.metadata.labels.get_or_insert_default();
     labels.insert(label::CLUSTER_ID.into(), cluster_id.into());
     secret.metadata.owner_references = owner_of_data(cluster);
@@ -54,10 +54,10 @@ pub fn authority(cluster: &TaskStoreCluster, cluster_id: &str, known: &Authoriti
 /// Reads the CAs from a Secret that [`authority`] has built.
 pub fn authorities(found: &Secret) -> Option<Authorities> {
     let next = pair(found, NEXT);
-    let previous = || entry(found, PREVIOUS_CERTIFICATE).map(Other::Previous);
+    let previous = || entry(found, PREVIOUS_CERTIFICATE).map(SecondCa::Previous);
     let (signer, other) = match pair(found, AUTHORITY) {
-        Some(signer) => (signer, next.map(Other::Next).or_else(previous)),
-        None => (next?, Some(Other::Lost(entry(found, CA_CERTIFICATE)?))),
+        Some(signer) => (signer, next.map(SecondCa::Next).or_else(previous)),
+        None => (next?, Some(SecondCa::Lost(entry(found, CA_CERTIFICATE)?))),
     };
     Some(Authorities {
         signer,
@@ -93,13 +93,13 @@ impl Leaf {
     }
 
     /// Returns the certificate with its key, and when it expires.
-    pub fn read(self, found: &Secret) -> Option<(Pair, Timestamp)> {
+    pub fn read(self, found: &Secret) -> Option<(CertPair, Timestamp)> {
         let pair = pair(found, self.entries())?;
         let expires = certificates::expires(pair.certificate_pem.as_bytes()).ok()?;
         Some((pair, expires))
     }
 
-    pub fn note(self, known: &mut Credentials, pair: &Pair, expires: Timestamp) {
+    pub fn record(self, known: &mut Credentials, pair: &CertPair, expires: Timestamp) {
         match self {
             Self::Client => {
                 known.client_expires = Some(expires);
@@ -113,7 +113,7 @@ impl Leaf {
     }
 
     /// Builds the Secret with the certificate, its key and the current CA bundle.
-    pub fn build(self, cluster: &TaskStoreCluster, ca_pem: &str, pair: &Pair) -> Secret {
+    pub fn build(self, cluster: &TaskStoreCluster, ca_pem: &str, pair: &CertPair) -> Secret {
         let kind = match self {
             Self::Member(_) => "Opaque",
             Self::Client => "kubernetes.io/tls",
@@ -130,10 +130,10 @@ pub fn ca_config_map(cluster: &TaskStoreCluster, ca_pem: &str) -> ConfigMap {
     let mut metadata = metadata(cluster, names::ca_config_map(cluster_name(cluster)));
     metadata.owner_references = None;
     let of = published_for(&key(cluster));
-    metadata.annotations = Some(texts([(annotation::CA_OF, &of)]));
+    metadata.annotations = Some(string_map([(annotation::CA_OF, &of)]));
     ConfigMap {
         metadata,
-        data: Some(texts([(CA_CERTIFICATE, ca_pem)])),
+        data: Some(string_map([(CA_CERTIFICATE, ca_pem)])),
         ..Default::default()
     }
 }
@@ -160,15 +160,15 @@ pub fn entry(found: &Secret, key: &str) -> Option<String> {
 }
 
 /// Reads a certificate and its key from two entries of a Secret.
-fn pair(found: &Secret, [certificate, key]: [&str; 2]) -> Option<Pair> {
-    Some(Pair {
+fn pair(found: &Secret, [certificate, key]: [&str; 2]) -> Option<CertPair> {
+    Some(CertPair {
         certificate_pem: entry(found, certificate)?,
         key_pem: entry(found, key)?,
     })
 }
 
 /// Returns the two entries with a certificate and its key.
-fn of<'a>([certificate, key]: [&'a str; 2], pair: &'a Pair) -> [(&'a str, &'a str); 2] {
+fn of<'a>([certificate, key]: [&'a str; 2], pair: &'a CertPair) -> [(&'a str, &'a str); 2] {
     [(certificate, &pair.certificate_pem), (key, &pair.key_pem)]
 }
 

@@ -22,7 +22,7 @@ const PORTS: [(&str, u16); 3] = [
     ("peers", PEER_PORT),
 ];
 
-type Texts = BTreeMap<String, String>;
+type StringMap = BTreeMap<String, String>;
 type Keys = [Vec<String>; 2];
 
 /// Builds the headless Service. It publishes members that are not Ready as well, because they must find each
@@ -32,7 +32,7 @@ pub fn peers(cluster: &TaskStoreCluster) -> Service {
     let mut spec = members(cluster, &PORTS);
     spec.cluster_ip = Some("None".into());
     spec.publish_not_ready_addresses = Some(true);
-    described(cluster, name, Texts::new(), spec)
+    with_spec_metadata(cluster, name, StringMap::new(), spec)
 }
 
 /// Builds the Service for clients. It selects every Ready member, because followers forward requests to the
@@ -42,7 +42,7 @@ pub fn clients(cluster: &TaskStoreCluster) -> Service {
     let asked = &cluster.spec.service;
     let mut spec = members(cluster, &PORTS[..1]);
     spec.type_ = Some(asked.kind.as_str().into());
-    described(cluster, name, asked.annotations.clone(), spec)
+    with_spec_metadata(cluster, name, asked.annotations.clone(), spec)
 }
 
 /// Selects these ports of all members.
@@ -62,15 +62,15 @@ fn members(cluster: &TaskStoreCluster, ports: &[(&str, u16)]) -> ServiceSpec {
 }
 
 /// Returns a Service with the user's labels and annotations, and records their keys.
-fn described(
+fn with_spec_metadata(
     cluster: &TaskStoreCluster,
     name: String,
-    annotations: Texts,
+    annotations: StringMap,
     spec: ServiceSpec,
 ) -> Service {
     let mut metadata = metadata(cluster, name);
     let labels = cluster.spec.service.labels.clone();
-    let keys: Keys = [&labels, &annotations].map(|texts| texts.keys().cloned().collect());
+    let keys: Keys = [&labels, &annotations].map(|string_map| string_map.keys().cloned().collect());
     let asked = TemplateMetadata {
         labels,
         annotations,
@@ -94,8 +94,8 @@ fn recorded(metadata: &ObjectMeta) -> Keys {
 }
 
 /// Whether a Service has the labels and annotations in the spec, and none that were removed from it.
-pub fn is_described(found: &ObjectMeta, wanted: &ObjectMeta) -> bool {
-    let has = |found: &Option<Texts>, wanted: &Option<Texts>| {
+pub fn has_spec_metadata(found: &ObjectMeta, wanted: &ObjectMeta) -> bool {
+    let has = |found: &Option<StringMap>, wanted: &Option<StringMap>| {
         let mut wanted = wanted.iter().flatten();
         wanted.all(|(key, value)| found.as_ref().and_then(|found| found.get(key)) == Some(value))
     };
@@ -107,7 +107,7 @@ pub fn is_described(found: &ObjectMeta, wanted: &ObjectMeta) -> bool {
 /// Returns the merge patch that makes a Service match the spec, preserving labels and annotations set by others.
 pub fn repair(found: &ObjectMeta, wanted: &Service) -> Value {
     let [labels, annotations] = recorded(found);
-    let change = |earlier: Vec<String>, wanted: &Option<Texts>| -> BTreeMap<String, Value> {
+    let change = |earlier: Vec<String>, wanted: &Option<StringMap>| -> BTreeMap<String, Value> {
         let earlier = earlier.into_iter().map(|key| (key, Value::Null));
         let wanted = wanted.iter().flatten();
         let wanted = wanted.map(|(key, value)| (key.clone(), json!(value)));
@@ -171,10 +171,16 @@ mod tests {
             (&plain, "ClusterIP", Value::Null, Value::Null),
         ] {
             let before: Service = serde_json::from_value(found.clone()).expect("a Service");
-            assert!(!is_described(&before.metadata, &wanted.metadata), "{kind}");
+            assert!(
+                !has_spec_metadata(&before.metadata, &wanted.metadata),
+                "{kind}"
+            );
             merge(&mut found, repair(&before.metadata, wanted));
             let after: Service = serde_json::from_value(found.clone()).expect("a Service");
-            assert!(is_described(&after.metadata, &wanted.metadata), "{kind}");
+            assert!(
+                has_spec_metadata(&after.metadata, &wanted.metadata),
+                "{kind}"
+            );
             assert_eq!(found["spec"]["type"], kind);
             let metadata = &found["metadata"];
             assert_eq!(metadata["labels"]["team"], team);

@@ -95,11 +95,11 @@ impl<'a> App<'a> {
     }
 
     /// Merges the app's pod spec with that of a standalone member.
-    pub fn around(self, cluster: &TaskStoreCluster, alone: PodSpec) -> PodSpec {
+    pub fn with_member(self, cluster: &TaskStoreCluster, standalone: PodSpec) -> PodSpec {
         let app = self.spec;
         let wiring = Wiring::of(cluster);
-        let secured = alone.security_context;
-        let members = alone.containers.into_iter();
+        let secured = standalone.security_context;
+        let members = standalone.containers.into_iter();
         let members = members.map(|member| as_sidecar(member, secured.as_ref()));
         let theirs = app.init_containers.into_iter().flatten();
         let theirs = theirs.map(|container| wiring.connect(container));
@@ -111,26 +111,26 @@ impl<'a> App<'a> {
         };
         let grace = app.termination_grace_period_seconds;
         let grace = grace.unwrap_or(APP_GRACE_SECONDS);
-        let volumes = joined(alone.volumes, app.volumes);
+        let volumes = joined(standalone.volumes, app.volumes);
         PodSpec {
             init_containers: Some(members.chain(theirs).collect()),
             containers: containers.map(|one| wiring.connect(one)).collect(),
             volumes: joined(volumes, wiring.volume.map(|ca| vec![ca])),
-            hostname: alone.hostname,
-            subdomain: alone.subdomain,
-            restart_policy: alone.restart_policy,
-            service_account_name: app.service_account_name.or(alone.service_account_name),
+            hostname: standalone.hostname,
+            subdomain: standalone.subdomain,
+            restart_policy: standalone.restart_policy,
+            service_account_name: app.service_account_name.or(standalone.service_account_name),
             automount_service_account_token: token,
-            enable_service_links: app.enable_service_links.or(alone.enable_service_links),
+            enable_service_links: app.enable_service_links.or(standalone.enable_service_links),
             termination_grace_period_seconds: Some(grace.saturating_add(MEMBER_GRACE_SECONDS)),
-            security_context: Some(with_volume_rights(app.security_context, secured)),
-            image_pull_secrets: joined(alone.image_pull_secrets, app.image_pull_secrets),
-            tolerations: joined(alone.tolerations, app.tolerations),
-            node_selector: joined(alone.node_selector, app.node_selector),
-            affinity: alone.affinity.or(app.affinity),
-            priority_class_name: alone.priority_class_name.or(app.priority_class_name),
+            security_context: Some(with_fs_group(app.security_context, secured)),
+            image_pull_secrets: joined(standalone.image_pull_secrets, app.image_pull_secrets),
+            tolerations: joined(standalone.tolerations, app.tolerations),
+            node_selector: joined(standalone.node_selector, app.node_selector),
+            affinity: standalone.affinity.or(app.affinity),
+            priority_class_name: standalone.priority_class_name.or(app.priority_class_name),
             topology_spread_constraints: joined(
-                alone.topology_spread_constraints,
+                standalone.topology_spread_constraints,
                 app.topology_spread_constraints,
             ),
             ..app
@@ -138,9 +138,9 @@ impl<'a> App<'a> {
     }
 
     /// Renders the pod of a member that does not serve: with the app's scheduling settings, but without its containers.
-    pub fn around_nothing(self, cluster: &TaskStoreCluster, alone: PodSpec) -> PodSpec {
-        let grace = alone.termination_grace_period_seconds;
-        let whole = self.around(cluster, alone);
+    pub fn member_only(self, cluster: &TaskStoreCluster, standalone: PodSpec) -> PodSpec {
+        let grace = standalone.termination_grace_period_seconds;
+        let whole = self.with_member(cluster, standalone);
         let members = whole.init_containers.into_iter().flatten().take(1);
         let members = members.map(|member| Container {
             restart_policy: None,
@@ -194,14 +194,16 @@ fn as_sidecar(mut member: Container, pod: Option<&PodSecurityContext>) -> Contai
 
 /// Returns the app's security context with a group for volumes. The member's volume needs one, and any group
 /// will do. Users and profiles are up to the app.
-fn with_volume_rights(
+fn with_fs_group(
     app: Option<PodSecurityContext>,
-    alone: Option<PodSecurityContext>,
+    standalone: Option<PodSecurityContext>,
 ) -> PodSecurityContext {
-    let (app, alone) = (app.unwrap_or_default(), alone.unwrap_or_default());
+    let (app, standalone) = (app.unwrap_or_default(), standalone.unwrap_or_default());
     PodSecurityContext {
-        fs_group: app.fs_group.or(alone.fs_group),
-        fs_group_change_policy: app.fs_group_change_policy.or(alone.fs_group_change_policy),
+        fs_group: app.fs_group.or(standalone.fs_group),
+        fs_group_change_policy: app
+            .fs_group_change_policy
+            .or(standalone.fs_group_change_policy),
         ..app
     }
 }

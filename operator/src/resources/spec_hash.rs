@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crds::{TaskStoreClusterSpec, quantity};
 use serde_json::{Value, json};
 
-use crate::world::{Access, digest};
+use crate::world::{BackupAccess, digest};
 
 /// Version of the hash algorithm. Each pod records it next to its hash.
 pub const RENDERER_REVISION: u32 = 2;
@@ -84,7 +84,7 @@ pub(super) fn inputs(spec: &TaskStoreClusterSpec) -> BTreeMap<String, Value> {
     let log_bytes = json!(quantity::units(&spec.storage.log_budget));
     inputs.insert("logBytes".into(), log_bytes);
     let backup = spec.backup.as_ref();
-    if backup.is_some_and(|policy| Access::of(&policy.destination).azure_identity) {
+    if backup.is_some_and(|policy| BackupAccess::of(&policy.destination).azure_identity) {
         inputs.insert("azureIdentity".into(), json!(true));
     }
     inputs

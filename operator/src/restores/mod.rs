@@ -30,20 +30,20 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::actions::{Action, BackupAction};
-use crate::clients::api_server::watching;
+use crate::clients::api_server::watch_config;
 use crate::clients::objects::{Namespace, within};
 use crate::context::Context;
-use crate::error::{Error, Result, is_refusal, kubernetes};
+use crate::error::{Error, Result, is_rejection, kubernetes};
 
 pub use next::{Found, Next, next};
 
 /// Poll interval for changes that no watch reports.
-const LOOK_AGAIN: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const RETRY: Duration = Duration::from_secs(2);
 
 /// Reconciles the TaskStoreRestores of one namespace, or of all, until `stop`.
 pub async fn run(ctx: Arc<Context>, scope: Option<String>, stop: CancellationToken) {
-    let of_ours = watching().labels(label::RESTORE_UID);
+    let of_ours = watch_config().labels(label::RESTORE_UID);
     let (client, scope) = (&ctx.client, scope.as_deref());
     let (restores, clusters) = (within(client, scope), within(client, scope));
     let role = ctx.role.clone();
@@ -55,7 +55,7 @@ pub async fn run(ctx: Arc<Context>, scope: Option<String>, stop: CancellationTok
         let name = cluster.spec.restored_by.clone()?;
         Some(ObjectRef::new(&name).within(&cluster.namespace()?))
     };
-    Controller::new(restores, watching())
+    Controller::new(restores, watch_config())
         .watches(clusters, of_ours, made)
         .reconcile_all_on(changes)
         .graceful_shutdown_on(stop.cancelled_owned())
@@ -90,39 +90,39 @@ pub async fn reconcile(restore: Arc<TaskStoreRestore>, ctx: Arc<Context>) -> Res
         match make_cluster(namespace, &restore).await? {
             None => {}
             // A quota, policy or permission can be changed, so keep retrying.
-            Some(refusal) if refusal.is_forbidden() => {
-                next.status.message = Some(shortened(refusal.message))
+            Some(rejection) if rejection.is_forbidden() => {
+                next.status.message = Some(shortened(rejection.message))
             }
-            Some(refusal) => next::fail(&mut next.status, now, refusal.message),
+            Some(rejection) => next::fail(&mut next.status, now, rejection.message),
         }
     }
     next.status = next.status.told(restore.metadata.generation, now);
-    let looks_again = next.looks_again || next.makes_cluster;
+    let polls = next.polls || next.makes_cluster;
     if restore.status.as_ref() != Some(&next.status) {
         let mut wanted = restore.as_ref().clone();
         wanted.status = Some(next.status.clone());
         namespace
             .replace_status("update restore status", &wanted)
             .await?;
-        let noted = Action::from(BackupAction::NoteRestore {
+        let noted = Action::from(BackupAction::UpdateRestoreStatus {
             name: restore.name_any(),
             version: restore.resource_version().unwrap_or_default(),
             status: Box::new(next.status),
         });
-        if noted.row().is_news {
+        if noted.info().emits_event {
             ctx.events.done(restore.as_ref(), &noted);
         }
     }
-    Ok(match looks_again {
-        true => Requeue::requeue(LOOK_AGAIN),
+    Ok(match polls {
+        true => Requeue::requeue(POLL_INTERVAL),
         false => Requeue::await_change(),
     })
 }
 
 /// Returns the API server's rejection, if any.
-async fn make_cluster(place: Namespace<'_>, restore: &TaskStoreRestore) -> Result<Option<Status>> {
+async fn make_cluster(api: Namespace<'_>, restore: &TaskStoreRestore) -> Result<Option<Status>> {
     let kind = ApiResource::erase::<TaskStoreCluster>(&());
-    let (namespace, wanted) = (place.name, &restore.spec.cluster);
+    let (namespace, wanted) = (api.name, &restore.spec.cluster);
     let mut spec = wanted.spec.clone().unwrap_or_default();
     spec.insert("restoredBy".into(), json!(restore.name_any()));
     let mut cluster = DynamicObject::new(&wanted.name, &kind).within(namespace);
@@ -130,8 +130,8 @@ async fn make_cluster(place: Namespace<'_>, restore: &TaskStoreRestore) -> Resul
     cluster.labels_mut().insert(label::RESTORE_UID.into(), uid);
     cluster.data = json!({ "spec": spec });
     // A stale cache could otherwise recreate a cluster that was already deleted.
-    place.recheck("recheck restore", restore).await?;
-    let clusters: Api<DynamicObject> = Api::namespaced_with(place.client.clone(), namespace, &kind);
+    api.recheck("recheck restore", restore).await?;
+    let clusters: Api<DynamicObject> = Api::namespaced_with(api.client.clone(), namespace, &kind);
     match clusters.create(&PostParams::default(), &cluster).await {
         Ok(_) => {
             info!(namespace, cluster = wanted.name, restore = %restore.name_any(), "cluster created");
@@ -139,7 +139,7 @@ async fn make_cluster(place: Namespace<'_>, restore: &TaskStoreRestore) -> Resul
         }
         // The next reconcile checks whether this restore created it.
         Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(None),
-        Err(kube::Error::Api(status)) if is_refusal(&status) => Ok(Some(*status)),
+        Err(kube::Error::Api(status)) if is_rejection(&status) => Ok(Some(*status)),
         Err(error) => Err(kubernetes("create cluster")(error)),
     }
 }

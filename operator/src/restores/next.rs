@@ -39,19 +39,19 @@ pub struct Next {
     /// Whether the cluster must be created now. `status` does not assume that this succeeds.
     pub makes_cluster: bool,
     /// Whether to poll, because no watch reports the awaited change.
-    pub looks_again: bool,
+    pub polls: bool,
 }
 
 pub fn next(restore: &TaskStoreRestore, found: &Found, now: Timestamp) -> Next {
     let mut next = Next {
         status: restore.status.clone().unwrap_or_default(),
         makes_cluster: false,
-        looks_again: false,
+        polls: false,
     };
     if !next.status.phase.is_final()
-        && let Err(words) = advance(restore, found, now, &mut next)
+        && let Err(message) = advance(restore, found, now, &mut next)
     {
-        fail(&mut next.status, now, words);
+        fail(&mut next.status, now, message);
     }
     next
 }
@@ -99,8 +99,8 @@ fn advance(restore: &TaskStoreRestore, found: &Found, now: Timestamp, next: &mut
 fn in_place(restore: &TaskStoreRestore, found: &Found, next: &mut Next) -> Outcome {
     let name = &restore.spec.cluster.name;
     let known = next.status.cluster_uid.clone();
-    let is_the_one = |cluster: &&TaskStoreCluster| known.is_none() || cluster.uid() == known;
-    let Some(cluster) = found.cluster.as_ref().filter(is_the_one) else {
+    let is_original = |cluster: &&TaskStoreCluster| known.is_none() || cluster.uid() == known;
+    let Some(cluster) = found.cluster.as_ref().filter(is_original) else {
         return Err(match known {
             None => format!("TaskStoreCluster {name} not found, so it cannot be restored in place"),
             Some(_) => format!("TaskStoreCluster {name} was deleted before the restore completed"),
@@ -111,15 +111,15 @@ fn in_place(restore: &TaskStoreRestore, found: &Found, next: &mut Next) -> Outco
         resolve(restore, found, next)?;
     }
     // No watch reports the deletion of this cluster, so it is polled.
-    next.looks_again = true;
+    next.polls = true;
     // A paused or invalid cluster does not update this restore, so report the wait here. An invalid cluster with an
     // accepted spec to fall back on is still reconciled, which shows in its Quorate condition.
-    let is_refused = |kind| {
-        let said = get(&recorded(cluster).conditions, kind);
-        said.map(|said| said.reason == Reason::InvalidSpec.as_str())
+    let is_rejected = |kind| {
+        let reported = get(&recorded(cluster).conditions, kind);
+        reported.map(|reported| reported.reason == Reason::InvalidSpec.as_str())
     };
-    let is_invalid = is_refused(ConditionType::Progressing) == Some(true)
-        && is_refused(ConditionType::Quorate) != Some(false);
+    let is_invalid = is_rejected(ConditionType::Progressing) == Some(true)
+        && is_rejected(ConditionType::Quorate) != Some(false);
     let field = match (cluster.spec.paused, is_invalid) {
         (true, _) => "the cluster is unpaused (spec.paused)",
         (false, true) => "the cluster's spec is fixed",
@@ -167,9 +167,9 @@ fn resolve(restore: &TaskStoreRestore, found: &Found, next: &mut Next) -> Outcom
         (BackupPhase::Failed, ..) => return Err(format!("TaskStoreBackup {name} failed")),
         _ => {
             let what = found.backup.as_ref().map_or("be created", |_| "complete");
-            let words = format!("waiting for TaskStoreBackup {name} to {what}");
-            next.status.message = Some(words);
-            next.looks_again = true;
+            let message = format!("waiting for TaskStoreBackup {name} to {what}");
+            next.status.message = Some(message);
+            next.polls = true;
         }
     }
     Ok(())
@@ -207,8 +207,8 @@ fn follow(
 }
 
 /// Failure is final: retrying needs a new TaskStoreRestore.
-pub fn fail(status: &mut TaskStoreRestoreStatus, now: Timestamp, words: String) {
+pub fn fail(status: &mut TaskStoreRestoreStatus, now: Timestamp, message: String) {
     status.phase = RestorePhase::Failed;
-    status.message = Some(shortened(words));
+    status.message = Some(shortened(message));
     status.completed_at = Some(Time(now));
 }

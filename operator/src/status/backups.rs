@@ -8,9 +8,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::gaps;
 use crate::plan::Plan;
-use crate::plan::backups::scope::Scope;
-use crate::plan::reports::{Readiness, Said, Standing, no, unknown, yes};
-use crate::world::backups::Order;
+use crate::plan::backups::scope::BackupScope;
+use crate::plan::reports::{BackupReadiness, Condition, DestinationState, no, unknown, yes};
+use crate::world::backups::Request;
 use crate::world::{Observed, recorded};
 
 pub fn next(cluster: &TaskStoreCluster, observed: &Observed, plan: &Plan) -> Option<BackupStatus> {
@@ -32,30 +32,34 @@ pub fn next(cluster: &TaskStoreCluster, observed: &Observed, plan: &Plan) -> Opt
     let old = old.filter(|old| accepted.is_none() || old.accepted.as_ref() == accepted);
     let old = old.unwrap_or_default();
     let identity = plan.progress.identity.as_ref();
-    let scope = identity.and_then(|identity| Scope::of(cluster, identity));
-    let here = scope.iter().flat_map(|scope| scope.here(observed));
+    let scope = identity.and_then(|identity| BackupScope::of(cluster, identity));
+    let here = scope.iter().flat_map(|scope| scope.completed(observed));
     let completed: Vec<_> = here.map(|backup| &backup.status).collect();
     let taken = completed.iter().filter_map(|one| one.taken_at.clone());
     // Ignore shipping to a previous destination.
-    let shipping = observed.backups.orders.shipping.as_ref();
-    let shipping = shipping.filter(|order| accepted.is_none_or(|here| order.is_to(here)));
-    let shipping = shipping.and_then(Order::news);
-    let shipped = shipping.and_then(|news| news.to).map(Time);
+    let shipping = observed.backups.requests.shipping.as_ref();
+    let shipping = shipping.filter(|request| accepted.is_none_or(|here| request.is_to(here)));
+    let shipping = shipping.and_then(Request::reported);
+    let shipped = shipping
+        .and_then(|shipping_status| shipping_status.to)
+        .map(Time);
     // Without a TaskStoreBackup, log shipping writes its own base backup, and the log starts there.
-    let shipped_from = shipping.and_then(|news| news.from).map(Time);
+    let shipped_from = shipping
+        .and_then(|shipping_status| shipping_status.from)
+        .map(Time);
     let recoverable_from = taken.clone().min();
     let recoverable_from = recoverable_from.or(old.recoverable_from).or(shipped_from);
-    let told = shipping.and_then(|news| news.gap);
-    let drilled = || {
-        let drill = progress.last_drill.as_ref();
-        let drill = drill.filter(|drill| policy.log_shipping && drill.gap.is_some())?;
-        let restored = drill.restorable.as_ref()?;
+    let reported = shipping.and_then(|shipping_status| shipping_status.gap);
+    let found_by_test = || {
+        let result = progress.last_drill.as_ref();
+        let result = result.filter(|result| policy.log_shipping && result.gap.is_some())?;
+        let restored = result.restorable.as_ref()?;
         let newest = &observed.backups.objects.get(&restored.backup)?.status;
         // If there is no log behind the newest backup either, the log is only late.
         let is_late = restored.log_id <= newest.log_id?;
-        untold_gap(newest, &completed, &known).filter(|_| !is_late)
+        unreported_gap(newest, &completed, &known).filter(|_| !is_late)
     };
-    let gap = told.or_else(drilled);
+    let gap = reported.or_else(found_by_test);
     let success = completed.iter().filter_map(|one| one.completed_at.clone());
     Some(BackupStatus {
         last_success: success.max().or(old.last_success),
@@ -69,7 +73,7 @@ pub fn next(cluster: &TaskStoreCluster, observed: &Observed, plan: &Plan) -> Opt
 /// Returns the period between the two newest backups, unless a known gap overlaps it. This is for a restore test that
 /// found the log between them incomplete although no gap was reported: an object is missing from the bucket, or the
 /// shipper died before it could report the gap.
-fn untold_gap(
+fn unreported_gap(
     newest: &TaskStoreBackupStatus,
     completed: &[&TaskStoreBackupStatus],
     known: &[LogGap],
@@ -81,29 +85,29 @@ fn untold_gap(
     (!is_known).then_some((from.0, to.0))
 }
 
-pub fn ready(policy: &BackupPolicy, readiness: &Readiness, gaps: &str) -> Said {
-    if let Some(words) = &readiness.invalid {
-        return no(Reason::InvalidSpec, words);
+pub fn ready(policy: &BackupPolicy, readiness: &BackupReadiness, gaps: &str) -> Condition {
+    if let Some(message) = &readiness.invalid {
+        return no(Reason::InvalidSpec, message);
     }
-    match (&readiness.standing, &readiness.unshipped) {
-        (Standing::Accepted, Some(words)) => no(Reason::LogNotShipped, words),
-        (Standing::Accepted, None) => {
+    match (&readiness.destination_state, &readiness.unshipped) {
+        (DestinationState::Accepted, Some(message)) => no(Reason::LogNotShipped, message),
+        (DestinationState::Accepted, None) => {
             let what = match policy.log_shipping {
                 true => "backups and the log",
                 false => "backups",
             };
-            let put_off = match readiness.is_pruning_put_off {
+            let postpone = match readiness.is_pruning_postponed {
                 true => "; pruning is postponed while a restore may be reading the bucket",
                 false => "",
             };
-            let words = format!(
-                "{what} are written to {}{gaps}{put_off}",
+            let message = format!(
+                "{what} are written to {}{gaps}{postpone}",
                 policy.destination.url
             );
-            yes(Reason::DestinationAccepted, words)
+            yes(Reason::DestinationAccepted, message)
         }
-        (Standing::Unchecked(words), _) => unknown(Reason::DestinationUnchecked, words),
-        (Standing::Unavailable(words), _) => no(Reason::DestinationUnavailable, words),
-        (Standing::Refused { words, .. }, _) => no(Reason::DestinationRefused, words),
+        (DestinationState::Unchecked(message), _) => unknown(Reason::DestinationUnchecked, message),
+        (DestinationState::Unavailable(message), _) => no(Reason::DestinationUnavailable, message),
+        (DestinationState::Rejected { message, .. }, _) => no(Reason::DestinationRefused, message),
     }
 }

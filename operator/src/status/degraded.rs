@@ -3,88 +3,88 @@
 use crds::status::{Health, MemberStatus, Role, TaskStoreClusterStatus};
 use crds::{MemberId, Reason};
 
-use super::view::{View, asleep, not_initialized};
-use crate::plan::reports::{Said, no, yes};
+use super::view::{View, hibernated, not_initialized};
+use crate::plan::reports::{Condition, no, yes};
 use crate::plan::{Waiting, spread_paused_until};
-use crate::world::{Trouble, clock, list, short};
+use crate::world::{PodProblem, format_time, list, short_id};
 
-pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
+pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     let (observed, plan) = (view.observed, view.plan);
-    let those = |is: &dyn Fn(&MemberStatus) -> bool| {
+    let voters_where = |is: &dyn Fn(&MemberStatus) -> bool| {
         let voters = voters(status).filter(|member| is(member));
         let voters: Vec<MemberId> = voters.map(|member| member.id).collect();
         (!voters.is_empty()).then_some(voters)
     };
-    if let Some(told) = plan
+    if let Some(info) = plan
         .waiting
         .iter()
-        .map(Waiting::told)
+        .map(Waiting::info)
         .find(|it| it.degrades)
     {
-        return told.said;
+        return info.condition;
     }
-    if let Some(damaged) = those(&|member| member.health == Health::Damaged) {
+    if let Some(damaged) = voters_where(&|member| member.health == Health::Damaged) {
         let report = observed.report_of(damaged[0]);
         let what = report.map_or(String::new(), |report| report.damage.clone());
-        return Waiting::Damaged(damaged[0], what).told().said;
+        return Waiting::Damaged(damaged[0], what).info().condition;
     }
-    if let Some(going) = those(&|member| observed.is_volume_going(member.id)) {
-        return Waiting::VolumesGoing(going).told().said;
+    if let Some(terminating) = voters_where(&|member| observed.is_volume_terminating(member.id)) {
+        return Waiting::VolumesTerminating(terminating).info().condition;
     }
     if !view.is_initialized() {
         return not_initialized();
     }
-    if view.is_asleep() {
-        return asleep();
+    if view.is_hibernated() {
+        return hibernated();
     }
-    if let Some(words) = drain(view, status) {
-        return yes(Reason::DrainWaiting, words);
+    if let Some(message) = drain(view, status) {
+        return yes(Reason::DrainWaiting, message);
     }
     for pod in voters(status).filter_map(|member| observed.pod_of(member.id)) {
-        if let Some(Trouble::Unschedulable(words)) = &pod.trouble {
-            let words = format!("{} cannot be scheduled: {words}", short(pod.member));
-            return yes(Reason::MemberUnschedulable, words);
+        if let Some(PodProblem::Unschedulable(message)) = &pod.problem {
+            let message = format!("{} cannot be scheduled: {message}", short_id(pod.member));
+            return yes(Reason::MemberUnschedulable, message);
         }
     }
     let missing = plan.progress.recovery.as_ref().map(|offer| &offer.missing);
     if let Some(missing) = missing.filter(|missing| !missing.is_empty()) {
-        let words = format!("members are unreachable: {}", list(missing));
-        return yes(Reason::MemberDown, words);
+        let message = format!("members are unreachable: {}", list(missing));
+        return yes(Reason::MemberDown, message);
     }
     let is_alive = |id: MemberId| view.leader.is_none_or(|leader| leader.is_alive(id));
     let is_down =
         |member: &MemberStatus| !is_alive(member.id) || observed.pod_of(member.id).is_none();
-    if let Some(down) = those(&is_down) {
-        let words = format!("voters are unreachable: {}", list(&down));
-        return yes(Reason::MemberDown, words);
+    if let Some(down) = voters_where(&is_down) {
+        let message = format!("voters are unreachable: {}", list(&down));
+        return yes(Reason::MemberDown, message);
     }
     let is_full = |member: &&MemberId| {
         let report = observed.report_of(**member);
         report.is_some_and(|report| report.is_disk_high_water)
     };
     if let Some(member) = observed.members.keys().find(is_full) {
-        let member = short(*member);
-        let words = format!("the disk of {member} is nearly full; creates are rejected");
-        return yes(Reason::DiskHighWater, words);
+        let member = short_id(*member);
+        let message = format!("the disk of {member} is nearly full; creates are rejected");
+        return yes(Reason::DiskHighWater, message);
     }
-    if let Some(fenced) = those(&|member| observed.was_fenced(member.id)) {
+    if let Some(fenced) = voters_where(&|member| observed.was_fenced(member.id)) {
         let members = list(&fenced);
-        let words = format!(
+        let message = format!(
             "fenced by spec.fenced, so not serving clients or eligible as leader: {members}"
         );
-        return yes(Reason::MemberFenced, words);
+        return yes(Reason::MemberFenced, message);
     }
-    if let Some(lagging) = those(&|member| member.health == Health::Lagging) {
-        let words = format!("voters are lagging: {}", list(&lagging));
-        return yes(Reason::MemberLagging, words);
+    if let Some(lagging) = voters_where(&|member| member.health == Health::Lagging) {
+        let message = format!("voters are lagging: {}", list(&lagging));
+        return yes(Reason::MemberLagging, message);
     }
-    if let Some(words) = shared_node(status) {
-        let words = format!("{words}; {}", outlook(view));
-        return yes(Reason::VotersShareNode, words);
+    if let Some(message) = shared_node(status) {
+        let message = format!("{message}; {}", rebalance_note(view));
+        return yes(Reason::VotersShareNode, message);
     }
     if status.replicas == 1 {
-        let words = "a single replica is not highly available and has no PodDisruptionBudget";
-        return yes(Reason::SingleReplica, words);
+        let message = "a single replica is not highly available and has no PodDisruptionBudget";
+        return yes(Reason::SingleReplica, message);
     }
     no(Reason::AllMembersHealthy, "all voters are healthy")
 }
@@ -98,15 +98,15 @@ fn voters(status: &TaskStoreClusterStatus) -> impl Iterator<Item = &MemberStatus
 /// be evicted until the first is back.
 fn drain(view: &View<'_>, status: &TaskStoreClusterStatus) -> Option<String> {
     let observed = view.observed;
-    let waiting = voters(status).find(|member| observed.is_without_node(member.id))?;
+    let waiting = voters(status).find(|member| observed.is_unschedulable(member.id))?;
     let node = waiting.node.as_ref()?;
     let mut others = voters(status).filter(|member| member.id != waiting.id);
     let there = others.find(|member| observed.node_of(member.id) == Some(node))?;
     Some(format!(
         "{} was evicted from node {node}, where its volume is; eviction of {} from the same node is blocked until it \
          is back",
-        short(waiting.id),
-        short(there.id)
+        short_id(waiting.id),
+        short_id(there.id)
     ))
 }
 
@@ -115,7 +115,7 @@ fn shared_node(status: &TaskStoreClusterStatus) -> Option<String> {
     while let Some(one) = voters.next() {
         let other = voters.clone().find(|other| other.node == one.node);
         if let (Some(node), Some(other)) = (&one.node, other) {
-            let (one, other) = (short(one.id), short(other.id));
+            let (one, other) = (short_id(one.id), short_id(other.id));
             return Some(format!("{one} and {other} run on node {node}"));
         }
     }
@@ -123,13 +123,13 @@ fn shared_node(status: &TaskStoreClusterStatus) -> Option<String> {
 }
 
 /// Describes what happens next to voters that share a node.
-fn outlook(view: &View<'_>) -> String {
+fn rebalance_note(view: &View<'_>) -> String {
     let paused_until = spread_paused_until(&view.plan.progress);
     let paused_until = paused_until.filter(|until| *until > view.now);
     match (&view.observed.free_node, paused_until) {
         (None, _) => "no other eligible node is known".to_owned(),
         (Some(_), Some(until)) => {
-            let at = clock(until);
+            let at = format_time(until);
             format!("the last attempt to move one found no better node; retrying at {at}")
         }
         (Some(_), None) => {

@@ -5,17 +5,17 @@ use crds::status::LogGap;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use crate::world::clock;
+use crate::world::format_time;
 
 const GAPS_MAX: usize = 10;
 
 /// Merges the newly reported gap, which may already be known, into the list. Oldest first.
 pub fn next(
     mut gaps: Vec<LogGap>,
-    told: Option<(Timestamp, Timestamp)>,
+    reported: Option<(Timestamp, Timestamp)>,
     recoverable_from: Option<&Time>,
 ) -> Vec<LogGap> {
-    if let Some((mut from, mut to)) = told {
+    if let Some((mut from, mut to)) = reported {
         gaps.retain(|known| {
             let is_apart = known.to.0 < from || to < known.from.0;
             if !is_apart {
@@ -36,8 +36,14 @@ pub fn next(
 }
 
 /// Returns the suffix for the BackupReady message. Empty without gaps.
-pub fn words(gaps: &[LogGap]) -> String {
-    let between = |gap: &LogGap| format!("between {} and {}", clock(gap.from.0), clock(gap.to.0));
+pub fn message(gaps: &[LogGap]) -> String {
+    let between = |gap: &LogGap| {
+        format!(
+            "between {} and {}",
+            format_time(gap.from.0),
+            format_time(gap.to.0)
+        )
+    };
     let all: Vec<String> = gaps.iter().map(between).collect();
     match all.is_empty() {
         true => String::new(),
@@ -67,7 +73,7 @@ mod tests {
     #[test]
     fn gaps_are_merged_and_expire_with_the_recovery_window() {
         let both = [(10, 20), (30, 40)];
-        for (known, told, recoverable_from, expected) in [
+        for (known, reported, recoverable_from, expected) in [
             (&both[..1], None, None, &both[..1]),
             (&both[..1], Some((10, 20)), None, &both[..1]),
             (&both[..1], Some((30, 40)), Some(5), &both[..]),
@@ -77,10 +83,10 @@ mod tests {
             (&both[..], Some((10, 20)), Some(20), &both[1..]),
             (&both[..], None, Some(40), &[][..]),
         ] {
-            let told = told.map(|(from, to)| (at(from), at(to)));
+            let reported = reported.map(|(from, to)| (at(from), at(to)));
             let recoverable_from = recoverable_from.map(|second| Time(at(second)));
-            let next = next(gaps(known), told, recoverable_from.as_ref());
-            assert_eq!(next, gaps(expected), "{known:?} {told:?}");
+            let next = next(gaps(known), reported, recoverable_from.as_ref());
+            assert_eq!(next, gaps(expected), "{known:?} {reported:?}");
         }
     }
 

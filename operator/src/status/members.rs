@@ -7,29 +7,31 @@ use crds::{MemberId, names};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::view::View;
-use crate::plan::{Seat, is_beside, loss, roster};
+use crate::plan::{MemberRole, is_restoring_in_place, loss, roster};
 use crate::world::{Phase, VolumeState, cluster_name, recorded};
 
 pub fn members(view: &View<'_>) -> Vec<MemberStatus> {
     let (observed, progress) = (view.observed, &view.plan.progress);
-    let seats = roster(progress, view.leader.as_ref());
+    let roster = roster(progress, view.leader.as_ref());
     let in_use = observed.volumes.values().filter(|volume| {
         volume.state != VolumeState::Retired || observed.pod_of(volume.member).is_some()
     });
     let in_use = in_use.map(|volume| volume.member);
-    let ids: BTreeSet<MemberId> = seats.keys().copied().chain(in_use).collect();
-    ids.into_iter().map(|id| member(view, &seats, id)).collect()
+    let ids: BTreeSet<MemberId> = roster.keys().copied().chain(in_use).collect();
+    ids.into_iter()
+        .map(|id| member(view, &roster, id))
+        .collect()
 }
 
-fn member(view: &View<'_>, seats: &BTreeMap<MemberId, Seat>, id: MemberId) -> MemberStatus {
+fn member(view: &View<'_>, roster: &BTreeMap<MemberId, MemberRole>, id: MemberId) -> MemberStatus {
     let (cluster, observed, progress) = (view.cluster, view.observed, &view.plan.progress);
     let mut old = recorded(cluster).members.iter();
     let before = old.find(|known| known.id == id);
-    let role = match seats.get(&id) {
-        Some(Seat::Voter) => Role::Voter,
-        Some(Seat::Learner) => Role::Learner,
-        Some(Seat::Joining) => Role::Joining,
-        None if is_beside(progress, id) => Role::Joining,
+    let role = match roster.get(&id) {
+        Some(MemberRole::Voter) => Role::Voter,
+        Some(MemberRole::Learner) => Role::Learner,
+        Some(MemberRole::Joining) => Role::Joining,
+        None if is_restoring_in_place(progress, id) => Role::Joining,
         None => Role::Leaving,
     };
     let health = health(view, id, before);

@@ -18,7 +18,7 @@ use jiff::Timestamp;
 use crate::error::Error;
 use crate::plan::Plan;
 use crate::plan::reports::{no, unknown};
-use crate::world::{Observed, Start, cluster_name, recorded};
+use crate::world::{Observed, StartMode, cluster_name, recorded};
 use view::View;
 
 pub fn next(
@@ -77,23 +77,26 @@ pub fn invalid(
     now: Timestamp,
 ) -> TaskStoreClusterStatus {
     let mut status = recorded(cluster).clone();
-    let words = "the cluster is not observed while its spec is invalid";
+    let message = "the cluster is not observed while its spec is invalid";
     let known = ConditionType::ALL.iter().copied();
     let known = known.filter(|kind| get(&status.conditions, *kind).is_some());
     let of_store = known.filter(|kind| conditions::is_of_store(*kind));
-    let mut told: Vec<_> = of_store
-        .map(|kind| (kind, unknown(Reason::InvalidSpec, words)))
+    let mut updates: Vec<_> = of_store
+        .map(|kind| (kind, unknown(Reason::InvalidSpec, message)))
         .collect();
-    let refusal = no(Reason::InvalidSpec, conditions::refusal(violations));
-    told.push((ConditionType::Progressing, refusal));
-    conditions::write(&mut status, cluster, told, now);
+    let rejection = no(
+        Reason::InvalidSpec,
+        conditions::format_violations(violations),
+    );
+    updates.push((ConditionType::Progressing, rejection));
+    conditions::write(&mut status, cluster, updates, now);
     status.observed_generation = cluster.metadata.generation;
     status
 }
 
 fn template(observed: &Observed) -> Option<Template> {
     let mut pods = observed.pods.values();
-    let first = pods.find(|pod| pod.start == Start::Serve)?;
+    let first = pods.find(|pod| pod.start == StartMode::Serve)?;
     Some(Template {
         renderer_revision: first.renderer_revision,
         hash: first.template_hash.clone(),

@@ -4,7 +4,7 @@ use crds::{Reason, TaskStoreCluster};
 use jiff::Timestamp;
 
 use crate::error::Error;
-use crate::plan::reports::{Said, no};
+use crate::plan::reports::{Condition, no};
 use crate::plan::{self, Plan, Waiting};
 use crate::world::{Leader, Observed};
 
@@ -25,18 +25,18 @@ impl View<'_> {
     }
 
     /// Hibernation is blocked while deleting the pods would also delete their volumes.
-    pub fn is_asleep(&self) -> bool {
-        let is_kept = |waiting: &Waiting| matches!(waiting, Waiting::KeptAwake(..));
-        let is_asleep = plan::is_asleep(self.cluster, &self.plan.progress);
-        is_asleep && !self.plan.waiting.iter().any(is_kept)
+    pub fn is_hibernated(&self) -> bool {
+        let is_kept = |waiting: &Waiting| matches!(waiting, Waiting::HibernationBlocked(..));
+        let is_hibernated = plan::is_hibernated(self.cluster, &self.plan.progress);
+        is_hibernated && !self.plan.waiting.iter().any(is_kept)
     }
 }
 
-pub fn asleep() -> Said {
-    let words = "spec.hibernated is set: all members are stopped and their PVCs are kept";
-    no(Reason::Hibernated, words)
+pub fn hibernated() -> Condition {
+    let message = "spec.hibernated is set: all members are stopped and their PVCs are kept";
+    no(Reason::Hibernated, message)
 }
 
-pub fn not_initialized() -> Said {
+pub fn not_initialized() -> Condition {
     no(Reason::NotInitialized, "the store is not initialized yet")
 }

@@ -9,25 +9,22 @@ use jiff::{SignedDuration, Timestamp};
 use super::cluster::{cluster_name, namespace};
 use super::member::Member;
 
-const READ_EVERY: SignedDuration = SignedDuration::from_hours(1);
+const REFRESH_INTERVAL: SignedDuration = SignedDuration::from_hours(1);
 /// Poll interval while a member reports an unknown signing key, or after discovery has failed.
-const READ_OFTEN: SignedDuration = SignedDuration::from_mins(1);
+const FAST_REFRESH_INTERVAL: SignedDuration = SignedDuration::from_mins(1);
 
 /// Result of the last OIDC discovery of the ServiceAccount token issuer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum Signer {
+pub enum IssuerState {
     /// No store has access rules, so discovery has not run.
     #[default]
-    NotAsked,
+    NotFetched,
     Known {
         issuer: Issuer,
-        asked: Timestamp,
+        fetched_at: Timestamp,
     },
     /// Any earlier result is dropped, because one of its keys may have been revoked. Stores keep the issuer they have.
-    Unread {
-        why: String,
-        asked: Timestamp,
-    },
+    Failed { why: String, fetched_at: Timestamp },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,36 +35,36 @@ pub struct Issuer {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Told {
+pub struct AppliedRules {
     pub incarnation: u16,
     /// Hash of the rules. `None` disables authorization.
     pub rules: Option<String>,
     /// Why the store rejected the rules and kept its previous ones.
-    pub refused: Option<String>,
+    pub rejected: Option<String>,
 }
 
-impl Signer {
+impl IssuerState {
     pub fn issuer(&self) -> Option<&Issuer> {
         match self {
             Self::Known { issuer, .. } => Some(issuer),
-            Self::NotAsked | Self::Unread { .. } => None,
+            Self::NotFetched | Self::Failed { .. } => None,
         }
     }
 
     /// Returns when discovery is due again. `unknown` holds the key IDs that members did not recognize.
     pub fn next<'a>(&self, unknown: impl IntoIterator<Item = &'a str>) -> Option<Timestamp> {
-        let (asked, wait) = match self {
-            Self::NotAsked => return None,
-            Self::Unread { asked, .. } => (asked, READ_OFTEN),
-            Self::Known { issuer, asked } => {
-                let is_shown = |id| issuer.keys.contains(&format!("\"{id}\""));
-                match unknown.into_iter().all(is_shown) {
-                    true => (asked, READ_EVERY),
-                    false => (asked, READ_OFTEN),
+        let (fetched_at, wait) = match self {
+            Self::NotFetched => return None,
+            Self::Failed { fetched_at, .. } => (fetched_at, FAST_REFRESH_INTERVAL),
+            Self::Known { issuer, fetched_at } => {
+                let is_known = |id| issuer.keys.contains(&format!("\"{id}\""));
+                match unknown.into_iter().all(is_known) {
+                    true => (fetched_at, REFRESH_INTERVAL),
+                    false => (fetched_at, FAST_REFRESH_INTERVAL),
                 }
             }
         };
-        asked.checked_add(wait).ok()
+        fetched_at.checked_add(wait).ok()
     }
 }
 
@@ -95,23 +92,23 @@ mod tests {
 
     #[test]
     fn keys_are_refreshed_hourly_and_every_minute_while_one_is_unknown() {
-        let asked = Timestamp::from_second(1_795_000_000).unwrap();
-        let signer = Signer::Known {
+        let fetched_at = Timestamp::from_second(1_795_000_000).unwrap();
+        let signer = IssuerState::Known {
             issuer: Issuer {
                 url: "https://kubernetes.default.svc".into(),
                 keys: r#"{"keys": [{"kid": "one"}]}"#.into(),
             },
-            asked,
+            fetched_at,
         };
-        let minutes = |signer: &Signer, unknown: &[&str]| {
+        let minutes = |signer: &IssuerState, unknown: &[&str]| {
             let next = signer.next(unknown.iter().copied()).unwrap();
-            next.duration_since(asked).as_mins()
+            next.duration_since(fetched_at).as_mins()
         };
         assert_eq!(minutes(&signer, &[]), 60);
         assert_eq!(minutes(&signer, &["one"]), 60);
         assert_eq!(minutes(&signer, &["one", "on"]), 1);
         let why = "forbidden".into();
-        assert_eq!(minutes(&Signer::Unread { why, asked }, &[]), 1);
-        assert_eq!(Signer::default().next([]), None);
+        assert_eq!(minutes(&IssuerState::Failed { why, fetched_at }, &[]), 1);
+        assert_eq!(IssuerState::default().next([]), None);
     }
 }

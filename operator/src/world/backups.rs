@@ -9,7 +9,7 @@ use crds::backup_policy::Keep;
 use crds::status::{Drill, DrillOutcome, whole_seconds};
 use jiff::Timestamp;
 
-use super::object::Life;
+use super::object::Lifecycle;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Backups {
@@ -19,7 +19,7 @@ pub struct Backups {
     pub in_use: BTreeSet<String>,
     /// A restore is reading the bucket without naming a backup, so none may be deleted.
     pub is_any_in_use: bool,
-    pub orders: Orders,
+    pub requests: BackupRequests,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -29,63 +29,63 @@ pub struct Backup {
     pub version: String,
     pub created: Timestamp,
     pub generation: Option<i64>,
-    pub life: Life,
+    pub lifecycle: Lifecycle,
     pub status: TaskStoreBackupStatus,
 }
 
 /// The latest request of each kind. Kept in memory only: a new operator sends them again.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Orders {
-    pub check: Option<Order<Verdict>>,
-    pub backup: Option<Order<Writing>>,
-    pub prune: Option<Order<Pruned>>,
-    pub shipping: Option<Order<Shipped>>,
+pub struct BackupRequests {
+    pub check: Option<Request<DestinationCheck>>,
+    pub backup: Option<Request<BackupProgress>>,
+    pub prune: Option<Request<PruneResult>>,
+    pub shipping: Option<Request<ShippingStatus>>,
 }
 
 /// A request to one member, and its outcome so far.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Order<T> {
-    pub ask: Ask,
-    pub given: Timestamp,
-    pub heard: Heard<T>,
+pub struct Request<T> {
+    pub assignment: Assignment,
+    pub sent_at: Timestamp,
+    pub state: RequestState<T>,
 }
 
 /// What a request is for, which member gets it, and its earlier attempts.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Ask {
+pub struct Assignment {
     /// An outcome is valid only for this subject.
-    pub about: About,
+    pub subject: Subject,
     pub member: MemberId,
-    pub tries: Tries,
+    pub attempts: Attempts,
 }
 
 /// Earlier attempts of the same request. The default means that this is the first.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Tries {
+pub struct Attempts {
     /// Consecutive failures.
     pub failures: u32,
     /// Members that failed the request permanently, oldest first.
-    pub refused: Vec<MemberId>,
+    pub rejected: Vec<MemberId>,
 }
 
 /// What a request is for. `location` is a hash of the destination and the cluster's prefix in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum About {
+pub enum Subject {
     /// Whether members can write backups to this location.
-    Rights(String),
+    Permissions(String),
     /// Which incarnations the bucket contains. `nonce` identifies one quorum loss.
-    Incarnations { place: String, nonce: String },
+    Incarnations { location: String, nonce: String },
     /// The TaskStoreBackup with this UID.
-    Backup { place: String, uid: String },
+    Backup { location: String, uid: String },
     /// Applies the retention policy. `known` holds the UIDs of the backups that were complete at the time.
     Prune {
-        place: String,
+        location: String,
         keep: Keep,
         known: BTreeSet<String>,
     },
     /// Ships the log. The rate limit applies to its base backup.
     Log {
-        place: String,
+        location: String,
         bytes_per_second_max: Option<String>,
     },
     /// Stops log shipping.
@@ -93,33 +93,33 @@ pub enum About {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum Heard<T> {
-    Nothing,
-    News(T),
+pub enum RequestState<T> {
+    Pending,
+    Reported(T),
     Failed(Failure),
 }
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Failure {
-    pub words: String,
+    pub message: String,
     /// Retrying cannot help until the destination changes.
     pub is_final: bool,
     pub at: Timestamp,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct Verdict {
+pub struct DestinationCheck {
     /// The missing permission and the object store's error. `None` if the check passed.
-    pub lacks: Option<(String, String)>,
+    pub missing_permission: Option<(String, String)>,
     /// Highest incarnation in the bucket, of this cluster or of one restored from it. 0 if there is none.
     pub incarnation_max: u16,
     pub at: Timestamp,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum Writing {
+pub enum BackupProgress {
     /// `Running` or `Verifying`.
-    UnderWay {
+    InProgress {
         phase: BackupPhase,
         /// Progress in steps of ten percent.
         percent: u8,
@@ -129,20 +129,20 @@ pub enum Writing {
     /// An earlier TaskStoreBackup with this name already created the backup.
     Found(Box<TaskStoreBackupStatus>),
     /// The name is in use in the bucket, but not by a backup of this store.
-    Taken(String),
+    NameTaken(String),
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Pruned {
+pub struct PruneResult {
     pub deleted: BTreeSet<String>,
     /// All backups that are still in the bucket.
     pub kept: BTreeSet<String>,
     /// Pruning was postponed because a restore is reading the bucket.
-    pub is_put_off: bool,
+    pub is_postponed: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Shipped {
+pub struct ShippingStatus {
     /// Store time of the last log entry in the bucket. Updated at most once a minute.
     pub to: Option<Timestamp>,
     /// No pending entry has been uploaded yet. A base backup may have to be written first.
@@ -168,73 +168,74 @@ impl Backups {
     }
 }
 
-impl Orders {
-    pub fn shipped(&self) -> Option<&Shipped> {
-        self.shipping.as_ref()?.news()
+impl BackupRequests {
+    pub fn shipped(&self) -> Option<&ShippingStatus> {
+        self.shipping.as_ref()?.reported()
     }
 }
 
 impl Backup {
     pub fn is_open(&self) -> bool {
-        self.life == Life::Present && !self.status.phase.is_final()
+        self.lifecycle == Lifecycle::Present && !self.status.phase.is_final()
     }
 }
 
-impl Ask {
-    pub fn first(about: About, member: MemberId) -> Self {
+impl Assignment {
+    pub fn first(subject: Subject, member: MemberId) -> Self {
         Self {
-            about,
+            subject,
             member,
-            tries: Tries::default(),
+            attempts: Attempts::default(),
         }
     }
 }
 
-impl Order<Shipped> {
+impl Request<ShippingStatus> {
     pub fn is_to(&self, here: &str) -> bool {
-        matches!(&self.ask.about, About::Log { place, .. } if place == here)
+        matches!(&self.assignment.subject, Subject::Log { location, .. } if location == here)
     }
 }
 
 /// Returns the latest request of a kind if it has this subject.
-pub fn given<'a, T>(last: &'a Option<Order<T>>, about: &About) -> Option<&'a Order<T>> {
-    last.as_ref().filter(|order| order.ask.about == *about)
+pub fn latest<'a, T>(last: &'a Option<Request<T>>, subject: &Subject) -> Option<&'a Request<T>> {
+    last.as_ref()
+        .filter(|request| request.assignment.subject == *subject)
 }
 
-impl<T> Order<T> {
+impl<T> Request<T> {
     /// Returns the attempts to carry over after this member failed the request permanently.
-    pub fn refused(&self) -> Tries {
-        let mut refused = self.ask.tries.refused.clone();
-        refused.retain(|member| *member != self.ask.member);
-        refused.push(self.ask.member);
-        Tries {
+    pub fn rejected(&self) -> Attempts {
+        let mut rejected = self.assignment.attempts.rejected.clone();
+        rejected.retain(|member| *member != self.assignment.member);
+        rejected.push(self.assignment.member);
+        Attempts {
             failures: 0,
-            refused,
+            rejected,
         }
     }
 
-    pub fn news(&self) -> Option<&T> {
-        match &self.heard {
-            Heard::News(news) => Some(news),
-            Heard::Nothing | Heard::Failed(_) => None,
+    pub fn reported(&self) -> Option<&T> {
+        match &self.state {
+            RequestState::Reported(value) => Some(value),
+            RequestState::Pending | RequestState::Failed(_) => None,
         }
     }
 
     pub fn failure(&self) -> Option<&Failure> {
-        match &self.heard {
-            Heard::Failed(failure) => Some(failure),
-            Heard::Nothing | Heard::News(_) => None,
+        match &self.state {
+            RequestState::Failed(failure) => Some(failure),
+            RequestState::Pending | RequestState::Reported(_) => None,
         }
     }
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct DrillPod {
+pub struct RestoreTestPod {
     pub uid: String,
     pub created: Timestamp,
-    pub life: Life,
+    pub lifecycle: Lifecycle,
     /// The location that the test reads; see `Drill::about`.
-    pub about: String,
+    pub location: String,
     /// How far the log had been shipped when the test was created.
     pub shipped_to: Option<Timestamp>,
     /// Why the pod has not started yet.
@@ -244,10 +245,10 @@ pub struct DrillPod {
 }
 
 /// Returns the result of an inconclusive restore test.
-pub fn interrupted(at: Timestamp, about: &str, message: Option<String>) -> Drill {
+pub fn interrupted(at: Timestamp, location: &str, message: Option<String>) -> Drill {
     Drill {
         ended_at: whole_seconds(at.as_millisecond()),
-        about: about.to_owned(),
+        about: location.to_owned(),
         outcome: DrillOutcome::Interrupted,
         message,
         restorable: None,

@@ -17,11 +17,11 @@ pub struct Budget {
 }
 
 impl Budget {
-    /// Whether no eviction can be admitted and none is in progress. `pods_counted` is the number of pods with the voter
+    /// Whether no eviction can be admitted and none is in progress. `voter_pod_count` is the number of pods with the voter
     /// label.
-    pub fn is_closed_for_certain(&self, pods_counted: usize) -> bool {
+    pub fn is_closed(&self, voter_pod_count: usize) -> bool {
         self.object.drift == Drift::None
-            && self.min_available as usize >= pods_counted.max(self.expected)
+            && self.min_available as usize >= voter_pod_count.max(self.expected)
             && self.observed_generation >= self.generation
             && self.disruptions_allowed == 0
             && self.disrupted == 0

@@ -3,10 +3,10 @@
 use jiff::{SignedDuration, Timestamp};
 
 /// At least five times the lifetime of any leaf certificate.
-pub const AUTHORITY_LIFE: SignedDuration = SignedDuration::from_hours(24 * 365 * 10);
+pub const CA_LIFETIME: SignedDuration = SignedDuration::from_hours(24 * 365 * 10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Lives {
+pub struct CertLifetimes {
     /// Applies to the member, client port and operator certificates.
     pub leaf: SignedDuration,
     /// A leaf is renewed when less than this is left of its lifetime.
@@ -18,31 +18,31 @@ pub struct Lives {
 
 /// Time for a changed Secret or ConfigMap to take effect everywhere. By default the kubelet updates mounts within 90 s,
 /// and a member checks its files every 10 s.
-const MOUNTS_RENEWED_AFTER: SignedDuration = SignedDuration::from_mins(2);
+const MOUNT_UPDATE_TIME: SignedDuration = SignedDuration::from_mins(2);
 
-impl Default for Lives {
+impl Default for CertLifetimes {
     fn default() -> Self {
         let leaf = SignedDuration::from_hours(24 * 365);
         Self {
             leaf,
-            renew_before: Self::renewed_before(leaf),
+            renew_before: Self::default_renew_before(leaf),
             overlap: SignedDuration::from_mins(10),
         }
     }
 }
 
-impl Lives {
+impl CertLifetimes {
     pub fn check(&self) -> Result<(), &'static str> {
-        if !(SignedDuration::from_mins(5)..=AUTHORITY_LIFE / 5).contains(&self.leaf) {
+        if !(SignedDuration::from_mins(5)..=CA_LIFETIME / 5).contains(&self.leaf) {
             return Err("certificate-life must be between 5m and 17520h");
         }
-        if !(MOUNTS_RENEWED_AFTER..self.leaf).contains(&self.renew_before) {
+        if !(MOUNT_UPDATE_TIME..self.leaf).contains(&self.renew_before) {
             return Err(
                 "certificate-renew-before must be at least 2m (the time to update a mounted Secret) and less than \
                  certificate-life",
             );
         }
-        if !(MOUNTS_RENEWED_AFTER..=SignedDuration::from_hours(24 * 30)).contains(&self.overlap) {
+        if !(MOUNT_UPDATE_TIME..=SignedDuration::from_hours(24 * 30)).contains(&self.overlap) {
             return Err(
                 "authority-overlap must be between 2m (the time to update a mounted ConfigMap) and 720h",
             );
@@ -50,12 +50,12 @@ impl Lives {
         Ok(())
     }
 
-    pub fn renewed_before(leaf: SignedDuration) -> SignedDuration {
-        (leaf / 3).max(MOUNTS_RENEWED_AFTER)
+    pub fn default_renew_before(leaf: SignedDuration) -> SignedDuration {
+        (leaf / 3).max(MOUNT_UPDATE_TIME)
     }
 
     /// Returns when to rotate a CA: early enough that it outlives every certificate it has signed.
-    pub fn replace_authority_at(&self, expires: Timestamp) -> Timestamp {
+    pub fn rotate_ca_at(&self, expires: Timestamp) -> Timestamp {
         expires.checked_sub(self.leaf * 2).unwrap_or(expires)
     }
 }
@@ -68,15 +68,15 @@ mod tests {
     fn out_of_range_lifetimes_name_the_flag() {
         let minutes = SignedDuration::from_mins;
         let check = |leaf, renew_before, overlap| {
-            let lives = Lives {
+            let lifetimes = CertLifetimes {
                 leaf: minutes(leaf),
                 renew_before: minutes(renew_before),
                 overlap: minutes(overlap),
             };
-            let words = lives.check().err().unwrap_or("good");
-            words.split(' ').next().unwrap().to_owned()
+            let message = lifetimes.check().err().unwrap_or("good");
+            message.split(' ').next().unwrap().to_owned()
         };
-        assert_eq!(Lives::default().check(), Ok(()));
+        assert_eq!(CertLifetimes::default().check(), Ok(()));
         assert_eq!(check(5, 4, 2), "good");
         assert_eq!(check(4, 3, 2), "certificate-life");
         assert_eq!(check(5, 5, 2), "certificate-renew-before");

@@ -27,7 +27,7 @@ pub fn uid(cluster: &TaskStoreCluster) -> &str {
 }
 
 /// Whether the operator may change anything: the cluster is neither paused nor being deleted.
-pub fn is_looked_after(cluster: &TaskStoreCluster) -> bool {
+pub fn is_managed(cluster: &TaskStoreCluster) -> bool {
     !cluster.spec.paused && cluster.metadata.deletion_timestamp.is_none()
 }
 

@@ -7,7 +7,7 @@ use crds::status::{RotationStep, Tls};
 use jiff::Timestamp;
 
 use super::object::Owner;
-use super::secret_poll::Reading;
+use super::secret_poll::SecretPoll;
 
 /// Secrets are never listed or watched, so this holds only what the operator has written or read by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,29 +21,29 @@ pub struct Credentials {
     /// Members whose certificate is known to be deleted.
     pub withdrawn: BTreeSet<MemberId>,
     /// Name and state of the Secret in `spec.tls.secretName`.
-    pub client_secret: Option<(String, ClientSecret)>,
+    pub client_secret: Option<(String, SecretState)>,
     /// Name and state of the Secret with the CA for client certificates.
-    pub clients_ca: Option<(String, ClientSecret)>,
+    pub clients_ca: Option<(String, SecretState)>,
     /// Name and state of the Secret with static tokens.
-    pub tokens: Option<(String, ClientSecret)>,
+    pub tokens: Option<(String, SecretState)>,
     /// `None` if the Secrets have not been read since this process became leader.
-    pub read: Option<Reading>,
+    pub read: Option<SecretPoll>,
     /// The Secrets may have changed and must be read again.
     pub is_stale: bool,
 }
 
 impl Credentials {
     /// Returns the first user-provided Secret that would keep members from starting.
-    pub fn useless_secret(&self) -> Option<(String, ClientSecret)> {
+    pub fn unusable_secret(&self) -> Option<(String, SecretState)> {
         let mut named = self.client_secret.iter().chain(&self.clients_ca);
-        named.find(|(_, it)| *it != ClientSecret::Good).cloned()
+        named.find(|(_, it)| *it != SecretState::Valid).cloned()
     }
 }
 
 /// Result of validating a user-provided Secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ClientSecret {
-    Good,
+pub enum SecretState {
+    Valid,
     Missing,
     Invalid(String),
 }

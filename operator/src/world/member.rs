@@ -7,7 +7,7 @@ use crds::destination::Lineage;
 use crds::status::{Health, LogId, Membership, Restored};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Link {
+pub enum StreamState {
     /// The stream is open and has delivered a report.
     Connected,
     /// The operator is trying to connect.
@@ -19,7 +19,7 @@ pub enum Link {
 /// The status stream of one member, and its last report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    pub link: Link,
+    pub stream_state: StreamState,
     /// The box saves memory: there are thousands of members, and the leader reports on most of them.
     pub report: Option<Box<Report>>,
 }
@@ -59,7 +59,7 @@ pub struct Report {
     /// describes the volume's contents.
     pub stamped: Option<Lineage>,
     /// Progress of a restore from a bucket.
-    pub filled: Option<Filled>,
+    pub restore_progress: Option<RestoreProgress>,
     pub is_disk_high_water: bool,
     /// A fenced member serves no clients and never becomes leader.
     pub is_fenced: bool,
@@ -77,7 +77,7 @@ impl Report {
 
     /// Whether a rewrite or restore has finished: the volume holds a store with this member as its only voter, which is
     /// not running yet.
-    pub fn begins_alone(&self, member: MemberId) -> bool {
+    pub fn is_sole_voter(&self, member: MemberId) -> bool {
         let voters = self.raft.as_ref().map(|raft| &raft.membership.voters);
         self.phase == Phase::Recovering
             && self.member == member
@@ -87,16 +87,16 @@ impl Report {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Filled {
+pub enum RestoreProgress {
     /// `percent` moves in steps of ten, and is 1 after the first bytes.
     Reading { percent: u8 },
     /// The last attempt failed and will be retried.
     Failing(String),
     /// The restore failed permanently.
-    Refused(String),
+    Rejected(String),
     /// The bucket already contains this incarnation, which is at least the member's own. The restore needs a higher
     /// one.
-    Outlived(u16),
+    IncarnationTaken(u16),
     Done {
         restored: Box<Restored>,
         /// The recovery target is later than everything in the bucket.
@@ -115,7 +115,7 @@ pub struct Raft {
     /// `CaughtUp`, `Lagging`, `Unreachable` or `Unknown`: a leader knows nothing of the disk.
     pub peers: BTreeMap<MemberId, Health>,
     /// `None` while the member leads a quorum, because it would change with every write.
-    pub reach: Option<Reach>,
+    pub position: Option<LogPosition>,
     /// Feature level that the store runs at.
     pub feature_level: u32,
     /// Highest feature level that every member supports, according to the leader. 0 until the leader has
@@ -124,7 +124,7 @@ pub struct Raft {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Reach {
+pub struct LogPosition {
     pub last: LogId,
     /// Last index that is known to be committed. Acknowledged entries may have higher indexes.
     pub committed_index: u64,

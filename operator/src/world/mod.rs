@@ -24,21 +24,19 @@ use crds::job::{Job, Ordered};
 use crds::status::{Identity, LogId};
 use crds::{MemberId, TaskStoreCluster, TaskStoreClusterStatus, Violation};
 
-pub use access::{Issuer, Signer, Told, audiences, unknown_keys};
-pub use backups::{Backups, DrillPod};
+pub use access::{AppliedRules, Issuer, IssuerState, audiences, unknown_keys};
+pub use backups::{Backups, RestoreTestPod};
 pub use budget::Budget;
-pub use cert_lifetimes::{AUTHORITY_LIFE, Lives};
-pub use cluster::{
-    Key, cluster_name, identity, is_looked_after, job, key, namespace, recorded, uid,
-};
-pub use credentials::{Authority, ClientSecret, Credentials};
-pub use format::{clock, digest, list, short};
-pub use member::{Filled, Link, Member, Phase, Raft, Reach, Report};
-pub use object::{Drift, Life, Object, Owner, Refused, Seen};
-pub use pod::{Access, App, Pod, PodPhase, Start, Trouble};
+pub use cert_lifetimes::{CA_LIFETIME, CertLifetimes};
+pub use cluster::{Key, cluster_name, identity, is_managed, job, key, namespace, recorded, uid};
+pub use credentials::{Authority, Credentials, SecretState};
+pub use format::{digest, format_time, list, short_id};
+pub use member::{LogPosition, Member, Phase, Raft, Report, RestoreProgress, StreamState};
+pub use object::{Drift, Lifecycle, Object, Owner, Rejected, VersionedRef};
+pub use pod::{App, BackupAccess, Pod, PodPhase, PodProblem, StartMode};
 pub use quorum::{Guard, Leader};
-pub use restore::{InPlace, Restore, RestoreOrder};
-pub use secret_poll::Reading;
+pub use restore::{InPlaceRestore, Restore, RestoreRequest};
+pub use secret_poll::SecretPoll;
 pub use volume::{Volume, VolumeState};
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -54,17 +52,17 @@ pub struct Observed {
     pub account: Option<Object>,
     pub budget: Option<Budget>,
     /// Why admission rejected the spec. While this is not empty, the last accepted spec is reconciled instead.
-    pub refused_spec: Vec<Violation>,
+    pub spec_violations: Vec<Violation>,
     /// SHA-256 of each CA in the ConfigMap for clients. Empty if the ConfigMap is missing or must be written again,
     /// and none if it cannot be watched.
     pub published: Option<Vec<String>>,
     pub credentials: Credentials,
-    pub signer: Signer,
-    pub answers: Answers,
+    pub issuer: IssuerState,
+    pub responses: Responses,
     pub members: BTreeMap<MemberId, Member>,
     /// Nodes with pods of this cluster that are cordoned or tainted for removal. Empty if the operator may not watch
     /// nodes.
-    pub leaving_nodes: BTreeSet<String>,
+    pub draining_nodes: BTreeSet<String>,
     /// Nodes with pods of this cluster that run Kubernetes older than 1.32. Set only if the spec is affected by that.
     pub old_nodes: BTreeSet<String>,
     /// Whether all nodes for members have a zone label. Only set if the spec requires members to be spread.
@@ -75,29 +73,30 @@ pub struct Observed {
     /// The TaskStoreRestore that provides the cluster's initial data, until that restore has finished.
     pub restore: Option<Restore>,
     /// Unfinished in-place restores, oldest first.
-    pub in_place: Vec<InPlace>,
-    pub drill: Option<DrillPod>,
+    pub in_place: Vec<InPlaceRestore>,
+    pub restore_test: Option<RestoreTestPod>,
     /// Image for a spec that names none.
     pub default_image: String,
-    pub lives: Lives,
+    pub lifetimes: CertLifetimes,
     pub backups: Backups,
 }
 
 /// Responses that no watch reports. Kept in memory only: a new operator repeats the requests.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Answers {
+pub struct Responses {
     /// Rejected PVC expansions, with the requested size in bytes.
-    pub refused_growth: BTreeMap<MemberId, Refused<u64>>,
+    pub rejected_expansion: BTreeMap<MemberId, Rejected<u64>>,
     /// The last rejected restore test pod, with its location.
-    pub refused_drill: Option<Refused<String>>,
-    pub told_rules: Option<Told>,
+    pub rejected_restore_test: Option<Rejected<String>>,
+    pub applied_rules: Option<AppliedRules>,
 }
 
 impl Observed {
     /// Whether the member's PVC was deleted and is only kept alive by its pod.
-    pub fn is_volume_going(&self, member: MemberId) -> bool {
+    pub fn is_volume_terminating(&self, member: MemberId) -> bool {
         let volume = self.volume_of(member);
-        volume.is_some_and(|volume| volume.life == Life::Deleting) && self.pod_of(member).is_some()
+        volume.is_some_and(|volume| volume.lifecycle == Lifecycle::Deleting)
+            && self.pod_of(member).is_some()
     }
 
     /// Ignores volumes of other stores: a previous cluster with this name may have left one with the same member ID.
@@ -111,7 +110,7 @@ impl Observed {
     }
 
     /// Returns the volumes that bootstrap skipped because they contained other data.
-    pub fn set_aside(&self, identity: &Identity) -> impl Iterator<Item = &Volume> {
+    pub fn skipped_volumes(&self, identity: &Identity) -> impl Iterator<Item = &Volume> {
         self.volumes.values().filter(|volume| {
             volume.state == VolumeState::Retired
                 && volume.is_kept
@@ -127,12 +126,15 @@ impl Observed {
 
     /// Returns the member's pod, unless it is being deleted.
     pub fn present_pod(&self, member: MemberId) -> Option<&Pod> {
-        self.pod_of(member).filter(|pod| pod.life == Life::Present)
+        self.pod_of(member)
+            .filter(|pod| pod.lifecycle == Lifecycle::Present)
     }
 
     /// Returns the pods that are not being deleted.
     pub fn present_pods(&self) -> impl Iterator<Item = &Pod> {
-        self.pods.values().filter(|pod| pod.life == Life::Present)
+        self.pods
+            .values()
+            .filter(|pod| pod.lifecycle == Lifecycle::Present)
     }
 
     pub fn node_of(&self, member: MemberId) -> Option<&String> {
@@ -146,34 +148,36 @@ impl Observed {
     }
 
     /// Whether the scheduler finds no node for the member's pod, for example after an eviction.
-    pub fn is_without_node(&self, member: MemberId) -> bool {
+    pub fn is_unschedulable(&self, member: MemberId) -> bool {
         self.pod_of(member).is_some_and(|pod| {
-            pod.node.is_none() && matches!(pod.trouble, Some(Trouble::Unschedulable(_)))
+            pod.node.is_none() && matches!(pod.problem, Some(PodProblem::Unschedulable(_)))
         })
     }
 
     /// Whether the member's node is being drained.
-    pub fn must_move(&self, member: MemberId) -> bool {
+    pub fn is_node_draining(&self, member: MemberId) -> bool {
         let node = self.node_of(member);
-        node.is_some_and(|node| self.leaving_nodes.contains(node))
+        node.is_some_and(|node| self.draining_nodes.contains(node))
     }
 
     /// Returns what the first member of a restored store has to restore.
-    pub fn restore_order(&self, cluster: &TaskStoreCluster) -> Option<&RestoreOrder> {
+    pub fn restore_request(&self, cluster: &TaskStoreCluster) -> Option<&RestoreRequest> {
         match (&self.restore, job(cluster)) {
-            (Some(Restore::Ordered(order)), _) => Some(order),
-            (_, Some(Job::RestoreInPlace(step))) => self.order_of(step.ordered())?.order.as_ref(),
+            (Some(Restore::Resolved(request)), _) => Some(request),
+            (_, Some(Job::RestoreInPlace(step))) => {
+                self.in_place_of(step.ordered())?.request.as_ref()
+            }
             _ => None,
         }
     }
 
     /// Returns the in-place restore of an operation, unless it was deleted or has finished.
-    pub fn order_of(&self, job: &Ordered) -> Option<&InPlace> {
+    pub fn in_place_of(&self, job: &Ordered) -> Option<&InPlaceRestore> {
         self.in_place.iter().find(|it| it.uid == job.restore_uid)
     }
 
     /// Returns the number of pods with the voter label, which is what the PDB selects.
-    pub fn pods_counted(&self) -> usize {
+    pub fn voter_pod_count(&self) -> usize {
         self.pods.values().filter(|pod| pod.is_voter).count()
     }
 
@@ -198,7 +202,7 @@ impl Observed {
         known
             .report
             .as_deref()
-            .filter(|_| known.link == Link::Connected)
+            .filter(|_| known.stream_state == StreamState::Connected)
     }
 
     pub fn phase_of(&self, member: MemberId) -> Option<Phase> {

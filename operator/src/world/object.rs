@@ -15,14 +15,14 @@ pub enum Owner {
 
 /// UID and resourceVersion of a member's pod or PVC, for use as preconditions of a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct VersionedRef {
     pub member: MemberId,
     pub uid: String,
     pub version: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Life {
+pub enum Lifecycle {
     Present,
     Deleting,
 }
@@ -44,9 +44,9 @@ pub enum Drift {
 
 /// A request that the API server rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refused<T> {
+pub struct Rejected<T> {
     /// What was requested.
-    pub about: T,
-    pub words: String,
+    pub subject: T,
+    pub message: String,
     pub at: Timestamp,
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crds::MemberId;
 use jiff::Timestamp;
 
-use super::object::{Life, Owner, Seen};
+use super::object::{Lifecycle, Owner, VersionedRef};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PodPhase {
@@ -19,7 +19,7 @@ pub enum PodPhase {
 
 /// The mode that a member is started in. Only in `Serve` does it vote and serve clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Start {
+pub enum StartMode {
     Serve,
     /// Opens the disk read-only and reports its contents.
     Inspect,
@@ -44,9 +44,9 @@ pub struct Pod {
     pub phase: PodPhase,
     /// Readiness of the member's container. False for a container that is about to be replaced.
     pub ready: bool,
-    pub life: Life,
+    pub lifecycle: Lifecycle,
     pub owner: Owner,
-    pub start: Start,
+    pub start: StartMode,
     /// Whether the pod has the voter label, which the PDB selects.
     pub is_voter: bool,
     pub ip: Option<String>,
@@ -64,16 +64,16 @@ pub struct Pod {
     /// The image of that container. It differs from `image` until the kubelet has seen a change.
     pub started_image: String,
     /// Why the member's container is not running.
-    pub trouble: Option<Trouble>,
+    pub problem: Option<PodProblem>,
     /// Set in sidecar mode.
     pub app: Option<App>,
-    pub backup_access: Access,
+    pub backup_access: BackupAccess,
 }
 
 impl Pod {
-    pub fn seen(&self) -> Seen {
+    pub fn seen(&self) -> VersionedRef {
         let (uid, version) = (self.uid.clone(), self.version.clone());
-        Seen {
+        VersionedRef {
             member: self.member,
             uid,
             version,
@@ -82,12 +82,12 @@ impl Pod {
 
     /// Whether the kubelet reports the member's container as running.
     pub fn runs(&self) -> bool {
-        self.phase == PodPhase::Running && self.trouble.is_none()
+        self.phase == PodPhase::Running && self.problem.is_none()
     }
 
     /// Whether the member's container is running and the pod is not terminating.
     pub fn is_up(&self) -> bool {
-        self.life == Life::Present && self.runs()
+        self.lifecycle == Lifecycle::Present && self.runs()
     }
 }
 
@@ -101,39 +101,41 @@ pub struct App {
     /// Audience of the projected token that the containers authenticate with, if they have one.
     pub audience: Option<String>,
     /// Why some container is not yet Ready with its current image.
-    pub trouble: Option<String>,
+    pub problem: Option<String>,
 }
 
 /// Why a pod does not run, with the message of the scheduler or the kubelet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Trouble {
+pub enum PodProblem {
     Unschedulable(String),
     Container(String),
 }
 
-impl Trouble {
-    pub fn words(&self) -> &str {
+impl PodProblem {
+    pub fn message(&self) -> &str {
         match self {
-            Self::Unschedulable(words) | Self::Container(words) => words,
+            Self::Unschedulable(message) | Self::Container(message) => message,
         }
     }
 
     /// Whether the pod is unschedulable because its volume is bound to an unavailable node. Only the scheduler's
     /// message says so, and its wording changed in Kubernetes 1.35. A full node may have room later, so it is excluded.
-    pub fn is_of_volume(&self) -> bool {
-        let words = [
+    pub fn is_volume_affinity(&self) -> bool {
+        let message = [
             "didn't match PersistentVolume's node affinity",
             "had volume node affinity conflict",
         ];
-        let is_bound = |said: &str| words.iter().any(|words| said.contains(words));
-        let is_full = |said: &str| said.contains("Insufficient") || said.contains("Too many pods");
-        matches!(self, Self::Unschedulable(said) if is_bound(said) && !is_full(said))
+        let is_bound = |reported: &str| message.iter().any(|message| reported.contains(message));
+        let is_full = |reported: &str| {
+            reported.contains("Insufficient") || reported.contains("Too many pods")
+        };
+        matches!(self, Self::Unschedulable(reported) if is_bound(reported) && !is_full(reported))
     }
 }
 
 /// What a pod needs to reach a backup destination: names of Secrets and of a PVC.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Access {
+pub struct BackupAccess {
     /// Whether the pod uses Azure workload identity.
     pub azure_identity: bool,
     pub credentials: Option<String>,

@@ -7,7 +7,7 @@ use crds::status::{Health, LogId, Membership};
 
 use super::budget::Budget;
 use super::member::Raft;
-use super::object::Life;
+use super::object::Lifecycle;
 use super::pod::{Pod, PodPhase};
 
 pub fn needed(voters: usize) -> usize {
@@ -85,23 +85,23 @@ impl Budget {
         let mut theirs = pods.iter().filter(|pod| voters.contains(&pod.member));
         let running = theirs
             .clone()
-            .filter(|pod| pod.life == Life::Present && pod.phase == PodPhase::Running)
+            .filter(|pod| pod.lifecycle == Lifecycle::Present && pod.phase == PodPhase::Running)
             .count();
-        self.is_closed_for_certain(counted)
+        self.is_closed(counted)
             && is_reached(running, voters.len())
             && theirs.all(|pod| pod.is_voter)
     }
 
     /// Whether this voter may go down: the PDB must be closed, and every other voter must have a running pod that it
     /// selects. Those pods must also be Ready, unless this voter's pod is not.
-    pub fn spares(&self, member: MemberId, voters: &BTreeSet<MemberId>, pods: &[Pod]) -> bool {
+    pub fn allows_down(&self, member: MemberId, voters: &BTreeSet<MemberId>, pods: &[Pod]) -> bool {
         let counted = pods.iter().filter(|pod| pod.is_voter).count();
         let of = |member| pods.iter().filter(move |pod| pod.member == member);
-        let is_ready = of(member).any(|pod| pod.life == Life::Present && pod.ready);
+        let is_ready = of(member).any(|pod| pod.lifecycle == Lifecycle::Present && pod.ready);
         let is_up = |voter: &MemberId| {
             of(*voter).any(|pod| pod.is_up() && pod.is_voter && (pod.ready || !is_ready))
         };
         let mut others = voters.iter().filter(|voter| **voter != member);
-        self.is_closed_for_certain(counted) && others.all(is_up)
+        self.is_closed(counted) && others.all(is_up)
     }
 }

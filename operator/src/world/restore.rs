@@ -13,19 +13,19 @@ pub enum Restore {
     Pending,
     /// The restore has finished, or belongs to another cluster.
     Ended,
-    Ordered(Box<RestoreOrder>),
+    Resolved(Box<RestoreRequest>),
 }
 
 /// The source of a restore and its recovery target.
 #[derive(Clone, Debug, PartialEq)]
-pub struct RestoreOrder {
+pub struct RestoreRequest {
     pub source: BucketSource,
     pub upto: RestoreUpto,
 }
 
 /// An unfinished in-place restore.
 #[derive(Clone, Debug, PartialEq)]
-pub struct InPlace {
+pub struct InPlaceRestore {
     pub name: String,
     pub uid: String,
     pub version: String,
@@ -36,6 +36,6 @@ pub struct InPlace {
     pub safety_backup: bool,
     pub spec: TaskStoreRestoreSpec,
     /// `None` until the source is resolved.
-    pub order: Option<RestoreOrder>,
+    pub request: Option<RestoreRequest>,
     pub status: TaskStoreRestoreStatus,
 }

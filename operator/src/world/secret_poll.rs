@@ -7,20 +7,20 @@ use crds::TaskStoreCluster;
 use jiff::{SignedDuration, Timestamp};
 
 use super::format::digest;
-use super::object::Life;
+use super::object::Lifecycle;
 use super::pod::Pod;
 
-const READ_EVERY: SignedDuration = SignedDuration::from_mins(10);
+const POLL_INTERVAL: SignedDuration = SignedDuration::from_mins(10);
 /// Poll interval while a pod is not Ready, because it may be waiting for a Secret.
-const READ_OFTEN: SignedDuration = SignedDuration::from_mins(1);
+const UNREADY_POLL_INTERVAL: SignedDuration = SignedDuration::from_mins(1);
 /// Poll interval right after a change, because whoever deleted one object may be deleting more.
-const READ_AGAIN: SignedDuration = SignedDuration::from_secs(20);
+const CHANGED_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(20);
 /// A pod younger than this is just starting. Its Secrets were read before it was created.
-const PODS_START_IN: SignedDuration = SignedDuration::from_secs(20);
+const POD_START_TIME: SignedDuration = SignedDuration::from_secs(20);
 
 /// One read of the Secrets, with the state of related objects at that time.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reading {
+pub struct SecretPoll {
     at: Timestamp,
     /// Hash of the cluster's generation, labels and annotations.
     cluster: String,
@@ -28,12 +28,12 @@ pub struct Reading {
     /// UIDs of the pods that should be Ready by now and are not.
     unready: BTreeSet<String>,
     /// Something had changed since the previous read.
-    has_news: bool,
+    had_change: bool,
     /// A later read failed part-way.
-    is_void: bool,
+    is_invalidated: bool,
 }
 
-impl Reading {
+impl SecretPoll {
     pub fn of<'a>(
         cluster: &TaskStoreCluster,
         pods: impl IntoIterator<Item = &'a Pod>,
@@ -42,7 +42,7 @@ impl Reading {
     ) -> Self {
         let meta = &cluster.metadata;
         let is_unready = |pod: &&Pod| {
-            pod.life == Life::Present && !pod.ready && pod.created + PODS_START_IN <= now
+            pod.lifecycle == Lifecycle::Present && !pod.ready && pod.created + POD_START_TIME <= now
         };
         let unready = pods.into_iter().filter(is_unready);
         Self {
@@ -50,36 +50,37 @@ impl Reading {
             cluster: digest(&(&meta.generation, &meta.labels, &meta.annotations)),
             published: published.cloned(),
             unready: unready.map(|pod| pod.uid.clone()).collect(),
-            has_news: false,
-            is_void: false,
+            had_change: false,
+            is_invalidated: false,
         }
     }
 
     pub fn following(self, last: Option<&Self>) -> Self {
-        let has_news = last.is_some_and(|last| last.is_void || !last.is_alike(&self));
-        Self { has_news, ..self }
+        let had_change =
+            last.is_some_and(|last| last.is_invalidated || !last.has_same_inputs(&self));
+        Self { had_change, ..self }
     }
 
     /// Makes the next read due immediately.
-    pub fn void(&mut self) {
-        self.is_void = true;
+    pub fn invalidate(&mut self) {
+        self.is_invalidated = true;
     }
 
     /// Returns when the next read is due if nothing changes.
     pub fn next(&self) -> Timestamp {
-        let wait = match (self.has_news, self.unready.is_empty()) {
-            (true, _) => READ_AGAIN,
-            (false, true) => READ_EVERY,
-            (false, false) => READ_OFTEN,
+        let wait = match (self.had_change, self.unready.is_empty()) {
+            (true, _) => CHANGED_POLL_INTERVAL,
+            (false, true) => POLL_INTERVAL,
+            (false, false) => UNREADY_POLL_INTERVAL,
         };
         self.at + wait
     }
 
     pub fn is_outdated(&self, now: &Self) -> bool {
-        self.is_void || now.at >= self.next() || !self.is_alike(now)
+        self.is_invalidated || now.at >= self.next() || !self.has_same_inputs(now)
     }
 
-    fn is_alike(&self, other: &Self) -> bool {
+    fn has_same_inputs(&self, other: &Self) -> bool {
         self.cluster == other.cluster
             && self.published == other.published
             && self.unready == other.unready
@@ -91,7 +92,7 @@ mod tests {
     use super::*;
     use crate::observe::objects;
     use crate::resources;
-    use crate::world::Start;
+    use crate::world::StartMode;
     use crds::MemberId;
     use serde_json::json;
 
@@ -103,9 +104,9 @@ mod tests {
             volume: "demo-1-1",
             volume_uid: "uid",
             restore: None,
-            place: Default::default(),
+            placement: Default::default(),
         };
-        let pod = resources::pod::build(&cluster, &identity, "a:1", Start::Serve, true);
+        let pod = resources::pod::build(&cluster, &identity, "a:1", StartMode::Serve, true);
         let mut pod = json!(pod);
         pod["metadata"]["uid"] = json!("u");
         pod["metadata"]["resourceVersion"] = json!("1");
@@ -128,7 +129,7 @@ mod tests {
         told.status = Some(Default::default());
         let (ca, none) = (vec!["ca".to_owned()], Vec::new());
         let (well, waits) = (pod(start, true), pod(start, false));
-        let first = Reading::of(&cluster, [&well], Some(&ca), start);
+        let first = SecretPoll::of(&cluster, [&well], Some(&ca), start);
         let after = |seconds| start + SignedDuration::from_secs(seconds);
         for (cluster, pod, published, seconds, is_outdated) in [
             (&cluster, &well, &ca, 599, false),
@@ -139,10 +140,10 @@ mod tests {
             (&cluster, &waits, &ca, 19, false),
             (&cluster, &waits, &ca, 20, true),
         ] {
-            let now = Reading::of(cluster, [pod], Some(published), after(seconds));
+            let now = SecretPoll::of(cluster, [pod], Some(published), after(seconds));
             assert_eq!(first.is_outdated(&now), is_outdated, "{now:?}");
         }
-        let waiting = Reading::of(&cluster, [&waits], Some(&ca), after(20));
+        let waiting = SecretPoll::of(&cluster, [&waits], Some(&ca), after(20));
         assert_eq!(waiting.clone().following(None).next(), after(80));
         assert_eq!(waiting.clone().following(Some(&waiting)).next(), after(80));
         // More objects may be deleted right after this read.

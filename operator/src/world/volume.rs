@@ -2,7 +2,7 @@
 
 use crds::MemberId;
 
-use super::object::{Life, Owner, Seen};
+use super::object::{Lifecycle, Owner, VersionedRef};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VolumeState {
@@ -26,10 +26,10 @@ pub struct Volume {
     /// This PVC, by UID, was adopted through `spec.recovery.fromClaims`.
     pub is_taken: bool,
     pub owner: Owner,
-    pub life: Life,
+    pub lifecycle: Lifecycle,
     /// The immutable storage settings that the PVC was created with; see `pvc::immutable_settings`. `None` if an older
     /// operator created it.
-    pub asked: Option<String>,
+    pub immutable_settings: Option<String>,
     pub requested_bytes: u64,
     /// `None` until the PVC is bound.
     pub capacity_bytes: Option<u64>,
@@ -38,12 +38,12 @@ pub struct Volume {
 impl Volume {
     /// Whether the volume is neither retired nor being deleted.
     pub fn is_in_use(&self) -> bool {
-        self.life == Life::Present && self.state != VolumeState::Retired
+        self.lifecycle == Lifecycle::Present && self.state != VolumeState::Retired
     }
 
-    pub fn seen(&self) -> Seen {
+    pub fn seen(&self) -> VersionedRef {
         let (uid, version) = (self.uid.clone(), self.version.clone());
-        Seen {
+        VersionedRef {
             member: self.member,
             uid,
             version,

@@ -15,7 +15,7 @@ use futures::{FutureExt as _, StreamExt as _, stream};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams, PostParams, WatchParams};
 use kube::runtime::watcher::{Event, watcher};
-use operator::clients::api_server::{bounded, watching};
+use operator::clients::api_server::{watch_config, with_timeouts};
 use serde_json::json;
 
 use crate::world;
@@ -26,7 +26,7 @@ const FASTER: u32 = 50;
 const LIMIT: Duration = Duration::from_secs(20);
 
 async fn config_maps(answers: Router) -> Api<ConfigMap> {
-    let mut config = bounded(world::server::config(answers).await);
+    let mut config = with_timeouts(world::server::config(answers).await);
     config.read_timeout = config.read_timeout.map(|limit| limit / FASTER);
     Api::namespaced(kube::Client::try_from(config).unwrap(), "shop")
 }
@@ -47,13 +47,13 @@ fn answer(uri: &Uri, watches: &AtomicU32) -> Body {
 
 #[test]
 fn a_dead_server_is_detected_within_30_s_and_an_idle_one_is_kept() {
-    let config = bounded(kube::Config::new(Uri::from_static("http://localhost")));
+    let config = with_timeouts(kube::Config::new(Uri::from_static("http://localhost")));
     let silence = config.read_timeout.expect("a limit");
     let connect = config.connect_timeout.expect("a limit");
     // kube's longest pause before it renews a watch that has failed once.
     let pause = Duration::from_millis(1_600);
     assert!(silence + pause + connect <= Duration::from_secs(30));
-    let watch = watching().timeout.expect("a limit");
+    let watch = watch_config().timeout.expect("a limit");
     assert!(Duration::from_secs(watch.into()) < silence);
 }
 
@@ -62,7 +62,7 @@ async fn a_watch_that_falls_silent_is_renewed_on_another_connection() {
     let watches = Arc::new(AtomicU32::new(0));
     let seen = watches.clone();
     let answers = Router::new().fallback(move |uri: Uri| ready(answer(&uri, &seen)));
-    let events = watcher(config_maps(answers).await, watching());
+    let events = watcher(config_maps(answers).await, watch_config());
     let news = events.filter_map(|event| {
         ready(match event {
             Ok(Event::Apply(object)) => object.metadata.name,

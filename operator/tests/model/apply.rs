@@ -1,10 +1,10 @@
 //! Runs `apply` against a mock API server, and checks its rechecks and writes.
 
 use operator::actions::{
-    Action, BackupAction, CertificateAction, Cost, Fixture, MemberAction, ObjectAction, PodAction,
-    VolumeAction,
+    Action, BackupAction, CertificateAction, Disruption, MemberAction, ObjectAction, PodAction,
+    SupportObject, VolumeAction,
 };
-use operator::world::{Guard, Observed, Seen, Start};
+use operator::world::{Guard, Observed, StartMode, VersionedRef};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -93,8 +93,8 @@ async fn answer(
 
 async fn serve() -> (Server, Context) {
     let server = Server::default();
-    let context = operator_at(&server).await;
-    (server, context)
+    let ctx = operator_at(&server).await;
+    (server, ctx)
 }
 
 async fn operator_at(server: &Server) -> Context {
@@ -105,7 +105,7 @@ async fn operator_at(server: &Server) -> Context {
 }
 
 fn running() -> (TaskStoreCluster, Observed) {
-    World::at_rest(3).look().expect("there is a cluster")
+    World::settled_with(3).look().expect("there is a cluster")
 }
 
 fn budget(cluster: &TaskStoreCluster, min_available: u32) -> Value {
@@ -122,7 +122,7 @@ fn budget(cluster: &TaskStoreCluster, min_available: u32) -> Value {
     budget
 }
 
-/// Returns the pods of m1 to m3. The disruption budget counts all of them, but m2 only if `is_m2_counted` is set.
+/// Returns the pods of m1 to m3. The PDB counts all of them, but m2 only if `is_m2_counted` is set.
 fn pods(cluster: &TaskStoreCluster, is_m2_counted: bool) -> Value {
     let pod = |number: u32| {
         let identity = resources::pod::Identity {
@@ -131,14 +131,14 @@ fn pods(cluster: &TaskStoreCluster, is_m2_counted: bool) -> Value {
             volume: "demo-1-1",
             volume_uid: "v",
             restore: None,
-            place: Default::default(),
+            placement: Default::default(),
         };
         let is_voter = number != 2 || is_m2_counted;
         let mut pod = json!(resources::pod::build(
             cluster,
             &identity,
             "taskstore:1",
-            Start::Serve,
+            StartMode::Serve,
             is_voter
         ));
         pod["status"] = json!({"phase": "Running"});
@@ -152,7 +152,7 @@ fn pods(cluster: &TaskStoreCluster, is_m2_counted: bool) -> Value {
 
 #[tokio::test]
 async fn voters_change_only_under_a_pdb_that_is_currently_closed() {
-    let (server, context) = serve().await;
+    let (server, ctx) = serve().await;
     let (cluster, observed) = running();
     server.put(CLUSTER, json!(cluster));
     server.put(PODS, pods(&cluster, true));
@@ -164,28 +164,28 @@ async fn voters_change_only_under_a_pdb_that_is_currently_closed() {
         },
         [MemberId::new(1, 1), MemberId::new(1, 2)].into(),
     ))];
-    let scope = Scope::new(&context, &cluster, &observed);
+    let scope = Scope::new(&ctx, &cluster, &observed);
     for open in [None, Some(budget(&cluster, 2))] {
         if let Some(open) = open {
             server.put(BUDGET, open);
         }
-        let refused = apply(&scope, &change).await;
+        let rejected = apply(&scope, &change).await;
         assert!(
             matches!(
-                refused,
+                rejected,
                 Err(Error::Stale {
-                    doing: "recheck PodDisruptionBudget"
+                    context: "recheck PodDisruptionBudget"
                 })
             ),
-            "{refused:?}"
+            "{rejected:?}"
         );
     }
     server.put(BUDGET, budget(&cluster, 3));
     server.put(PODS, pods(&cluster, false));
-    let refused = apply(&scope, &change).await;
+    let rejected = apply(&scope, &change).await;
     assert!(
-        matches!(refused, Err(Error::Stale { .. })),
-        "m2 was made again and is not counted: {refused:?}"
+        matches!(rejected, Err(Error::Stale { .. })),
+        "m2 was made again and is not counted: {rejected:?}"
     );
     server.put(PODS, pods(&cluster, true));
     let outcome = apply(&scope, &change).await;
@@ -195,15 +195,15 @@ async fn voters_change_only_under_a_pdb_that_is_currently_closed() {
     );
 }
 
-/// If another operator was faster or the cluster was paused, the pass drops all of its remaining actions.
+/// If another operator was faster or the cluster was paused, the reconcile drops all of its remaining actions.
 #[tokio::test]
 async fn apply_stops_once_the_cluster_object_has_changed() {
-    let (server, context) = serve().await;
+    let (server, ctx) = serve().await;
     let (cluster, observed) = running();
     server.put(CLUSTER, json!(cluster));
     server.is_overtaken.store(true, Ordering::Relaxed);
     let actions = [
-        Action::Object(ObjectAction::Create(Fixture::ServiceAccount)),
+        Action::Object(ObjectAction::Create(SupportObject::ServiceAccount)),
         Action::Member(MemberAction::TransferLeader(
             Guard {
                 leader: MemberId::new(1, 1),
@@ -213,12 +213,12 @@ async fn apply_stops_once_the_cluster_object_has_changed() {
             MemberId::new(1, 2),
         )),
     ];
-    let scope = Scope::new(&context, &cluster, &observed);
-    let refused = apply(&scope, &actions).await;
-    let doing = "recheck cluster";
+    let scope = Scope::new(&ctx, &cluster, &observed);
+    let rejected = apply(&scope, &actions).await;
+    let context = "recheck cluster";
     assert!(
-        matches!(&refused, Err(Error::Stale { doing: what }) if *what == doing),
-        "{refused:?}"
+        matches!(&rejected, Err(Error::Stale { context: what }) if *what == context),
+        "{rejected:?}"
     );
     let accounts = "POST /api/v1/namespaces/shop/serviceaccounts";
     assert_eq!(server.writes_to(accounts).len(), 1, "before that");
@@ -232,14 +232,14 @@ async fn a_leftover_ca_config_map_is_adopted_but_a_foreign_one_is_not() {
     copied["annotations"] = json!({"taskstore.dev/ca-of": "other/demo"});
     let strange = json!({"name": "demo-ca"});
     for (metadata, is_ours) in [(left, true), (copied, false), (strange, false)] {
-        let (server, context) = serve().await;
+        let (server, ctx) = serve().await;
         let (cluster, observed) = running();
         server.put(
             path,
             json!({"metadata": metadata, "data": {"ca.crt": "old"}}),
         );
         server.put(CLUSTER, json!(cluster));
-        let scope = Scope::new(&context, &cluster, &observed);
+        let scope = Scope::new(&ctx, &cluster, &observed);
         let done = apply(
             &scope,
             &[Action::Certificate(CertificateAction::EnsureAuthority)],
@@ -256,14 +256,14 @@ async fn a_leftover_ca_config_map_is_adopted_but_a_foreign_one_is_not() {
 
 #[tokio::test]
 async fn an_uninitialized_store_gets_a_new_ca_without_a_rotation() {
-    let (server, context) = serve().await;
+    let (server, ctx) = serve().await;
     let (mut cluster, observed) = running();
     let status = cluster.status.as_mut().unwrap();
     status.identity.as_mut().unwrap().initialized = false;
     let secret = json!({"metadata": {"name": "demo-1-2-tls"}, "data": {"ca.crt": "b2xk"}});
     server.put(&format!("{SECRETS}/demo-1-2-tls"), secret);
     server.put(CLUSTER, json!(cluster));
-    let scope = Scope::new(&context, &cluster, &observed);
+    let scope = Scope::new(&ctx, &cluster, &observed);
     apply(
         &scope,
         &[Action::Certificate(CertificateAction::EnsureAuthority)],
@@ -276,7 +276,7 @@ async fn an_uninitialized_store_gets_a_new_ca_without_a_rotation() {
 /// Returns the CAs that an operator knows, and the bundle in the Secret of m1.
 fn trusted(server: &Server, operator: &Context) -> (Vec<String>, String) {
     let key = ("shop".to_owned(), "demo".to_owned());
-    let known = operator.held(&key, |held| held.facts.authority.clone());
+    let known = operator.memory(&key, |memory| memory.credentials.authority.clone());
     let objects = server.objects.lock().unwrap();
     let secret = objects.get(&format!("{SECRETS}/demo-1-1-tls")).cloned();
     let secret = secret.map(|secret| secret["data"]["ca.crt"].to_string());
@@ -325,8 +325,8 @@ async fn a_stale_operator_neither_repeats_a_rotation_nor_signs_with_the_old_ca()
     let (both, stored) = trusted(&server, &one);
     assert_eq!((both.len(), &both[0]), (2, &first[0]));
 
-    let refused = apply(&theirs, &issue).await;
-    assert!(matches!(refused, Err(Error::Stale { .. })), "{refused:?}");
+    let rejected = apply(&theirs, &issue).await;
+    assert!(matches!(rejected, Err(Error::Stale { .. })), "{rejected:?}");
     assert_eq!(trusted(&server, &one).1, stored, "nothing was written");
     apply(&theirs, &next(&first)).await.unwrap();
     assert_eq!(trusted(&server, &other).0, both, "it was made already");
@@ -355,10 +355,10 @@ async fn a_stale_operator_neither_repeats_a_rotation_nor_signs_with_the_old_ca()
 
 #[tokio::test]
 async fn a_certificate_is_deleted_by_uid_and_only_when_it_is_ours() {
-    let (server, context) = serve().await;
+    let (server, ctx) = serve().await;
     let (cluster, observed) = running();
     server.put(CLUSTER, json!(cluster));
-    let scope = Scope::new(&context, &cluster, &observed);
+    let scope = Scope::new(&ctx, &cluster, &observed);
     let path = format!("{SECRETS}/demo-1-2-tls");
     let action = [Action::Certificate(CertificateAction::Delete(
         MemberId::new(1, 2),
@@ -379,35 +379,35 @@ async fn a_certificate_is_deleted_by_uid_and_only_when_it_is_ours() {
     assert_eq!(deletes[0].1["preconditions"]["uid"], "s-2");
 }
 
-fn image_of_m1(cost: Cost) -> Action {
+fn image_of_m1(disruption: Disruption) -> Action {
     Action::Pod(PodAction::SetImage {
-        pod: Seen {
+        pod: VersionedRef {
             member: MemberId::new(1, 1),
             uid: String::new(),
             version: "1".into(),
         },
         image: "taskstore:2".into(),
         replaces: Some("container-1".into()),
-        cost,
+        disruption,
     })
 }
 
-fn one_vote() -> Cost {
-    Cost::Vote {
+fn one_vote() -> Disruption {
+    Disruption::Vote {
         of: (1..=3).map(|number| MemberId::new(1, number)).collect(),
     }
 }
 
 #[tokio::test]
 async fn a_member_goes_down_only_while_all_others_are_currently_ready() {
-    let (server, context) = serve().await;
+    let (server, ctx) = serve().await;
     let (mut cluster, observed) = running();
     cluster.spec.image = Some("taskstore:2".into());
     server.put(CLUSTER, json!(cluster));
     server.put(BUDGET, budget(&cluster, 3));
-    let scope = Scope::new(&context, &cluster, &observed);
+    let scope = Scope::new(&ctx, &cluster, &observed);
     let change = [image_of_m1(one_vote())];
-    let is_refused = |outcome: Result<(), Error>| matches!(outcome, Err(Error::Stale { .. }));
+    let is_rejected = |outcome: Result<(), Error>| matches!(outcome, Err(Error::Stale { .. }));
 
     let mut list = pods(&cluster, true);
     let conditions = json!([{"type": "Ready", "status": "True"}]);
@@ -417,7 +417,7 @@ async fn a_member_goes_down_only_while_all_others_are_currently_ready() {
     let mut one_unready = list.clone();
     one_unready["items"][1]["status"]["conditions"] = json!([]);
     server.put(PODS, one_unready);
-    assert!(is_refused(apply(&scope, &change).await), "m2 is not Ready");
+    assert!(is_rejected(apply(&scope, &change).await), "m2 is not Ready");
 
     let mut one_replaced = list.clone();
     let pod = &mut one_replaced["items"][1];
@@ -427,7 +427,7 @@ async fn a_member_goes_down_only_while_all_others_are_currently_ready() {
                 "ready": true, "restartCount": 0}]);
     server.put(PODS, one_replaced);
     assert!(
-        is_refused(apply(&scope, &change).await),
+        is_rejected(apply(&scope, &change).await),
         "the kubelet has not yet seen the image of m2"
     );
 
@@ -435,14 +435,14 @@ async fn a_member_goes_down_only_while_all_others_are_currently_ready() {
     one_going["items"][2]["metadata"]["deletionTimestamp"] = json!("2026-11-25T00:00:00Z");
     server.put(PODS, one_going);
     assert!(
-        is_refused(apply(&scope, &change).await),
+        is_rejected(apply(&scope, &change).await),
         "m3 is on its way out"
     );
 
     server.put(PODS, list);
     server.put(BUDGET, budget(&cluster, 2));
     assert!(
-        is_refused(apply(&scope, &change).await),
+        is_rejected(apply(&scope, &change).await),
         "the budget is open"
     );
     assert_eq!(server.writes_to("PATCH"), []);
@@ -468,20 +468,20 @@ async fn a_member_goes_down_only_while_all_others_are_currently_ready() {
 
 #[tokio::test]
 async fn an_outdated_pod_is_deleted_only_if_pod_and_spec_are_unchanged() {
-    let (server, context) = serve().await;
+    let (server, ctx) = serve().await;
     let (cluster, observed) = running();
     let mut later = json!(cluster);
     later["metadata"]["resourceVersion"] = json!("later");
     server.put(CLUSTER, later);
     server.put(&format!("{PODS}/demo-1-1"), json!({"metadata": {}}));
-    let scope = Scope::new(&context, &cluster, &observed);
+    let scope = Scope::new(&ctx, &cluster, &observed);
     let change = [Action::Pod(PodAction::Renew(
-        Seen {
+        VersionedRef {
             member: MemberId::new(1, 1),
             uid: "u".into(),
             version: "7".into(),
         },
-        Cost::Nothing,
+        Disruption::Nothing,
     ))];
     let outcome = apply(&scope, &change).await;
     assert!(matches!(outcome, Err(Error::Stale { .. })), "{outcome:?}");
@@ -496,15 +496,15 @@ async fn an_outdated_pod_is_deleted_only_if_pod_and_spec_are_unchanged() {
 
 #[tokio::test]
 async fn a_survivors_pvc_is_reassigned_only_after_all_old_pods_are_gone() {
-    let (server, context) = serve().await;
+    let (server, ctx) = serve().await;
     let (mut cluster, observed) = running();
     cluster.spec.recovery.accept_unconfirmed = vec![MemberId::new(1, 1), MemberId::new(1, 2)];
     server.put(CLUSTER, json!(cluster));
     let claim = "/api/v1/namespaces/shop/persistentvolumeclaims/demo-1-1";
     server.put(claim, json!({"metadata": {}}));
-    let scope = Scope::new(&context, &cluster, &observed);
-    let change = [Action::Volume(VolumeAction::Hand(
-        Seen {
+    let scope = Scope::new(&ctx, &cluster, &observed);
+    let change = [Action::Volume(VolumeAction::Reassign(
+        VersionedRef {
             member: MemberId::new(1, 1),
             uid: String::new(),
             version: "7".into(),
@@ -545,37 +545,37 @@ async fn a_survivors_pvc_is_reassigned_only_after_all_old_pods_are_gone() {
 
 #[tokio::test]
 async fn a_stale_operator_creates_no_pod() {
-    let (server, context) = serve().await;
+    let (server, ctx) = serve().await;
     let (cluster, observed) = running();
     let mut later = json!(cluster);
     later["metadata"]["resourceVersion"] = json!("later");
     server.put(CLUSTER, later);
-    let scope = Scope::new(&context, &cluster, &observed);
+    let scope = Scope::new(&ctx, &cluster, &observed);
     let create = [Action::Pod(PodAction::Create {
         member: MemberId::new(1, 1),
         volume_uid: "u".into(),
-        start: Start::Serve,
+        start: StartMode::Serve,
         is_voter: true,
     })];
     let outcome = apply(&scope, &create).await;
-    let doing = "recheck cluster";
+    let context = "recheck cluster";
     assert!(
-        matches!(outcome, Err(Error::Stale { doing: why }) if why == doing),
+        matches!(outcome, Err(Error::Stale { context: why }) if why == context),
         "{outcome:?}"
     );
 }
 
 #[tokio::test]
 async fn a_pod_is_created_only_for_its_members_original_pvc() {
-    let (server, context) = serve().await;
+    let (server, ctx) = serve().await;
     let (cluster, observed) = running();
     server.put(CLUSTER, json!(cluster));
-    let scope = Scope::new(&context, &cluster, &observed);
+    let scope = Scope::new(&ctx, &cluster, &observed);
     let member = MemberId::new(1, 1);
     let create = [Action::Pod(PodAction::Create {
         member,
         volume_uid: "u".into(),
-        start: Start::Serve,
+        start: StartMode::Serve,
         is_voter: true,
     })];
     let mut volume = json!(resources::pvc::build(&cluster, "c", member));
@@ -604,9 +604,9 @@ async fn a_pod_is_created_only_for_its_members_original_pvc() {
             server.put(&format!("{VOLUMES}/demo-1-1"), wrong.clone());
         }
         let outcome = apply(&scope, &create).await;
-        let doing = "recheck PVC";
+        let context = "recheck PVC";
         assert!(
-            matches!(outcome, Err(Error::Stale { doing: why }) if why == doing),
+            matches!(outcome, Err(Error::Stale { context: why }) if why == context),
             "{wrong:?}: {outcome:?}"
         );
     }
@@ -640,20 +640,20 @@ fn caches(backup: &crds::TaskStoreBackup) -> operator::observe::Caches {
 
 #[tokio::test]
 async fn a_backup_without_a_cluster_fails_once_after_the_grace_period() {
-    let (server, context) = serve().await;
+    let (server, ctx) = serve().await;
     let backup = backup("2026-11-25T12:00:00Z");
     let key = ("shop".to_owned(), "gone".to_owned());
-    let give_up = async |backup: &crds::TaskStoreBackup, now: &str| {
+    let fail_backups = async |backup: &crds::TaskStoreBackup, now: &str| {
         let now = now.parse().unwrap();
-        operator::orphans::give_up(&context.client, &caches(backup), &key, now)
+        operator::orphans::fail_backups(&ctx.client, &caches(backup), &key, now)
             .await
             .unwrap()
     };
-    let wait = give_up(&backup, "2026-11-25T12:00:20Z").await;
+    let wait = fail_backups(&backup, "2026-11-25T12:00:20Z").await;
     assert_eq!(wait, Some(std::time::Duration::from_secs(40)));
     assert_eq!(server.writes_to("PUT"), []);
 
-    assert_eq!(give_up(&backup, "2026-11-25T12:01:00Z").await, None);
+    assert_eq!(fail_backups(&backup, "2026-11-25T12:01:00Z").await, None);
     let writes = server.writes_to(&format!("PUT {BACKUPS}/one/status"));
     let [(_, written)] = writes.as_slice() else {
         panic!("{writes:?}");
@@ -661,25 +661,25 @@ async fn a_backup_without_a_cluster_fails_once_after_the_grace_period() {
     assert_eq!(written["metadata"]["resourceVersion"], "7");
     assert_eq!(written["status"]["phase"], "Failed");
     let failed = serde_json::from_value(written.clone()).unwrap();
-    assert_eq!(give_up(&failed, "2026-11-25T12:02:00Z").await, None);
+    assert_eq!(fail_backups(&failed, "2026-11-25T12:02:00Z").await, None);
     assert_eq!(server.writes_to("PUT").len(), 1);
 }
 
 #[tokio::test]
 async fn a_backup_status_update_is_conditional_on_the_observed_version() {
-    let (server, context) = serve().await;
+    let (server, ctx) = serve().await;
     let (cluster, observed) = running();
     server.put(CLUSTER, json!(cluster));
     let status = crds::TaskStoreBackupStatus {
         phase: crds::backup::BackupPhase::Completed,
         ..Default::default()
     };
-    let scope = Scope::new(&context, &cluster, &observed);
+    let scope = Scope::new(&ctx, &cluster, &observed);
     let actions = [
         Action::Backup(BackupAction::Create {
             name: "demo-i1-202611251200".into(),
         }),
-        Action::Backup(BackupAction::Note {
+        Action::Backup(BackupAction::UpdateStatus {
             name: "demo-i1-202611251200".into(),
             version: "9".into(),
             status: Box::new(status),

@@ -12,8 +12,10 @@ use crds::{ConditionType, MemberId, TaskStoreClusterStatus};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use operator::world::backups::{Failure, Heard, Pruned, Shipped, Writing};
-use operator::world::{DrillPod, Life, PodPhase};
+use operator::world::backups::{
+    BackupProgress, Failure, PruneResult, RequestState, ShippingStatus,
+};
+use operator::world::{Lifecycle, PodPhase, RestoreTestPod};
 
 fn at(text: &str) -> Timestamp {
     text.parse().unwrap()
@@ -21,7 +23,7 @@ fn at(text: &str) -> Timestamp {
 
 /// Returns a cluster with an accepted destination, a shipped log and a daily backup at noon.
 fn backed_up() -> World {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.schedule_backups("0 12 * * *");
     world.run();
     world
@@ -29,7 +31,7 @@ fn backed_up() -> World {
 
 fn actions(world: &World) -> Vec<String> {
     let seen = world.look().expect("there is a cluster");
-    let plan = world.think(&seen);
+    let plan = world.plan_for(&seen);
     plan.actions
         .iter()
         .map(|action| action.to_string())
@@ -91,7 +93,7 @@ fn missed_runs_produce_one_backup() {
 #[test]
 fn the_operator_requeues_for_the_next_run() {
     let mut world = backed_up();
-    let wake = |world: &World| world.think(&world.look().expect("one")).wake_at;
+    let wake = |world: &World| world.plan_for(&world.look().expect("one")).wake_at;
     assert_eq!(wake(&world), Some(at("2026-11-18T12:00:00Z")));
     world.back_up(|policy| {
         policy.schedule = "0 13 * * *".into();
@@ -148,8 +150,8 @@ fn a_backup_object_is_deleted_only_after_its_data_was_pruned() {
             world.bucket.backups.insert(name.into(), (index, world.now));
         }
         let seen = world.look().expect("there is a cluster");
-        world.pass(&seen, usize::MAX);
-        let order = world.objects.backups.orders.prune.as_mut();
+        world.reconcile_once(&seen, usize::MAX);
+        let order = world.objects.backups.requests.prune.as_mut();
         let names = |names: &[&str]| -> BTreeSet<String> {
             names.iter().map(|name| (*name).to_owned()).collect()
         };
@@ -158,29 +160,29 @@ fn a_backup_object_is_deleted_only_after_its_data_was_pruned() {
             "nothing is left in the bucket" => &[],
             _ => &["new"],
         };
-        order.expect("it was given").heard = Heard::News(Pruned {
+        order.expect("it was given").state = RequestState::Reported(PruneResult {
             deleted: BTreeSet::new(),
             kept: names(kept),
-            is_put_off: false,
+            is_postponed: false,
         });
         let deletes = actions(&world).contains(&"delete backup old".to_owned());
         assert_eq!(deletes, goes, "{what}");
     }
 }
 
-/// Kubernetes stores whole seconds, so a backup that was completed right after the order seems to be older than it.
+/// Kubernetes stores whole seconds, so a backup that was completed right after the request seems to be older than it.
 #[test]
 fn a_backup_that_completes_during_pruning_is_kept() {
     let mut world = backed_up();
     world.now += SignedDuration::from_millis(500);
     world.back_up(|policy| policy.keep.count = 1);
     let seen = world.look().expect("there is a cluster");
-    world.pass(&seen, usize::MAX);
-    let order = world.objects.backups.orders.prune.as_mut();
+    world.reconcile_once(&seen, usize::MAX);
+    let order = world.objects.backups.requests.prune.as_mut();
     let order = order.expect("it was given");
-    order.heard = Heard::News(Pruned {
+    order.state = RequestState::Reported(PruneResult {
         kept: world.bucket.backups.keys().cloned().collect(),
-        ..Pruned::default()
+        ..PruneResult::default()
     });
     let objects = &mut world.objects.backups.objects;
     let mut status = objects.values().next().expect("the first").status.clone();
@@ -210,11 +212,11 @@ fn retention_spares_verified_and_possibly_needed_backups() {
         world.run();
         let status = world.cluster.as_mut().and_then(|one| one.status.as_mut());
         let backup = status.and_then(|status| status.backup.as_mut());
-        let drill = backup.and_then(|backup| backup.last_drill.as_mut());
-        let drill = drill.expect("it is drilled");
+        let restore_test = backup.and_then(|backup| backup.last_drill.as_mut());
+        let restore_test = restore_test.expect("it is drilled");
         match what {
-            "the last drill failed" => drill.outcome = DrillOutcome::Failed,
-            "the last drill was interrupted" => drill.outcome = DrillOutcome::Interrupted,
+            "the last drill failed" => restore_test.outcome = DrillOutcome::Failed,
+            "the last drill was interrupted" => restore_test.outcome = DrillOutcome::Interrupted,
             "a restore reads what it finds" => world.objects.backups.is_any_in_use = true,
             _ => {}
         }
@@ -225,7 +227,7 @@ fn retention_spares_verified_and_possibly_needed_backups() {
     }
 }
 
-/// An interrupted drill proves nothing. If it cleared an earlier failure, pruning could delete good backups.
+/// An interrupted restore test proves nothing. If it cleared an earlier failure, pruning could delete good backups.
 #[test]
 fn a_failed_restore_test_is_reported_until_one_passes() {
     let mut world = backed_up();
@@ -236,10 +238,10 @@ fn a_failed_restore_test_is_reported_until_one_passes() {
     let failed = last(&world).expect("it is drilled");
     assert_eq!(failed.outcome, DrillOutcome::Failed);
     let ended_at = Time(world.now + SignedDuration::from_mins(1));
-    world.objects.drill = Some(DrillPod {
+    world.objects.restore_test = Some(RestoreTestPod {
         uid: "interrupted".into(),
-        life: Life::Present,
-        about: failed.about.clone(),
+        lifecycle: Lifecycle::Present,
+        location: failed.about.clone(),
         created: world.now,
         shipped_to: None,
         pending: None,
@@ -253,7 +255,7 @@ fn a_failed_restore_test_is_reported_until_one_passes() {
     world.run();
     let expected = Drill { ended_at, ..failed };
     assert_eq!(last(&world), Some(expected));
-    assert_eq!(world.objects.drill, None);
+    assert_eq!(world.objects.restore_test, None);
 }
 
 #[test]
@@ -279,7 +281,7 @@ fn a_restore_test_is_overdue_after_two_intervals() {
         let mut world = backed_up();
         world.now += SignedDuration::from_hours(hours);
         let (cluster, observed) = world.look().expect("there is a cluster");
-        let plan = world.think(&(cluster.clone(), observed.clone()));
+        let plan = world.plan_for(&(cluster.clone(), observed.clone()));
         let next = operator::status::next(&cluster, &observed, &plan, None, world.now);
         let verified = get(&next.conditions, ConditionType::BackupVerified);
         let verified = verified.expect("it is said");
@@ -301,14 +303,14 @@ fn a_new_destination_gets_its_first_backup_at_once() {
             world.create_backup("one");
             world.turn();
             let seen = world.look().expect("there is a cluster");
-            world.pass(&seen, usize::MAX);
+            world.reconcile_once(&seen, usize::MAX);
         }
         world.back_up(|policy| policy.destination.url = "s3://other".into());
         world.run();
         let (_, observed) = world.look().expect("there is a cluster");
         let there = observed.backups.objects.values().filter(|backup| {
             let destination = backup.status.destination.as_ref();
-            destination.is_some_and(|place| place.url == "s3://other")
+            destination.is_some_and(|location| location.url == "s3://other")
         });
         let there: Vec<_> = there.map(|backup| backup.status.phase).collect();
         assert_eq!(there, [BackupPhase::Completed], "{is_moved_in_the_middle}");
@@ -321,7 +323,7 @@ fn a_new_destination_gets_its_first_backup_at_once() {
 #[test]
 fn a_recreated_cluster_gets_its_first_backup_at_once() {
     for (born, expected) in [("2026-01-01T00:00:00Z", 0), ("2036-01-01T00:00:00Z", 1)] {
-        let mut world = World::at_rest(3);
+        let mut world = World::settled_with(3);
         world.create_backup("demo-i1-202611181000");
         let failed = TaskStoreBackupStatus {
             phase: BackupPhase::Failed,
@@ -363,25 +365,25 @@ fn only_the_newest_failed_runs_are_kept() {
 #[test]
 fn shipping_errors_are_reported_but_short_interruptions_are_not() {
     let mut world = backed_up();
-    let hear = |world: &mut World, heard: Heard<Shipped>| {
-        let order = world.objects.backups.orders.shipping.as_mut();
-        order.expect("it was given").heard = heard;
+    let hear = |world: &mut World, state: RequestState<ShippingStatus>| {
+        let order = world.objects.backups.requests.shipping.as_mut();
+        order.expect("it was given").state = state;
         world.run();
         ready(world)
     };
-    let shipped = Heard::News(Shipped {
+    let shipped = RequestState::Reported(ShippingStatus {
         to: Some(at("2026-11-18T11:30:00Z")),
-        ..Shipped::default()
+        ..ShippingStatus::default()
     });
     let (state, reason, words) = hear(&mut world, shipped);
     assert_eq!(
         (state.as_str(), reason.as_str()),
         ("True", "DestinationAccepted")
     );
-    assert_eq!(words, "backups and the log go to s3://bucket");
-    let gap = Heard::News(Shipped {
+    assert_eq!(words, "backups and the log are written to s3://bucket");
+    let gap = RequestState::Reported(ShippingStatus {
         gap: Some((at("2026-11-18T11:31:00Z"), at("2026-11-18T11:45:00Z"))),
-        ..Shipped::default()
+        ..ShippingStatus::default()
     });
     let (state, _, words) = hear(&mut world, gap);
     let between = "unavailable between 2026-11-18T11:31:00Z and 2026-11-18T11:45:00Z";
@@ -392,8 +394,8 @@ fn shipping_errors_are_reported_but_short_interruptions_are_not() {
         .recoverable_to;
     assert_eq!(to, Some(Time(at("2026-11-18T11:30:00Z"))));
 
-    let failed = Heard::Failed(Failure {
-        words: "not reached".into(),
+    let failed = RequestState::Failed(Failure {
+        message: "not reached".into(),
         is_final: false,
         at: world.now,
     });
@@ -415,13 +417,13 @@ fn shipping_errors_are_reported_but_short_interruptions_are_not() {
 #[test]
 fn an_in_place_restore_waits_for_the_base_backup() {
     let mut world = backed_up();
-    let order = world.objects.backups.orders.shipping.as_mut();
-    order.expect("it was given").heard = Heard::News(Shipped {
+    let order = world.objects.backups.requests.shipping.as_mut();
+    order.expect("it was given").state = RequestState::Reported(ShippingStatus {
         is_starting: true,
         since: world.now,
-        ..Shipped::default()
+        ..ShippingStatus::default()
     });
-    world.go_back("noon", |order| order.safety_backup = false);
+    world.restore_in_place("noon", |order| order.safety_backup = false);
     world.run();
     let waits = world.restores[0].status.message.clone();
     let waits = waits.expect("it says why it waits");
@@ -437,7 +439,7 @@ fn an_in_place_restore_waits_for_the_base_backup() {
     assert!(words.contains("writing the base backup"), "{words}");
 }
 
-/// Runs passes for this many minutes. Returns the state of BackupReady and the shipper after each change.
+/// Runs reconciles for this many minutes. Returns the state of BackupReady and the shipper after each change.
 fn shippers(world: &mut World, minutes: i64) -> Vec<(String, MemberId)> {
     let mut seen = Vec::new();
     for _ in 0..minutes * 6 {
@@ -445,7 +447,7 @@ fn shippers(world: &mut World, minutes: i64) -> Vec<(String, MemberId)> {
         for _ in 0..5 {
             world.turn();
             let look = world.look().expect("there is a cluster");
-            world.pass(&look, usize::MAX);
+            world.reconcile_once(&look, usize::MAX);
             let backup = status(world).backup.expect("it stands there");
             let now = (ready(world).0, backup.shipper.expect("one ships"));
             if seen.last() != Some(&now) {
@@ -529,7 +531,7 @@ fn an_operator_crash_during_a_shipper_change_leaves_one_shipper() {
         world.tick(10);
         world.turn();
         let seen = world.look().expect("there is a cluster");
-        world.pass(&seen, usize::MAX);
+        world.reconcile_once(&seen, usize::MAX);
     }
     assert_eq!(world.bucket.shippers, BTreeSet::from([second]));
     world.replace_operator();
@@ -555,7 +557,7 @@ fn a_duplicate_shipper_is_stopped_within_a_day() {
 fn an_in_place_restore_waits_until_a_new_shipper_works() {
     let mut world = backed_up();
     world.bucket.refuses.insert(MemberId::new(1, 2));
-    world.go_back("noon", |order| order.safety_backup = false);
+    world.restore_in_place("noon", |order| order.safety_backup = false);
     let mut waited = 0;
     while world.restores[0].status.phase == RestorePhase::Pending {
         assert!(waited < 60, "{:?}", world.restores[0].status.message);
@@ -566,10 +568,10 @@ fn an_in_place_restore_waits_until_a_new_shipper_works() {
     assert!(waited >= 12, "a minute for each of them: {waited}");
 }
 
-/// Members reach the bucket over different routes, and may have different rights.
+/// Members reach the bucket over different routes, and may have different permissions.
 #[test]
 fn a_permission_missing_on_one_member_fails_no_backup() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.back_up(|policy| policy.log_shipping = false);
     let second = MemberId::new(1, 2);
     world.bucket.refuses.insert(second);
@@ -605,12 +607,12 @@ fn a_log_gap_is_reported_until_it_leaves_the_recovery_window() {
     let mut world = backed_up();
     let before = world.now;
     world.tick(600);
-    let order = world.objects.backups.orders.shipping.as_mut();
+    let order = world.objects.backups.requests.shipping.as_mut();
     let order = order.expect("it was given");
-    let shipper = order.ask.member;
-    order.heard = Heard::News(Shipped {
+    let shipper = order.assignment.member;
+    order.state = RequestState::Reported(ShippingStatus {
         gap: Some((before, world.now)),
-        ..Shipped::default()
+        ..ShippingStatus::default()
     });
     world.run();
     let words = |world: &World| ready(world).2;
@@ -620,7 +622,7 @@ fn a_log_gap_is_reported_until_it_leaves_the_recovery_window() {
         "{told}"
     );
 
-    world.pod_mut(shipper).life = Life::Deleting;
+    world.pod_mut(shipper).lifecycle = Lifecycle::Deleting;
     world.run();
     world.replace_operator();
     world.run();
@@ -636,7 +638,10 @@ fn a_log_gap_is_reported_until_it_leaves_the_recovery_window() {
         world.tick(24 * 3_600);
         world.run();
     }
-    assert_eq!(words(&world), "backups and the log go to s3://bucket");
+    assert_eq!(
+        words(&world),
+        "backups and the log are written to s3://bucket"
+    );
     assert_eq!(status(&world).backup.expect("it stands there").gaps, []);
 }
 
@@ -647,11 +652,11 @@ fn progress_within_a_step_writes_nothing() {
     world.create_backup("by-hand");
     world.until_under_way();
     let seen = world.look().expect("there is a cluster");
-    world.pass(&seen, usize::MAX);
-    let order = world.objects.backups.orders.backup.clone();
+    world.reconcile_once(&seen, usize::MAX);
+    let order = world.objects.backups.requests.backup.clone();
     assert!(matches!(
-        order.expect("it was given").news(),
-        Some(Writing::UnderWay { .. })
+        order.expect("it was given").reported(),
+        Some(BackupProgress::InProgress { .. })
     ));
     assert_eq!(actions(&world), Vec::<String>::new());
 }
@@ -752,10 +757,10 @@ fn a_missing_newest_backup_fails_the_restore_test() {
     world.back_up(|policy| policy.suspend = true);
     world.tick(8 * 24 * 3_600);
     world.run();
-    let drill = status(&world).backup.and_then(|backup| backup.last_drill);
-    let drill = drill.expect("it was drilled");
-    let message = drill.message.unwrap_or_default();
-    assert_eq!(drill.outcome, DrillOutcome::Failed, "{message}");
+    let restore_test = status(&world).backup.and_then(|backup| backup.last_drill);
+    let restore_test = restore_test.expect("it was drilled");
+    let message = restore_test.message.unwrap_or_default();
+    assert_eq!(restore_test.outcome, DrillOutcome::Failed, "{message}");
     assert!(
         message.starts_with("backup newest is missing from the bucket"),
         "{message}"
@@ -768,18 +773,21 @@ fn a_truncated_log_fails_the_restore_test() {
     let mut world = backed_up();
     world.tick(8 * 24 * 3_600);
     for _ in 0..20 {
-        if world.objects.drill.is_some() {
+        if world.objects.restore_test.is_some() {
             break;
         }
         world.turn();
         let seen = world.look().expect("there is a cluster");
-        world.pass(&seen, usize::MAX);
+        world.reconcile_once(&seen, usize::MAX);
     }
-    let drill = world.objects.drill.as_mut().expect("it runs");
-    drill.shipped_to = Some(world.now + SignedDuration::from_hours(1));
+    let restore_test = world.objects.restore_test.as_mut().expect("it runs");
+    restore_test.shipped_to = Some(world.now + SignedDuration::from_hours(1));
     world.run();
-    let drill = status(&world).backup.and_then(|backup| backup.last_drill);
-    let message = drill.expect("it was drilled").message.unwrap_or_default();
+    let restore_test = status(&world).backup.and_then(|backup| backup.last_drill);
+    let message = restore_test
+        .expect("it was drilled")
+        .message
+        .unwrap_or_default();
     assert!(
         message.ends_with("its last segments are missing"),
         "{message}"
@@ -789,18 +797,18 @@ fn a_truncated_log_fails_the_restore_test() {
 /// A restore test whose pod is rejected must not block anything else.
 #[test]
 fn a_rejected_restore_test_pod_is_retried_after_an_hour() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.bucket.has_no_room_for_drills = true;
     world.schedule_backups("0 12 * * *");
     world.run();
     world.tick(60);
     world.run();
-    let drill = |world: &World| status(world).backup.and_then(|backup| backup.last_drill);
-    let refused = drill(&world).expect("it is noted");
-    assert_eq!(refused.message.as_deref(), Some("exceeded quota"));
+    let restore_test = |world: &World| status(world).backup.and_then(|backup| backup.last_drill);
+    let rejected = restore_test(&world).expect("it is noted");
+    assert_eq!(rejected.message.as_deref(), Some("exceeded quota"));
     world.bucket.has_no_room_for_drills = false;
     world.tick(3_600);
     world.run();
-    let next = drill(&world).expect("it was drilled");
+    let next = restore_test(&world).expect("it was drilled");
     assert_eq!(next.outcome, DrillOutcome::Passed);
 }

@@ -4,14 +4,14 @@ use crds::MemberId;
 use crds::cluster::{OnDrain, VolumePolicy};
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use operator::world::{Filled, Life, PodPhase, VolumeState};
+use operator::world::{Lifecycle, PodPhase, RestoreProgress, VolumeState};
 
 use crate::world::faults::Effects;
 use crate::world::watches::View;
 use crate::world::{self, World};
 
-/// A cluster at rest, and an event that happens to it.
-pub struct Story {
+/// A settled cluster, and an event that happens to it.
+pub struct Case {
     pub name: &'static str,
     /// Initial number of members; 0 if the cluster does not exist yet.
     from: i32,
@@ -33,46 +33,46 @@ fn restore<const SIZE: i32>(world: &mut World) {
 /// The bucket knows of a later incarnation than the restored one.
 fn restore_outlived(world: &mut World) {
     world.create_restored(1);
-    world.bucket_says = Some(Filled::Outlived(7));
+    world.restore_response = Some(RestoreProgress::IncarnationTaken(7));
 }
 
-/// The bucket refuses the restore for good.
+/// The bucket rejects the restore permanently.
 fn restore_refused(world: &mut World) {
     world.create_restored(3);
     refuse(world);
 }
 
 fn refuse(world: &mut World) {
-    world.bucket_says = Some(Filled::Refused("a segment is damaged".into()));
+    world.restore_response = Some(RestoreProgress::Rejected("a segment is damaged".into()));
 }
 
 /// The store is backed up first, and then restored in place from the bucket.
-fn go_back(world: &mut World) {
+fn restore_in_place(world: &mut World) {
     world.back_up(|policy| policy.log_shipping = false);
     world.run();
-    world.go_back("back", |_| {});
+    world.restore_in_place("back", |_| {});
 }
 
 /// The log after the backup is in the bucket too, and log shipping continues during the restore.
-fn go_back_by_the_log(world: &mut World) {
+fn restore_in_place_from_log(world: &mut World) {
     world.back_up(|_| {});
     world.run();
-    world.go_back("back", |_| {});
+    world.restore_in_place("back", |_| {});
 }
 
-/// The bucket refuses the restore, so the store keeps serving.
-fn go_back_refused(world: &mut World) {
-    go_back(world);
+/// The bucket rejects the restore, so the store keeps serving.
+fn restore_in_place_rejected(world: &mut World) {
+    restore_in_place(world);
     refuse(world);
 }
 
 /// The end of the pod on the dead node is never confirmed, and the user accepts that.
-fn go_back_beside_dead_node(world: &mut World) {
+fn restore_in_place_with_dead_node(world: &mut World) {
     let lost = MemberId::new(1, 3);
     let node = world.pod_mut(lost).node.clone();
     world.kill_node(&node.expect("it runs somewhere"));
     world.edit(|cluster| cluster.spec.recovery.accept_unconfirmed = vec![lost]);
-    go_back(world);
+    restore_in_place(world);
 }
 
 /// Somebody has labelled the volumes of an earlier cluster of this name as retired.
@@ -92,7 +92,7 @@ fn lose_pods(world: &mut World) {
     for (number, pod) in world.objects.pods.values_mut().enumerate() {
         match number % 2 {
             0 => pod.phase = PodPhase::Ended,
-            _ => pod.life = Life::Deleting,
+            _ => pod.lifecycle = Lifecycle::Deleting,
         }
     }
 }
@@ -193,8 +193,8 @@ fn share_node_beside_full_one(world: &mut World) {
     world.full.push("n2".into());
 }
 
-/// The disks of a majority are gone for good, and the user lets the store continue with the remaining members.
-fn lose_majority(world: &mut World) {
+/// The disks of a majority are gone permanently, and the user lets the store continue with the remaining members.
+fn lose_quorum(world: &mut World) {
     for number in [2, 3, 4] {
         world.lose_volume(MemberId::new(1, number));
     }
@@ -202,7 +202,7 @@ fn lose_majority(world: &mut World) {
 }
 
 /// The end of the pods is never confirmed either, and the user accepts that.
-fn lose_majority_of_nodes(world: &mut World) {
+fn lose_quorum_of_nodes(world: &mut World) {
     for number in [2, 3] {
         let node = world.pod_mut(MemberId::new(1, number)).node.clone();
         world.kill_node(&node.expect("it runs somewhere"));
@@ -323,7 +323,7 @@ fn keep_volumes_no_longer(world: &mut World) {
     });
 }
 
-/// The story starts an hour before noon, and continues an hour after it.
+/// The case starts an hour before noon, and continues an hour after it.
 fn schedule_backup(world: &mut World) {
     world.schedule_backups("0 12 * * *");
     world.run();
@@ -336,7 +336,7 @@ fn back_up_by_hand(world: &mut World) {
 }
 
 /// Somebody has damaged the contents of the bucket.
-fn fail_drill(world: &mut World) {
+fn fail_restore_test(world: &mut World) {
     world.bucket.rot = Some("a part is torn".into());
     back_up_by_hand(world);
 }
@@ -344,7 +344,7 @@ fn fail_drill(world: &mut World) {
 fn lose_member_in_backup(world: &mut World) {
     back_up_by_hand(world);
     let member = world.until_under_way();
-    world.pod_mut(member).life = Life::Deleting;
+    world.pod_mut(member).lifecycle = Lifecycle::Deleting;
 }
 
 fn lose_operator_in_backup(world: &mut World) {
@@ -397,86 +397,86 @@ fn resize_and_back(world: &mut World) {
     for _ in 0..6 {
         world.turn();
         let seen = world.look().expect("there is a cluster");
-        world.pass(&seen, usize::MAX);
+        world.reconcile_once(&seen, usize::MAX);
     }
     resize::<3>(world);
 }
 
 #[rustfmt::skip]
-pub static STORIES: [Story; 70] = [
-    Story { name: "create 1", from: 0, happens: create::<1> },
-    Story { name: "create 3", from: 0, happens: create::<3> },
-    Story { name: "create 5", from: 0, happens: create::<5> },
-    Story { name: "restore 1", from: 0, happens: restore::<1> },
-    Story { name: "restore 3", from: 0, happens: restore::<3> },
-    Story { name: "restore what has lived on", from: 0, happens: restore_outlived },
-    Story { name: "restore refused", from: 0, happens: restore_refused },
-    Story { name: "restore beside a retired volume", from: 3, happens: restore_beside },
-    Story { name: "gone back in place", from: 3, happens: go_back },
-    Story { name: "gone back in place by the log", from: 3, happens: go_back_by_the_log },
-    Story { name: "going back in place refused", from: 3, happens: go_back_refused },
-    Story { name: "gone back in place beside a dead node", from: 3, happens: go_back_beside_dead_node },
-    Story { name: "scale 1 to 3", from: 1, happens: resize::<3> },
-    Story { name: "scale 3 to 5", from: 3, happens: resize::<5> },
-    Story { name: "scale 5 to 7", from: 5, happens: resize::<7> },
-    Story { name: "scale 1 to 5", from: 1, happens: resize::<5> },
-    Story { name: "scale 1 to 7", from: 1, happens: resize::<7> },
-    Story { name: "scale 3 to 7", from: 3, happens: resize::<7> },
-    Story { name: "scale 7 to 5", from: 7, happens: resize::<5> },
-    Story { name: "scale 7 to 3", from: 7, happens: resize::<3> },
-    Story { name: "scale 7 to 1", from: 7, happens: resize::<1> },
-    Story { name: "scale 5 to 1", from: 5, happens: resize::<1> },
-    Story { name: "scale 5 to 3", from: 5, happens: resize::<3> },
-    Story { name: "scale 3 to 1", from: 3, happens: resize::<1> },
-    Story { name: "scale out taken back", from: 3, happens: resize_and_back },
-    Story { name: "pods lost", from: 3, happens: lose_pods },
-    Story { name: "paused and gone on", from: 3, happens: pause_and_go_on },
-    Story { name: "deleted and created", from: 3, happens: delete_and_create },
-    Story { name: "status lost", from: 3, happens: lose_status },
-    Story { name: "status and pods lost", from: 3, happens: lose_status_and_pods },
-    Story { name: "hibernated", from: 3, happens: hibernate },
-    Story { name: "woken", from: 3, happens: hibernate_and_wake },
-    Story { name: "volume lost", from: 3, happens: lose_volume },
-    Story { name: "volume of the leader lost", from: 5, happens: lose_volume_of_leader },
-    Story { name: "node lost", from: 3, happens: lose_node },
-    Story { name: "voters moved apart", from: 3, happens: share_node },
-    Story { name: "voters not moved apart", from: 3, happens: share_node_beside_full_one },
-    Story { name: "leader fenced", from: 3, happens: fence },
-    Story { name: "volumes grown", from: 3, happens: grow },
-    Story { name: "node drained", from: 3, happens: drain },
-    Story { name: "majority lost of 3", from: 3, happens: lose_majority },
-    Story { name: "majority lost of 5", from: 5, happens: lose_majority },
-    Story { name: "majority of nodes lost", from: 3, happens: lose_majority_of_nodes },
-    Story { name: "image changed", from: 3, happens: change_image },
-    Story { name: "image put right", from: 3, happens: correct_image },
-    Story { name: "version changed", from: 3, happens: change_version },
-    Story { name: "older version put right", from: 3, happens: correct_older_version },
-    Story { name: "resources changed", from: 3, happens: change_resources },
-    Story { name: "resources and size changed", from: 3, happens: change_and_resize },
-    Story { name: "template given", from: 3, happens: give_template },
-    Story { name: "app image changed", from: 3, happens: change_app_image },
-    Story { name: "app image put right", from: 3, happens: correct_app_image },
-    Story { name: "image changed beside a broken app", from: 3, happens: change_image_beside_broken_app },
-    Story { name: "leader evicted beside a slow app", from: 3, happens: evict_leader_beside_slow_app },
-    Story { name: "template taken away", from: 3, happens: take_template },
-    Story { name: "authority replaced", from: 3, happens: rotate },
-    Story { name: "next authority signs", from: 3, happens: rotate_and_sign },
-    Story { name: "last authority goes", from: 3, happens: rotate_and_forget },
-    Story { name: "certificate of the user's taken", from: 3, happens: take_certificate },
-    Story { name: "certificate of the user's returned", from: 3, happens: take_certificate_and_return_it },
-    Story { name: "clients asked for certificates", from: 3, happens: ask_clients_for_certificates },
-    Story { name: "backup scheduled", from: 3, happens: schedule_backup },
-    Story { name: "backup by hand", from: 3, happens: back_up_by_hand },
-    Story { name: "drill failed", from: 3, happens: fail_drill },
-    Story { name: "member lost in a backup", from: 3, happens: lose_member_in_backup },
-    Story { name: "operator lost in a backup", from: 3, happens: lose_operator_in_backup },
-    Story { name: "destination put right", from: 3, happens: correct_destination },
-    Story { name: "backups kept no longer", from: 3, happens: keep_one_backup },
-    Story { name: "backed up no more", from: 3, happens: back_up_no_more },
-    Story { name: "volumes kept no longer", from: 5, happens: keep_volumes_no_longer },
+pub static CASES: [Case; 70] = [
+    Case { name: "create 1", from: 0, happens: create::<1> },
+    Case { name: "create 3", from: 0, happens: create::<3> },
+    Case { name: "create 5", from: 0, happens: create::<5> },
+    Case { name: "restore 1", from: 0, happens: restore::<1> },
+    Case { name: "restore 3", from: 0, happens: restore::<3> },
+    Case { name: "restore what has lived on", from: 0, happens: restore_outlived },
+    Case { name: "restore refused", from: 0, happens: restore_refused },
+    Case { name: "restore beside a retired volume", from: 3, happens: restore_beside },
+    Case { name: "gone back in place", from: 3, happens: restore_in_place },
+    Case { name: "gone back in place by the log", from: 3, happens: restore_in_place_from_log },
+    Case { name: "going back in place refused", from: 3, happens: restore_in_place_rejected },
+    Case { name: "gone back in place beside a dead node", from: 3, happens: restore_in_place_with_dead_node },
+    Case { name: "scale 1 to 3", from: 1, happens: resize::<3> },
+    Case { name: "scale 3 to 5", from: 3, happens: resize::<5> },
+    Case { name: "scale 5 to 7", from: 5, happens: resize::<7> },
+    Case { name: "scale 1 to 5", from: 1, happens: resize::<5> },
+    Case { name: "scale 1 to 7", from: 1, happens: resize::<7> },
+    Case { name: "scale 3 to 7", from: 3, happens: resize::<7> },
+    Case { name: "scale 7 to 5", from: 7, happens: resize::<5> },
+    Case { name: "scale 7 to 3", from: 7, happens: resize::<3> },
+    Case { name: "scale 7 to 1", from: 7, happens: resize::<1> },
+    Case { name: "scale 5 to 1", from: 5, happens: resize::<1> },
+    Case { name: "scale 5 to 3", from: 5, happens: resize::<3> },
+    Case { name: "scale 3 to 1", from: 3, happens: resize::<1> },
+    Case { name: "scale out taken back", from: 3, happens: resize_and_back },
+    Case { name: "pods lost", from: 3, happens: lose_pods },
+    Case { name: "paused and gone on", from: 3, happens: pause_and_go_on },
+    Case { name: "deleted and created", from: 3, happens: delete_and_create },
+    Case { name: "status lost", from: 3, happens: lose_status },
+    Case { name: "status and pods lost", from: 3, happens: lose_status_and_pods },
+    Case { name: "hibernated", from: 3, happens: hibernate },
+    Case { name: "woken", from: 3, happens: hibernate_and_wake },
+    Case { name: "volume lost", from: 3, happens: lose_volume },
+    Case { name: "volume of the leader lost", from: 5, happens: lose_volume_of_leader },
+    Case { name: "node lost", from: 3, happens: lose_node },
+    Case { name: "voters moved apart", from: 3, happens: share_node },
+    Case { name: "voters not moved apart", from: 3, happens: share_node_beside_full_one },
+    Case { name: "leader fenced", from: 3, happens: fence },
+    Case { name: "volumes grown", from: 3, happens: grow },
+    Case { name: "node drained", from: 3, happens: drain },
+    Case { name: "majority lost of 3", from: 3, happens: lose_quorum },
+    Case { name: "majority lost of 5", from: 5, happens: lose_quorum },
+    Case { name: "majority of nodes lost", from: 3, happens: lose_quorum_of_nodes },
+    Case { name: "image changed", from: 3, happens: change_image },
+    Case { name: "image put right", from: 3, happens: correct_image },
+    Case { name: "version changed", from: 3, happens: change_version },
+    Case { name: "older version put right", from: 3, happens: correct_older_version },
+    Case { name: "resources changed", from: 3, happens: change_resources },
+    Case { name: "resources and size changed", from: 3, happens: change_and_resize },
+    Case { name: "template given", from: 3, happens: give_template },
+    Case { name: "app image changed", from: 3, happens: change_app_image },
+    Case { name: "app image put right", from: 3, happens: correct_app_image },
+    Case { name: "image changed beside a broken app", from: 3, happens: change_image_beside_broken_app },
+    Case { name: "leader evicted beside a slow app", from: 3, happens: evict_leader_beside_slow_app },
+    Case { name: "template taken away", from: 3, happens: take_template },
+    Case { name: "authority replaced", from: 3, happens: rotate },
+    Case { name: "next authority signs", from: 3, happens: rotate_and_sign },
+    Case { name: "last authority goes", from: 3, happens: rotate_and_forget },
+    Case { name: "certificate of the user's taken", from: 3, happens: take_certificate },
+    Case { name: "certificate of the user's returned", from: 3, happens: take_certificate_and_return_it },
+    Case { name: "clients asked for certificates", from: 3, happens: ask_clients_for_certificates },
+    Case { name: "backup scheduled", from: 3, happens: schedule_backup },
+    Case { name: "backup by hand", from: 3, happens: back_up_by_hand },
+    Case { name: "drill failed", from: 3, happens: fail_restore_test },
+    Case { name: "member lost in a backup", from: 3, happens: lose_member_in_backup },
+    Case { name: "operator lost in a backup", from: 3, happens: lose_operator_in_backup },
+    Case { name: "destination put right", from: 3, happens: correct_destination },
+    Case { name: "backups kept no longer", from: 3, happens: keep_one_backup },
+    Case { name: "backed up no more", from: 3, happens: back_up_no_more },
+    Case { name: "volumes kept no longer", from: 5, happens: keep_volumes_no_longer },
 ];
 
-impl Story {
+impl Case {
     /// Returns the world right after the event.
     pub fn begin(&self) -> World {
         let mut world = World::new();
@@ -489,21 +489,21 @@ impl Story {
     }
 }
 
-/// Returns all stories, or the one that `ONLY` names.
-pub fn chosen() -> Vec<&'static Story> {
+/// Returns all cases, or the one that `ONLY` names.
+pub fn chosen() -> Vec<&'static Case> {
     let only = std::env::var("ONLY").ok();
-    let is_chosen = |story: &&Story| only.as_deref().is_none_or(|only| only == story.name);
-    STORIES.iter().filter(is_chosen).collect()
+    let is_chosen = |case: &&Case| only.as_deref().is_none_or(|only| only == case.name);
+    CASES.iter().filter(is_chosen).collect()
 }
 
-/// Runs a turn and a pass. Returns whether anything changed.
-pub fn turn_and_pass(world: &mut World, effects: &mut Effects) -> bool {
+/// Runs a turn and a reconcile. Returns whether anything changed.
+pub fn turn_and_reconcile(world: &mut World, effects: &mut Effects) -> bool {
     let (moved, before) = (world.turn(), effects.done);
-    let called = |seen: &View| world.is_called(seen) || effects.is_stalled();
-    let Some(seen) = world.look().filter(called) else {
+    let last_reconcile = |seen: &View| world.is_triggered(seen) || effects.is_stalled();
+    let Some(seen) = world.look().filter(last_reconcile) else {
         return moved;
     };
-    world.troubled_pass(seen, effects);
+    world.reconcile_with_faults(seen, effects);
     moved || effects.done > before || effects.is_stalled()
 }
 
@@ -511,18 +511,18 @@ pub fn turn_and_pass(world: &mut World, effects: &mut Effects) -> bool {
 /// member has been lost, and cancelled replacements count towards the hourly limit.
 pub fn outlast(world: &mut World) {
     for _ in 0..3 {
-        settle(world, &mut Effects::without_trouble());
+        settle(world, &mut Effects::without_faults());
         world.tick(3_700);
     }
-    settle(world, &mut Effects::without_trouble());
+    settle(world, &mut Effects::without_faults());
 }
 
-/// Far more passes than any story needs.
-pub const PASSES_MAX: usize = 300;
+/// Far more reconciles than any case needs.
+pub const RECONCILES_MAX: usize = 300;
 
 pub fn settle(world: &mut World, effects: &mut Effects) {
-    for _ in 0..PASSES_MAX {
-        if !turn_and_pass(world, effects) {
+    for _ in 0..RECONCILES_MAX {
+        if !turn_and_reconcile(world, effects) {
             return;
         }
     }

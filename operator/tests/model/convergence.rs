@@ -1,13 +1,12 @@
 //! Checks that every run ends in the same state as a run without faults, and then writes nothing.
 //!
-//! There are three kinds of trouble: an operator that is killed after every single effect of a story; random
-//! edits, crashes, evictions, lost volumes and dead nodes; and two operators at once, whose caches all lag
-//! independently.
+//! There are three kinds of fault: an operator that is killed after every single effect of a case; random edits,
+//! crashes, evictions, lost volumes and dead nodes; and two operators at once, whose caches all lag independently.
 //!
-//! The world fails a run that deletes a voter's volume, loses a quorum, takes a voter down while another one is
-//! down, changes voters while the disruption budget is open, or opens the budget during an operation. To repeat a
-//! failed seed and print what was done, run
-//! `SEED=n cargo test -p taskstore-operator --test model convergence -- --nocapture`; `SEEDS=n` tries more seeds.
+//! The world fails a run that deletes a voter's volume, loses a quorum, takes a voter down while another one is down,
+//! changes voters while the PDB is open, or opens the PDB during an operation. To repeat a failed seed and print what
+//! was done, run `SEED=n cargo test -p taskstore-operator --test model convergence -- --nocapture`; `SEEDS=n` tries
+//! more seeds.
 
 use crate::world::watches::{self, View};
 use crate::world::{self, World};
@@ -15,12 +14,12 @@ use crds::cluster::VolumePolicy;
 use crds::{MemberId, TaskStoreCluster};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::resources::{pod, revisions, sidecar, spec_hash};
-use operator::world::{Life, PodPhase, VolumeState};
+use operator::world::{Lifecycle, PodPhase, VolumeState};
 
 /// Makes the random choices of a run, from its seed.
-struct Dice(fastrand::Rng);
+struct Random(fastrand::Rng);
 
-impl Dice {
+impl Random {
     fn below(&mut self, bound: usize) -> usize {
         self.0.usize(..bound)
     }
@@ -36,18 +35,18 @@ fn started(size: i32) -> World {
     world
 }
 
-/// Runs the story, and kills the operator once, after `effects` effects of pass `pass`. Returns the final state,
+/// Runs the case, and kills the operator once, after `effects` effects of reconcile `pass`. Returns the final state,
 /// and whether the operator was killed.
-fn killed_at(story: fn(&mut World), pass: usize, effects: usize) -> (Vec<String>, bool) {
+fn killed_at(case: fn(&mut World), pass: usize, effects: usize) -> (Vec<String>, bool) {
     let mut world = started(3);
     world.run();
-    story(&mut world);
+    case(&mut world);
     let mut is_hit = false;
     for number in 0..60 {
         world.turn();
         let Some(seen) = world.look() else { continue };
         let max = if number == pass { effects } else { usize::MAX };
-        let done = world.pass(&seen, max);
+        let done = world.reconcile_once(&seen, max);
         is_hit |= number == pass && done.len() == effects;
         if number == pass {
             world.replace_operator();
@@ -60,12 +59,12 @@ fn killed_at(story: fn(&mut World), pass: usize, effects: usize) -> (Vec<String>
     (world.summary(), is_hit)
 }
 
-fn survives_every_kill(story: fn(&mut World)) {
-    let (expected, _) = killed_at(story, usize::MAX, 0);
+fn survives_every_kill(case: fn(&mut World)) {
+    let (expected, _) = killed_at(case, usize::MAX, 0);
     let mut kills = 0;
     for pass in 0..30 {
         for effects in 0..12 {
-            let (ended, is_hit) = killed_at(story, pass, effects);
+            let (ended, is_hit) = killed_at(case, pass, effects);
             assert_eq!(
                 ended, expected,
                 "killed after {effects} effects of pass {pass}"
@@ -128,8 +127,8 @@ fn a_replacement_of_a_leader_that_still_votes_killed_at_every_effect_ends_the_sa
     });
 }
 
-/// Kills the operator after every effect of a replacement, and then lets the lost member come back. It either
-/// keeps its place or has lost it for good. In both cases there are three voters with one volume each.
+/// Kills the operator after every effect of a replacement, and then lets the lost member come back. It either keeps its
+/// place or has lost it permanently. In both cases there are three voters with one volume each.
 #[test]
 fn a_member_that_returns_at_any_point_of_its_replacement_leaves_three_voters() {
     let mut kept = 0;
@@ -144,7 +143,7 @@ fn a_member_that_returns_at_any_point_of_its_replacement_leaves_three_voters() {
             for number in 0..=pass {
                 world.turn();
                 let seen = world.look().expect("there is a cluster");
-                world.pass(&seen, if number == pass { effects } else { usize::MAX });
+                world.reconcile_once(&seen, if number == pass { effects } else { usize::MAX });
             }
             world.replace_operator();
             world.revive_node("n2");
@@ -209,7 +208,7 @@ fn a_scale_out_in_the_middle_of_a_rollout_killed_at_every_effect_ends_the_same()
         for _ in 0..5 {
             world.turn();
             let seen = world.look().expect("there is a cluster");
-            world.pass(&seen, usize::MAX);
+            world.reconcile_once(&seen, usize::MAX);
         }
         world.edit(|cluster| cluster.spec.replicas = 5);
     });
@@ -246,7 +245,7 @@ fn a_founder_that_loses_its_volume_never_votes_on_a_new_one() {
             for number in 0..=pass {
                 world.turn();
                 let seen = world.look().expect("there is a cluster");
-                world.pass(&seen, if number == pass { effects } else { usize::MAX });
+                world.reconcile_once(&seen, if number == pass { effects } else { usize::MAX });
             }
             world.replace_operator();
             world.lose_volume(founder);
@@ -266,7 +265,7 @@ fn a_founder_that_loses_its_volume_never_votes_on_a_new_one() {
     assert!(lost > 10, "it was lost when it counted: {lost}");
 }
 
-fn trouble(world: &mut World, dice: &mut Dice) {
+fn random_fault(world: &mut World, random: &mut Random) {
     let members: Vec<MemberId> = world.objects.pods.values().map(|pod| pod.member).collect();
     let voters: Vec<MemberId> = world
         .raft
@@ -274,33 +273,33 @@ fn trouble(world: &mut World, dice: &mut Dice) {
         .iter()
         .flat_map(|config| config.voters.clone())
         .collect();
-    let pick = |dice: &mut Dice, from: &[MemberId]| {
-        (!from.is_empty()).then(|| from[dice.below(from.len())])
+    let pick = |random: &mut Random, from: &[MemberId]| {
+        (!from.is_empty()).then(|| from[random.below(from.len())])
     };
-    match dice.below(18) {
+    match random.below(18) {
         0 => {
-            let size = [1, 3, 5, 7][dice.below(4)];
+            let size = [1, 3, 5, 7][random.below(4)];
             if world.cluster.is_some() {
                 world.edit(|cluster| cluster.spec.replicas = size);
             }
         }
         1 => {
-            if let Some(member) = pick(dice, &members) {
-                world.pod_mut(member).life = Life::Deleting;
+            if let Some(member) = pick(random, &members) {
+                world.pod_mut(member).lifecycle = Lifecycle::Deleting;
             }
         }
         2 => {
-            if let Some(member) = pick(dice, &members) {
+            if let Some(member) = pick(random, &members) {
                 world.pod_mut(member).phase = PodPhase::Ended;
             }
         }
         3 | 4 => {
-            if let Some(member) = pick(dice, &members) {
+            if let Some(member) = pick(random, &members) {
                 evict_fairly(world, member);
             }
         }
         5 => {
-            if let Some(member) = pick(dice, &members) {
+            if let Some(member) = pick(random, &members) {
                 world.raft.slow.insert(member);
             }
         }
@@ -308,20 +307,20 @@ fn trouble(world: &mut World, dice: &mut Dice) {
         7 => world.tick(7),
         8 => world.tick(61),
         9 | 10 => {
-            if let Some(member) = pick(dice, &voters) {
+            if let Some(member) = pick(random, &voters) {
                 lose_fairly(world, member);
             }
         }
         11 => {
             if world.dead.is_empty() {
-                kill_fairly(world, world::NODES[dice.below(world::NODES.len())].0);
+                kill_fairly(world, world::NODES[random.below(world::NODES.len())].0);
             } else {
                 let node = world.dead[0].clone();
                 world.revive_node(&node);
             }
         }
         12 => {
-            let wanted = match dice.below(4) {
+            let wanted = match random.below(4) {
                 0 => None,
                 3 => Some("bad:1".into()),
                 version => image(version),
@@ -332,18 +331,18 @@ fn trouble(world: &mut World, dice: &mut Dice) {
         }
         13 => {
             // The last value is more than any node has.
-            let cpus = ["100m", "1", "1000"][dice.below(3)];
+            let cpus = ["100m", "1", "1000"][random.below(3)];
             if world.cluster.is_some() {
                 world.edit(|cluster| set_cpu(cluster, cpus));
             }
         }
-        14 => lose_majority(world, dice),
+        14 => lose_quorum(world, random),
         15 => acknowledge(world),
         16 => {
             // Apps whose image is missing or that keep crashing, changes that need new pods, and no app at all.
-            let image = ["app:1", "app:2", "bad:1", "crashing:1"][dice.below(4)];
-            let command = ["work", "more"][dice.below(2)];
-            match dice.below(4) {
+            let image = ["app:1", "app:2", "bad:1", "crashing:1"][random.below(4)];
+            let command = ["work", "more"][random.below(2)];
+            match random.below(4) {
                 _ if world.cluster.is_none() => {}
                 0 => world.edit(|cluster| cluster.spec.template = None),
                 _ => world.set_template(image, command),
@@ -356,7 +355,7 @@ fn trouble(world: &mut World, dice: &mut Dice) {
 }
 
 /// Deletes the volumes of a random majority of the voters.
-fn lose_majority(world: &mut World, dice: &mut Dice) {
+fn lose_quorum(world: &mut World, random: &mut Random) {
     if !all_are_up(world) {
         return;
     }
@@ -364,7 +363,7 @@ fn lose_majority(world: &mut World, dice: &mut Dice) {
     let mut voters: Vec<MemberId> = config.voters.iter().copied().collect();
     let lost = voters.len() / 2 + 1;
     for _ in 0..lost {
-        let member = voters.swap_remove(dice.below(voters.len()));
+        let member = voters.swap_remove(random.below(voters.len()));
         world.lose_volume(member);
     }
 }
@@ -413,8 +412,8 @@ fn kill_fairly(world: &mut World, node: &str) {
     }
 }
 
-/// Evicts a member, but only while all voters are up: the world's checks on evictions assume that. A single
-/// replica has no disruption budget.
+/// Evicts a member, but only while all voters are up: the world's checks on evictions assume that. A single replica has
+/// no PDB.
 fn evict_fairly(world: &mut World, member: MemberId) {
     if all_are_up(world) {
         world.evict(member);
@@ -426,7 +425,9 @@ fn all_are_up(world: &World) -> bool {
         config.voters.len() > 1
             && config.voters.iter().all(|voter| {
                 world.objects.pod_of(*voter).is_some_and(|pod| {
-                    pod.life == Life::Present && pod.phase == PodPhase::Running && pod.ready
+                    pod.lifecycle == Lifecycle::Present
+                        && pod.phase == PodPhase::Running
+                        && pod.ready
                 }) && world.serves(*voter)
             })
     })
@@ -452,13 +453,13 @@ struct Watch {
 
 impl Caches {
     /// Returns what the operator sees when the world is at the last of `views`.
-    fn look(&mut self, views: &[View], dice: &mut Dice) -> View {
+    fn look(&mut self, views: &[View], random: &mut Random) -> View {
         let newest = views.len() - 1;
         for watch in &mut self.kinds {
             watch.is_stalled = if watch.is_stalled {
-                !dice.one_in(8)
+                !random.one_in(8)
             } else {
-                dice.one_in(16)
+                random.one_in(16)
             };
             if !watch.is_stalled {
                 watch.seen = newest;
@@ -470,7 +471,7 @@ impl Caches {
 
 /// Runs one seed. Returns how many replacements began, and how many incarnations there were.
 fn random_run(seed: u64) -> (usize, usize) {
-    let mut dice = Dice(fastrand::Rng::with_seed(seed));
+    let mut random = Random(fastrand::Rng::with_seed(seed));
     let mut world = started(3);
     world.edit(|cluster| {
         cluster.spec.replacement.after = "10s".into();
@@ -481,28 +482,28 @@ fn random_run(seed: u64) -> (usize, usize) {
     let mut earlier = None;
     let is_alone = std::env::var_os("SEED").is_some();
     for _ in 0..120 {
-        if dice.one_in(6) {
-            trouble(&mut world, &mut dice);
+        if random.one_in(6) {
+            random_fault(&mut world, &mut random);
         }
-        if !dice.one_in(4) {
+        if !random.one_in(4) {
             world.turn();
         }
         let Some(now) = world.look() else { continue };
         views.push(now);
-        let operator = usize::from(dice.one_in(4));
-        let mut seen = operators[operator].look(&views, &mut dice);
-        if dice.one_in(8) {
+        let operator = usize::from(random.one_in(4));
+        let mut seen = operators[operator].look(&views, &mut random);
+        if random.one_in(8) {
             // The operator acts on an old view, because it took long to decide.
             seen = earlier.clone().unwrap_or(seen);
         } else {
             earlier = Some(seen.clone());
         }
-        let effects_max = if dice.one_in(5) {
-            dice.below(4)
+        let effects_max = if random.one_in(5) {
+            random.below(4)
         } else {
             usize::MAX
         };
-        let done = world.pass(&seen, effects_max);
+        let done = world.reconcile_once(&seen, effects_max);
         if is_alone {
             println!(
                 "operator {operator}: {done:?}; raft {:?}",
@@ -511,8 +512,8 @@ fn random_run(seed: u64) -> (usize, usize) {
         }
     }
     world.raft.slow.clear();
-    if dice.one_in(2) {
-        // In the other half of the runs, the dead nodes stay dead for good.
+    if random.one_in(2) {
+        // In the other half of the runs, the dead nodes stay dead permanently.
         for node in world.dead.clone() {
             world.revive_node(&node);
         }
@@ -551,7 +552,7 @@ fn random_run(seed: u64) -> (usize, usize) {
         config.learners.is_empty() && config.joint.is_empty(),
         "seed {seed}: {config:?} {words}"
     );
-    let present = |pod: &&operator::world::Pod| pod.life == Life::Present;
+    let present = |pod: &&operator::world::Pod| pod.lifecycle == Lifecycle::Present;
     assert_eq!(
         world.objects.pods.values().filter(present).count(),
         wanted,
@@ -580,7 +581,7 @@ fn random_run(seed: u64) -> (usize, usize) {
     }
     let before = seen.0.metadata.resource_version.clone();
     assert_eq!(
-        world.pass(&seen, usize::MAX),
+        world.reconcile_once(&seen, usize::MAX),
         Vec::<String>::new(),
         "seed {seed}: at rest"
     );

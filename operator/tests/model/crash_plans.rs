@@ -7,68 +7,74 @@
 
 use std::collections::BTreeSet;
 
-use operator::world::Life;
+use operator::world::Lifecycle;
 
-use crate::cases::{PASSES_MAX, STORIES, Story, chosen, outlast, settle, turn_and_pass};
-use crate::world::faults::{Effects, TROUBLES, Trouble};
+use crate::cases::{CASES, Case, RECONCILES_MAX, chosen, outlast, settle, turn_and_reconcile};
+use crate::world::faults::{Effects, FAULTS, Fault};
 use crate::world::{World, runs};
 
-/// How many passes an outdated API server is behind.
-const PASSES_BEHIND: usize = 5;
+/// How many reconciles an outdated API server is behind.
+const RECONCILES_BEHIND: usize = 5;
 
-/// The course of a story without any trouble.
-struct Told {
-    /// The world before each pass, and the number of effects until then.
-    passes: Vec<(usize, World)>,
+/// The course of a case without any fault.
+struct Baseline {
+    /// The world before each reconcile, and the number of effects until then.
+    reconciles: Vec<(usize, World)>,
     effects: usize,
     ends: World,
 }
 
-impl Told {
-    fn of(story: &Story) -> Told {
-        let mut ends = story.begin();
-        let mut effects = Effects::without_trouble();
-        let mut passes = Vec::new();
+impl Baseline {
+    fn of(case: &Case) -> Baseline {
+        let mut ends = case.begin();
+        let mut effects = Effects::without_faults();
+        let mut reconciles = Vec::new();
         loop {
-            passes.push((effects.done, ends.clone()));
-            if !turn_and_pass(&mut ends, &mut effects) {
+            reconciles.push((effects.done, ends.clone()));
+            if !turn_and_reconcile(&mut ends, &mut effects) {
                 break;
             }
-            assert!(passes.len() < PASSES_MAX, "{} never settles", story.name);
+            assert!(
+                reconciles.len() < RECONCILES_MAX,
+                "{} never settles",
+                case.name
+            );
         }
         outlast(&mut ends);
-        Told {
-            passes,
+        Baseline {
+            reconciles,
             effects: effects.done,
             ends,
         }
     }
 
-    /// Repeats the story from the pass that contains this effect, and causes the trouble there.
-    fn with(&self, at: usize, trouble: Trouble) {
+    /// Repeats the case from the reconcile that contains this effect, and causes the fault there.
+    fn with(&self, at: usize, fault: Fault) {
         let ends = &self.ends;
         let size = ends.cluster.as_ref().expect("a cluster").spec.replicas;
-        let pass = self.passes.partition_point(|(done, _)| *done <= at) - 1;
-        let (done, mut world) = self.passes[pass].clone();
-        let mut effects = Effects::with(trouble, at);
+        let pass = self.reconciles.partition_point(|(done, _)| *done <= at) - 1;
+        let (done, mut world) = self.reconciles[pass].clone();
+        let mut effects = Effects::with(fault, at);
         effects.done = done;
-        effects.earlier = self.passes[pass.saturating_sub(PASSES_BEHIND)].1.look();
+        effects.earlier = self.reconciles[pass.saturating_sub(RECONCILES_BEHIND)]
+            .1
+            .look();
         settle(&mut world, &mut effects);
         assert_eq!(effects.at, None, "the trouble has come");
-        match trouble {
-            Trouble::Paused | Trouble::OvertakenByPause => {
+        match fault {
+            Fault::Paused | Fault::OvertakenByPause => {
                 world.edit(|cluster| cluster.spec.paused = false);
             }
-            Trouble::Resized | Trouble::OvertakenMidway(_) => {
+            Fault::Resized | Fault::OvertakenMidway(_) => {
                 world.edit(|cluster| cluster.spec.replicas = size);
             }
             _ => {}
         }
         outlast(&mut world);
         // Members that came and went have used up their numbers, so only the shapes can be compared.
-        let (ended, expected) = match trouble {
-            Trouble::Recreated if waits_for_user(&world) => return,
-            Trouble::Resized | Trouble::OvertakenMidway(_) | Trouble::Recreated => {
+        let (ended, expected) = match fault {
+            Fault::Recreated if waits_for_user(&world) => return,
+            Fault::Resized | Fault::OvertakenMidway(_) | Fault::Recreated => {
                 (world.shape(), ends.shape())
             }
             _ => (world.summary(), ends.summary()),
@@ -78,16 +84,16 @@ impl Told {
         let before = world.look();
         for _ in 0..3 {
             world.tick(600);
-            let mut effects = Effects::without_trouble();
-            turn_and_pass(&mut world, &mut effects);
+            let mut effects = Effects::without_faults();
+            turn_and_reconcile(&mut world, &mut effects);
             assert_eq!(effects.done, 0, "it writes at rest");
         }
         assert_eq!(world.look(), before, "the world is at rest");
     }
 }
 
-/// Whether the cluster waits for its user: to say which volumes belong to it, that a node is gone for good, or
-/// that unfinished data may be deleted. The operator must never advise deleting volumes that hold a store.
+/// Whether the cluster waits for its user: to say which volumes belong to it, that a node is gone permanently, or that
+/// unfinished data may be deleted. The operator must never advise deleting volumes that hold a store.
 fn waits_for_user(world: &World) -> bool {
     let waits = world.waits();
     let holds_store = world.disks.values().any(|disk| disk.known.is_some());
@@ -101,7 +107,7 @@ fn waits_for_user(world: &World) -> bool {
 /// Returns the distinct images and templates of the pods: one of each, once a change has reached all pods.
 fn templates(world: &World) -> BTreeSet<(String, String, String)> {
     let pods = world.objects.pods.values();
-    let present = pods.filter(|pod| pod.life == Life::Present);
+    let present = pods.filter(|pod| pod.lifecycle == Lifecycle::Present);
     present
         .map(|pod| {
             let app = pod.app.as_ref().map(|app| &app.images);
@@ -113,37 +119,34 @@ fn templates(world: &World) -> BTreeSet<(String, String, String)> {
 
 #[test]
 fn every_scenario_survives_every_fault_at_every_effect() {
-    let stories = chosen();
-    let told: Vec<Told> = stories.iter().map(|story| Told::of(story)).collect();
-    let possible: Vec<(usize, usize, Trouble)> = told
+    let cases = chosen();
+    let told: Vec<Baseline> = cases.iter().map(|case| Baseline::of(case)).collect();
+    let possible: Vec<(usize, usize, Fault)> = told
         .iter()
         .enumerate()
-        .flat_map(|(story, told)| {
-            (0..told.effects).flat_map(move |at| TROUBLES.map(|trouble| (story, at, trouble)))
+        .flat_map(|(case, told)| {
+            (0..told.effects).flat_map(move |at| FAULTS.map(|fault| (case, at, fault)))
         })
         .collect();
     let mut rng = fastrand::Rng::with_seed(trials::seed("--test model crash_plans"));
-    let one_in = if stories.len() < STORIES.len() { 1 } else { 12 };
+    let one_in = if cases.len() < CASES.len() { 1 } else { 12 };
     let plans = trials::some(&mut rng, possible.len(), one_in);
     let plans: Vec<_> = plans.map(|at| possible[at]).collect();
-    let failed = runs::failed(&plans, |(story, at, trouble)| {
-        told[*story].with(*at, *trouble);
+    let failed = runs::failed(&plans, |(case, at, fault)| {
+        told[*case].with(*at, *fault);
     });
     let effects: usize = told.iter().map(|told| told.effects).sum();
     let run = plans.len();
     runs::report(&format!(
         "crash plans: scenarios={} effects={effects} run={run} possible={} failed={}",
-        stories.len(),
+        cases.len(),
         possible.len(),
         failed.len(),
     ));
-    let name = |(story, at, trouble): &&(usize, usize, Trouble)| {
-        format!("{}: {trouble:?} at effect {at}", stories[*story].name)
+    let name = |(case, at, fault): &&(usize, usize, Fault)| {
+        format!("{}: {fault:?} at effect {at}", cases[*case].name)
     };
     let failed: Vec<String> = failed.iter().map(name).collect();
     assert!(failed.is_empty(), "{failed:#?}");
-    assert!(
-        stories.len() < STORIES.len() || run >= 2_000,
-        "only {run} runs"
-    );
+    assert!(cases.len() < CASES.len() || run >= 2_000, "only {run} runs");
 }

@@ -5,7 +5,7 @@ use crate::world::{NODES, World, m, runs};
 use crds::MemberId;
 use crds::cluster::{OnDrain, VolumePolicy};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use operator::world::Life;
+use operator::world::Lifecycle;
 
 const DRAIN_STEPS_MAX: usize = 120;
 
@@ -48,12 +48,12 @@ const CHANGES: [Change; 6] = [
     Change { name: "replacement", from: 3, to: 3, begins: lose_volume },
 ];
 
-/// Runs a turn and a pass. Returns whether anything changed.
+/// Runs a turn and a reconcile. Returns whether anything changed.
 fn step(world: &mut World) -> bool {
     let before = world.look();
     world.turn();
     let seen = world.look().expect("there is a cluster");
-    world.pass(&seen, usize::MAX);
+    world.reconcile_once(&seen, usize::MAX);
     world.look() != before
 }
 
@@ -68,8 +68,8 @@ fn drain(world: &mut World, node: &str) {
         if left.is_empty() {
             break;
         }
-        for (member, life) in left {
-            if life == Life::Present {
+        for (member, lifecycle) in left {
+            if lifecycle == Lifecycle::Present {
                 world.evict(member);
             }
         }
@@ -88,13 +88,13 @@ fn drain(world: &mut World, node: &str) {
     world.cordoned.retain(|known| known != node);
 }
 
-fn there(world: &World, node: &str) -> Vec<(MemberId, Life)> {
+fn there(world: &World, node: &str) -> Vec<(MemberId, Lifecycle)> {
     let pods = world.objects.pods.values();
     let there = pods.filter(|pod| pod.node.as_deref() == Some(node));
-    there.map(|pod| (pod.member, pod.life)).collect()
+    there.map(|pod| (pod.member, pod.lifecycle)).collect()
 }
 
-fn drained_after(change: &Change, passes: usize, on_drain: OnDrain) {
+fn drained_after(change: &Change, reconciles: usize, on_drain: OnDrain) {
     let mut world = World::new();
     world.create(change.from, VolumePolicy::Retain, VolumePolicy::Retain);
     world.edit(|cluster| {
@@ -103,7 +103,7 @@ fn drained_after(change: &Change, passes: usize, on_drain: OnDrain) {
     });
     world.run();
     (change.begins)(&mut world);
-    for _ in 0..passes {
+    for _ in 0..reconciles {
         step(&mut world);
     }
     for (node, _) in NODES {
@@ -130,11 +130,11 @@ fn every_node_is_drained_in_the_middle_of_every_change() {
         let policies = [OnDrain::Wait, OnDrain::Replace];
         (0..24)
             .step_by(4)
-            .flat_map(move |passes| policies.map(|policy| (change, passes, policy)))
+            .flat_map(move |reconciles| policies.map(|policy| (change, reconciles, policy)))
     });
     let moments: Vec<(&Change, usize, OnDrain)> = moments.collect();
-    let failed = runs::failed(&moments, |(change, passes, policy)| {
-        drained_after(change, *passes, *policy);
+    let failed = runs::failed(&moments, |(change, reconciles, policy)| {
+        drained_after(change, *reconciles, *policy);
     });
     runs::report(&format!(
         "drains: run={} failed={}",
@@ -143,15 +143,15 @@ fn every_node_is_drained_in_the_middle_of_every_change() {
     ));
     let failed = failed
         .iter()
-        .map(|(change, passes, policy)| (change.name, passes, policy));
+        .map(|(change, reconciles, policy)| (change.name, reconciles, policy));
     let failed: Vec<_> = failed.collect();
     assert!(failed.is_empty(), "{failed:?}");
 }
 
-/// The new member's pod was deleted against the disruption budget, and its volume is tied to the cordoned node.
+/// The new member's pod was deleted against the PDB, and its volume is tied to the cordoned node.
 #[test]
 fn a_new_member_pinned_to_a_cordoned_node_is_replaced() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     resize::<5>(&mut world);
     let node = loop {
         step(&mut world);
@@ -161,7 +161,7 @@ fn a_new_member_pinned_to_a_cordoned_node_is_replaced() {
         }
     };
     world.cordoned.push(node);
-    world.pod_mut(m(4)).life = Life::Deleting;
+    world.pod_mut(m(4)).lifecycle = Lifecycle::Deleting;
     for _ in 0..4 {
         world.run();
         world.tick(700);
@@ -175,7 +175,7 @@ fn a_new_member_pinned_to_a_cordoned_node_is_replaced() {
 #[test]
 fn leadership_leaves_a_cordoned_node_and_does_not_flap() {
     for (closed, leads) in [(&[1][..], 2), (&[1, 2], 3), (&[2, 3], 1), (&[1, 2, 3], 1)] {
-        let mut world = World::at_rest(3);
+        let mut world = World::settled_with(3);
         assert_eq!(world.raft.leader, Some(m(1)));
         for member in closed {
             let node = world.pod_mut(m(*member)).node.clone();
@@ -189,10 +189,10 @@ fn leadership_leaves_a_cordoned_node_and_does_not_flap() {
 /// The end of the member's pod is never confirmed, and the pod may come back with its node.
 #[test]
 fn a_removed_member_on_a_dead_node_loses_its_certificate() {
-    let mut world = World::at_rest(5);
+    let mut world = World::settled_with(5);
     let node = world.objects.pod_of(m(3)).and_then(|pod| pod.node.clone());
     world.kill_node(&node.expect("it runs on a node"));
-    world.pod_mut(m(3)).life = Life::Deleting;
+    world.pod_mut(m(3)).lifecycle = Lifecycle::Deleting;
     world.run();
     assert!(world.trust.is_issued(m(3)));
     world.edit(|cluster| cluster.spec.replicas = 3);

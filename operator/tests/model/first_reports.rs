@@ -13,17 +13,17 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use operator::authorities::Authorities;
 use operator::certificates::authority;
 use operator::context::Context;
-use operator::first_reports::listens_first;
+use operator::first_reports::must_wait;
 use operator::observe::{Cache, Caches, observe};
 use operator::reconcile::reconcile;
 use operator::resources::{pod, secret};
-use operator::world::{Credentials, Start, key};
+use operator::world::{Credentials, StartMode, key};
 use serde_json::{Value, json, to_value};
 
 use crate::world::{self, World, m};
 
 /// A loopback address where nothing listens on a member's port.
-const NOBODY: &str = "127.74.9.9";
+const UNREACHABLE: &str = "127.74.9.9";
 
 #[derive(Clone, Default)]
 struct Server {
@@ -60,14 +60,14 @@ fn running(cluster: &TaskStoreCluster, cluster_id: &str, member: MemberId) -> Po
         volume: "volume",
         volume_uid: "uid",
         restore: None,
-        place: Default::default(),
+        placement: Default::default(),
     };
-    let mut pod = pod::build(cluster, &identity, "taskstore:1", Start::Serve, true);
+    let mut pod = pod::build(cluster, &identity, "taskstore:1", StartMode::Serve, true);
     pod.metadata.uid = Some(member.to_string());
     pod.metadata.resource_version = Some("1".into());
     pod.status = Some(PodStatus {
         phase: Some("Running".into()),
-        pod_ip: Some(NOBODY.into()),
+        pod_ip: Some(UNREACHABLE.into()),
         ..PodStatus::default()
     });
     pod
@@ -114,17 +114,17 @@ async fn begun(cluster: &TaskStoreCluster, has_authority: bool) -> (Server, Arc<
 
 #[tokio::test]
 async fn a_new_leader_writes_nothing_before_trying_each_member() {
-    let cluster = Arc::new(World::at_rest(3).cluster.unwrap());
+    let cluster = Arc::new(World::settled_with(3).cluster.unwrap());
     let (server, context, caches) = begun(&cluster, true).await;
-    let pass = async || {
+    let reconcile_once = async || {
         let done = reconcile(cluster.clone(), context.clone(), caches.clone()).await;
         (done.is_ok(), server.writes.lock().unwrap().clone())
     };
-    assert_eq!(pass().await, (true, Vec::new()));
+    assert_eq!(reconcile_once().await, (true, Vec::new()));
     while context.members.is_opening(&key(&cluster)) {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    let (_, writes) = pass().await;
+    let (_, writes) = reconcile_once().await;
     assert_ne!(writes, [""; 0], "nobody was reached, and that is news");
 }
 
@@ -132,7 +132,7 @@ async fn a_new_leader_writes_nothing_before_trying_each_member() {
 /// have reported.
 #[tokio::test]
 async fn reports_that_arrive_after_the_snapshot_are_awaited() {
-    let cluster = Arc::new(World::at_rest(3).cluster.unwrap());
+    let cluster = Arc::new(World::settled_with(3).cluster.unwrap());
     let (_, context, caches) = begun(&cluster, true).await;
     let key = key(&cluster);
     let first = reconcile(cluster.clone(), context.clone(), caches.clone()).await;
@@ -151,14 +151,14 @@ async fn reports_that_arrive_after_the_snapshot_are_awaited() {
     }
     for was_opening in [true, false] {
         let scope = operator::apply::Scope::new(&context, &cluster, &observed);
-        let waits = listens_first(&scope, was_opening).await;
+        let waits = must_wait(&scope, was_opening).await;
         assert_eq!(waits, was_opening);
     }
 }
 
 #[tokio::test]
 async fn a_terminating_cluster_gets_no_certificate_for_streams() {
-    let mut cluster = World::at_rest(3).cluster.unwrap();
+    let mut cluster = World::settled_with(3).cluster.unwrap();
     cluster.metadata.deletion_timestamp = Some(Time(jiff::Timestamp::now()));
     let (server, context, caches) = begun(&cluster, false).await;
     let _ = reconcile(Arc::new(cluster), context, caches).await;

@@ -23,7 +23,7 @@ fn voters(world: &World) -> Vec<MemberId> {
     config.voters.iter().copied().collect()
 }
 
-/// Checks that three members serve under a new identity, and that the named claims are there.
+/// Checks that three members serve under a new identity, and that the named PVCs are there.
 fn has_begun(world: &World, claims: &[String]) {
     let identity = identity(world).expect("it has begun");
     assert_eq!(identity.cluster_id, world.uid());
@@ -45,7 +45,7 @@ fn has_begun(world: &World, claims: &[String]) {
 
 #[test]
 fn recovery_uses_the_pvc_with_the_most_recent_log() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     let claims = world.come_back(false);
     for disk in world.disks.values_mut() {
         disk.held -= u64::from(disk.member != Some(m(2)));
@@ -63,7 +63,7 @@ fn recovery_uses_the_pvc_with_the_most_recent_log() {
 
 #[test]
 fn status_suggests_from_claims_for_pvcs_restored_by_a_backup_tool() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     let claims = world.come_back(true);
     create(&mut world, &[]);
     world.run();
@@ -79,7 +79,7 @@ fn status_suggests_from_claims_for_pvcs_restored_by_a_backup_tool() {
 /// Without a quorum nobody can adopt the store. The user can go on with what is left.
 #[test]
 fn recovery_works_from_a_single_remaining_volume() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.delete_cluster();
     world.run();
     world.lose_volume(m(1));
@@ -96,7 +96,7 @@ fn recovery_works_from_a_single_remaining_volume() {
 
 #[test]
 fn status_reports_a_listed_pvc_that_was_not_used() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.edit(|cluster| cluster.spec.recovery.from_claims = vec!["late".into()]);
     world.run();
     let status = world.cluster.clone().and_then(|known| known.status);
@@ -106,10 +106,10 @@ fn status_reports_a_listed_pvc_that_was_not_used() {
     assert!(progress.message.contains(words), "{}", progress.message);
 }
 
-/// A GitOps tool applies the spec again. The store has gone on, and the claims hold less than its volumes.
+/// A GitOps tool applies the spec again. The store has gone on, and the PVCs hold less than its volumes.
 #[test]
 fn a_cluster_recreated_with_the_same_from_claims_adopts_its_store() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     let claims = world.come_back(false);
     create(&mut world, &claims);
     world.run();
@@ -131,7 +131,7 @@ fn a_cluster_recreated_with_the_same_from_claims_adopts_its_store() {
 
 #[test]
 fn an_unusable_pvc_blocks_recovery_until_the_user_removes_it() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     let claims = world.come_back(false);
     let volume = world.unlabelled["demo-1-2"].uid.clone();
     let disk = world.disks.get_mut(&volume).expect("it is there");
@@ -150,7 +150,7 @@ fn an_unusable_pvc_blocks_recovery_until_the_user_removes_it() {
 
 #[test]
 fn recovery_waits_while_the_store_is_ambiguous() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     let claims = world.come_back(true);
     create(&mut world, &claims[..2]);
     world.run();

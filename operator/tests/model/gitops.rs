@@ -52,14 +52,14 @@ fn of_cluster(world: &World) -> Health {
 
 #[test]
 fn a_cluster_is_healthy_once_it_matches_its_spec() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     assert_eq!(of_cluster(&world), Health::Current);
 
     world.edit(|cluster| cluster.spec.replicas = 5);
     assert_eq!(of_cluster(&world), Health::InProgress, "nobody has seen it");
     world.turn();
     let seen = world.look().expect("there is a cluster");
-    world.pass(&seen, usize::MAX);
+    world.reconcile_once(&seen, usize::MAX);
     assert_eq!(of_cluster(&world), Health::InProgress, "it scales out");
     world.run();
     assert_eq!(of_cluster(&world), Health::Current);
@@ -77,13 +77,13 @@ fn a_cluster_is_healthy_once_it_matches_its_spec() {
 /// A user may pause a cluster to repair it by hand, or before it first starts.
 #[test]
 fn a_paused_cluster_is_healthy_whatever_state_it_is_in() {
-    let mut broken = World::at_rest(3);
+    let mut broken = World::settled_with(3);
     for number in 1..=3 {
         broken.pod_mut(MemberId::new(1, number)).phase = PodPhase::Ended;
     }
     let mut unborn = World::new();
     unborn.create(3, Default::default(), Default::default());
-    for mut world in [World::at_rest(3), broken, unborn] {
+    for mut world in [World::settled_with(3), broken, unborn] {
         world.edit(|cluster| cluster.spec.paused = true);
         assert_eq!(of_cluster(&world), Health::InProgress);
         world.run();
@@ -93,7 +93,7 @@ fn a_paused_cluster_is_healthy_whatever_state_it_is_in() {
 
 #[test]
 fn a_backup_is_healthy_once_it_can_be_restored() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.back_up(|policy| policy.log_shipping = false);
     world.create_backup("one");
     let of = |world: &World| {
@@ -102,12 +102,12 @@ fn a_backup_is_healthy_once_it_can_be_restored() {
     };
     world.until_under_way();
     let seen = world.look().expect("there is a cluster");
-    world.pass(&seen, usize::MAX);
+    world.reconcile_once(&seen, usize::MAX);
     assert_eq!(of(&world), (BackupPhase::Running, Health::InProgress));
     world.run();
     assert_eq!(of(&world), (BackupPhase::Completed, Health::Current));
 
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.bucket.lacks = Some("write".into());
     world.back_up(|policy| policy.log_shipping = false);
     world.create_backup("one");

@@ -5,22 +5,22 @@ use crds::MemberId;
 use crds::cluster::VolumePolicy;
 use crds::restore::RestorePhase;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use operator::world::{InPlace, VolumeState};
+use operator::world::{InPlaceRestore, VolumeState};
 
-/// More passes than a restore takes.
-const PASSES: usize = 45;
+/// More reconciles than a restore takes.
+const RECONCILES: usize = 45;
 
-fn going_back(passes: usize) -> World {
+fn restoring_in_place(reconciles: usize) -> World {
     let mut world = World::new();
     world.create(3, VolumePolicy::Retain, VolumePolicy::Delete);
     world.run();
     world.back_up(|policy| policy.log_shipping = false);
     world.run();
-    world.go_back("noon", |_| {});
-    for _ in 0..passes {
+    world.restore_in_place("noon", |_| {});
+    for _ in 0..reconciles {
         world.turn();
         let seen = world.look().expect("there is a cluster");
-        world.pass(&seen, usize::MAX);
+        world.reconcile_once(&seen, usize::MAX);
     }
     world
 }
@@ -53,21 +53,21 @@ fn is_whole(world: &World, at: &str) {
     assert_eq!(status.and_then(|status| status.operation), None, "{at}");
 }
 
-fn has_gone_back(world: &World) -> bool {
+fn is_restored(world: &World) -> bool {
     voters(world).iter().all(|voter| voter.incarnation() == 5)
 }
 
 #[test]
 fn a_restore_deleted_before_the_cutover_leaves_the_store_unchanged() {
     let (mut taken_back, mut seen_through) = (0, 0);
-    for passes in 0..PASSES {
-        let at = format!("after {passes} passes");
-        let mut world = going_back(passes);
+    for reconciles in 0..RECONCILES {
+        let at = format!("after {reconciles} passes");
+        let mut world = restoring_in_place(reconciles);
         let phase = phase(&world);
         world.restores.clear();
         world.run();
         is_whole(&world, &at);
-        if has_gone_back(&world) {
+        if is_restored(&world) {
             assert!(phase >= RestorePhase::Stopping, "{at}: {phase:?}");
             assert_eq!(others(&world), ["demo-1-1", "demo-1-2", "demo-1-3"], "{at}");
             seen_through += 1;
@@ -103,9 +103,9 @@ fn run_asking(world: &mut World) -> bool {
 #[test]
 fn losing_the_status_during_a_restore_loses_no_data() {
     let mut asked = 0;
-    for passes in 0..PASSES {
-        let at = format!("after {passes} passes");
-        let mut world = going_back(passes);
+    for reconciles in 0..RECONCILES {
+        let at = format!("after {reconciles} passes");
+        let mut world = restoring_in_place(reconciles);
         world.edit(|cluster| cluster.status = None);
         asked += u32::from(run_asking(&mut world));
         is_whole(&world, &at);
@@ -120,9 +120,9 @@ fn losing_the_status_during_a_restore_loses_no_data() {
 #[test]
 fn a_cluster_deleted_during_a_restore_leaves_a_complete_store() {
     let (mut as_it_was, mut asked) = (0, 0);
-    for passes in 0..PASSES {
-        let at = format!("after {passes} passes");
-        let mut world = going_back(passes);
+    for reconciles in 0..RECONCILES {
+        let at = format!("after {reconciles} passes");
+        let mut world = restoring_in_place(reconciles);
         world.delete_cluster();
         world.restores.clear();
         world.run();
@@ -131,7 +131,7 @@ fn a_cluster_deleted_during_a_restore_leaves_a_complete_store() {
         is_whole(&world, &at);
         as_it_was += u32::from(voters(&world) == [1, 2, 3].map(m));
         assert!(
-            has_gone_back(&world) || voters(&world) == [1, 2, 3].map(m),
+            is_restored(&world) || voters(&world) == [1, 2, 3].map(m),
             "{at}"
         );
     }
@@ -140,13 +140,13 @@ fn a_cluster_deleted_during_a_restore_leaves_a_complete_store() {
 
 #[test]
 fn a_restore_reapplied_at_any_step_runs_once() {
-    for passes in 0..PASSES {
-        let at = format!("after {passes} passes");
-        let mut world = going_back(passes);
+    for reconciles in 0..RECONCILES {
+        let at = format!("after {reconciles} passes");
+        let mut world = restoring_in_place(reconciles);
         world.apply_restore_again();
         world.run();
         is_whole(&world, &at);
-        assert!(has_gone_back(&world), "{at}");
+        assert!(is_restored(&world), "{at}");
         let status = &world.restores[0].status;
         let message = &status.message;
         assert_eq!(status.phase, RestorePhase::Completed, "{at}: {message:?}");
@@ -156,20 +156,23 @@ fn a_restore_reapplied_at_any_step_runs_once() {
 
 #[test]
 fn only_an_identical_reapplied_restore_is_reported_as_done() {
-    let mut world = going_back(0);
+    let mut world = restoring_in_place(0);
     world.run();
     let was = voters(&world);
-    type Change = fn(&mut InPlace);
+    type Change = fn(&mut InPlaceRestore);
     let changes: [(Change, RestorePhase); 4] = [
-        // The backup of the order has been deleted since.
-        (|order| order.order = None, RestorePhase::Completed),
-        (|order| order.name = "evening".into(), RestorePhase::Failed),
+        // The backup of the request has been deleted since.
+        (|request| request.request = None, RestorePhase::Completed),
         (
-            |order| order.spec.upto.index = Some(7),
+            |request| request.name = "evening".into(),
             RestorePhase::Failed,
         ),
         (
-            |order| order.identity.cluster_id = "another".into(),
+            |request| request.spec.upto.index = Some(7),
+            RestorePhase::Failed,
+        ),
+        (
+            |request| request.identity.cluster_id = "another".into(),
             RestorePhase::Failed,
         ),
     ];
@@ -187,13 +190,13 @@ fn only_an_identical_reapplied_restore_is_reported_as_done() {
 /// Without a log after the newest backup, a later target time would silently become the time of that backup.
 #[test]
 fn a_target_time_past_the_end_of_the_bucket_is_rejected_while_serving() {
-    let mut world = going_back(0);
+    let mut world = restoring_in_place(0);
     world.restores.clear();
     world.bucket.is_end = true;
     let noon = Time(world.now);
-    world.go_back("noon", |order| {
-        let own = order.identity.clone();
-        let wanted = order.order.as_mut().expect("it is known");
+    world.restore_in_place("noon", |request| {
+        let own = request.identity.clone();
+        let wanted = request.request.as_mut().expect("it is known");
         wanted.source.lineage = own;
         wanted.upto.time = Some(noon);
     });
@@ -208,7 +211,7 @@ fn a_target_time_past_the_end_of_the_bucket_is_rejected_while_serving() {
 #[test]
 fn an_operation_records_its_restore_and_an_older_operators_continues() {
     for is_earlier in [false, true] {
-        let mut world = going_back(3);
+        let mut world = restoring_in_place(3);
         let mut status = serde_json::json!(world.cluster.clone().unwrap().status);
         let (stored, uid) = (&mut status["operation"], world.restores[0].uid.clone());
         let new = crds::MemberId(stored["members"][0].as_u64().expect("it has begun"));

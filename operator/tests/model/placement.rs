@@ -10,7 +10,7 @@ use crds::conditions::get;
 use crds::{ConditionType, MemberId};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::resources::{revisions, spec_hash};
-use operator::world::Trouble;
+use operator::world::PodProblem;
 
 /// Returns a store with as many nodes as members, which must not share one.
 fn as_many_nodes_as_members() -> World {
@@ -90,7 +90,7 @@ fn status_says_that_a_node_is_missing() {
 
 #[test]
 fn before_kubernetes_1_32_a_sidecar_image_change_recreates_the_pod() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.set_template("app:1", "work");
     world.objects.old_nodes = ["n1", "n2", "n3", "n4"].map(String::from).into();
     world.run();
@@ -120,9 +120,11 @@ fn before_kubernetes_1_32_a_sidecar_image_change_recreates_the_pod() {
 
 #[test]
 fn status_explains_read_write_once_pod_on_old_nodes() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.edit(|cluster| cluster.spec.storage.access_mode = AccessMode::ReadWriteOncePod);
-    world.pod_mut(m(2)).trouble = Some(Trouble::Container("CrashLoopBackOff: back-off 10s".into()));
+    world.pod_mut(m(2)).problem = Some(PodProblem::Container(
+        "CrashLoopBackOff: back-off 10s".into(),
+    ));
     let waits = |world: &World| world.waits().join("; ");
     assert!(!waits(&world).contains("1.32"), "its node is not to blame");
     let node = world.pod_mut(m(2)).node.clone();
@@ -137,7 +139,7 @@ fn status_explains_read_write_once_pod_on_old_nodes() {
 /// The pods are as after an upgrade from the first release.
 #[test]
 fn pods_of_the_first_renderer_stay_until_the_user_changes_something() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.set_template("app:1", "work");
     world.run();
     let cluster = world.cluster.clone().expect("there is a cluster");

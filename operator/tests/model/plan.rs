@@ -8,9 +8,11 @@ use crds::status::{Health, OperationKind};
 use crds::{ConditionType, MemberId, TaskStoreCluster};
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use operator::actions::{Action, MemberAction, ObjectAction, PodAction, PodEnd, VolumeAction};
-use operator::plan::{Plan, Waiting, Wanted, outdated};
-use operator::world::{Guard, Life, Owner, Phase, PodPhase, Seen, VolumeState};
+use operator::actions::{
+    Action, DeleteReason, MemberAction, ObjectAction, PodAction, VolumeAction,
+};
+use operator::plan::{DesiredPod, Plan, Waiting, outdated};
+use operator::world::{Guard, Lifecycle, Owner, Phase, PodPhase, VersionedRef, VolumeState};
 
 /// Returns the plan without the parts that every plan has: recorded progress, and the next check of certificates.
 fn decided(world: &World) -> (Vec<Action>, Vec<Waiting>) {
@@ -20,7 +22,7 @@ fn decided(world: &World) -> (Vec<Action>, Vec<Waiting>) {
         actions,
         waiting,
         ..
-    } = world.think(&seen);
+    } = world.plan_for(&seen);
     assert_eq!(
         progress,
         seen.0.status.clone().unwrap_or_default(),
@@ -29,25 +31,25 @@ fn decided(world: &World) -> (Vec<Action>, Vec<Waiting>) {
     (actions, waiting)
 }
 
-/// Runs passes until the change is recorded and only `last` remains to be done.
+/// Runs reconciles until the change is recorded and only `last` remains to be done.
 fn until(world: &mut World, is_last: impl Fn(&Action) -> bool) -> Action {
     for _ in 0..60 {
         world.turn();
         let seen = world.look().expect("there is a cluster");
-        let plan = world.think(&seen);
+        let plan = world.plan_for(&seen);
         if !plan.must_record(&seen.0)
             && let Some(found) = plan.actions.iter().find(|action| is_last(action))
         {
             return found.clone();
         }
-        world.pass(&seen, usize::MAX);
+        world.reconcile_once(&seen, usize::MAX);
     }
     panic!("it never came to it: {:#?}", world.waits());
 }
 
 #[test]
 fn a_settled_cluster_has_nothing_to_do() {
-    assert_eq!(decided(&World::at_rest(3)), (vec![], vec![]));
+    assert_eq!(decided(&World::settled_with(3)), (vec![], vec![]));
 }
 
 #[test]
@@ -66,11 +68,11 @@ fn a_founder_that_has_not_read_its_volume_is_not_marked_formatted() {
         .and_then(|known| known.report.as_mut());
     let report = known.expect("it reports");
     (report.phase, report.volume_uid) = (Phase::Starting, uid);
-    let plan = world.think(&seen);
+    let plan = world.plan_for(&seen);
     assert!(
         !plan.actions.iter().any(|action| matches!(
             action,
-            Action::Volume(VolumeAction::MarkFormatted(Seen { member, .. })) | Action::Member(MemberAction::Format { member, .. }) if *member == m(1)
+            Action::Volume(VolumeAction::MarkFormatted(VersionedRef { member, .. })) | Action::Member(MemberAction::Format { member, .. }) if *member == m(1)
         )),
         "{:?}",
         plan.actions
@@ -81,7 +83,7 @@ fn a_founder_that_has_not_read_its_volume_is_not_marked_formatted() {
 
 #[test]
 fn a_learner_is_promoted_only_after_it_has_caught_up() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.edit(|cluster| cluster.spec.replicas = 5);
     world.raft.slow.insert(m(5));
     world.run();
@@ -110,7 +112,7 @@ fn a_learner_is_promoted_only_after_it_has_caught_up() {
 
 #[test]
 fn a_failed_pod_is_deleted_by_uid_and_the_budget_closed_before_it() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.tick(60);
     world.pod_mut(m(2)).phase = PodPhase::Ended;
     let pod = world.pod_mut(m(2)).seen();
@@ -130,7 +132,7 @@ fn a_failed_pod_is_deleted_by_uid_and_the_budget_closed_before_it() {
                     min_available: 3,
                     version
                 }),
-                Action::Pod(PodAction::Delete(pod, PodEnd::Ended)),
+                Action::Pod(PodAction::Delete(pod, DeleteReason::Ended)),
             ],
             vec![
                 Waiting::VotersDown(vec![m(2)]),
@@ -157,7 +159,7 @@ fn change_half(world: &mut World) {
 
 #[test]
 fn the_next_leader_completes_an_interrupted_joint_change() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.lose_volume(m(2));
     world.run();
     world.tick(300);
@@ -181,7 +183,7 @@ fn the_next_leader_completes_an_interrupted_joint_change() {
 
 #[test]
 fn a_member_elected_during_its_removal_transfers_leadership_first() {
-    let mut world = World::at_rest(5);
+    let mut world = World::settled_with(5);
     world.edit(|cluster| cluster.spec.replicas = 3);
     change_half(&mut world);
     let config = world.raft.config.clone().unwrap();
@@ -201,7 +203,7 @@ fn a_member_elected_during_its_removal_transfers_leadership_first() {
 
 /// Returns the operation that runs after the leader has reported this health of a voter for an hour.
 fn after_an_hour_of(health: Health) -> Option<OperationKind> {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     for _ in 0..2 {
         let mut seen = world.look().expect("there is a cluster");
         let leader = seen.1.members.get_mut(&m(1)).expect("it leads");
@@ -211,7 +213,7 @@ fn after_an_hour_of(health: Health) -> Option<OperationKind> {
             .and_then(|report| report.raft.as_mut());
         let peers = &mut raft.expect("it has a configuration").peers;
         *peers.get_mut(&m(2)).expect("it is a peer") = health;
-        world.pass(&seen, usize::MAX);
+        world.reconcile_once(&seen, usize::MAX);
         world.tick(3600);
     }
     let status = world.cluster.and_then(|cluster| cluster.status);
@@ -238,7 +240,7 @@ fn is_any_lost(world: &World) -> bool {
 /// Nobody observes members during a pause: a lost member may have come back, and be gone again for only a moment.
 #[test]
 fn the_loss_timer_restarts_after_a_pause() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.kill_node("n2");
     world.run();
     world.tick(200);
@@ -251,12 +253,12 @@ fn the_loss_timer_restarts_after_a_pause() {
     world.run();
     assert!(is_any_lost(&world));
     let seen = world.look().expect("there is a cluster");
-    assert_eq!(world.think(&seen).progress.operation, None);
+    assert_eq!(world.plan_for(&seen).progress.operation, None);
 }
 
 #[test]
 fn the_loss_timer_runs_only_while_there_is_a_leader() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.kill_node("n2");
     world.run();
     world.tick(200);
@@ -270,27 +272,27 @@ fn the_loss_timer_runs_only_while_there_is_a_leader() {
     world.run();
     assert!(is_any_lost(&world));
     let seen = world.look().expect("there is a cluster");
-    let plan = world.think(&seen);
+    let plan = world.plan_for(&seen);
     assert_eq!(plan.progress.operation, None);
     assert_eq!(plan.wake_at, Some(world.now + SignedDuration::from_mins(5)));
     world.tick(300);
     let seen = world.look().expect("there is a cluster");
-    let operation = world.think(&seen).progress.operation;
+    let operation = world.plan_for(&seen).progress.operation;
     let operation = operation.expect("its time is up");
     assert_eq!(operation.job, Job::Replace(m(2), JoinStep::Reserve));
 }
 
 #[test]
 fn pvcs_of_a_previous_cluster_are_not_owned_by_this_one() {
-    let mut world = World::at_rest(1);
-    let mut set_aside = world.objects.volume_of(m(1)).expect("it has one").clone();
-    set_aside.name = "demo-1-9".into();
-    set_aside.uid = "earlier".into();
-    set_aside.member = m(9);
-    set_aside.cluster_id = "earlier".into();
-    set_aside.state = VolumeState::Retired;
+    let mut world = World::settled_with(1);
+    let mut skipped_volumes = world.objects.volume_of(m(1)).expect("it has one").clone();
+    skipped_volumes.name = "demo-1-9".into();
+    skipped_volumes.uid = "earlier".into();
+    skipped_volumes.member = m(9);
+    skipped_volumes.cluster_id = "earlier".into();
+    skipped_volumes.state = VolumeState::Retired;
     let volumes = &mut world.objects.volumes;
-    volumes.insert(set_aside.name.clone(), set_aside);
+    volumes.insert(skipped_volumes.name.clone(), skipped_volumes);
     world.edit(|cluster| cluster.spec.storage.when_deleted = VolumePolicy::Delete);
     world.run();
     let owner = |name: &str| world.objects.volumes[name].owner;
@@ -300,17 +302,17 @@ fn pvcs_of_a_previous_cluster_are_not_owned_by_this_one() {
 
 #[test]
 fn the_unhealthy_leave_first_in_a_scale_in() {
-    let mut world = World::at_rest(5);
-    // The nodes of these members are drained for good.
+    let mut world = World::settled_with(5);
+    // The nodes of these members are drained permanently.
     for member in [m(1), m(2)] {
         let node = world.pod_mut(member).node.clone().unwrap();
         world.cordoned.push(node);
-        world.pod_mut(member).life = Life::Deleting;
+        world.pod_mut(member).lifecycle = Lifecycle::Deleting;
     }
     world.run();
     world.edit(|cluster| cluster.spec.replicas = 3);
     let seen = world.look().unwrap();
-    let operation = world.think(&seen).progress.operation.expect("it begins");
+    let operation = world.plan_for(&seen).progress.operation.expect("it begins");
     assert_eq!(
         operation.job.fields().members,
         vec![m(1), m(2)],
@@ -320,7 +322,7 @@ fn the_unhealthy_leave_first_in_a_scale_in() {
 
 #[test]
 fn the_youngest_of_the_most_crowded_zone_goes_first() {
-    let mut world = World::at_rest(5);
+    let mut world = World::settled_with(5);
     // Zone a has n1 and n4 with m1, m4 and m5. m2 runs in zone b, and m3 in zone c.
     let zones: Vec<_> = (1..=5)
         .map(|n| world.pod_mut(m(n)).zone.clone().unwrap())
@@ -330,7 +332,7 @@ fn the_youngest_of_the_most_crowded_zone_goes_first() {
     let seen = world.look().unwrap();
     assert_eq!(
         world
-            .think(&seen)
+            .plan_for(&seen)
             .progress
             .operation
             .expect("it begins")
@@ -344,7 +346,7 @@ fn the_youngest_of_the_most_crowded_zone_goes_first() {
 /// Sorted by name, m10 would come before m2.
 #[test]
 fn the_youngest_is_the_one_with_the_highest_number() {
-    let mut world = World::at_rest(7);
+    let mut world = World::settled_with(7);
     for size in [3, 7] {
         world.edit(|cluster| cluster.spec.replicas = size);
         world.run();
@@ -354,13 +356,13 @@ fn the_youngest_is_the_one_with_the_highest_number() {
     }
     world.edit(|cluster| cluster.spec.replicas = 5);
     let seen = world.look().unwrap();
-    let operation = world.think(&seen).progress.operation.expect("it begins");
+    let operation = world.plan_for(&seen).progress.operation.expect("it begins");
     assert_eq!(operation.job.fields().members, vec![m(10), m(11)]);
 }
 
 #[test]
 fn voters_do_not_change_during_an_admitted_eviction() {
-    let mut world = World::at_rest(5);
+    let mut world = World::settled_with(5);
     world.edit(|cluster| cluster.spec.replicas = 3);
     until(&mut world, |action| {
         matches!(action, Action::Member(MemberAction::SetVoters(..)))
@@ -373,13 +375,13 @@ fn voters_do_not_change_during_an_admitted_eviction() {
 /// Returns actions and waits like `decided`, but the recorded step of the operation may change.
 fn decided_step(world: &World) -> (Vec<Action>, Vec<Waiting>) {
     let seen = world.look().expect("there is a cluster");
-    let plan = world.think(&seen);
+    let plan = world.plan_for(&seen);
     (plan.actions, plan.waiting)
 }
 
 #[test]
 fn a_leader_without_a_quorum_is_ignored() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.edit(|cluster| cluster.spec.replicas = 1);
     let mut seen = world.look().unwrap();
     let leader = world.raft.leader.unwrap();
@@ -394,7 +396,7 @@ fn a_leader_without_a_quorum_is_ignored() {
     for peer in report.raft.as_mut().unwrap().peers.values_mut() {
         *peer = Health::Unreachable;
     }
-    let plan = world.think(&seen);
+    let plan = world.plan_for(&seen);
     assert_eq!(
         plan.progress,
         seen.0.status.clone().unwrap_or_default(),
@@ -405,14 +407,14 @@ fn a_leader_without_a_quorum_is_ignored() {
 
 #[test]
 fn a_deposed_leader_with_an_older_configuration_retires_nothing() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     let before = world.observe();
     world.edit(|cluster| cluster.spec.replicas = 5);
     world.run();
     // An old report of the leader reaches an operator that knows the newer configuration from status.
     let mut seen = world.look().unwrap();
     seen.1.members = before.members;
-    let plan = world.think(&seen);
+    let plan = world.plan_for(&seen);
     let retires = plan
         .actions
         .iter()
@@ -422,24 +424,24 @@ fn a_deposed_leader_with_an_older_configuration_retires_nothing() {
 
 #[test]
 fn an_empty_status_without_a_leader_does_not_start_a_new_cluster() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     for number in 1..=3 {
-        world.pod_mut(m(number)).life = Life::Deleting;
+        world.pod_mut(m(number)).lifecycle = Lifecycle::Deleting;
     }
     world.raft.leader = None;
     world.edit(|cluster| cluster.status = None);
     let mut seen = world.look().unwrap();
     for pod in seen.1.pods.values_mut() {
-        pod.life = Life::Present;
+        pod.lifecycle = Lifecycle::Present;
     }
-    let plan = world.think(&seen);
+    let plan = world.plan_for(&seen);
     assert_eq!(plan.progress.identity, None);
     assert_eq!(plan.waiting, vec![Waiting::LostStatusWithoutLeader]);
 }
 
 #[test]
 fn a_pdb_reopened_behind_the_cache_stops_a_voter_change() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.edit(|cluster| cluster.spec.replicas = 5);
     let promotion = until(&mut world, |action| {
         matches!(action, Action::Member(MemberAction::SetVoters(..)))
@@ -449,13 +451,13 @@ fn a_pdb_reopened_behind_the_cache_stops_a_voter_change() {
     world.turn();
     assert_eq!(
         world.effect(&seen, &promotion),
-        Err(world::Refused("the budget is open"))
+        Err(world::Rejected("the budget is open"))
     );
 }
 
 #[test]
 fn the_pdb_stays_closed_while_its_status_counts_a_removed_member() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     let seen = world.look().expect("there is a cluster");
     let closed = Action::Object(ObjectAction::SetBudget {
         min_available: 5,
@@ -480,14 +482,14 @@ fn the_pdb_stays_closed_while_its_status_counts_a_removed_member() {
 
 #[test]
 fn an_operation_wakes_the_operator_when_it_becomes_overdue() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.edit(|cluster| cluster.spec.replicas = 5);
     world.raft.slow.insert(m(5));
     world.run();
     let seen = world.look().expect("there is a cluster");
     let status = seen.0.status.clone().unwrap();
     let deadline = status.operation.unwrap().deadline.unwrap().0;
-    assert_eq!(world.think(&seen).wake_at, Some(deadline));
+    assert_eq!(world.plan_for(&seen).wake_at, Some(deadline));
 
     world.now = deadline;
     world.run();
@@ -498,7 +500,7 @@ fn an_operation_wakes_the_operator_when_it_becomes_overdue() {
 
 #[test]
 fn a_cancelled_scale_out_checks_for_just_added_learners() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.edit(|cluster| cluster.spec.replicas = 5);
     let order = until(&mut world, |action| {
         matches!(action, Action::Member(MemberAction::AddLearners(..)))
@@ -509,7 +511,7 @@ fn a_cancelled_scale_out_checks_for_just_added_learners() {
     // The leader's report is older than the change that it has made.
     let mut seen = world.look().expect("still");
     seen.1.members = before.1.members;
-    let plan = world.think(&seen);
+    let plan = world.plan_for(&seen);
     assert!(plan.progress.operation.is_some(), "it is not over");
 
     world.run();
@@ -518,7 +520,7 @@ fn a_cancelled_scale_out_checks_for_just_added_learners() {
 
 #[test]
 fn a_removed_learner_never_rejoins_under_its_id() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.edit(|cluster| cluster.spec.replicas = 5);
     world.raft.slow.insert(m(5));
     world.run();
@@ -543,7 +545,7 @@ fn is_change(action: &Action) -> bool {
 
 #[test]
 fn a_newer_renderer_alone_makes_no_pod_outdated() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     for number in 1..=3 {
         let pod = world.pod_mut(m(number));
         pod.renderer_revision += 1;
@@ -552,8 +554,13 @@ fn a_newer_renderer_alone_makes_no_pod_outdated() {
     world.objects.default_image = "taskstore:2".into();
     assert_eq!(decided(&world), (vec![], vec![]));
     let (cluster, observed) = world.look().unwrap();
-    let wanted = Wanted::of(&cluster, &observed);
-    assert!(observed.pods.values().all(|pod| wanted.due(pod).is_none()));
+    let wanted = DesiredPod::of(&cluster, &observed);
+    assert!(
+        observed
+            .pods
+            .values()
+            .all(|pod| wanted.change(pod).is_none())
+    );
     // A pod rendered by an older revision is still recognized as outdated.
     world.pod_mut(m(2)).renderer_revision -= 1;
     let (cluster, observed) = world.look().unwrap();
@@ -567,10 +574,10 @@ fn a_store_is_not_settled_in_the_reconcile_that_applies_a_change() {
         |cluster| cluster.spec.fenced = vec![m(2)],
     ];
     for edit in edits {
-        let mut world = World::at_rest(3);
+        let mut world = World::settled_with(3);
         world.edit(edit);
         let (cluster, observed) = world.look().unwrap();
-        let plan = world.think(&(cluster.clone(), observed.clone()));
+        let plan = world.plan_for(&(cluster.clone(), observed.clone()));
         assert_ne!(plan.actions, [], "there is something to do");
         let status = operator::status::next(&cluster, &observed, &plan, None, world.now);
         let progressing = get(&status.conditions, ConditionType::Progressing).unwrap();
@@ -580,7 +587,7 @@ fn a_store_is_not_settled_in_the_reconcile_that_applies_a_change() {
 
 #[test]
 fn fencing_an_unknown_id_is_reported_and_blocks_nothing() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.edit(|cluster| {
         cluster.spec.fenced = vec![m(1), MemberId(2)];
         cluster.spec.replicas = 5;
@@ -606,12 +613,12 @@ fn fencing_an_unknown_id_is_reported_and_blocks_nothing() {
 
 #[test]
 fn a_member_restarts_only_once_that_is_recorded_and_the_pdb_is_closed() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.edit(|cluster| cluster.spec.image = Some("taskstore:2".into()));
     let seen = world.look().unwrap();
-    let operation = world.think(&seen).progress.operation.expect("it begins");
+    let operation = world.plan_for(&seen).progress.operation.expect("it begins");
     assert_eq!(operation.job, Job::Rollout(RolloutStep::CloseBudget(m(2))));
-    world.pass(&seen, usize::MAX);
+    world.reconcile_once(&seen, usize::MAX);
     let (actions, waiting) = decided_step(&world);
     assert!(!actions.iter().any(is_change), "{actions:?}");
     assert!(waiting.contains(&Waiting::Budget), "{waiting:?}");
@@ -619,7 +626,7 @@ fn a_member_restarts_only_once_that_is_recorded_and_the_pdb_is_closed() {
 
 #[test]
 fn a_rollout_waits_while_the_previous_container_has_the_old_image() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.edit(|cluster| cluster.spec.image = Some("taskstore:2".into()));
     let change = until(&mut world, is_change);
     let seen = world.look().unwrap();
@@ -634,24 +641,24 @@ fn a_rollout_waits_while_the_previous_container_has_the_old_image() {
 
 #[test]
 fn a_hung_member_is_updated_even_without_a_leader() {
-    let mut world = World::at_rest(1);
+    let mut world = World::settled_with(1);
     world.edit(|cluster| cluster.spec.image = Some("taskstore:2".into()));
     world.pod_mut(m(1)).ready = false;
     world.raft.leader = None;
     let mut seen = world.look().unwrap();
-    let wanted = world.think(&seen).progress.operation;
+    let wanted = world.plan_for(&seen).progress.operation;
     assert_eq!(
         wanted.map(|operation| operation.job.fields().members),
         Some(vec![m(1)])
     );
     // Without reports, the operator does not know who leads.
     seen.1.members.clear();
-    assert_eq!(world.think(&seen).progress.operation, None);
+    assert_eq!(world.plan_for(&seen).progress.operation, None);
 }
 
 #[test]
 fn the_leader_transfers_to_a_caught_up_member_before_its_restart() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.edit(|cluster| cluster.spec.image = Some("taskstore:2".into()));
     let change = until(&mut world, |action| {
         matches!(action, Action::Member(MemberAction::TransferLeader(..)))
@@ -674,7 +681,7 @@ fn the_leader_transfers_to_a_caught_up_member_before_its_restart() {
     world.raft.slow.extend([m(2), m(3)]);
     let (actions, waiting) = decided_step(&world);
     assert!(!actions.iter().any(is_change), "{actions:?}");
-    let blocked = Waiting::TurnBlocked {
+    let blocked = Waiting::UpdateBlocked {
         next: m(1),
         by: vec![m(2), m(3)],
     };

@@ -15,13 +15,13 @@ use taskstore_api::v1;
 
 fn planned(world: &World) -> String {
     let (cluster, observed) = world.look().expect("there is a cluster");
-    let plan = world.think(&(cluster.clone(), observed));
-    plugin::plan::words(&cluster, &plan)
+    let plan = world.plan_for(&(cluster.clone(), observed));
+    plugin::plan::render(&cluster, &plan)
 }
 
 #[test]
 fn plan_shows_status_changes_actions_and_waits() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     let rest = planned(&world);
     assert!(rest.contains("Nothing to do"), "{rest}");
 
@@ -47,7 +47,7 @@ fn plan_shows_status_changes_actions_and_waits() {
 
 #[test]
 fn status_shows_the_leader_and_replication_lag() {
-    let world = World::at_rest(3);
+    let world = World::settled_with(3);
     let (cluster, _) = world.look().expect("there is a cluster");
     let raft = v1::RaftStatus {
         term: 4,
@@ -59,7 +59,7 @@ fn status_shows_the_leader_and_replication_lag() {
         ],
         ..v1::RaftStatus::default()
     };
-    let told = plugin::status::words(&cluster, "shop/demo", &Ok((m(1), raft)));
+    let told = plugin::status::render(&cluster, "shop/demo", &Ok((m(1), raft)));
     let line = |start: &str| {
         let found = told.lines().find(|line| line.starts_with(start));
         found
@@ -87,18 +87,18 @@ fn status_shows_the_leader_and_replication_lag() {
         "{told}"
     );
 
-    let unknown = plugin::status::words(&cluster, "shop/demo", &Err(anyhow::anyhow!("forbidden")));
+    let unknown = plugin::status::render(&cluster, "shop/demo", &Err(anyhow::anyhow!("forbidden")));
     assert!(unknown.contains("is unknown: forbidden"), "{unknown}");
 }
 
 #[test]
 fn status_shows_the_operation_and_its_waits() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.raft.slow.insert(m(4));
     world.edit(|cluster| cluster.spec.replicas = 5);
     world.run();
     let (cluster, _) = world.look().expect("there is a cluster");
-    let told = plugin::status::words(&cluster, "shop/demo", &Err(anyhow::anyhow!("any")));
+    let told = plugin::status::render(&cluster, "shop/demo", &Err(anyhow::anyhow!("any")));
     for words in [
         "\nOperation: ScaleOut, step CatchUp, m4,m5, since ",
         "waiting for new members to catch up: m4",
@@ -109,7 +109,7 @@ fn status_shows_the_operation_and_its_waits() {
 
 #[tokio::test]
 async fn restart_sets_a_later_time_with_a_field_manager_that_flux_ignores() {
-    let cluster = World::at_rest(3).cluster.expect("there is a cluster");
+    let cluster = World::settled_with(3).cluster.expect("there is a cluster");
     let patched = Arc::new(Mutex::new(None));
     let (seen, answer) = (patched.clone(), cluster.clone());
     let patch = move |method: Method, query: Query<BTreeMap<String, String>>, body: Json<Value>| {
@@ -118,7 +118,7 @@ async fn restart_sets_a_later_time_with_a_field_manager_that_flux_ignores() {
     };
     let config = server::config(Router::new().fallback(patch)).await;
     let client = kube::Client::try_from(config).expect("a client");
-    let mut place = plugin::Place { client, cluster };
+    let mut session = plugin::Session { client, cluster };
     let at = |text: &str| text.parse::<Timestamp>().expect("a time");
     let now = at("2026-03-01T09:00:00.9Z");
     let rows = [
@@ -129,8 +129,8 @@ async fn restart_sets_a_later_time_with_a_field_manager_that_flux_ignores() {
         (Some("2026-03-01T09:05:00Z"), "2026-03-01T09:05:01Z"),
     ];
     for (last, wanted) in rows {
-        place.cluster.spec.restarted_at = last.map(|last| Time(at(last)));
-        let told = plugin::restart::run(&place, now).await;
+        session.cluster.spec.restarted_at = last.map(|last| Time(at(last)));
+        let told = plugin::restart::run(&session, now).await;
         let told = told.expect("the object was patched");
         let wait = "kubectl wait taskstorecluster/demo --namespace shop";
         assert!(told.contains(wait), "{told}");
@@ -144,8 +144,8 @@ async fn restart_sets_a_later_time_with_a_field_manager_that_flux_ignores() {
         let is_undone = undone.iter().any(|name| manager.starts_with(name));
         assert!(!is_undone, "{manager}");
     }
-    place.cluster.spec.paused = true;
-    let told = plugin::restart::run(&place, now).await;
+    session.cluster.spec.paused = true;
+    let told = plugin::restart::run(&session, now).await;
     let told = told.expect("the object was patched");
     assert!(told.contains("is paused"), "{told}");
 }

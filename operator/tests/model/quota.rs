@@ -1,19 +1,19 @@
-//! A request that a quota refuses forever must not hold up other work.
+//! A request that a quota rejects forever must not hold up other work.
 
 use crds::backup::BackupPhase;
-use operator::actions::{Action, Cost, PodAction, VolumeAction};
-use operator::world::{PodPhase, Start};
+use operator::actions::{Action, Disruption, PodAction, VolumeAction};
+use operator::world::{PodPhase, StartMode};
 
 use crate::world::faults::Effects;
 use crate::world::{World, m};
 
 #[test]
 fn a_store_scales_in_while_a_policy_rejects_its_pods() {
-    let mut world = World::at_rest(5);
-    let refused = &mut Effects::forbidding(&Action::Pod(PodAction::Create {
+    let mut world = World::settled_with(5);
+    let rejected = &mut Effects::forbidding(&Action::Pod(PodAction::Create {
         member: m(2),
         volume_uid: String::new(),
-        start: Start::Serve,
+        start: StartMode::Serve,
         is_voter: true,
     }));
     world.pod_mut(m(2)).phase = PodPhase::Ended;
@@ -21,7 +21,7 @@ fn a_store_scales_in_while_a_policy_rejects_its_pods() {
     for _ in 0..60 {
         world.turn();
         let now = world.look().expect("there is a cluster");
-        world.troubled_pass(now, refused);
+        world.reconcile_with_faults(now, rejected);
     }
     let config = world.raft.config.as_ref().expect("it is initialized");
     assert_eq!(config.voters.len(), 3, "{config:?}");
@@ -30,13 +30,13 @@ fn a_store_scales_in_while_a_policy_rejects_its_pods() {
 
 #[test]
 fn members_are_healed_while_a_quota_rejects_a_new_pvc() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     let full = &mut Effects::forbidding(&Action::Volume(VolumeAction::Create(m(4))));
     let run = |world: &mut World, full: &mut Effects| {
         for _ in 0..30 {
             world.turn();
             let now = world.look().expect("there is a cluster");
-            world.troubled_pass(now, full);
+            world.reconcile_with_faults(now, full);
         }
     };
     let node = world.objects.pod_of(m(2)).and_then(|pod| pod.node.clone());
@@ -53,20 +53,20 @@ fn members_are_healed_while_a_quota_rejects_a_new_pvc() {
 /// A policy may come after the dry run, or be about updates alone.
 #[test]
 fn backups_continue_while_a_policy_rejects_a_new_image() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.back_up(|_| {});
     world.run();
-    let refused = &mut Effects::forbidding(&Action::Pod(PodAction::SetImage {
+    let rejected = &mut Effects::forbidding(&Action::Pod(PodAction::SetImage {
         pod: world.pod_mut(m(2)).seen(),
         image: "taskstore:2".into(),
         replaces: None,
-        cost: Cost::Nothing,
+        disruption: Disruption::Nothing,
     }));
     let mut run = |world: &mut World| {
         for _ in 0..30 {
             world.turn();
             let now = world.look().expect("there is a cluster");
-            world.troubled_pass(now, refused);
+            world.reconcile_with_faults(now, rejected);
         }
     };
     world.edit(|cluster| cluster.spec.image = Some("taskstore:2".into()));

@@ -13,10 +13,10 @@ use crds::conditions::get;
 use crds::names::{annotation, label};
 use crds::{ConditionType, TaskStoreCluster};
 use operator::context::Context;
-use operator::observe::{Cache, Caches, OfCluster};
+use operator::observe::{Cache, Caches, ClusterObject};
 use operator::reconcile::reconcile;
 use operator::resources::{self, pod};
-use operator::world::{Start, key};
+use operator::world::{StartMode, key};
 use operator::{certificates, orphans};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -26,7 +26,7 @@ use crate::world::{self, World};
 const CLUSTER: &str = "/apis/taskstore.dev/v1alpha1/namespaces/shop/taskstoreclusters/demo";
 const CORE: &str = "/api/v1/namespaces/shop";
 /// A loopback address where nothing listens on a member's port.
-const NOBODY: &str = "127.74.9.9";
+const UNREACHABLE: &str = "127.74.9.9";
 /// A priority class that does not exist.
 const WRONG_CLASS: &str = "hihg";
 /// An image that an admission policy forbids.
@@ -182,10 +182,10 @@ impl Server {
         (StatusCode::OK, Json(object))
     }
 
-    /// Begins with a store of three members at rest, of which only the cluster, the volumes and the pods exist.
+    /// Begins with a settled store of three members, of which only the cluster, the volumes and the pods exist.
     fn with_store() -> Self {
         let server = Self::default();
-        let cluster = World::at_rest(3).cluster.unwrap();
+        let cluster = World::settled_with(3).cluster.unwrap();
         let status = cluster.status.clone().unwrap();
         let cluster_id = status.identity.unwrap().cluster_id;
         let mut objects = server.objects.lock().unwrap();
@@ -205,17 +205,17 @@ impl Server {
                 volume: &member.pod,
                 volume_uid: uid,
                 restore: None,
-                place: Default::default(),
+                placement: Default::default(),
             };
             let mut pod = json!(pod::build(
                 &cluster,
                 &identity,
                 "taskstore:1",
-                Start::Serve,
+                StartMode::Serve,
                 true
             ));
             pod["status"] = json!({
-                "phase": "Running", "podIP": NOBODY, "conditions": [{"type": "Ready", "status": "True"}],
+                "phase": "Running", "podIP": UNREACHABLE, "conditions": [{"type": "Ready", "status": "True"}],
             });
             put(format!("{CORE}/pods/{}", member.pod), pod);
         }
@@ -231,7 +231,10 @@ impl Server {
         Arc::new(world::server::context(router).await)
     }
 
-    fn cached<K: DeserializeOwned + OfCluster, P: Clone + From<K>>(&self, kind: &str) -> Cache<P> {
+    fn cached<K: DeserializeOwned + ClusterObject, P: Clone + From<K>>(
+        &self,
+        kind: &str,
+    ) -> Cache<P> {
         let objects = self.objects.lock().unwrap();
         let found = objects
             .iter()
@@ -299,14 +302,14 @@ impl Server {
         });
     }
 
-    /// Returns why the spec is refused, if it is.
-    fn refusal(&self) -> Option<String> {
+    /// Returns why the spec is rejected, if it is.
+    fn rejection(&self) -> Option<String> {
         let conditions = self.cluster().status.unwrap().conditions;
         let said = get(&conditions, ConditionType::Progressing).unwrap();
         (said.reason == "InvalidSpec").then(|| said.message.clone())
     }
 
-    /// Runs passes until they change nothing more.
+    /// Runs reconciles until they change nothing more.
     async fn settle(&self, operator: &Arc<Context>) {
         for _ in 0..50 {
             let before = self.objects.lock().unwrap().clone();
@@ -467,7 +470,7 @@ async fn a_forbidden_image_is_reported_and_a_lost_pod_keeps_the_previous_one() {
         server.delete(|path| path.ends_with("/pods/demo-1-2"));
         server.settle(&operator).await;
         assert_eq!(server.names(), all, "{field}");
-        let said = server.refusal().expect(field);
+        let said = server.rejection().expect(field);
         let words = format!("spec.{field}: a policy allows only our own registry; until");
         assert!(said.starts_with(&words), "{said}");
     }
@@ -486,7 +489,7 @@ async fn resources_are_accepted_only_if_the_quota_fits_all_members() {
         *server.quota.lock().unwrap() = Some(quota);
         server.set("resources", asking(raised));
         server.settle(&operator).await;
-        let said = server.refusal();
+        let said = server.rejection();
         assert_eq!(said.is_none(), fits, "{quota}: {said:?}");
         assert!(said.is_none_or(
             |said| said.starts_with("spec.resources: ") && said.contains("quota: team")
@@ -500,7 +503,7 @@ async fn resources_are_accepted_only_if_the_quota_fits_all_members() {
 
         *server.quota.lock().unwrap() = Some(3 * raised);
         server.settle(&operator).await;
-        assert_eq!(server.refusal(), None, "the quota was raised");
+        assert_eq!(server.rejection(), None, "the quota was raised");
     }
 }
 

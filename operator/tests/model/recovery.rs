@@ -9,11 +9,11 @@ use crds::MemberId;
 use crds::cluster::VolumePolicy;
 use crds::status::{Health, LogId, OperationKind, RecoveryOffer, Step};
 use operator::plan::plan;
-use operator::world::{Life, VolumeState};
+use operator::world::{Lifecycle, VolumeState};
 
 /// Returns a cluster in which all members except `left` run on nodes without power.
-fn without_majority(size: i32, left: &[MemberId]) -> World {
-    let mut world = World::at_rest(size);
+fn without_quorum(size: i32, left: &[MemberId]) -> World {
+    let mut world = World::settled_with(size);
     cut(&mut world, left);
     world.run();
     world
@@ -44,19 +44,19 @@ fn operation(world: &World) -> Option<(OperationKind, Step)> {
         .map(|job| (job.kind, job.step))
 }
 
-/// Runs a turn and one pass.
-fn pass(world: &mut World) -> Vec<String> {
+/// Runs a turn and one reconcile.
+fn reconcile_once(world: &mut World) -> Vec<String> {
     world.turn();
     let seen = world.look().expect("there is a cluster");
-    world.pass(&seen, usize::MAX)
+    world.reconcile_once(&seen, usize::MAX)
 }
 
 /// Returns a cluster whose recovery is acknowledged and recorded, while every pod still exists.
 fn about_to_stop(size: i32, left: &[MemberId]) -> World {
-    let mut world = without_majority(size, left);
+    let mut world = without_quorum(size, left);
     wait_for_offer(&mut world);
     world.acknowledge();
-    pass(&mut world);
+    reconcile_once(&mut world);
     assert_eq!(
         operation(&world),
         Some((OperationKind::Recover, Step::StopMembers))
@@ -75,7 +75,7 @@ fn set_log(world: &mut World, member: MemberId, term: u64, index: u64) {
 
 #[test]
 fn no_recovery_is_offered_while_members_may_be_restarting() {
-    let mut world = without_majority(3, &[m(1)]);
+    let mut world = without_quorum(3, &[m(1)]);
     let first = offer(&world).expect("the loss is noted");
     assert_eq!((first.nonce, first.source), (None, None));
     let seen = world.look().expect("there is a cluster");
@@ -93,7 +93,7 @@ fn no_recovery_is_offered_while_members_may_be_restarting() {
 
 #[test]
 fn a_reachable_quorum_without_a_leader_is_not_quorum_loss() {
-    let mut world = without_majority(5, &[m(1), m(2), m(3)]);
+    let mut world = without_quorum(5, &[m(1), m(2), m(3)]);
     wait_for_offer(&mut world);
     world.raft.leader = None;
     let seen = world.look().expect("there is a cluster");
@@ -102,7 +102,7 @@ fn a_reachable_quorum_without_a_leader_is_not_quorum_loss() {
 
 #[test]
 fn the_best_survivor_is_chosen_by_term_first() {
-    let mut world = without_majority(5, &[m(2), m(4)]);
+    let mut world = without_quorum(5, &[m(2), m(4)]);
     set_log(&mut world, m(2), 1, 900);
     set_log(&mut world, m(4), 2, 40);
     wait_for_offer(&mut world);
@@ -123,7 +123,7 @@ fn the_best_survivor_is_chosen_by_term_first() {
 
 #[test]
 fn a_partitioned_leader_is_a_normal_survivor() {
-    let mut world = without_majority(3, &[m(1)]);
+    let mut world = without_quorum(3, &[m(1)]);
     wait_for_offer(&mut world);
     let nonce = offer(&world).and_then(|offer| offer.nonce);
     let (cluster, mut observed) = world.look().expect("there is a cluster");
@@ -145,7 +145,7 @@ fn a_partitioned_leader_is_a_normal_survivor() {
 
 #[test]
 fn a_damaged_member_is_no_survivor() {
-    let mut world = without_majority(5, &[m(1), m(2)]);
+    let mut world = without_quorum(5, &[m(1), m(2)]);
     let mut disks = world.disks.values_mut();
     let disk = disks.find(|disk| disk.member == Some(m(1)));
     disk.expect("it has a disk").damage = Some("a frame is bad".into());
@@ -172,7 +172,7 @@ fn a_quorum_that_returns_before_the_first_pod_deletion_cancels_the_recovery() {
 #[test]
 fn a_member_that_returns_before_the_first_pod_deletion_invalidates_the_nonce() {
     let mut world = about_to_stop(5, &[m(1), m(2)]);
-    world.pod_mut(m(2)).life = Life::Deleting;
+    world.pod_mut(m(2)).lifecycle = Lifecycle::Deleting;
     cut(&mut world, &[m(1), m(3)]);
     let done = world.run();
     assert!(
@@ -202,7 +202,7 @@ fn a_changed_survivor_log_invalidates_the_nonce() {
 fn survivors_are_rechecked_right_before_the_first_pod_deletion() {
     let mut world = about_to_stop(3, &[m(1)]);
     let seen = world.look().expect("there is a cluster");
-    let actions = world.think(&seen).actions;
+    let actions = world.plan_for(&seen).actions;
     let first = actions.iter().position(
         |action| matches!(action, Action::Member(MemberAction::ConfirmLoss(survivors)) if survivors.len() == 1),
     );
@@ -212,7 +212,7 @@ fn survivors_are_rechecked_right_before_the_first_pod_deletion() {
     assert!(first.is_some() && first < deleted, "{actions:#?}");
     // The survivor's log has grown since the decision.
     set_log(&mut world, m(1), 3, 77);
-    let done = world.pass(&seen, usize::MAX);
+    let done = world.reconcile_once(&seen, usize::MAX);
     assert!(
         done.last().expect("it tried").contains("refused"),
         "{done:#?}"
@@ -222,7 +222,7 @@ fn survivors_are_rechecked_right_before_the_first_pod_deletion() {
 
 #[test]
 fn a_leader_of_the_old_incarnation_is_ignored_and_gets_no_new_pod() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     let stale = world.look().expect("there is a cluster");
     for number in [2, 3] {
         world.lose_volume(m(number));
@@ -241,7 +241,7 @@ fn a_leader_of_the_old_incarnation_is_ignored_and_gets_no_new_pod() {
     // An operator that missed the recovery must not recreate any old member's pod.
     let mut slept = stale;
     slept.1.pods.clear();
-    let done = world.pass(&slept, usize::MAX);
+    let done = world.reconcile_once(&slept, usize::MAX);
     assert!(
         done.iter().all(|line| !line.starts_with("create pod")),
         "{done:#?}"
@@ -253,7 +253,7 @@ fn a_leader_of_the_old_incarnation_is_ignored_and_gets_no_new_pod() {
 fn the_new_incarnation_is_above_those_that_only_the_bucket_knows_of() {
     let rows = [(0, false, 2), (7, false, 8), (7, true, 2)];
     for (in_bucket, is_down, expected) in rows {
-        let mut world = World::at_rest(3);
+        let mut world = World::settled_with(3);
         world.back_up(|_| {});
         world.run();
         world.bucket.incarnation_max = in_bucket;
@@ -272,7 +272,7 @@ fn the_new_incarnation_is_above_those_that_only_the_bucket_knows_of() {
 
 #[test]
 fn a_volume_of_another_cluster_of_this_name_is_left_alone() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     let mut foreign = world.objects.volume_of(m(1)).expect("a volume").clone();
     foreign.name = "demo-1-9".into();
     foreign.member = m(9);
@@ -303,14 +303,14 @@ fn put_double(world: &mut World) {
 
 #[test]
 fn a_volume_of_another_cluster_takes_no_members_place() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     put_double(&mut world);
     assert_eq!(world.run(), Vec::<String>::new());
 }
 
 #[test]
 fn a_store_is_adopted_once_another_ones_volume_is_retired() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     let identity = |world: &World| world.cluster.clone()?.status?.identity;
     let before = identity(&world).expect("it serves");
     world.delete_cluster();
@@ -335,13 +335,13 @@ fn a_store_is_adopted_once_another_ones_volume_is_retired() {
 /// The rewrite of the first survivor may fail, so the others are still needed.
 #[test]
 fn other_survivors_keep_their_volumes_until_the_first_is_rewritten() {
-    let mut world = without_majority(5, &[m(1), m(2)]);
+    let mut world = without_quorum(5, &[m(1), m(2)]);
     wait_for_offer(&mut world);
     world.acknowledge();
     let all = (1..=5).map(m).collect();
     world.edit(|cluster| cluster.spec.recovery.accept_unconfirmed = all);
     for _ in 0..40 {
-        pass(&mut world);
+        reconcile_once(&mut world);
         let is_rewritten = world
             .disks
             .values()
@@ -358,7 +358,7 @@ fn other_survivors_keep_their_volumes_until_the_first_is_rewritten() {
     panic!("it is never rewritten: {:#?}", world.waits());
 }
 
-/// Loses the majority at every moment of every change, and recovers from the remaining member.
+/// Loses the quorum at every moment of every change, and recovers from the remaining member.
 #[test]
 fn quorum_loss_during_any_change_ends_in_a_complete_store() {
     let changes: [fn(&mut World); 4] = [
@@ -373,11 +373,11 @@ fn quorum_loss_during_any_change_ends_in_a_complete_store() {
     ];
     let mut recovered = 0;
     for (number, change) in changes.into_iter().enumerate() {
-        for passes in 0..20 {
-            let mut world = World::at_rest(3);
+        for reconciles in 0..20 {
+            let mut world = World::settled_with(3);
             change(&mut world);
-            for _ in 0..passes {
-                pass(&mut world);
+            for _ in 0..reconciles {
+                reconcile_once(&mut world);
             }
             let size = world.cluster.as_ref().map(|cluster| cluster.spec.replicas);
             let config = world.raft.config.clone().expect("it is there");
@@ -394,7 +394,7 @@ fn quorum_loss_during_any_change_ends_in_a_complete_store() {
                 world.tick(3_700);
                 world.run();
             }
-            let at = format!("change {number} after {passes} passes");
+            let at = format!("change {number} after {reconciles} passes");
             let voters = world.raft.config.clone().expect("it is there").voters;
             assert_eq!(i32::try_from(voters.len()).ok(), size, "{at}");
             assert!(voters.iter().all(|voter| world.serves(*voter)), "{at}");

@@ -2,16 +2,16 @@
 
 use jiff::{SignedDuration, Timestamp};
 use operator::status;
-use operator::world::backups::{About, Failure, Heard, Order};
+use operator::world::backups::{Failure, Request, RequestState, Subject};
 
 use crate::cases::chosen;
 use crate::world::{World, m};
 
-/// How far the test looks ahead if the operator wants no wake-up.
+/// How far the test looks ahead if the operator wants no requeue.
 const FAR: SignedDuration = SignedDuration::from_hours(26);
-/// Most wake-ups by the timer alone in one run.
+/// Most timer-only requeues in one run.
 const WAKES_MAX: usize = 12;
-/// Number of moments that are checked between two passes.
+/// Number of moments that are checked between two reconciles.
 const LOOKS: i32 = 7;
 
 fn finds_nothing(world: &World, until: Timestamp, after: &str) {
@@ -20,7 +20,7 @@ fn finds_nothing(world: &World, until: Timestamp, after: &str) {
     for look in 0..LOOKS {
         let mut later = world.clone();
         later.now += left * look / LOOKS;
-        let thought = later.think(&seen);
+        let thought = later.plan_for(&seen);
         let wanted = status::next(&seen.0, &seen.1, &thought, None, later.now);
         assert_eq!(
             (thought.actions.as_slice(), seen.0.status.as_ref()),
@@ -32,7 +32,7 @@ fn finds_nothing(world: &World, until: Timestamp, after: &str) {
     }
 }
 
-fn is_called_in_time(name: &str, mut world: World) {
+fn is_requeued_in_time(name: &str, mut world: World) {
     for wake in 0..WAKES_MAX {
         world.run();
         let far = world.now + FAR;
@@ -47,25 +47,25 @@ fn is_called_in_time(name: &str, mut world: World) {
 
 #[test]
 fn every_wait_is_requeued_in_time() {
-    for story in chosen() {
-        is_called_in_time(story.name, story.begin());
+    for case in chosen() {
+        is_requeued_in_time(case.name, case.begin());
     }
 }
 
 fn backed_up() -> World {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.back_up(|_| {});
     world.create_backup("one");
     world.run();
     world
 }
 
-/// Runs turns and passes until the condition holds.
+/// Runs turns and reconciles until the condition holds.
 fn until(world: &mut World, is_there: impl Fn(&World) -> bool) {
     for _ in 0..50 {
         world.turn();
         let seen = world.look().expect("there is a cluster");
-        world.pass(&seen, usize::MAX);
+        world.reconcile_once(&seen, usize::MAX);
         if is_there(world) {
             return;
         }
@@ -73,23 +73,23 @@ fn until(world: &mut World, is_there: impl Fn(&World) -> bool) {
     panic!("it does not come to that: {:#?}", world.summary());
 }
 
-fn not_reached<T>(order: &mut Option<Order<T>>, at: Timestamp) {
-    order.as_mut().expect("it was given").heard = Heard::Failed(Failure {
-        words: "not reached".into(),
+fn not_reached<T>(order: &mut Option<Request<T>>, at: Timestamp) {
+    order.as_mut().expect("it was given").state = RequestState::Failed(Failure {
+        message: "not reached".into(),
         is_final: false,
         at,
     });
 }
 
 fn backup_without_destination() -> World {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.create_backup("one");
     world
 }
 
 fn backups_not_pruned() -> World {
     let mut world = backed_up();
-    not_reached(&mut world.objects.backups.orders.prune, world.now);
+    not_reached(&mut world.objects.backups.requests.prune, world.now);
     world
 }
 
@@ -97,31 +97,31 @@ fn shipping_not_ended() -> World {
     let mut world = backed_up();
     world.back_up(|policy| policy.log_shipping = false);
     until(&mut world, |world| {
-        let order = world.objects.backups.orders.shipping.as_ref();
-        order.is_some_and(|order| order.ask.about == About::NoLog)
+        let order = world.objects.backups.requests.shipping.as_ref();
+        order.is_some_and(|order| order.assignment.subject == Subject::NoLog)
     });
-    not_reached(&mut world.objects.backups.orders.shipping, world.now);
+    not_reached(&mut world.objects.backups.requests.shipping, world.now);
     world
 }
 
-fn drill_without_room() -> World {
-    let mut world = World::at_rest(3);
+fn restore_test_without_quota() -> World {
+    let mut world = World::settled_with(3);
     world.back_up(|_| {});
     world.create_backup("one");
-    until(&mut world, |world| world.objects.drill.is_some());
-    let drill = world.objects.drill.as_mut().expect("it is there");
-    drill.pending = Some("no node has room".into());
+    until(&mut world, |world| world.objects.restore_test.is_some());
+    let restore_test = world.objects.restore_test.as_mut().expect("it is there");
+    restore_test.pending = Some("no node has room".into());
     world
 }
 
-fn drill_for_days() -> World {
+fn restore_tests_for_days() -> World {
     let mut world = backed_up();
     world.bucket.is_silent = true;
     world
 }
 
 fn majority_lost_beside_silent_bucket() -> World {
-    let mut world = drill_for_days();
+    let mut world = restore_tests_for_days();
     for number in [2, 3] {
         world.lose_volume(m(number));
     }
@@ -132,16 +132,16 @@ fn majority_lost_beside_silent_bucket() -> World {
     world
 }
 
-/// Covers waits that do not occur in any story.
+/// Covers waits that do not occur in any case.
 #[test]
 fn every_wait_for_a_response_is_requeued_in_time() {
-    is_called_in_time("backup without destination", backup_without_destination());
-    is_called_in_time("backups not pruned", backups_not_pruned());
-    is_called_in_time("shipping not ended", shipping_not_ended());
-    is_called_in_time("drill without room", drill_without_room());
-    is_called_in_time("drill for days", drill_for_days());
+    is_requeued_in_time("backup without destination", backup_without_destination());
+    is_requeued_in_time("backups not pruned", backups_not_pruned());
+    is_requeued_in_time("shipping not ended", shipping_not_ended());
+    is_requeued_in_time("drill without room", restore_test_without_quota());
+    is_requeued_in_time("drill for days", restore_tests_for_days());
     let lost = majority_lost_beside_silent_bucket();
-    is_called_in_time("majority lost beside a silent bucket", lost);
+    is_requeued_in_time("majority lost beside a silent bucket", lost);
 }
 
 /// The restore may run in another namespace, so no event reports its end.

@@ -133,7 +133,7 @@ fn a_restore_waits_for_its_backup_and_resolves_the_source() {
         words(&missing),
         "Pending waiting for TaskStoreBackup b to be created"
     );
-    assert!(missing.looks_again && !missing.makes_cluster);
+    assert!(missing.polls && !missing.makes_cluster);
     let running = ask(&restore, None, Some(backup(BackupPhase::Running)));
     assert_eq!(
         words(&running),
@@ -154,17 +154,17 @@ fn a_restore_waits_for_its_backup_and_resolves_the_source() {
 fn an_existing_cluster_is_never_touched() {
     let restore = from_bucket();
     let theirs = TaskStoreCluster::new("demo", TaskStoreClusterSpec::default());
-    let refused = ask(&restore, Some(theirs.clone()), None);
+    let rejected = ask(&restore, Some(theirs.clone()), None);
     assert_eq!(
-        words(&refused),
+        words(&rejected),
         "Failed TaskStoreCluster demo already exists"
     );
-    assert!(refused.status.source.is_none(), "nobody begins with it");
+    assert!(rejected.status.source.is_none(), "nobody begins with it");
     let recorded = ask(&restore, None, None);
     let restore = then(restore, recorded);
-    let refused = ask(&restore, Some(theirs), None);
+    let rejected = ask(&restore, Some(theirs), None);
     assert_eq!(
-        words(&refused),
+        words(&rejected),
         "Failed TaskStoreCluster demo already exists"
     );
     let mut of_another = made();
@@ -208,14 +208,14 @@ fn a_restore_tracks_its_cluster_to_completion() {
         words(&ask(&restore, Some(cluster.clone()), None)),
         "Restoring words"
     );
-    let mut refused = cluster.clone();
+    let mut rejected = cluster.clone();
     says(
-        &mut refused,
+        &mut rejected,
         ConditionType::Progressing,
         State::True,
         Reason::RestoreRefused,
     );
-    assert_eq!(words(&ask(&restore, Some(refused), None)), "Failed words");
+    assert_eq!(words(&ask(&restore, Some(rejected), None)), "Failed words");
 
     fill(&mut cluster);
     assert_eq!(
@@ -261,7 +261,7 @@ fn an_in_place_restore_only_resolves_its_source() {
         "Pending waiting for TaskStoreBackup b to complete"
     );
     let given = ask(&restore, Some(made()), Some(backup(BackupPhase::Completed)));
-    assert!(given.status.source.is_some() && !given.makes_cluster && given.looks_again);
+    assert!(given.status.source.is_some() && !given.makes_cluster && given.polls);
     let mut restore = then(restore, given);
 
     // The phase and message that the cluster has set stay, unless the cluster is paused.
@@ -453,7 +453,7 @@ fn a_restore_reapplied_midway_continues_with_its_cluster() {
     assert_eq!(taken.status.phase, RestorePhase::Restoring);
     let restore = then(restore, taken);
     let order = objects::restore(Some(&restore), &cluster);
-    assert!(matches!(order, Restore::Ordered(_)), "{order:?}");
+    assert!(matches!(order, Restore::Resolved(_)), "{order:?}");
 }
 
 #[test]
@@ -462,9 +462,9 @@ fn an_in_place_restore_is_left_to_a_cluster_that_uses_its_accepted_spec() {
     let cluster =
         json!({"name": "demo", "inPlace": {"identity": {"clusterId": "c", "incarnation": 1}}});
     order.spec.cluster = serde_json::from_value(cluster).unwrap();
-    let world = crate::world::World::at_rest(3);
+    let world = crate::world::World::settled_with(3);
     let (mut cluster, mut observed) = world.look().unwrap();
-    observed.refused_spec = vec![crds::Violation {
+    observed.spec_violations = vec![crds::Violation {
         field: "spec.image".into(),
         message: "it is forbidden".into(),
     }];
@@ -478,10 +478,10 @@ fn an_in_place_restore_is_left_to_a_cluster_that_uses_its_accepted_spec() {
     ));
     assert_eq!(words(&ask(&order, Some(cluster.clone()), None)), "Pending ");
 
-    // Without a kept spec, no pass of the cluster writes to the restore.
+    // Without a kept spec, no reconcile of the cluster writes to the restore.
     cluster.status = Some(operator::status::invalid(
         &cluster,
-        &observed.refused_spec,
+        &observed.spec_violations,
         now(),
     ));
     assert_eq!(

@@ -9,7 +9,7 @@ use crds::MemberId;
 use crds::cluster::VolumePolicy;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use operator::world::{Drift, Filled, Life, PodPhase, Restore, VolumeState};
+use operator::world::{Drift, Lifecycle, PodPhase, Restore, RestoreProgress, VolumeState};
 
 fn member(word: &str) -> MemberId {
     let later = word.strip_prefix('i').and_then(|word| word.split_once('m'));
@@ -42,13 +42,13 @@ fn command(world: &mut World, line: &str) -> Vec<String> {
         }
         ["forget", "restore"] => world.objects.restore = None,
         ["fail", "restore"] => world.objects.restore = Some(Restore::Ended),
-        ["go", "back", name] => world.go_back(name, |_| {}),
+        ["go", "back", name] => world.restore_in_place(name, |_| {}),
         ["go", "back", name, "without", "a", "backup"] => {
-            world.go_back(name, |order| order.safety_backup = false);
+            world.restore_in_place(name, |order| order.safety_backup = false);
         }
         ["go", "back", name, "as", "incarnation", number] => {
             let number = number.parse().expect("a number");
-            world.go_back(name, |order| order.identity.incarnation = number);
+            world.restore_in_place(name, |order| order.identity.incarnation = number);
         }
         ["delete", "restore", name] => world.restores.retain(|order| order.name != *name),
         ["restores"] => {
@@ -57,16 +57,16 @@ fn command(world: &mut World, line: &str) -> Vec<String> {
             return lines;
         }
         ["bucket", "fails", words @ ..] => {
-            world.bucket_says = Some(Filled::Failing(words.join(" ")));
+            world.restore_response = Some(RestoreProgress::Failing(words.join(" ")));
         }
         ["bucket", "refuses", words @ ..] => {
-            world.bucket_says = Some(Filled::Refused(words.join(" ")));
+            world.restore_response = Some(RestoreProgress::Rejected(words.join(" ")));
         }
         ["bucket", "knows", "incarnation", highest] => {
             let highest = highest.parse().expect("a number");
-            world.bucket_says = Some(Filled::Outlived(highest));
+            world.restore_response = Some(RestoreProgress::IncarnationTaken(highest));
         }
-        ["bucket", "is", "good"] => world.bucket_says = None,
+        ["bucket", "is", "good"] => world.restore_response = None,
         ["run"] => {
             let mut lines = world.run();
             lines.extend(world.waits());
@@ -75,7 +75,7 @@ fn command(world: &mut World, line: &str) -> Vec<String> {
         ["step"] => {
             world.turn();
             let seen = world.look().expect("there is a cluster");
-            return world.pass(&seen, usize::MAX);
+            return world.reconcile_once(&seen, usize::MAX);
         }
         ["show"] => return world.summary(),
         ["waits"] => return world.waits(),
@@ -134,11 +134,11 @@ fn command(world: &mut World, line: &str) -> Vec<String> {
             let pods = world.objects.pods.values();
             return pods
                 .map(|pod| {
-                    let trouble = pod.trouble.as_ref().map(|what| format!(" {what:?}"));
+                    let problem = pod.problem.as_ref().map(|what| format!(" {what:?}"));
                     let app = pod.app.as_ref().map(|app| {
-                        let trouble = app.trouble.as_deref().unwrap_or("Ready");
+                        let problem = app.problem.as_deref().unwrap_or("Ready");
                         let member = pod.container.as_deref().unwrap_or("not there");
-                        format!(" member={member} app={:?} {trouble}", app.images["app"])
+                        format!(" member={member} app={:?} {problem}", app.images["app"])
                     });
                     format!(
                         "{} {} {} ready={}{}{}",
@@ -146,14 +146,14 @@ fn command(world: &mut World, line: &str) -> Vec<String> {
                         pod.uid,
                         pod.image,
                         pod.ready,
-                        trouble.unwrap_or_default(),
+                        problem.unwrap_or_default(),
                         app.unwrap_or_default()
                     )
                 })
                 .collect();
         }
         // The kubelet or a person deletes the pod.
-        ["crash", who] => world.pod_mut(member(who)).life = Life::Deleting,
+        ["crash", who] => world.pod_mut(member(who)).lifecycle = Lifecycle::Deleting,
         ["fail", who] => world.pod_mut(member(who)).phase = PodPhase::Ended,
         ["evict", who] => {
             let granted = world.evict(member(who));
@@ -206,7 +206,7 @@ fn command(world: &mut World, line: &str) -> Vec<String> {
         // Returns when the operator wants its timer to wake it.
         ["wake"] => {
             let seen = world.look().expect("there is a cluster");
-            let at = world.think(&seen).wake_at.expect("it wants to be woken");
+            let at = world.plan_for(&seen).wake_at.expect("it wants to be woken");
             return vec![format!("in {} s", at.duration_since(world.now).as_secs())];
         }
         ["uncordon", node] => world.cordoned.retain(|known| known != node),
@@ -229,7 +229,7 @@ fn command(world: &mut World, line: &str) -> Vec<String> {
                 .clone();
             world.disks.get_mut(&uid).expect("a disk").damage = Some("a frame is bad".into());
         }
-        // Somebody has emptied the volume behind the claim.
+        // Somebody has emptied the volume behind the PVC.
         ["wipe", who] => {
             let uid = world
                 .objects
@@ -241,7 +241,7 @@ fn command(world: &mut World, line: &str) -> Vec<String> {
             (disk.stamped, disk.member, disk.known) = (false, None, None);
         }
         ["lose", "volume", who] => world.lose_volume(member(who)),
-        // Somebody has recreated the claim with its labels, so the old name now has another volume.
+        // Somebody has recreated the PVC with its labels, so the old name now has another volume.
         ["exchange", "volume", who] => {
             let name = world
                 .objects
@@ -254,7 +254,7 @@ fn command(world: &mut World, line: &str) -> Vec<String> {
             world.disks.remove(&volume.uid);
             world.disks.insert(uid.clone(), Disk::default());
             volume.uid = uid;
-            world.pod_mut(member(who)).life = Life::Deleting;
+            world.pod_mut(member(who)).lifecycle = Lifecycle::Deleting;
         }
         // A person labels a volume as retired, or removes the label.
         ["retire", who] => world.label_volume(member(who), VolumeState::Retired),
@@ -327,14 +327,14 @@ fn command(world: &mut World, line: &str) -> Vec<String> {
             for _ in 0..60 {
                 world.turn();
                 let seen = world.look().expect("there is a cluster");
-                let planned = world.think(&seen);
+                let planned = world.plan_for(&seen);
                 let at = planned
                     .actions
                     .iter()
                     .position(|action| action.to_string().starts_with(&last));
                 let is_next = !planned.must_record(&seen.0);
                 let effects_max = at.filter(|_| is_next).map_or(usize::MAX, |at| at + 1);
-                let done = world.pass(&seen, effects_max);
+                let done = world.reconcile_once(&seen, effects_max);
                 if effects_max != usize::MAX {
                     world.replace_operator();
                     return done;
@@ -388,7 +388,7 @@ fn command(world: &mut World, line: &str) -> Vec<String> {
         }
         ["until", "a", "backup", "is", "under", "way"] => {
             let member = world.until_under_way();
-            return vec![format!("at {}", operator::world::short(member))];
+            return vec![format!("at {}", operator::world::short_id(member))];
         }
         ["replace", "operator"] => world.replace_operator(),
         ["bucket", "lacks", right] => world.bucket.lacks = Some((*right).to_owned()),
@@ -428,23 +428,23 @@ fn play(script: &str) -> String {
 
 #[test]
 fn every_scenario_matches_its_transcript() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
-    let mut stories: Vec<_> = std::fs::read_dir(&folder)
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
+    let mut cases: Vec<_> = std::fs::read_dir(&dir)
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .collect();
-    stories.sort();
-    assert!(!stories.is_empty());
-    for story in stories {
-        let written = std::fs::read_to_string(&story).unwrap();
+    cases.sort();
+    assert!(!cases.is_empty());
+    for case in cases {
+        let written = std::fs::read_to_string(&case).unwrap();
         let told = play(&written);
         if std::env::var_os("UPDATE").is_some() {
-            std::fs::write(&story, &told).unwrap();
+            std::fs::write(&case, &told).unwrap();
         } else {
             assert!(
                 told == written,
                 "{} went differently:\n{told}",
-                story.display()
+                case.display()
             );
         }
     }

@@ -7,7 +7,7 @@ use crate::world::sidecar::{cluster, mailer};
 use crds::{MemberId, TaskStoreCluster};
 use k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 use operator::resources;
-use operator::world::Start;
+use operator::world::StartMode;
 use serde_json::{Value, json};
 
 fn pod(cluster: &TaskStoreCluster) -> Pod {
@@ -17,9 +17,9 @@ fn pod(cluster: &TaskStoreCluster) -> Pod {
         volume: "demo-1-1",
         volume_uid: "v",
         restore: None,
-        place: Default::default(),
+        placement: Default::default(),
     };
-    resources::pod::build(cluster, &identity, "taskstore:1", Start::Serve, true)
+    resources::pod::build(cluster, &identity, "taskstore:1", StartMode::Serve, true)
 }
 
 fn spec(template: Value) -> PodSpec {
@@ -81,9 +81,9 @@ fn a_non_serving_member_has_no_app_containers() {
         volume: "demo-1-1",
         volume_uid: "v",
         restore: None,
-        place: Default::default(),
+        placement: Default::default(),
     };
-    let pod = resources::pod::build(&cluster, &identity, "taskstore:1", Start::Inspect, true);
+    let pod = resources::pod::build(&cluster, &identity, "taskstore:1", StartMode::Inspect, true);
     let spec = pod.spec.unwrap();
     assert_eq!(spec.init_containers, None);
     let names: Vec<&str> = spec
@@ -148,8 +148,8 @@ fn an_app_gets_the_address_and_the_ca_and_none_of_the_members_volumes() {
 
 #[test]
 fn an_app_gets_a_token_unless_it_mounts_its_own() {
-    let mut ruled = cluster(mailer());
-    ruled.spec.access = Some(Default::default());
+    let mut access_state = cluster(mailer());
+    access_state.spec.access = Some(Default::default());
     let dirs = |cluster: &TaskStoreCluster| -> Vec<Vec<String>> {
         let spec = pod(cluster).spec.unwrap();
         let mounts = |container: &&Container| container.volume_mounts.clone().unwrap_or_default();
@@ -163,16 +163,19 @@ fn an_app_gets_a_token_unless_it_mounts_its_own() {
     };
     let (ca, token) = ("/var/run/taskstore", "/var/run/secrets/taskstore");
     assert_eq!(
-        dirs(&ruled),
+        dirs(&access_state),
         [vec![ca, token], vec![ca, token], vec![token]]
     );
-    let template = ruled.spec.template.as_mut().unwrap();
+    let template = access_state.spec.template.as_mut().unwrap();
     template.spec["containers"][0]["volumeMounts"][0]["mountPath"] = json!(format!("{token}/"));
-    assert_eq!(dirs(&ruled), [vec![ca, token], vec![ca, token], vec![]]);
-    ruled.spec.tls.secret_name = Some("web".into());
-    assert_eq!(dirs(&ruled), [vec![token], vec![token], vec![]]);
+    assert_eq!(
+        dirs(&access_state),
+        [vec![ca, token], vec![ca, token], vec![]]
+    );
+    access_state.spec.tls.secret_name = Some("web".into());
+    assert_eq!(dirs(&access_state), [vec![token], vec![token], vec![]]);
 
-    let volumes = pod(&ruled).spec.unwrap().volumes.unwrap();
+    let volumes = pod(&access_state).spec.unwrap().volumes.unwrap();
     let ours = volumes.into_iter().find(|it| it.name == "taskstore-ca");
     let token = json!({"audience": "https://demo.shop.svc", "path": "token"});
     assert_eq!(

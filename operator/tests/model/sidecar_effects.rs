@@ -1,8 +1,8 @@
 //! Runs effects of sidecar mode against an API server that only stores objects: the dry run of a template, and
 //! patches of images.
 
-use operator::actions::{Action, Cost, PodAction};
-use operator::world::Seen;
+use operator::actions::{Action, Disruption, PodAction};
+use operator::world::VersionedRef;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
@@ -30,8 +30,8 @@ struct Server {
     objects: Arc<Mutex<BTreeMap<String, Value>>>,
     /// Whether the API server is too old to support sidecar containers.
     is_old: Arc<Mutex<bool>>,
-    /// The API server's answer to a dry run; none if it accepts the pod.
-    refusal: Arc<Mutex<Option<(u16, &'static str)>>>,
+    /// The API server's response to a dry run; none if it accepts the pod.
+    rejection: Arc<Mutex<Option<(u16, &'static str)>>>,
     /// Method, path with its query, and body of every request that asks for a change.
     writes: Arc<Mutex<Vec<(String, Value)>>>,
 }
@@ -67,7 +67,7 @@ async fn answer(
         (StatusCode::from_u16(code).unwrap(), Json(status))
     };
     let is_dry_run = uri.query().is_some_and(|query| query.contains("dryRun"));
-    if let Some((code, message)) = *server.refusal.lock().unwrap()
+    if let Some((code, message)) = *server.rejection.lock().unwrap()
         && is_dry_run
     {
         return failed(code, message);
@@ -91,8 +91,8 @@ async fn serve() -> (Server, Arc<Context>) {
     (server, Arc::new(context))
 }
 
-/// Runs one pass and returns its writes. `cluster` is then as the pass has left it.
-async fn pass(
+/// Runs one reconcile and returns its writes. `cluster` is then as the reconcile has left it.
+async fn reconcile_once(
     server: &Server,
     context: &Arc<Context>,
     cluster: &mut TaskStoreCluster,
@@ -128,8 +128,8 @@ async fn a_rejected_template_changes_nothing_and_the_error_is_reported() {
         ),
         (400, "Pod in version \"v1\" cannot be handled as a Pod"),
     ] {
-        *server.refusal.lock().unwrap() = Some((code, words));
-        let writes = pass(&server, &context, &mut cluster).await;
+        *server.rejection.lock().unwrap() = Some((code, words));
+        let writes = reconcile_once(&server, &context, &mut cluster).await;
         assert_eq!(writes, [dry_run.clone(), format!("PUT {CLUSTER}/status?")]);
         let conditions = cluster.status.clone().unwrap().conditions;
         let known = get(&conditions, ConditionType::Progressing).unwrap();
@@ -138,7 +138,7 @@ async fn a_rejected_template_changes_nothing_and_the_error_is_reported() {
             ("False", "InvalidSpec")
         );
         assert_eq!(known.message, format!("spec.template: {}", reason(words)));
-        let writes = pass(&server, &context, &mut cluster).await;
+        let writes = reconcile_once(&server, &context, &mut cluster).await;
         assert_eq!(
             writes,
             std::slice::from_ref(&dry_run),
@@ -147,8 +147,8 @@ async fn a_rejected_template_changes_nothing_and_the_error_is_reported() {
     }
     // A quota used up by the cluster's own pods says nothing about the template.
     let words = r#"pods "demo-0-0" is forbidden: exceeded quota: pods"#;
-    *server.refusal.lock().unwrap() = Some((403, words));
-    let writes = pass(&server, &context, &mut cluster).await;
+    *server.rejection.lock().unwrap() = Some((403, words));
+    let writes = reconcile_once(&server, &context, &mut cluster).await;
     assert_eq!(writes, [dry_run, format!("PUT {CLUSTER}/status?")]);
     let status = cluster.status.clone().unwrap();
     assert!(status.identity.is_some(), "it goes on: {status:?}");
@@ -159,7 +159,7 @@ async fn missing_sidecar_support_is_detected_from_the_dry_run() {
     let (server, context) = serve().await;
     let mut cluster = cluster(mailer());
     *server.is_old.lock().unwrap() = true;
-    pass(&server, &context, &mut cluster).await;
+    reconcile_once(&server, &context, &mut cluster).await;
     let conditions = cluster.status.clone().unwrap().conditions;
     let known = get(&conditions, ConditionType::Progressing).unwrap();
     assert_eq!(known.reason, "InvalidSpec");
@@ -186,17 +186,35 @@ async fn a_template_is_dry_run_once_per_generation() {
         Value::Null,
         "ours may not be there yet"
     );
-    assert_eq!(dry_runs(&pass(&server, &context, &mut cluster).await), 1);
-    assert_eq!(dry_runs(&pass(&server, &context, &mut cluster).await), 0);
+    assert_eq!(
+        dry_runs(&reconcile_once(&server, &context, &mut cluster).await),
+        1
+    );
+    assert_eq!(
+        dry_runs(&reconcile_once(&server, &context, &mut cluster).await),
+        0
+    );
     // Another process reads from status which generation was accepted.
     let (_, later) = serve().await;
-    assert_eq!(dry_runs(&pass(&server, &later, &mut cluster).await), 0);
+    assert_eq!(
+        dry_runs(&reconcile_once(&server, &later, &mut cluster).await),
+        0
+    );
     cluster.metadata.generation = Some(2);
-    assert_eq!(dry_runs(&pass(&server, &context, &mut cluster).await), 1);
-    assert_eq!(dry_runs(&pass(&server, &context, &mut cluster).await), 0);
+    assert_eq!(
+        dry_runs(&reconcile_once(&server, &context, &mut cluster).await),
+        1
+    );
+    assert_eq!(
+        dry_runs(&reconcile_once(&server, &context, &mut cluster).await),
+        0
+    );
     cluster.metadata.generation = Some(3);
     cluster.spec.paused = true;
-    assert_eq!(dry_runs(&pass(&server, &context, &mut cluster).await), 0);
+    assert_eq!(
+        dry_runs(&reconcile_once(&server, &context, &mut cluster).await),
+        0
+    );
 }
 
 #[tokio::test]
@@ -208,7 +226,7 @@ async fn a_spec_without_a_template_is_dry_run_too() {
     wishful.spec.scheduling.priority_class_name = Some("hgih".into());
     wishful.metadata.generation = Some(2);
     for (mut cluster, proofs) in [(plain, 0), (wishful, 1)] {
-        let writes = pass(&server, &context, &mut cluster).await;
+        let writes = reconcile_once(&server, &context, &mut cluster).await;
         let dry_runs = writes.iter().filter(|what| what.contains("dryRun"));
         assert_eq!(dry_runs.count(), proofs);
     }
@@ -232,7 +250,7 @@ async fn images_are_patched_in_the_right_list_and_only_for_the_current_spec() {
     later["metadata"]["resourceVersion"] = json!("later");
     put(CLUSTER, later);
     let app = Action::Pod(PodAction::SetAppImages {
-        pod: Seen {
+        pod: VersionedRef {
             member: MemberId::new(1, 1),
             uid: String::new(),
             version: "7".into(),
@@ -243,18 +261,18 @@ async fn images_are_patched_in_the_right_list_and_only_for_the_current_spec() {
         replaces: vec!["c1".into(), "c2".into()],
     });
     let member = Action::Pod(PodAction::SetImage {
-        pod: Seen {
+        pod: VersionedRef {
             member: MemberId::new(1, 1),
             uid: String::new(),
             version: "7".into(),
         },
         image: "taskstore:2".into(),
         replaces: None,
-        cost: Cost::Nothing,
+        disruption: Disruption::Nothing,
     });
     let scope = Scope::new(&context, &cluster, &observed);
-    let refused = apply(&scope, std::slice::from_ref(&app)).await;
-    assert!(matches!(refused, Err(Error::Stale { .. })), "{refused:?}");
+    let rejected = apply(&scope, std::slice::from_ref(&app)).await;
+    assert!(matches!(rejected, Err(Error::Stale { .. })), "{rejected:?}");
     assert_eq!(server.writes(), []);
 
     put(CLUSTER, json!(cluster));

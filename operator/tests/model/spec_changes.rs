@@ -16,7 +16,7 @@ use crds::validate::cases::{Verdict, cases};
 use crds::validate::{RULES, obstacles};
 use crds::{ConditionType, Reason, TaskStoreCluster};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use operator::world::{App, Budget, Life, Observed, Pod, Trouble, Volume, VolumeState};
+use operator::world::{App, Budget, Lifecycle, Observed, Pod, PodProblem, Volume, VolumeState};
 use serde_json::{Value, json};
 
 /// Returns two specs to start from: an empty one, and one with all settings that other fields need to have an
@@ -64,8 +64,8 @@ fn settle(world: &mut World) {
     }
 }
 
-/// Changes the spec like the API server, which refuses changes that break a transition rule. Returns the field
-/// that was refused.
+/// Changes the spec like the API server, which rejects changes that break a transition rule. Returns the field that was
+/// rejected.
 fn change(world: &mut World, spec: &Value) -> Option<String> {
     let old = world.cluster.clone().expect("there is a cluster");
     let mut new = old.clone();
@@ -80,7 +80,7 @@ fn change(world: &mut World, spec: &Value) -> Option<String> {
 /// Describes everything that a user can distinguish two clusters by. Left out is what always differs: names and
 /// numbers of members, UIDs, versions, times, addresses, and the nodes of pods. Fields are ignored by name in the
 /// pattern below, so that every new field needs a decision.
-fn likeness(world: &World) -> Vec<String> {
+fn fingerprint_of(world: &World) -> Vec<String> {
     let (cluster, observed) = world.look().expect("there is a cluster");
     let Observed {
         // The id differs between any two clusters.
@@ -92,37 +92,37 @@ fn likeness(world: &World) -> Vec<String> {
         account,
         budget,
         credentials,
-        signer,
-        answers:
-            operator::world::Answers {
-                refused_growth,
-                told_rules,
+        issuer,
+        responses:
+            operator::world::Responses {
+                rejected_expansion,
+                applied_rules,
                 // Existing backups stay, whatever the spec says now.
-                refused_drill: _,
+                rejected_restore_test: _,
             },
         // These fields repeat what the pods show.
         members: _,
-        leaving_nodes: _,
+        draining_nodes: _,
         old_nodes: _,
         has_zones: _,
         free_node: _,
         restore,
         in_place,
-        drill,
+        restore_test,
         default_image,
-        lives,
+        lifetimes,
         // Existing backups stay, whatever the spec says now.
         backups: _,
         // The CA differs between any two clusters.
         published: _,
-        refused_spec: _,
+        spec_violations: _,
     } = &observed;
     let mut lines = vec![
         format!(
-            "refused {refused_growth:?} restore {restore:?} {in_place:?} {lives:?} drill {}",
-            drill.is_some()
+            "refused {rejected_expansion:?} restore {restore:?} {in_place:?} {lifetimes:?} drill {}",
+            restore_test.is_some()
         ),
-        format!("image {default_image}, rules {signer:?} {told_rules:?}"),
+        format!("image {default_image}, rules {issuer:?} {applied_rules:?}"),
         format!("{} ship the log", world.bucket.shippers.len()),
         format!("{:?}", credentials.client_secret),
         format!("{:?}", credentials.clients_ca),
@@ -135,7 +135,7 @@ fn likeness(world: &World) -> Vec<String> {
         let object = object.as_ref().map(|object| (&object.owner, object.drift));
         lines.push(format!("{object:?}"));
     }
-    // In a hibernated cluster there is nobody to evict, and the disruption budget stays unchanged.
+    // In a hibernated cluster there is nobody to evict, and the PDB stays unchanged.
     let budget = budget.as_ref().filter(|_| !pods.is_empty());
     lines.extend(budget.map(budget_line));
     // Volumes of removed members depend on the past, not on the spec.
@@ -168,7 +168,7 @@ fn likeness(world: &World) -> Vec<String> {
         "told: {}",
         status.observed_generation == cluster.metadata.generation
     ));
-    // If backups are made only by hand, the last drill also depends on the past.
+    // If backups are made only by hand, the last restore test also depends on the past.
     let policy = cluster.spec.backup.as_ref();
     let is_by_hand = policy.is_some_and(|policy| policy.suspend);
     let conditions = status.conditions.iter();
@@ -209,13 +209,15 @@ fn volume_line(volume: &Volume) -> String {
         is_kept,
         is_taken: _,
         owner,
-        life,
+        lifecycle,
         requested_bytes,
         capacity_bytes,
         // Repeats the spec, up to the moment when the store begins.
-        asked: _,
+        immutable_settings: _,
     } = volume;
-    format!("volume {state:?} {is_kept} {owner:?} {life:?} {requested_bytes} {capacity_bytes:?}")
+    format!(
+        "volume {state:?} {is_kept} {owner:?} {lifecycle:?} {requested_bytes} {capacity_bytes:?}"
+    )
 }
 
 fn pod_line(pod: &Pod) -> String {
@@ -228,7 +230,7 @@ fn pod_line(pod: &Pod) -> String {
         created: _,
         phase,
         ready,
-        life,
+        lifecycle,
         owner,
         start,
         is_voter,
@@ -243,7 +245,7 @@ fn pod_line(pod: &Pod) -> String {
         restarted_at: _,
         container: _,
         started_image: _,
-        trouble,
+        problem,
         app,
         backup_access,
     } = pod;
@@ -251,22 +253,26 @@ fn pod_line(pod: &Pod) -> String {
         let App {
             images,
             containers,
-            // Containers keep their token when the rules of access are taken away.
+            // Containers keep their token when the access rules are taken away.
             audience: _,
-            trouble,
+            problem,
         } = app;
-        format!("{images:?} {:?} {trouble:?}", containers.keys())
+        format!("{images:?} {:?} {problem:?}", containers.keys())
     });
     format!(
-        "pod {phase:?} {ready} {life:?} {owner:?} {start:?} {is_voter} {template_hash} {renderer_revision} {image} \
-         {named_image:?} {trouble:?} {app:?} {backup_access:?}"
+        "pod {phase:?} {ready} {lifecycle:?} {owner:?} {start:?} {is_voter} {template_hash} {renderer_revision} {image} \
+         {named_image:?} {problem:?} {app:?} {backup_access:?}"
     )
 }
 
 fn assert_like_new(world: &World, spec: &Value) {
     // A cluster that is paused before it starts has no objects to compare.
     if spec["paused"] != true {
-        assert_eq!(likeness(world), likeness(&created(spec)), "{spec}");
+        assert_eq!(
+            fingerprint_of(world),
+            fingerprint_of(&created(spec)),
+            "{spec}"
+        );
     }
 }
 
@@ -320,32 +326,35 @@ fn every_changed_field_ends_as_if_the_cluster_was_created_so() {
 }
 
 /// Makes changes while earlier ones are still in progress. Some of them are invalid.
-fn wander(seed: u64) {
-    let mut dice = fastrand::Rng::with_seed(seed);
+fn change_randomly(seed: u64) {
+    let mut random = fastrand::Rng::with_seed(seed);
     let fields = fields::all();
     let bad = bad_specs();
-    let mut spec = bases()[dice.usize(..2)].clone();
+    let mut spec = bases()[random.usize(..2)].clone();
     let mut world = created(&spec);
     for _ in 0..12 {
-        let specs = fields[dice.usize(..fields.len())].specs(&spec);
-        if let Some(next) = dice.choice(&specs)
+        let specs = fields[random.usize(..fields.len())].specs(&spec);
+        if let Some(next) = random.choice(&specs)
             && change(&mut world, next).is_none()
         {
             spec = next.clone();
         }
-        if dice.usize(..4) == 0 {
+        if random.usize(..4) == 0 {
             let known = world.cluster.clone().expect("there is a cluster").spec;
-            let (_, broken) = &bad[dice.usize(..bad.len())];
+            let (_, broken) = &bad[random.usize(..bad.len())];
             world.edit(|cluster| cluster.spec = broken.clone());
             world.turn();
             let seen = world.look().expect("there is a cluster");
-            assert_eq!(world.pass(&seen, usize::MAX), Vec::<String>::new());
+            assert_eq!(
+                world.reconcile_once(&seen, usize::MAX),
+                Vec::<String>::new()
+            );
             world.edit(|cluster| cluster.spec = known);
         }
-        for _ in 0..dice.usize(..8) {
+        for _ in 0..random.usize(..8) {
             world.turn();
             let seen = world.look().expect("there is a cluster");
-            world.pass(&seen, usize::MAX);
+            world.reconcile_once(&seen, usize::MAX);
         }
     }
     // These fields are cleared before the comparison: nothing changes in a paused cluster, a hibernated one shows
@@ -364,7 +373,7 @@ fn overlapping_changes_converge_to_the_last_spec() {
         Some(seed) => vec![seed],
         None => (0..trials::count(4, 16)).collect(),
     };
-    let failed = runs::failed(&seeds, |seed| wander(*seed));
+    let failed = runs::failed(&seeds, |seed| change_randomly(*seed));
     assert!(
         failed.is_empty(),
         "SEED={} cargo test -p taskstore-operator --test model spec_changes, and so for {failed:?}",
@@ -375,8 +384,8 @@ fn overlapping_changes_converge_to_the_last_spec() {
 /// Returns specs that break a rule, with the field that is wrong. Objects can be older than a rule, and some rules
 /// only the operator can check.
 fn bad_specs() -> Vec<(String, TaskStoreClusterSpec)> {
-    let refused = cases().into_iter().filter(|case| case.old.is_none());
-    let refused = refused.filter_map(|case| match case.verdict {
+    let rejected = cases().into_iter().filter(|case| case.old.is_none());
+    let rejected = rejected.filter_map(|case| match case.verdict {
         Verdict::Refused { field, .. } | Verdict::RefusedLater { field, .. } => {
             Some((field, case.new["spec"].clone()))
         }
@@ -393,7 +402,7 @@ fn bad_specs() -> Vec<(String, TaskStoreClusterSpec)> {
             json!({"template": {"spec": template}}),
         ),
     ];
-    let specs = refused
+    let specs = rejected
         .chain(more)
         .map(|(field, spec)| (field.to_owned(), read(&spec)));
     // Some of the specs are invalid only under another cluster name, and some stop only the backups.
@@ -438,18 +447,17 @@ fn an_invalid_spec_changes_nothing_until_it_is_fixed() {
     }
 }
 
-/// Kubernetes keeps a deleted claim only as long as a pod uses it, so deleting the pod would also delete the
-/// volume.
+/// Kubernetes keeps a deleted PVC only as long as a pod uses it, so deleting the pod would also delete the volume.
 #[test]
 fn a_pod_with_a_terminating_pvc_is_never_deleted() {
     for change in ["hibernated", "resources", "resources of none that runs"] {
-        let mut world = World::at_rest(3);
+        let mut world = World::settled_with(3);
         for volume in world.objects.volumes.values_mut() {
-            volume.life = Life::Deleting;
+            volume.lifecycle = Lifecycle::Deleting;
         }
         if change.contains("none") {
             for pod in world.objects.pods.values_mut() {
-                pod.trouble = Some(Trouble::Container("CrashLoopBackOff".into()));
+                pod.problem = Some(PodProblem::Container("CrashLoopBackOff".into()));
             }
         }
         world.edit(|cluster| match change {

@@ -1,4 +1,4 @@
-//! Runs the same stories with an operator whose view of the world is minutes old.
+//! Runs the same cases with an operator whose view of the world is minutes old.
 
 use crate::cases::{chosen, outlast};
 use crate::world::{World, runs};
@@ -7,8 +7,8 @@ use crate::world::{World, runs};
 fn facts(world: &World) -> impl PartialEq + std::fmt::Debug + use<> {
     let mut objects = world.objects.clone();
     objects.credentials = Default::default();
-    objects.backups.orders = Default::default();
-    objects.answers.refused_growth.clear();
+    objects.backups.requests = Default::default();
+    objects.responses.rejected_expansion.clear();
     let members = (
         world.raft.clone(),
         world.disks.clone(),
@@ -20,14 +20,14 @@ fn facts(world: &World) -> impl PartialEq + std::fmt::Debug + use<> {
 /// This happens to an operator that was suspended: its watches have not caught up yet, but its clock is right.
 #[test]
 fn an_operator_whose_view_is_minutes_old_changes_nothing() {
-    let stories = chosen();
-    let failed = runs::failed(&stories, |story| {
-        let mut world = story.begin();
+    let cases = chosen();
+    let failed = runs::failed(&cases, |case| {
+        let mut world = case.begin();
         let mut views = Vec::new();
         for _ in 0..300 {
             let moved = world.turn();
             let now = world.look().expect("there is a cluster");
-            world.pass(&now, usize::MAX);
+            world.reconcile_once(&now, usize::MAX);
             let is_over = !moved && world.look().as_ref() == Some(&now);
             views.push(now);
             if is_over {
@@ -37,15 +37,15 @@ fn an_operator_whose_view_is_minutes_old_changes_nothing() {
         outlast(&mut world);
         let before = facts(&world);
         for (number, view) in views[..views.len() - 1].iter().enumerate() {
-            let done = world.pass(view, usize::MAX);
+            let done = world.reconcile_once(view, usize::MAX);
             assert_eq!(
                 facts(&world),
                 before,
                 "{}: view {number}: {done:?}",
-                story.name
+                case.name
             );
         }
     });
-    let failed: Vec<&str> = failed.iter().map(|story| story.name).collect();
+    let failed: Vec<&str> = failed.iter().map(|case| case.name).collect();
     assert!(failed.is_empty(), "{failed:?}");
 }

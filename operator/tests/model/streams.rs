@@ -5,7 +5,7 @@ use operator::clients::streams;
 
 #[test]
 fn only_the_leader_and_members_it_cannot_report_on_are_watched() {
-    let world = World::at_rest(3);
+    let world = World::settled_with(3);
     let (cluster, mut observed) = world.look().expect("there is a cluster");
     let wanted = |observed: &_, cluster: &_| -> Vec<_> {
         streams::wanted(observed, cluster).into_keys().collect()

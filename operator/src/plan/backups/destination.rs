@@ -6,116 +6,126 @@ use crds::status::is_over;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::actions::BackupAction;
-use crate::plan::backups::scope::{Scope, nobody, retry};
+use crate::plan::backups::scope::{BackupScope, no_member_reason, retry};
 use crate::plan::draft::Draft;
-use crate::plan::reports::Standing;
-use crate::world::backups::{About, Ask, Backup, Heard, Order, Tries, Verdict, given};
+use crate::plan::reports::DestinationState;
+use crate::world::backups::{
+    Assignment, Attempts, Backup, DestinationCheck, Request, RequestState, Subject, latest,
+};
 
 /// Poll interval for a rejected destination: no watch reports that a permission was granted.
-const LOOK_AGAIN: SignedDuration = SignedDuration::from_mins(1);
+const POLL_INTERVAL: SignedDuration = SignedDuration::from_mins(1);
 const SECOND: SignedDuration = SignedDuration::from_secs(1);
 /// Timeout of the check during a recovery. It is short because the store is down until then.
-const ANSWER_MAX: SignedDuration = SignedDuration::from_secs(10);
+const RECOVERY_CHECK_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 
-pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>) -> Standing {
-    if draft.plan.backup().accepted.as_ref() == Some(&scope.place) {
-        return Standing::Accepted;
+pub fn plan(draft: &mut Draft<'_>, scope: &BackupScope<'_>) -> DestinationState {
+    if draft.plan.backup().accepted.as_ref() == Some(&scope.location) {
+        return DestinationState::Accepted;
     }
-    let about = About::Rights(scope.place.clone());
-    let Some(order) = given(&draft.orders().check, &about) else {
-        return look(draft, scope, Tries::default());
+    let subject = Subject::Permissions(scope.location.clone());
+    let Some(request) = latest(&draft.requests().check, &subject) else {
+        return check(draft, scope, Attempts::default());
     };
-    match &order.heard {
-        Heard::Nothing => Standing::Unchecked("checking the destination".into()),
-        Heard::News(verdict) => match &verdict.lacks {
+    match &request.state {
+        RequestState::Pending => DestinationState::Unchecked("checking the destination".into()),
+        RequestState::Reported(verdict) => match &verdict.missing_permission {
             // This check predates a permanent backup failure, so its result is stale.
-            None if is_older(draft, order.given) => {
-                look(draft, scope, Tries::default());
-                Standing::Unchecked("rechecking the destination".into())
+            None if is_stale(draft, request.sent_at) => {
+                check(draft, scope, Attempts::default());
+                DestinationState::Unchecked("rechecking the destination".into())
             }
             None => {
-                draft.note_backup(|known| known.accepted = Some(scope.place.clone()));
-                Standing::Accepted
+                draft.record_backup(|known| known.accepted = Some(scope.location.clone()));
+                DestinationState::Accepted
             }
-            Some((right, why)) => {
-                let words = format!("missing permission to {right}: {why}");
-                refuse(draft, scope, order, words, verdict.at)
+            Some((permission, why)) => {
+                let message = format!("missing permission to {permission}: {why}");
+                reject(draft, scope, request, message, verdict.at)
             }
         },
-        Heard::Failed(failure) if failure.is_final => {
-            refuse(draft, scope, order, failure.words.clone(), failure.at)
+        RequestState::Failed(failure) if failure.is_final => {
+            reject(draft, scope, request, failure.message.clone(), failure.at)
         }
-        Heard::Failed(failure) => {
-            if let Some(tries) = retry(draft, order, failure) {
-                look(draft, scope, tries);
+        RequestState::Failed(failure) => {
+            if let Some(attempts) = retry(draft, request, failure) {
+                check(draft, scope, attempts);
             }
-            Standing::Unavailable(failure.words.clone())
+            DestinationState::Unavailable(failure.message.clone())
         }
     }
 }
 
 /// A destination is rejected only once it has failed on every member, because permissions can differ between them.
 /// After that, members take turns rechecking it.
-fn refuse(
+fn reject(
     draft: &mut Draft<'_>,
-    scope: &Scope<'_>,
-    order: &Order<Verdict>,
-    words: String,
+    scope: &BackupScope<'_>,
+    request: &Request<DestinationCheck>,
+    message: String,
     at: Timestamp,
-) -> Standing {
-    let able = scope.able(draft);
-    let mut tries = order.refused();
-    tries.refused.retain(|member| able.contains(member));
-    if tries.refused.len() < able.len() {
-        look(draft, scope, tries);
-        return Standing::Unchecked("checking the destination from another member".into());
+) -> DestinationState {
+    let eligible = scope.eligible(draft);
+    let mut attempts = request.rejected();
+    attempts.rejected.retain(|member| eligible.contains(member));
+    if attempts.rejected.len() < eligible.len() {
+        check(draft, scope, attempts);
+        return DestinationState::Unchecked("checking the destination from another member".into());
     }
     // A user who creates a backup now may just have fixed the destination.
-    let is_later = |backup: &&Backup| !is_over(backup.created, order.given);
+    let is_later = |backup: &&Backup| !is_over(backup.created, request.sent_at);
     let asked = draft.observed.backups.open().into_iter().rfind(is_later);
     if let Some(backup) = asked {
         // Timestamps have whole seconds, so a backup and a check in the same second cannot be ordered.
-        if order.given < backup.created || draft.has_come(backup.created + SECOND) {
-            look(draft, scope, Tries::default());
+        if request.sent_at < backup.created || draft.is_due_at(backup.created + SECOND) {
+            check(draft, scope, Attempts::default());
         }
-    } else if draft.has_come(at + LOOK_AGAIN) {
-        tries.refused = tries.refused.into_iter().skip(1).collect();
-        look(draft, scope, tries);
+    } else if draft.is_due_at(at + POLL_INTERVAL) {
+        attempts.rejected = attempts.rejected.into_iter().skip(1).collect();
+        check(draft, scope, attempts);
     }
-    Standing::Refused { words, at }
+    DestinationState::Rejected { message, at }
 }
 
 /// Whether a backup has failed permanently since the check.
-fn is_older(draft: &Draft<'_>, looked: Timestamp) -> bool {
-    let failure = draft.orders().backup.as_ref().and_then(Order::failure);
-    failure.is_some_and(|failure| failure.is_final && failure.at >= looked)
+fn is_stale(draft: &Draft<'_>, checked_at: Timestamp) -> bool {
+    let failure = draft.requests().backup.as_ref().and_then(Request::failure);
+    failure.is_some_and(|failure| failure.is_final && failure.at >= checked_at)
 }
 
 /// Asks the next member to check the destination.
-fn look(draft: &mut Draft<'_>, scope: &Scope<'_>, tries: Tries) -> Standing {
-    let Some(ask) = scope.ask(draft, About::Rights(scope.place.clone()), tries) else {
-        return Standing::Unchecked(nobody(draft).into());
+fn check(draft: &mut Draft<'_>, scope: &BackupScope<'_>, attempts: Attempts) -> DestinationState {
+    let Some(assignment) = scope.assign(
+        draft,
+        Subject::Permissions(scope.location.clone()),
+        attempts,
+    ) else {
+        return DestinationState::Unchecked(no_member_reason(draft).into());
     };
-    draft.act(BackupAction::CheckDestination(ask));
-    Standing::Unchecked("checking the destination".into())
+    draft.act(BackupAction::CheckDestination(assignment));
+    DestinationState::Unchecked("checking the destination".into())
 }
 
 /// Returns the highest incarnation in the bucket, as a survivor reports it, or `None` while waiting. A missing or
 /// unreachable bucket gives 0, because it must not block a recovery.
 pub fn incarnation_max(draft: &mut Draft<'_>, member: MemberId, nonce: &str) -> Option<u16> {
-    let scope = Scope::of(draft.cluster, draft.identity);
+    let scope = BackupScope::of(draft.cluster, draft.identity);
     let Some(scope) = scope.filter(|scope| scope.has_access(draft, member)) else {
         return Some(0);
     };
-    let (place, nonce) = (scope.place, nonce.to_owned());
-    let about = About::Incarnations { place, nonce };
-    let Some(order) = given(&draft.orders().check, &about) else {
-        draft.act(BackupAction::CheckDestination(Ask::first(about, member)));
+    let (location, nonce) = (scope.location, nonce.to_owned());
+    let subject = Subject::Incarnations { location, nonce };
+    let Some(request) = latest(&draft.requests().check, &subject) else {
+        draft.act(BackupAction::CheckDestination(Assignment::first(
+            subject, member,
+        )));
         return None;
     };
-    match &order.heard {
-        Heard::News(verdict) => Some(verdict.incarnation_max),
-        Heard::Failed(_) => Some(0),
-        Heard::Nothing => draft.has_come(order.given + ANSWER_MAX).then_some(0),
+    match &request.state {
+        RequestState::Reported(verdict) => Some(verdict.incarnation_max),
+        RequestState::Failed(_) => Some(0),
+        RequestState::Pending => draft
+            .is_due_at(request.sent_at + RECOVERY_CHECK_TIMEOUT)
+            .then_some(0),
     }
 }

@@ -6,118 +6,144 @@ use crds::status::is_over;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::actions::BackupAction;
-use crate::plan::backups::scope::{Scope, failed, nobody, note, retry, waiting};
+use crate::plan::backups::scope::{
+    BackupScope, failed, no_member_reason, retry, update_status, waiting,
+};
 use crate::plan::draft::Draft;
-use crate::plan::reports::Standing;
-use crate::world::backups::{About, Backup, Heard, Order, Tries, Writing, given};
-use crate::world::{clock, short};
+use crate::plan::reports::DestinationState;
+use crate::world::backups::{
+    Attempts, Backup, BackupProgress, Request, RequestState, Subject, latest,
+};
+use crate::world::{format_time, short_id};
 
-pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>, standing: &Standing) {
+pub fn plan(draft: &mut Draft<'_>, scope: &BackupScope<'_>, destination_state: &DestinationState) {
     let mut open = draft.observed.backups.open().into_iter();
     let Some(first) = open.next() else { return };
     for later in open {
-        let words = format!("waiting for backup {}", first.name);
-        note(draft, later, waiting(later, words));
+        let message = format!("waiting for backup {}", first.name);
+        update_status(draft, later, waiting(later, message));
     }
-    match given(&draft.orders().backup, &about(scope, first)) {
-        Some(order) => follow(draft, scope, first, order),
-        None => begin(draft, scope, first, standing),
+    match latest(&draft.requests().backup, &subject(scope, first)) {
+        Some(request) => follow(draft, scope, first, request),
+        None => begin(draft, scope, first, destination_state),
     }
 }
 
 /// Includes the location, so that a running backup restarts if the destination changes.
-fn about(scope: &Scope<'_>, backup: &Backup) -> About {
-    let (place, uid) = (scope.place.clone(), backup.uid.clone());
-    About::Backup { place, uid }
+fn subject(scope: &BackupScope<'_>, backup: &Backup) -> Subject {
+    let (location, uid) = (scope.location.clone(), backup.uid.clone());
+    Subject::Backup { location, uid }
 }
 
-fn refusal(scope: &Scope<'_>, backup: &Backup, words: &str) -> TaskStoreBackupStatus {
+fn failed_at_destination(
+    scope: &BackupScope<'_>,
+    backup: &Backup,
+    message: &str,
+) -> TaskStoreBackupStatus {
     TaskStoreBackupStatus {
         destination: Some(scope.policy.destination.clone()),
-        ..failed(backup, words)
+        ..failed(backup, message)
     }
 }
 
-fn begin(draft: &mut Draft<'_>, scope: &Scope<'_>, backup: &Backup, standing: &Standing) {
-    let status = match standing {
-        Standing::Accepted => return ask(draft, scope, backup, Tries::default()),
-        Standing::Unchecked(words) | Standing::Unavailable(words) => {
-            let words = format!("the destination has not been validated yet: {words}");
-            waiting(backup, words)
+fn begin(
+    draft: &mut Draft<'_>,
+    scope: &BackupScope<'_>,
+    backup: &Backup,
+    destination_state: &DestinationState,
+) {
+    let status = match destination_state {
+        DestinationState::Accepted => return send(draft, scope, backup, Attempts::default()),
+        DestinationState::Unchecked(message) | DestinationState::Unavailable(message) => {
+            let message = format!("the destination has not been validated yet: {message}");
+            waiting(backup, message)
         }
         // The user may have fixed the destination before creating this backup, so only a later check can fail it.
-        Standing::Refused { words, at } if is_over(backup.created, *at) => {
-            refusal(scope, backup, words)
+        DestinationState::Rejected { message, at } if is_over(backup.created, *at) => {
+            failed_at_destination(scope, backup, message)
         }
-        Standing::Refused { .. } => {
-            let words = "waiting for a member to recheck the destination";
-            waiting(backup, words)
+        DestinationState::Rejected { .. } => {
+            let message = "waiting for a member to recheck the destination";
+            waiting(backup, message)
         }
     };
-    note(draft, backup, status);
+    update_status(draft, backup, status);
 }
 
-fn follow(draft: &mut Draft<'_>, scope: &Scope<'_>, backup: &Backup, order: &Order<Writing>) {
+fn follow(
+    draft: &mut Draft<'_>,
+    scope: &BackupScope<'_>,
+    backup: &Backup,
+    request: &Request<BackupProgress>,
+) {
     let before = &backup.status;
-    let status = match &order.heard {
-        Heard::Nothing => return,
-        Heard::News(Writing::UnderWay { phase, percent }) => TaskStoreBackupStatus {
-            phase: *phase,
-            // Keep showing the previous error during a retry, which may fail the same way.
-            message: before
-                .message
-                .clone()
-                .filter(|_| order.ask.tries.failures > 0),
-            destination: Some(scope.policy.destination.clone()),
-            member: Some(order.ask.member),
-            progress_percent: Some(*percent),
-            started_at: before.started_at.clone().or(Some(Time(draft.now))),
-            ..before.clone()
-        },
-        Heard::News(Writing::Taken(words)) => refusal(scope, backup, words),
-        Heard::News(Writing::Done(facts)) => completed(draft, scope, backup, facts),
-        Heard::News(Writing::Found(facts)) => found(completed(draft, scope, backup, facts)),
-        Heard::Failed(failure) if failure.is_final => {
-            let (tries, able) = (order.refused(), scope.able(draft));
-            if able.iter().any(|one| !tries.refused.contains(one)) {
-                return ask(draft, scope, backup, tries);
+    let status = match &request.state {
+        RequestState::Pending => return,
+        RequestState::Reported(BackupProgress::InProgress { phase, percent }) => {
+            TaskStoreBackupStatus {
+                phase: *phase,
+                // Keep showing the previous error during a retry, which may fail the same way.
+                message: before
+                    .message
+                    .clone()
+                    .filter(|_| request.assignment.attempts.failures > 0),
+                destination: Some(scope.policy.destination.clone()),
+                member: Some(request.assignment.member),
+                progress_percent: Some(*percent),
+                started_at: before.started_at.clone().or(Some(Time(draft.now))),
+                ..before.clone()
+            }
+        }
+        RequestState::Reported(BackupProgress::NameTaken(message)) => {
+            failed_at_destination(scope, backup, message)
+        }
+        RequestState::Reported(BackupProgress::Done(facts)) => {
+            completed(draft, scope, backup, facts)
+        }
+        RequestState::Reported(BackupProgress::Found(facts)) => {
+            already_existed(completed(draft, scope, backup, facts))
+        }
+        RequestState::Failed(failure) if failure.is_final => {
+            let (attempts, eligible) = (request.rejected(), scope.eligible(draft));
+            if eligible.iter().any(|one| !attempts.rejected.contains(one)) {
+                return send(draft, scope, backup, attempts);
             }
             // A permission may have been revoked, so recheck the destination before the next backup.
-            draft.note_backup(|known| known.accepted = None);
-            refusal(scope, backup, &failure.words)
+            draft.record_backup(|known| known.accepted = None);
+            failed_at_destination(scope, backup, &failure.message)
         }
-        Heard::Failed(failure) => {
-            if let Some(tries) = retry(draft, order, failure) {
-                return ask(draft, scope, backup, tries);
+        RequestState::Failed(failure) => {
+            if let Some(attempts) = retry(draft, request, failure) {
+                return send(draft, scope, backup, attempts);
             }
-            let (member, words) = (short(order.ask.member), &failure.words);
-            waiting(backup, format!("{member}: {words}; retrying"))
+            let (member, message) = (short_id(request.assignment.member), &failure.message);
+            waiting(backup, format!("{member}: {message}; retrying"))
         }
     };
-    note(draft, backup, status);
+    update_status(draft, backup, status);
 }
 
-fn ask(draft: &mut Draft<'_>, scope: &Scope<'_>, backup: &Backup, tries: Tries) {
-    let Some(ask) = scope.ask(draft, about(scope, backup), tries) else {
-        return note(draft, backup, waiting(backup, nobody(draft)));
+fn send(draft: &mut Draft<'_>, scope: &BackupScope<'_>, backup: &Backup, attempts: Attempts) {
+    let Some(assignment) = scope.assign(draft, subject(scope, backup), attempts) else {
+        return update_status(draft, backup, waiting(backup, no_member_reason(draft)));
     };
-    draft.act(BackupAction::Order {
-        ask,
+    draft.act(BackupAction::Write {
+        assignment,
         name: backup.name.clone(),
         previous: previous(draft, scope),
     });
 }
 
 /// Returns the name and checksum of the newest backup in the same location.
-fn previous(draft: &Draft<'_>, scope: &Scope<'_>) -> Option<(String, String)> {
-    let here = scope.here(draft.observed).into_iter();
+fn previous(draft: &Draft<'_>, scope: &BackupScope<'_>) -> Option<(String, String)> {
+    let here = scope.completed(draft.observed).into_iter();
     let newest = here.max_by_key(|backup| backup.status.log_id.map(|id| id.index))?;
     Some((newest.name.clone(), newest.status.checksum.clone()?))
 }
 
 fn completed(
     draft: &Draft<'_>,
-    scope: &Scope<'_>,
+    scope: &BackupScope<'_>,
     backup: &Backup,
     facts: &TaskStoreBackupStatus,
 ) -> TaskStoreBackupStatus {
@@ -135,15 +161,17 @@ fn completed(
 
 /// Returns the status for a backup that an earlier object with this name created, as when a GitOps tool reapplies a
 /// deleted object. It keeps the old timestamps, so that nobody mistakes it for a new backup.
-fn found(status: TaskStoreBackupStatus) -> TaskStoreBackupStatus {
+fn already_existed(status: TaskStoreBackupStatus) -> TaskStoreBackupStatus {
     let taken_at = status.taken_at.clone();
-    let shown = taken_at.as_ref().map_or(String::new(), |at| clock(at.0));
-    let words = format!(
+    let shown = taken_at
+        .as_ref()
+        .map_or(String::new(), |at| format_time(at.0));
+    let message = format!(
         "an earlier TaskStoreBackup with this name created this backup, which contains the store as of {shown}; use a \
          different name to take a new backup"
     );
     TaskStoreBackupStatus {
-        message: Some(words),
+        message: Some(message),
         started_at: None,
         completed_at: taken_at,
         duration_seconds: None,

@@ -21,40 +21,40 @@ use crds::job::Job;
 use crds::status::BackupStatus;
 use crds::validate::obstacles_to_backups;
 
-use crate::plan::backups::scope::{GRACE, Scope, failed, note, waiting};
+use crate::plan::backups::scope::{BackupScope, GRACE_PERIOD, failed, update_status, waiting};
 use crate::plan::draft::Draft;
-use crate::plan::reports::{Readiness, Standing};
-use crate::world::backups::Order;
+use crate::plan::reports::{BackupReadiness, DestinationState};
+use crate::world::backups::Request;
 
 pub fn plan(draft: &mut Draft<'_>) {
-    let Some(scope) = Scope::of(draft.cluster, draft.identity) else {
-        return unwanted(draft);
+    let Some(scope) = BackupScope::of(draft.cluster, draft.identity) else {
+        return disable(draft);
     };
     let (invalid, is_all) = invalid(draft.cluster);
-    let standing = match &invalid {
+    let destination_state = match &invalid {
         // A running backup is still tracked, but no new one starts.
-        Some(words) if is_all => Standing::Unchecked(words.clone()),
+        Some(message) if is_all => DestinationState::Unchecked(message.clone()),
         _ => destination::plan(draft, &scope),
     };
-    execution::plan(draft, &scope, &standing);
-    let is_accepted = standing == Standing::Accepted;
+    execution::plan(draft, &scope, &destination_state);
+    let is_accepted = destination_state == DestinationState::Accepted;
     // An in-place restore reads backups that retention might delete, so retention and restore tests pause.
-    let goes_back = matches!(draft.job(), Some(Job::RestoreInPlace(_)));
+    let is_restoring = matches!(draft.job(), Some(Job::RestoreInPlace(_)));
     if is_accepted {
         schedule::plan(draft, &scope);
     }
-    if is_accepted && !goes_back {
+    if is_accepted && !is_restoring {
         retention::plan(draft, &scope);
     }
     let unshipped = shipping::plan(draft, &scope, is_accepted);
-    restore_test::plan(draft, &scope, is_accepted && !goes_back);
+    restore_test::plan(draft, &scope, is_accepted && !is_restoring);
     let verified = restore_test::verified(draft, &scope);
-    let pruned = draft.orders().prune.as_ref().and_then(Order::news);
-    draft.plan.backup_ready = Some(Readiness {
+    let pruned = draft.requests().prune.as_ref().and_then(Request::reported);
+    draft.plan.backup_ready = Some(BackupReadiness {
         invalid,
-        standing,
+        destination_state,
         unshipped,
-        is_pruning_put_off: pruned.is_some_and(|pruned| pruned.is_put_off),
+        is_pruning_postponed: pruned.is_some_and(|pruned| pruned.is_postponed),
         verified,
     });
 }
@@ -77,26 +77,26 @@ fn invalid(cluster: &TaskStoreCluster) -> (Option<String>, bool) {
 }
 
 /// Winds down backups after `spec.backup` was removed.
-fn unwanted(draft: &mut Draft<'_>) {
+fn disable(draft: &mut Draft<'_>) {
     shipping::stop(draft);
-    restore_test::unwanted(draft);
+    restore_test::disable(draft);
     if draft.plan.backup().shipper.is_none() {
-        draft.note_backup(|known| *known = BackupStatus::default());
+        draft.record_backup(|known| *known = BackupStatus::default());
     }
-    let words = "the cluster has no backup destination (spec.backup)";
+    let message = "the cluster has no backup destination (spec.backup)";
     for backup in draft.observed.backups.open() {
-        let status = match draft.has_come(backup.created + GRACE) {
-            true => failed(backup, words),
-            false => waiting(backup, words),
+        let status = match draft.is_due_at(backup.created + GRACE_PERIOD) {
+            true => failed(backup, message),
+            false => waiting(backup, message),
         };
-        note(draft, backup, status);
+        update_status(draft, backup, status);
     }
 }
 
 /// Marks unfinished backups as waiting for the end of hibernation.
-pub fn put_off(draft: &mut Draft<'_>) {
+pub fn postpone(draft: &mut Draft<'_>) {
     for backup in draft.observed.backups.open() {
-        let words = "waiting for the cluster to resume from hibernation (spec.hibernated)";
-        note(draft, backup, waiting(backup, words));
+        let message = "waiting for the cluster to resume from hibernation (spec.hibernated)";
+        update_status(draft, backup, waiting(backup, message));
     }
 }

@@ -7,7 +7,7 @@ use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::actions::BackupAction;
-use crate::plan::backups::scope::Scope;
+use crate::plan::backups::scope::BackupScope;
 use crate::plan::draft::Draft;
 use crate::world::backups::Backup;
 use crate::world::cluster_name;
@@ -15,7 +15,7 @@ use crate::world::cluster_name;
 /// Backup names have a resolution of one minute.
 const NAMES_APART: SignedDuration = SignedDuration::from_mins(1);
 
-pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>) {
+pub fn plan(draft: &mut Draft<'_>, scope: &BackupScope<'_>) {
     let Ok(schedule) = scope.policy.schedule() else {
         return;
     };
@@ -26,7 +26,7 @@ pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>) {
     let recorded = draft.plan.backup().scheduled_up_to.map(|at| at.0);
     // A new schedule starts now.
     let last = made.max(recorded).unwrap_or(draft.now);
-    draft.note_backup(|known| known.scheduled_up_to = Some(Time(last)));
+    draft.record_backup(|known| known.scheduled_up_to = Some(Time(last)));
     // The end of the running backup triggers a reconcile.
     if scope.policy.suspend || !draft.observed.backups.open().is_empty() {
         return;
@@ -37,7 +37,7 @@ pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>) {
         let has_failed = backup.status.phase == BackupPhase::Failed
             && run_at(backup).is_some()
             && born.is_none_or(|born| born.0 <= backup.created);
-        scope.is_here(backup) || has_failed && scope.is_meant(backup)
+        scope.contains(backup) || has_failed && scope.is_target_of(backup)
     });
     let is_first = here.next().is_none();
     let next_name = made.map_or(draft.now, |made| draft.now.max(made + NAMES_APART));

@@ -10,100 +10,107 @@ use jiff::SignedDuration;
 
 use crate::actions::BackupAction;
 use crate::plan::draft::Draft;
-use crate::world::backups::{About, Ask, Backup, Failure, Order, Shipped, Tries};
-use crate::world::{Access, Observed, Start, digest};
+use crate::world::backups::{
+    Assignment, Attempts, Backup, Failure, Request, ShippingStatus, Subject,
+};
+use crate::world::{BackupAccess, Observed, StartMode, digest};
 
 /// A backup may be applied shortly before its cluster or `spec.backup`.
-pub const GRACE: SignedDuration = SignedDuration::from_mins(1);
+pub const GRACE_PERIOD: SignedDuration = SignedDuration::from_mins(1);
 const RETRY_MIN: SignedDuration = SignedDuration::from_secs(5);
 const RETRY_MAX: SignedDuration = SignedDuration::from_mins(5);
 /// A request that ran this long before failing resets the backoff.
-const IN_A_ROW: SignedDuration = SignedDuration::from_mins(10);
+const BACKOFF_RESET: SignedDuration = SignedDuration::from_mins(10);
 
-pub struct Scope<'a> {
+pub struct BackupScope<'a> {
     pub policy: &'a BackupPolicy,
     /// The cluster's prefix in the bucket.
     pub lineage: Lineage,
     /// Hash of the destination and the prefix.
-    pub place: String,
+    pub location: String,
 }
 
-impl<'a> Scope<'a> {
+impl<'a> BackupScope<'a> {
     /// Returns `None` without `spec.backup`.
     pub fn of(cluster: &'a TaskStoreCluster, identity: &Identity) -> Option<Self> {
         let policy = cluster.spec.backup.as_ref()?;
         let lineage = identity.lineage();
-        let place = digest(&(&policy.destination, &lineage));
+        let location = digest(&(&policy.destination, &lineage));
         Some(Self {
             policy,
             lineage,
-            place,
+            location,
         })
     }
 
     /// Returns the shipping status, if the log is shipped to this destination.
-    pub fn shipped<'o>(&self, observed: &'o Observed) -> Option<&'o Shipped> {
-        let order = observed.backups.orders.shipping.as_ref()?;
-        order.news().filter(|_| order.is_to(&self.place))
+    pub fn shipped<'o>(&self, observed: &'o Observed) -> Option<&'o ShippingStatus> {
+        let request = observed.backups.requests.shipping.as_ref()?;
+        request.reported().filter(|_| request.is_to(&self.location))
     }
 
-    pub fn here<'o>(&self, observed: &'o Observed) -> Vec<&'o Backup> {
+    pub fn completed<'o>(&self, observed: &'o Observed) -> Vec<&'o Backup> {
         let objects = observed.backups.objects.values();
-        objects.filter(|backup| self.is_here(backup)).collect()
+        objects.filter(|backup| self.contains(backup)).collect()
     }
 
     /// Whether a backup is complete and in this cluster's bucket and prefix.
-    pub fn is_here(&self, backup: &Backup) -> bool {
+    pub fn contains(&self, backup: &Backup) -> bool {
         let status = &backup.status;
         status.phase == BackupPhase::Completed
-            && self.is_meant(backup)
+            && self.is_target_of(backup)
             && status.lineage.as_ref() == Some(&self.lineage)
     }
 
     /// Whether a backup targeted this bucket, even if it failed.
-    pub fn is_meant(&self, backup: &Backup) -> bool {
+    pub fn is_target_of(&self, backup: &Backup) -> bool {
         let theirs = backup.status.destination.as_ref();
         theirs.is_some_and(|theirs| theirs.is_place_of(&self.policy.destination))
     }
 
     /// Returns the members that are caught up and have the destination's credentials mounted. The leader comes last,
     /// because it is the busiest.
-    pub fn able(&self, draft: &Draft<'_>) -> Vec<MemberId> {
+    pub fn eligible(&self, draft: &Draft<'_>) -> Vec<MemberId> {
         let Some(leader) = draft.leader else {
             return Vec::new();
         };
-        let mut able: Vec<_> = leader.voters().iter().copied().collect();
-        able.retain(|voter| leader.is_caught_up(*voter) && self.has_access(draft, *voter));
-        able.sort_by_key(|member| *member == leader.id);
-        able
+        let mut eligible: Vec<_> = leader.voters().iter().copied().collect();
+        eligible.retain(|voter| leader.is_caught_up(*voter) && self.has_access(draft, *voter));
+        eligible.sort_by_key(|member| *member == leader.id);
+        eligible
     }
 
     pub fn has_access(&self, draft: &Draft<'_>, member: MemberId) -> bool {
-        let wanted = Access::of(&self.policy.destination);
+        let wanted = BackupAccess::of(&self.policy.destination);
         let pod = draft.observed.pod_of(member);
-        let pod = pod.filter(|pod| pod.is_up() && pod.start == Start::Serve);
+        let pod = pod.filter(|pod| pod.is_up() && pod.start == StartMode::Serve);
         pod.is_some_and(|pod| pod.backup_access.suffices(&wanted))
     }
 
     /// Picks a member for a request: a different one after each failure, and never one that has failed it permanently.
-    pub fn ask(&self, draft: &Draft<'_>, about: About, tries: Tries) -> Option<Ask> {
-        let mut able = self.able(draft);
-        able.retain(|member| !tries.refused.contains(member));
-        let turn = usize::try_from(tries.failures).unwrap_or(0);
-        let member = able[turn.checked_rem(able.len())?];
-        Some(Ask {
-            about,
+    pub fn assign(
+        &self,
+        draft: &Draft<'_>,
+        subject: Subject,
+        attempts: Attempts,
+    ) -> Option<Assignment> {
+        let mut eligible = self.eligible(draft);
+        eligible.retain(|member| !attempts.rejected.contains(member));
+        let turn = usize::try_from(attempts.failures).unwrap_or(0);
+        let member = eligible[turn.checked_rem(eligible.len())?];
+        Some(Assignment {
+            subject,
             member,
-            tries,
+            attempts,
         })
     }
 }
 
-pub fn note(draft: &mut Draft<'_>, backup: &Backup, mut status: TaskStoreBackupStatus) {
+pub fn update_status(draft: &mut Draft<'_>, backup: &Backup, mut status: TaskStoreBackupStatus) {
     status.message = status.message.map(shortened);
     let status = status.told(backup.generation, draft.now);
     if status != backup.status {
-        draft.act(BackupAction::Note {
+        draft.act(BackupAction::UpdateStatus {
             name: backup.name.clone(),
             version: backup.version.clone(),
             status: Box::new(status),
@@ -111,23 +118,23 @@ pub fn note(draft: &mut Draft<'_>, backup: &Backup, mut status: TaskStoreBackupS
     }
 }
 
-pub fn waiting(backup: &Backup, words: impl Into<String>) -> TaskStoreBackupStatus {
+pub fn waiting(backup: &Backup, message: impl Into<String>) -> TaskStoreBackupStatus {
     TaskStoreBackupStatus {
         phase: BackupPhase::Pending,
-        message: Some(words.into()),
+        message: Some(message.into()),
         progress_percent: None,
         ..backup.status.clone()
     }
 }
 
-pub fn failed(backup: &Backup, words: impl Into<String>) -> TaskStoreBackupStatus {
+pub fn failed(backup: &Backup, message: impl Into<String>) -> TaskStoreBackupStatus {
     TaskStoreBackupStatus {
         phase: BackupPhase::Failed,
-        ..waiting(backup, words)
+        ..waiting(backup, message)
     }
 }
 
-pub fn nobody(draft: &Draft<'_>) -> &'static str {
+pub fn no_member_reason(draft: &Draft<'_>) -> &'static str {
     match draft.leader {
         None => "waiting for a leader",
         Some(_) => {
@@ -137,17 +144,26 @@ pub fn nobody(draft: &Draft<'_>) -> &'static str {
 }
 
 /// Returns the number of consecutive failures, including this one.
-pub fn failures<T>(order: &Order<T>, failure: &Failure) -> u32 {
-    match failure.at.duration_since(order.given) > IN_A_ROW {
+pub fn failures<T>(request: &Request<T>, failure: &Failure) -> u32 {
+    match failure.at.duration_since(request.sent_at) > BACKOFF_RESET {
         true => 1,
-        false => order.ask.tries.failures.saturating_add(1),
+        false => request.assignment.attempts.failures.saturating_add(1),
     }
 }
 
 /// Returns the attempts so far if a retry is due. Otherwise schedules a requeue for it.
-pub fn retry<T>(draft: &mut Draft<'_>, order: &Order<T>, failure: &Failure) -> Option<Tries> {
-    let (failures, refused) = (failures(order, failure), order.ask.tries.refused.clone());
+pub fn retry<T>(
+    draft: &mut Draft<'_>,
+    request: &Request<T>,
+    failure: &Failure,
+) -> Option<Attempts> {
+    let (failures, rejected) = (
+        failures(request, failure),
+        request.assignment.attempts.rejected.clone(),
+    );
     let doubled = RETRY_MIN.saturating_mul(1 << failures.saturating_sub(1).min(16));
     let next = failure.at + doubled.min(RETRY_MAX);
-    draft.has_come(next).then_some(Tries { failures, refused })
+    draft
+        .is_due_at(next)
+        .then_some(Attempts { failures, rejected })
 }

@@ -6,83 +6,91 @@ use crds::MemberId;
 use crds::status::Health;
 use jiff::SignedDuration;
 
-use crate::plan::backups::scope::Scope;
+use crate::plan::backups::scope::BackupScope;
 use crate::plan::draft::Draft;
-use crate::world::backups::{Order, Shipped};
+use crate::world::backups::{Request, ShippingStatus};
 
-const PATIENCE_MIN: SignedDuration = SignedDuration::from_mins(1);
-const PATIENCE_MAX: SignedDuration = SignedDuration::from_hours(1);
+const ATTEMPT_MIN: SignedDuration = SignedDuration::from_mins(1);
+const ATTEMPT_MAX: SignedDuration = SignedDuration::from_hours(1);
 /// Delay before retrying a member that could not ship.
-const ASK_AGAIN: SignedDuration = SignedDuration::from_hours(24);
+const RETRY_AFTER: SignedDuration = SignedDuration::from_hours(24);
 
-pub fn chosen(draft: &mut Draft<'_>, scope: &Scope<'_>) -> Option<MemberId> {
-    let mut able = scope.able(draft);
-    let unable = unable(draft, scope);
+pub fn chosen(draft: &mut Draft<'_>, scope: &BackupScope<'_>) -> Option<MemberId> {
+    let mut eligible = scope.eligible(draft);
+    let failed = failed_members(draft, scope);
     let leader = draft.leader?;
     let current = draft.plan.backup().shipper;
     let is_behind = current.is_some_and(|member| is_behind(draft, member));
     let stays = |member: &MemberId| {
         let can_other =
-            |other: &MemberId| other != member && *other != leader.id && !unable.contains(other);
+            |other: &MemberId| other != member && *other != leader.id && !failed.contains(other);
         leader.voters().contains(member)
             && leader.is_alive(*member)
             && scope.has_access(draft, *member)
-            && (*member != leader.id && !is_behind || !able.iter().any(can_other))
+            && (*member != leader.id && !is_behind || !eligible.iter().any(can_other))
     };
     let current = current.filter(stays);
     if let Some(current) = current {
-        let patience_max = match current == leader.id {
-            true => PATIENCE_MIN,
-            false => PATIENCE_MAX,
+        let attempt_max = match current == leader.id {
+            true => ATTEMPT_MIN,
+            false => ATTEMPT_MAX,
         };
-        if !has_failed(draft, current, patience_max) {
+        if !has_failed(draft, current, attempt_max) {
             return Some(current);
         }
-        able.retain(|member| *member != current);
+        eligible.retain(|member| *member != current);
     }
-    let next = able.iter().find(|member| !unable.contains(member));
-    next.or(able.first()).copied().or(current)
+    let next = eligible.iter().find(|member| !failed.contains(member));
+    next.or(eligible.first()).copied().or(current)
 }
 
 /// Returns the members that failed to ship to this destination, oldest first, as far as this process knows.
-pub fn unable(draft: &mut Draft<'_>, scope: &Scope<'_>) -> Vec<MemberId> {
-    let order = draft.orders().shipping.as_ref();
-    let Some(order) = order.filter(|order| order.is_to(&scope.place)) else {
+pub fn failed_members(draft: &mut Draft<'_>, scope: &BackupScope<'_>) -> Vec<MemberId> {
+    let request = draft.requests().shipping.as_ref();
+    let Some(request) = request.filter(|request| request.is_to(&scope.location)) else {
         return Vec::new();
     };
-    let mut unable = order.ask.tries.refused.clone();
-    if !unable.is_empty() && draft.has_come(order.given + ASK_AGAIN) {
-        unable.remove(0);
+    let mut failed = request.assignment.attempts.rejected.clone();
+    if !failed.is_empty() && draft.is_due_at(request.sent_at + RETRY_AFTER) {
+        failed.remove(0);
     }
-    if order.news().is_some_and(|news| !news.problem.is_empty()) {
-        unable.push(order.ask.member);
+    if request
+        .reported()
+        .is_some_and(|report| !report.problem.is_empty())
+    {
+        failed.push(request.assignment.member);
     }
-    unable
+    failed
 }
 
-fn news<'a>(draft: &Draft<'a>, member: MemberId) -> Option<(&'a Order<Shipped>, &'a Shipped)> {
-    let order = draft.orders().shipping.as_ref()?;
-    let news = order.news().filter(|_| order.ask.member == member)?;
-    Some((order, news))
+fn shipping_report<'a>(
+    draft: &Draft<'a>,
+    member: MemberId,
+) -> Option<(&'a Request<ShippingStatus>, &'a ShippingStatus)> {
+    let request = draft.requests().shipping.as_ref()?;
+    let report = request
+        .reported()
+        .filter(|_| request.assignment.member == member)?;
+    Some((request, report))
 }
 
 /// Whether the member has been lagging for a while. It cannot ship entries that it does not have. A member that is
 /// writing the base backup is allowed to finish.
 fn is_behind(draft: &mut Draft<'_>, member: MemberId) -> bool {
-    let is_starting = news(draft, member).is_some_and(|(_, news)| news.is_starting);
+    let is_starting = shipping_report(draft, member).is_some_and(|(_, report)| report.is_starting);
     let known = draft.known(member);
     let known = known.filter(|known| known.health == Health::Lagging && !is_starting);
     let since = known.and_then(|known| Some(known.since.as_ref()?.0));
-    since.is_some_and(|since| draft.has_come(since + PATIENCE_MIN))
+    since.is_some_and(|since| draft.is_due_at(since + ATTEMPT_MIN))
 }
 
 /// Whether the member cannot ship the log and has used up its time.
-fn has_failed(draft: &mut Draft<'_>, member: MemberId, patience_max: SignedDuration) -> bool {
+fn has_failed(draft: &mut Draft<'_>, member: MemberId, attempt_max: SignedDuration) -> bool {
     let since = draft.plan.backup().unshipped_since;
-    let (Some((order, news)), Some(since)) = (news(draft, member), since) else {
+    let (Some((request, report)), Some(since)) = (shipping_report(draft, member), since) else {
         return false;
     };
-    let before = order.given.duration_since(since.0);
-    let turn_ends = order.given.max(since.0) + before.clamp(PATIENCE_MIN, patience_max);
-    !news.problem.is_empty() && draft.has_come(turn_ends)
+    let before = request.sent_at.duration_since(since.0);
+    let turn_ends = request.sent_at.max(since.0) + before.clamp(ATTEMPT_MIN, attempt_max);
+    !report.problem.is_empty() && draft.is_due_at(turn_ends)
 }

@@ -7,22 +7,24 @@ use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::actions::BackupAction;
-use crate::plan::backups::scope::{Scope, failures, nobody, retry};
+use crate::plan::backups::scope::{BackupScope, failures, no_member_reason, retry};
 use crate::plan::backups::shipper;
 use crate::plan::draft::Draft;
-use crate::world::backups::{About, Ask, Heard, Order, Shipped, Tries, given};
-use crate::world::short;
+use crate::world::backups::{
+    Assignment, Attempts, Request, RequestState, ShippingStatus, Subject, latest,
+};
+use crate::world::short_id;
 
 /// The request is repeated at this interval, which also stops a former shipper that was unreachable when it was
 /// replaced.
 const REPEAT: SignedDuration = SignedDuration::from_hours(24);
 /// Time for a new shipper to run into a permission error. Until then the previous failure is still reported.
-const PROOF: SignedDuration = SignedDuration::from_mins(1);
+const PROBATION: SignedDuration = SignedDuration::from_mins(1);
 /// Time for the base backup before BackupReady reports that the log is not shipped.
 const START_MAX: SignedDuration = SignedDuration::from_mins(5);
 
 /// Returns why the log is not shipped, if it should be.
-pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>, is_accepted: bool) -> Option<String> {
+pub fn plan(draft: &mut Draft<'_>, scope: &BackupScope<'_>, is_accepted: bool) -> Option<String> {
     if !scope.policy.log_shipping {
         stop(draft);
         return None;
@@ -32,111 +34,129 @@ pub fn plan(draft: &mut Draft<'_>, scope: &Scope<'_>, is_accepted: bool) -> Opti
         return None;
     }
     let Some(member) = shipper::chosen(draft, scope) else {
-        return Some(nobody(draft).into());
+        return Some(no_member_reason(draft).into());
     };
     if draft.plan.backup().shipper != Some(member) {
-        draft.note_backup(|known| known.shipper = Some(member));
-        return said(draft);
+        draft.record_backup(|known| known.shipper = Some(member));
+        return last_error(draft);
     }
-    let last = &draft.orders().shipping;
-    let bound = scope.policy.bytes_per_second_max.as_ref();
-    let about = About::Log {
-        place: scope.place.clone(),
-        bytes_per_second_max: bound.map(|bound| bound.0.clone()),
+    let last = &draft.requests().shipping;
+    let limit = scope.policy.bytes_per_second_max.as_ref();
+    let subject = Subject::Log {
+        location: scope.location.clone(),
+        bytes_per_second_max: limit.map(|limit| limit.0.clone()),
     };
-    let known = given(last, &about).filter(|order| order.ask.member == member);
-    let (due, words) = match known {
-        Some(order) => follow(draft, order),
-        None => (Some(Tries::default()), said(draft)),
+    let known = latest(last, &subject).filter(|request| request.assignment.member == member);
+    let (due, message) = match known {
+        Some(request) => follow(draft, request),
+        None => (Some(Attempts::default()), last_error(draft)),
     };
-    if let Some(mut tries) = due {
-        tries.refused = shipper::unable(draft, scope);
-        if tries.refused.contains(&member) {
+    if let Some(mut attempts) = due {
+        attempts.rejected = shipper::failed_members(draft, scope);
+        if attempts.rejected.contains(&member) {
             // Every member has failed, so start over.
-            tries.refused.clear();
+            attempts.rejected.clear();
         }
-        let before = last.as_ref().filter(|last| last.ask.about != About::NoLog);
+        let before = last
+            .as_ref()
+            .filter(|last| last.assignment.subject != Subject::NoLog);
         let instead_of = before
-            .map(|last| last.ask.member)
+            .map(|last| last.assignment.member)
             .filter(|it| *it != member);
-        let ask = Ask {
-            about,
+        let assignment = Assignment {
+            subject,
             member,
-            tries,
+            attempts,
         };
-        draft.act(BackupAction::Ship { ask, instead_of });
+        draft.act(BackupAction::Ship {
+            assignment,
+            instead_of,
+        });
     }
-    words
+    message
 }
 
 /// Returns the attempts so far if the request is due again, and why the log is not shipped.
-fn follow(draft: &mut Draft<'_>, order: &Order<Shipped>) -> (Option<Tries>, Option<String>) {
-    let member = short(order.ask.member);
-    let words = match &order.heard {
-        Heard::Nothing => said(draft),
-        Heard::News(news) if !news.problem.is_empty() => {
+fn follow(
+    draft: &mut Draft<'_>,
+    request: &Request<ShippingStatus>,
+) -> (Option<Attempts>, Option<String>) {
+    let member = short_id(request.assignment.member);
+    let message = match &request.state {
+        RequestState::Pending => last_error(draft),
+        RequestState::Reported(report) if !report.problem.is_empty() => {
             let now = Time(draft.now);
-            draft.note_backup(|known| _ = known.unshipped_since.get_or_insert(now));
+            draft.record_backup(|known| _ = known.unshipped_since.get_or_insert(now));
             Some(format!(
                 "log shipping from {member} is failing: {}",
-                news.problem
+                report.problem
             ))
         }
-        Heard::News(news) if news.is_starting => match draft.has_come(news.since + START_MAX) {
-            true => Some(format!(
-                "log shipping from {member} has not started yet: it is writing the base backup"
-            )),
-            false => said(draft),
-        },
-        Heard::News(news) if !news.behind.is_zero() => Some(format!(
+        RequestState::Reported(report) if report.is_starting => {
+            match draft.is_due_at(report.since + START_MAX) {
+                true => Some(format!(
+                    "log shipping from {member} has not started yet: it is writing the base backup"
+                )),
+                false => last_error(draft),
+            }
+        }
+        RequestState::Reported(report) if !report.behind.is_zero() => Some(format!(
             "log shipping from {member} is more than a minute behind: uploads are slower than writes"
         )),
-        Heard::News(news) => {
+        RequestState::Reported(report) => {
             let was_unshipped = draft.plan.backup().unshipped_since.is_some();
-            if was_unshipped && !draft.has_come(news.since + PROOF) {
-                return (None, said(draft));
+            if was_unshipped && !draft.is_due_at(report.since + PROBATION) {
+                return (None, last_error(draft));
             }
-            draft.note_backup(|known| known.unshipped_since = None);
-            let is_due = draft.has_come(order.given + REPEAT);
-            return (is_due.then(Tries::default), None);
+            draft.record_backup(|known| known.unshipped_since = None);
+            let is_due = draft.is_due_at(request.sent_at + REPEAT);
+            return (is_due.then(Attempts::default), None);
         }
-        Heard::Failed(failure) => {
+        RequestState::Failed(failure) => {
             // Do not report a member that is only restarting.
-            let is_long = failures(order, failure) > 2;
-            let words = format!("log shipping from {member} is failing: {}", failure.words);
-            let words = is_long.then_some(words).or_else(|| said(draft));
-            return (retry(draft, order, failure), words);
+            let is_long = failures(request, failure) > 2;
+            let message = format!("log shipping from {member} is failing: {}", failure.message);
+            let message = is_long.then_some(message).or_else(|| last_error(draft));
+            return (retry(draft, request, failure), message);
         }
     };
-    (None, words)
+    (None, message)
 }
 
 /// Returns the last reported shipping error. It remains until a member ships successfully.
-fn said(draft: &Draft<'_>) -> Option<String> {
+fn last_error(draft: &Draft<'_>) -> Option<String> {
     draft.plan.backup().unshipped_since?;
-    let said = &draft.recorded.conditions;
-    message(said, ConditionType::BackupReady, Reason::LogNotShipped).map(str::to_owned)
+    let conditions = &draft.recorded.conditions;
+    message(
+        conditions,
+        ConditionType::BackupReady,
+        Reason::LogNotShipped,
+    )
+    .map(str::to_owned)
 }
 
 /// Stops the shipper, then removes it from status.
 pub fn stop(draft: &mut Draft<'_>) {
-    draft.note_backup(|known| known.unshipped_since = None);
+    draft.record_backup(|known| known.unshipped_since = None);
     let Some(member) = draft.plan.backup().shipper else {
         return;
     };
     let pod = draft.observed.pod_of(member);
-    let order = given(&draft.orders().shipping, &About::NoLog);
-    let order = order.filter(|last| last.ask.member == member);
-    let has_stopped = order.is_some_and(|order| order.news().is_some());
+    let request = latest(&draft.requests().shipping, &Subject::NoLog);
+    let request = request.filter(|last| last.assignment.member == member);
+    let has_stopped = request.is_some_and(|request| request.reported().is_some());
     if has_stopped || !pod.is_some_and(|pod| pod.runs()) {
-        return draft.note_backup(|known| known.shipper = None);
+        return draft.record_backup(|known| known.shipper = None);
     }
-    let due = match order {
-        None => Some(Tries::default()),
-        Some(order) => order.failure().and_then(|it| retry(draft, order, it)),
+    let due = match request {
+        None => Some(Attempts::default()),
+        Some(request) => request.failure().and_then(|it| retry(draft, request, it)),
     };
-    if let Some(tries) = due {
-        let ask = Ask::first(About::NoLog, member);
-        draft.act(BackupAction::StopShipping(Ask { tries, ..ask }));
+    if let Some(attempts) = due {
+        let assignment = Assignment::first(Subject::NoLog, member);
+        draft.act(BackupAction::StopShipping(Assignment {
+            attempts,
+            ..assignment
+        }));
     }
 }

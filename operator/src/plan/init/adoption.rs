@@ -12,27 +12,27 @@ use crds::job::{AdoptStep, Job};
 use crate::plan::draft::Draft;
 use crate::plan::init::{bootstrap, from_pvcs};
 use crate::plan::maintenance::healing;
-use crate::plan::roster::Seat;
+use crate::plan::roster::MemberRole;
 use crate::plan::waiting::Waiting;
-use crate::world::{Phase, Report, Start, quorum};
+use crate::world::{Phase, Report, StartMode, quorum};
 
 pub fn plan(draft: &mut Draft<'_>, cluster_id: &str, members: &[MemberId]) {
     for member in members {
         healing::certificate(draft, *member);
     }
     for member in members {
-        healing::pod(draft, *member, Start::Inspect, Seat::Learner);
+        healing::pod(draft, *member, StartMode::Inspect, MemberRole::Learner);
     }
-    let (mut reports, mut unheard) = (Vec::new(), Vec::new());
+    let (mut reports, mut unreported) = (Vec::new(), Vec::new());
     for member in members.iter().copied() {
         match inspected(draft, member) {
             Some(report) => reports.push((member, report)),
-            None => unheard.push(member),
+            None => unreported.push(member),
         }
     }
-    match unheard.is_empty() {
+    match unreported.is_empty() {
         true => decide(draft, cluster_id, &reports),
-        false => draft.wait(Waiting::Inspection(unheard)),
+        false => draft.wait(Waiting::Inspection(unreported)),
     }
 }
 
@@ -41,13 +41,13 @@ pub fn plan(draft: &mut Draft<'_>, cluster_id: &str, members: &[MemberId]) {
 fn inspected<'a>(draft: &Draft<'a>, member: MemberId) -> Option<&'a Report> {
     let volume = draft.observed.volume_of(member)?;
     let report = draft.observed.report_of(member)?;
-    let is_of_volume = report.volume_uid == volume.uid;
+    let is_volume_affinity = report.volume_uid == volume.uid;
     let is_read = match report.phase {
         Phase::Blank | Phase::Damaged => true,
-        Phase::Removed => is_of_volume,
+        Phase::Removed => is_volume_affinity,
         // An initialized member without Raft state is still opening its log.
-        Phase::Empty => is_of_volume && (!report.initialized || report.raft.is_some()),
-        Phase::Recovering | Phase::Serving => is_of_volume && report.raft.is_some(),
+        Phase::Empty => is_volume_affinity && (!report.initialized || report.raft.is_some()),
+        Phase::Recovering | Phase::Serving => is_volume_affinity && report.raft.is_some(),
         Phase::Unknown | Phase::Starting | Phase::Stopping | Phase::TooOld { .. } => false,
     };
     is_read.then_some(report)
@@ -73,7 +73,7 @@ fn decide(draft: &mut Draft<'_>, cluster_id: &str, reports: &[(MemberId, &Report
         .max_by_key(|it| it.log_id);
     let undamaged: BTreeSet<MemberId> = undamaged.iter().map(|(member, _)| *member).collect();
     let Some(newest) = newest else {
-        first_set(draft, cluster_id, reports);
+        resume_bootstrap(draft, cluster_id, reports);
         return from_pvcs::offer(draft, reports);
     };
     let configurations = [committed, Some(newest)].into_iter().flatten();
@@ -89,15 +89,15 @@ fn decide(draft: &mut Draft<'_>, cluster_id: &str, reports: &[(MemberId, &Report
     let set: BTreeSet<MemberId> = configurations.flat_map(|known| known.members()).collect();
     let founders: Vec<MemberId> = set.intersection(&undamaged).copied().collect();
     draft.begin(Job::Adopt(AdoptStep::Start(founders.clone())));
-    draft.note_identity(cluster_id, founders, true);
+    draft.record_identity(cluster_id, founders, true);
     draft.plan.progress.membership = Some(committed.unwrap_or(newest).clone());
 }
 
 /// Resumes a bootstrap that never reached `initialize`. All founders must be present, because a missing one could have
 /// been initialized.
-fn first_set(draft: &mut Draft<'_>, cluster_id: &str, reports: &[(MemberId, &Report)]) {
-    let mut refused = reports.iter();
-    if let Some((member, report)) = refused.find(|(_, report)| report.phase == Phase::Damaged) {
+fn resume_bootstrap(draft: &mut Draft<'_>, cluster_id: &str, reports: &[(MemberId, &Report)]) {
+    let mut rejected = reports.iter();
+    if let Some((member, report)) = rejected.find(|(_, report)| report.phase == Phase::Damaged) {
         // The damaged volume may hold the only remaining data, if an interrupted recovery reassigned it to a member
         // that never started.
         return draft.wait(Waiting::Damaged(*member, report.damage.clone()));

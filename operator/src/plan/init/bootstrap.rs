@@ -12,7 +12,7 @@ use crate::world::{Phase, VolumeState};
 
 pub fn begin(draft: &mut Draft<'_>, cluster_id: &str, founders: Vec<MemberId>) {
     draft.begin(Job::Bootstrap(BootstrapStep::Format(founders.clone())));
-    draft.note_identity(cluster_id, founders, false);
+    draft.record_identity(cluster_id, founders, false);
 }
 
 pub fn plan(draft: &mut Draft<'_>) {
@@ -23,10 +23,10 @@ pub fn plan(draft: &mut Draft<'_>) {
     let founders = &identity.founders;
     let mut reports = founders.iter().filter_map(|it| observed.report_of(*it));
     if reports.any(|report| report.initialized) {
-        draft.note_identity(&identity.cluster_id, founders.clone(), true);
+        draft.record_identity(&identity.cluster_id, founders.clone(), true);
         return draft.wait(Waiting::Initialized);
     }
-    if stamp(draft, founders)
+    if format_volumes(draft, founders)
         && let Some(first) = founders.first()
     {
         draft.step(Job::Bootstrap(BootstrapStep::Initialize(founders.clone())));
@@ -56,31 +56,35 @@ fn end(draft: &mut Draft<'_>) {
 
 /// Formats and labels blank volumes. Returns true once all are labelled and every member currently reports its volume
 /// as formatted and intact.
-pub fn stamp(draft: &mut Draft<'_>, members: &[MemberId]) -> bool {
-    let (mut all, mut unheard) = (true, Vec::new());
+pub fn format_volumes(draft: &mut Draft<'_>, members: &[MemberId]) -> bool {
+    let (mut all, mut unreported) = (true, Vec::new());
     for member in members {
-        all &= is_stamped(draft, *member, &mut unheard);
+        all &= ensure_formatted(draft, *member, &mut unreported);
     }
-    if !unheard.is_empty() {
-        draft.wait(Waiting::Reports(unheard));
+    if !unreported.is_empty() {
+        draft.wait(Waiting::Reports(unreported));
     }
     all
 }
 
-fn is_stamped(draft: &mut Draft<'_>, member: MemberId, unheard: &mut Vec<MemberId>) -> bool {
+fn ensure_formatted(
+    draft: &mut Draft<'_>,
+    member: MemberId,
+    unreported: &mut Vec<MemberId>,
+) -> bool {
     let observed = draft.observed;
     let Some(volume) = observed.volume_of(member) else {
         return false;
     };
     let Some(report) = observed.report_of(member) else {
-        unheard.push(member);
+        unreported.push(member);
         return false;
     };
     let is_labelled = volume.state != VolumeState::Unformatted;
     match report.phase {
         // `healing` reports this volume as lost.
-        _ if !draft.is_the_one(volume) => {}
-        Phase::Starting => unheard.push(member),
+        _ if !draft.is_original(volume) => {}
+        Phase::Starting => unreported.push(member),
         // The member may have voted once its PVC is labelled or `initialize` may have been called, so a blank disk
         // means data loss.
         Phase::Blank if is_labelled || draft.is_initializing() => {

@@ -7,31 +7,31 @@
 use crds::job::{BootstrapStep, Job};
 use crds::{MemberId, quantity};
 
-use crate::actions::{PodAction, PodEnd, VolumeAction};
+use crate::actions::{DeleteReason, PodAction, VolumeAction};
 use crate::plan::draft::Draft;
 use crate::resources::pvc;
-use crate::world::{Life, Phase, Report, Volume, VolumeState};
+use crate::world::{Lifecycle, Phase, Report, Volume, VolumeState};
 
 /// Stop retiring volumes after this many. If every new volume seems to hold other data, the cause is elsewhere.
-const SET_ASIDE_MAX: usize = 7;
+const SKIPPED_VOLUMES_MAX: usize = 7;
 
 pub fn plan(draft: &mut Draft<'_>) {
     let identity = draft.identity;
     if !draft.is_formatting() {
         return;
     }
-    leave(draft);
+    clean_up(draft);
     let mut founders = identity.founders.clone();
-    founders.retain(|founder| !is_unfit(draft, *founder));
+    founders.retain(|founder| !needs_new_volume(draft, *founder));
     let numbers = (draft.next_number()..).take(identity.founders.len() - founders.len());
     founders.extend(numbers.map(|number| MemberId::new(identity.incarnation, number)));
     if founders != identity.founders {
         draft.step(Job::Bootstrap(BootstrapStep::Format(founders.clone())));
-        draft.note_identity(&identity.cluster_id, founders, false);
+        draft.record_identity(&identity.cluster_id, founders, false);
     }
 }
 
-fn is_unfit(draft: &Draft<'_>, founder: MemberId) -> bool {
+fn needs_new_volume(draft: &Draft<'_>, founder: MemberId) -> bool {
     let had_one = draft.recorded_volume(founder).is_some();
     let Some(volume) = draft.observed.volume_of(founder) else {
         return had_one;
@@ -40,29 +40,35 @@ fn is_unfit(draft: &Draft<'_>, founder: MemberId) -> bool {
         // The user may remove the label again.
         return false;
     }
-    if volume.life == Life::Deleting || !draft.is_the_one(volume) {
+    if volume.lifecycle == Lifecycle::Deleting || !draft.is_original(volume) {
         return true;
     }
     let phase = draft.observed.phase_of(founder);
-    let is_refused = phase == Some(Phase::Damaged);
-    let aside = draft.observed.set_aside(draft.identity);
-    if is_refused && volume.state == VolumeState::Unformatted && aside.count() < SET_ASIDE_MAX {
+    let is_rejected = phase == Some(Phase::Damaged);
+    let aside = draft.observed.skipped_volumes(draft.identity);
+    if is_rejected
+        && volume.state == VolumeState::Unformatted
+        && aside.count() < SKIPPED_VOLUMES_MAX
+    {
         return true;
     }
     // If the PVC is bound, let the member inspect it first.
     let is_read = volume.capacity_bytes.is_none() || phase.is_some() || draft.is_overdue();
-    is_read && !is_as_asked(draft, volume)
+    is_read && !matches_spec(draft, volume)
 }
 
-fn is_as_asked(draft: &Draft<'_>, volume: &Volume) -> bool {
+fn matches_spec(draft: &Draft<'_>, volume: &Volume) -> bool {
     let size = quantity::units(&draft.cluster.spec.storage.size);
-    let wanted = pvc::asked(draft.cluster);
-    volume.asked.as_ref().is_none_or(|asked| *asked == wanted)
+    let wanted = pvc::immutable_settings(draft.cluster);
+    volume
+        .immutable_settings
+        .as_ref()
+        .is_none_or(|asked| *asked == wanted)
         && size.is_none_or(|size| volume.requested_bytes <= size)
 }
 
 /// Cleans up after replaced founders.
-fn leave(draft: &mut Draft<'_>) {
+fn clean_up(draft: &mut Draft<'_>) {
     let (observed, identity) = (draft.observed, draft.identity);
     let is_left = |member: MemberId, cluster_id: &String| {
         *cluster_id == identity.cluster_id && !identity.founders.contains(&member)
@@ -72,15 +78,15 @@ fn leave(draft: &mut Draft<'_>) {
         let report = observed.report_of(volume.member);
         let is_empty = volume.capacity_bytes.is_none() || report.is_some_and(Report::is_empty);
         draft.act(match is_empty {
-            true => VolumeAction::GiveUp(volume.seen()),
+            true => VolumeAction::DeleteUnused(volume.seen()),
             false => VolumeAction::Retire(volume.seen(), identity.founders.first().copied()),
         });
     }
     for pod in observed.present_pods() {
         let volume = observed.volume_of(pod.member);
         if is_left(pod.member, &pod.cluster_id) && !volume.is_some_and(Volume::is_in_use) {
-            draft.withdraw_certificate(pod.member);
-            draft.act(PodAction::Delete(pod.seen(), PodEnd::Cancelled));
+            draft.delete_certificate(pod.member);
+            draft.act(PodAction::Delete(pod.seen(), DeleteReason::Cancelled));
         }
     }
 }

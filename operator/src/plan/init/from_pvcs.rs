@@ -19,7 +19,7 @@ use crds::job::{ClaimsStep, Heir, Job};
 use crate::actions::VolumeAction;
 use crate::plan::draft::Draft;
 use crate::plan::init::FIRST_INCARNATION;
-use crate::plan::recover::incarnation::{are_read, raise};
+use crate::plan::recover::incarnation::{record_incarnation, stop_inspections};
 use crate::plan::waiting::Waiting;
 use crate::world::{Phase, Report, Volume, VolumeState, uid};
 
@@ -42,11 +42,11 @@ pub fn take(draft: &mut Draft<'_>) -> bool {
     let mut names: Vec<String> = others.map(|volume| volume.name.clone()).collect();
     names.retain(|name| !named.contains(name));
     if !names.is_empty() {
-        draft.wait(Waiting::VolumesBeforeClaims(names));
+        draft.wait(Waiting::UnlistedVolumes(names));
         return true;
     }
     // Pods that inspect the volumes under their old labels still hold the locks.
-    if !are_read(draft, |_| true) {
+    if !stop_inspections(draft, |_| true) {
         return true;
     }
     if let Some(Job::Adopt(_)) = draft.job() {
@@ -72,11 +72,11 @@ pub fn begin(draft: &mut Draft<'_>, reports: &[(MemberId, &Report)]) -> bool {
         let volume = observed.volume_of(member);
         volume.is_some_and(|volume| volume.is_taken && is_own(draft, volume))
     };
-    let is_refused = |report: &Report| matches!(report.phase, Phase::Damaged | Phase::Blank);
+    let is_rejected = |report: &Report| matches!(report.phase, Phase::Damaged | Phase::Blank);
     // A volume that was not adopted this way, or that its member accepts, belongs to a running store that has only lost
     // its status.
     let mut all = reports.iter();
-    if !all.all(|(member, report)| is_taken(*member) && is_refused(report)) {
+    if !all.all(|(member, report)| is_taken(*member) && is_rejected(report)) {
         return false;
     }
     let (mut found, mut is_any_unusable) = (Vec::new(), false);
@@ -87,16 +87,16 @@ pub fn begin(draft: &mut Draft<'_>, reports: &[(MemberId, &Report)]) -> bool {
         let Some(claim) = claim.filter(|claim| named.contains(claim)) else {
             continue;
         };
-        let reach = report.raft.as_ref().and_then(|raft| raft.reach);
-        if let Some((store, reach)) = report.stamped.as_ref().zip(reach) {
-            found.push((store, reach.last, *member));
+        let position = report.raft.as_ref().and_then(|raft| raft.position);
+        if let Some((store, position)) = report.stamped.as_ref().zip(position) {
+            found.push((store, position.last, *member));
             continue;
         }
         let what = match report.phase {
             Phase::Blank => "it is empty".into(),
             _ => report.damage.clone(),
         };
-        draft.wait(Waiting::ClaimUnusable { claim, what });
+        draft.wait(Waiting::PvcUnusable { claim, what });
         is_any_unusable = true;
     }
     if is_any_unusable {
@@ -105,7 +105,7 @@ pub fn begin(draft: &mut Draft<'_>, reports: &[(MemberId, &Report)]) -> bool {
     let stores: BTreeSet<&String> = found.iter().map(|(store, ..)| &store.cluster_id).collect();
     if stores.len() > 1 {
         let ids = stores.into_iter().cloned().collect();
-        draft.wait(Waiting::ClaimsOfSeveralStores(ids));
+        draft.wait(Waiting::PvcsOfSeveralStores(ids));
         return true;
     }
     let furthest = found
@@ -119,7 +119,7 @@ pub fn begin(draft: &mut Draft<'_>, reports: &[(MemberId, &Report)]) -> bool {
         new,
         source,
     })));
-    raise(draft, uid(draft.cluster), new);
+    record_incarnation(draft, uid(draft.cluster), new);
     true
 }
 
@@ -132,6 +132,6 @@ pub fn offer(draft: &mut Draft<'_>, reports: &[(MemberId, &Report)]) {
     });
     let claims: Vec<String> = claims.collect();
     if !claims.is_empty() {
-        draft.wait(Waiting::ClaimsToName(claims));
+        draft.wait(Waiting::RecoverablePvcs(claims));
     }
 }

@@ -13,7 +13,7 @@ use crate::plan::init::{FIRST_INCARNATION, adoption, bootstrap, from_pvcs};
 use crate::plan::maintenance::{healing, objects};
 use crate::plan::restore;
 use crate::plan::waiting::Waiting;
-use crate::world::{Life, Owner, PodPhase, Restore, Start, Volume, VolumeState, uid};
+use crate::world::{Lifecycle, Owner, PodPhase, Restore, StartMode, Volume, VolumeState, uid};
 
 /// Plans for a cluster without a recorded identity.
 pub fn plan(draft: &mut Draft<'_>) {
@@ -22,7 +22,8 @@ pub fn plan(draft: &mut Draft<'_>) {
         return draft.wait(Waiting::EarlierObjects(earlier));
     }
     let mut pods = draft.observed.pods.values();
-    let someone_serves = pods.any(|pod| pod.start == Start::Serve && pod.phase != PodPhase::Ended);
+    let someone_serves =
+        pods.any(|pod| pod.start == StartMode::Serve && pod.phase != PodPhase::Ended);
     if !someone_serves && from_pvcs::take(draft) {
         return;
     }
@@ -31,22 +32,22 @@ pub fn plan(draft: &mut Draft<'_>) {
     let mut formatted = volumes.clone();
     formatted.retain(|volume| volume.state == VolumeState::Formatted);
     // An unformatted volume of a later incarnation is left over from an unfinished in-place restore.
-    let is_beside = |volume: &Volume| {
+    let is_leftover = |volume: &Volume| {
         let is_earlier = |other: &&Volume| {
             other.cluster_id == volume.cluster_id
                 && other.member.incarnation() < volume.member.incarnation()
         };
         volume.state == VolumeState::Unformatted && formatted.iter().any(is_earlier)
     };
-    volumes.retain(|volume| !is_beside(volume));
-    if let Some(Restore::Pending | Restore::Ordered(_)) = &draft.observed.restore {
+    volumes.retain(|volume| !is_leftover(volume));
+    if let Some(Restore::Pending | Restore::Resolved(_)) = &draft.observed.restore {
         // A restore must not adopt the store of a previous cluster with this name.
         let earlier = formatted.iter();
         let earlier = earlier.filter(|volume| volume.cluster_id != uid(draft.cluster));
         let names: Vec<String> = earlier.map(|volume| volume.name.clone()).collect();
         if !names.is_empty() {
             draft.wait(Waiting::VolumesBeforeRestore(names));
-            return restore::look_again(draft);
+            return restore::poll(draft);
         }
     }
     let ids = volumes.iter();
@@ -62,7 +63,7 @@ pub fn plan(draft: &mut Draft<'_>) {
         let first = MemberId::new(FIRST_INCARNATION, draft.next_number());
         return match draft.cluster.spec.restored_by {
             Some(_) => restore::begin(draft),
-            None => found(draft, uid(draft.cluster), first),
+            None => bootstrap_from(draft, uid(draft.cluster), first),
         };
     };
     let mut members: Vec<MemberId> = volumes.iter().map(|volume| volume.member).collect();
@@ -72,10 +73,10 @@ pub fn plan(draft: &mut Draft<'_>) {
         match draft.cluster.spec.restored_by {
             Some(_) => restore::resume(draft, &cluster_id, first),
             // No volume was ever formatted, so no membership exists and the bootstrap can restart.
-            None => found(draft, &cluster_id, first),
+            None => bootstrap_from(draft, &cluster_id, first),
         }
     } else if someone_serves {
-        ask(draft, &cluster_id);
+        rebuild_from_leader(draft, &cluster_id);
     } else if let Some(Job::Adopt(_)) = draft.job() {
         objects::plan(draft, &cluster_id);
         adoption::plan(draft, &cluster_id, &members);
@@ -85,24 +86,24 @@ pub fn plan(draft: &mut Draft<'_>) {
 }
 
 /// Bootstraps `spec.replicas` founders, numbered from `first`.
-fn found(draft: &mut Draft<'_>, cluster_id: &str, first: MemberId) {
+fn bootstrap_from(draft: &mut Draft<'_>, cluster_id: &str, first: MemberId) {
     let founders = (first.0..).take(draft.replicas()).map(MemberId);
     bootstrap::begin(draft, cluster_id, founders.collect());
 }
 
 /// Rebuilds a lost status from the running leader, without stopping anything.
-fn ask(draft: &mut Draft<'_>, cluster_id: &str) {
+fn rebuild_from_leader(draft: &mut Draft<'_>, cluster_id: &str) {
     let Some(leader) = draft.leader else {
         draft.wait(Waiting::LostStatusWithoutLeader);
         let pods = draft.observed.present_pods();
         for pod in pods.filter(|pod| pod.phase == PodPhase::Ended) {
-            healing::clear(draft, pod);
+            healing::delete_terminated(draft, pod);
         }
         return objects::plan(draft, cluster_id);
     };
     let voters = leader.voters().iter().copied();
-    draft.note_identity(cluster_id, voters.collect(), true);
-    draft.note_membership();
+    draft.record_identity(cluster_id, voters.collect(), true);
+    draft.record_membership();
 }
 
 /// Returns the pods and PVCs of a previous cluster with this name that are still being deleted.
@@ -110,7 +111,8 @@ fn earlier_objects(draft: &Draft<'_>) -> Vec<String> {
     let pods = draft.observed.pods.values();
     let pods = pods.filter(|pod| pod.owner == Owner::Other);
     let volumes = draft.observed.volumes.values();
-    let volumes = volumes.filter(|it| it.owner == Owner::Other || it.life == Life::Deleting);
+    let volumes =
+        volumes.filter(|it| it.owner == Owner::Other || it.lifecycle == Lifecycle::Deleting);
     let volumes = volumes.map(|volume| format!("PVC {}", volume.name));
     let pods = pods.map(|pod| format!("pod {}", pod.name));
     pods.chain(volumes).collect()

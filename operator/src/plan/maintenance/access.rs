@@ -12,23 +12,23 @@ use jiff::SignedDuration;
 
 use crate::actions::MemberAction;
 use crate::plan::draft::Draft;
-use crate::plan::reports::Ruled;
+use crate::plan::reports::AccessState;
 use crate::world::{
-    App, ClientSecret, Leader, Pod, PodPhase, Signer, audiences, digest, unknown_keys,
+    App, IssuerState, Leader, Pod, PodPhase, SecretState, audiences, digest, unknown_keys,
 };
 
 /// The feature level that introduced access rules.
-const LEVEL: u32 = 5;
+const ACCESS_FEATURE_LEVEL: u32 = 5;
 /// Poll interval for a missing Secret, because Secrets are not watched.
-const LOOK_AGAIN: SignedDuration = SignedDuration::from_secs(20);
+const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(20);
 
 pub fn plan(draft: &mut Draft<'_>) {
     let Some(leader) = draft.serving() else {
         return;
     };
-    draft.plan.ruled = match draft.cluster.spec.access.is_some() {
-        true => follow(draft, &leader),
-        false => open(draft, &leader),
+    draft.plan.access_state = match draft.cluster.spec.access.is_some() {
+        true => enforce(draft, &leader),
+        false => disable(draft, &leader),
     };
 }
 
@@ -41,38 +41,38 @@ pub fn begin(draft: &mut Draft<'_>, founders: &[MemberId]) {
     }
 }
 
-fn follow(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<Ruled> {
+fn enforce(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<AccessState> {
     let observed = draft.observed;
-    if let Some(next) = observed.signer.next(unknown_keys(&observed.members)) {
+    if let Some(next) = observed.issuer.next(unknown_keys(&observed.members)) {
         draft.wake_at(next);
     }
-    let (level, needed) = (leader.raft.feature_level, LEVEL);
+    let (level, needed) = (leader.raft.feature_level, ACCESS_FEATURE_LEVEL);
     if level < needed {
-        return Some(Ruled::TooEarly { level, needed });
+        return Some(AccessState::TooEarly { level, needed });
     }
     let waits_for = without_token(draft, leader);
     if !waits_for.is_empty() {
-        return Some(Ruled::WaitForPods(waits_for));
+        return Some(AccessState::WaitForPods(waits_for));
     }
-    if !is_told(draft) {
-        tell(draft, leader.id);
+    if !is_applied(draft) {
+        send(draft, leader.id);
         // Leave the condition unchanged until the store responds.
         return None;
     }
-    let told = observed.answers.told_rules.as_ref();
-    if let Some(words) = told.and_then(|told| told.refused.clone()) {
-        return Some(Ruled::Refused(words));
+    let applied = observed.responses.applied_rules.as_ref();
+    if let Some(message) = applied.and_then(|applied| applied.rejected.clone()) {
+        return Some(AccessState::Rejected(message));
     }
     match &observed.credentials.tokens {
-        None | Some((_, ClientSecret::Good)) => {}
+        None | Some((_, SecretState::Valid)) => {}
         Some((name, state)) => {
-            draft.wake_at(draft.now + LOOK_AGAIN);
-            return Some(Ruled::Tokens(name.clone(), state.clone()));
+            draft.wake_at(draft.now + POLL_INTERVAL);
+            return Some(AccessState::Tokens(name.clone(), state.clone()));
         }
     }
-    Some(match &observed.signer {
-        Signer::Unread { why, .. } => Ruled::KeysUnread(why.clone()),
-        Signer::Known { .. } | Signer::NotAsked => Ruled::Counts,
+    Some(match &observed.issuer {
+        IssuerState::Failed { why, .. } => AccessState::KeysUnread(why.clone()),
+        IssuerState::Known { .. } | IssuerState::NotFetched => AccessState::Applied,
     })
 }
 
@@ -91,34 +91,34 @@ fn without_token(draft: &Draft<'_>, leader: &Leader<'_>) -> Vec<MemberId> {
     pods.map(|pod| pod.member).collect()
 }
 
-fn open(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<Ruled> {
+fn disable(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<AccessState> {
     let had_rules = get(&draft.recorded.conditions, ConditionType::AccessReady).is_some();
     // A restored store denies all access if its backup had rules.
     let may_have_rules = had_rules || draft.plan.progress.restored.is_some();
-    if may_have_rules && leader.raft.feature_level >= LEVEL && !is_told(draft) {
-        tell(draft, leader.id);
+    if may_have_rules && leader.raft.feature_level >= ACCESS_FEATURE_LEVEL && !is_applied(draft) {
+        send(draft, leader.id);
         return None;
     }
-    Some(Ruled::Open)
+    Some(AccessState::Open)
 }
 
-fn tell(draft: &mut Draft<'_>, member: MemberId) {
+fn send(draft: &mut Draft<'_>, member: MemberId) {
     let rules = wanted(draft);
     draft.act(MemberAction::SetAccess { member, rules });
     // No watch reports the response.
     draft.wake_at(draft.now);
 }
 
-fn is_told(draft: &Draft<'_>) -> bool {
-    let told = draft.observed.answers.told_rules.as_ref();
-    told.is_some_and(|told| {
-        told.incarnation == draft.identity.incarnation && told.rules == wanted(draft)
+fn is_applied(draft: &Draft<'_>) -> bool {
+    let applied = draft.observed.responses.applied_rules.as_ref();
+    applied.is_some_and(|applied| {
+        applied.incarnation == draft.identity.incarnation && applied.rules == wanted(draft)
     })
 }
 
 /// Returns a hash of the rules and the issuer. `None` disables authorization.
 fn wanted(draft: &Draft<'_>) -> Option<String> {
     let access = draft.cluster.spec.access.as_ref()?;
-    let issuer = draft.observed.signer.issuer();
+    let issuer = draft.observed.issuer.issuer();
     Some(digest(&(access, issuer.map(|it| (&it.url, &it.keys)))))
 }

@@ -17,28 +17,29 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::actions::CertificateAction;
 use crate::plan::draft::Draft;
-use crate::plan::reports::Rotating;
+use crate::plan::reports::RotationProgress;
 use crate::world::Authority;
 
 /// Whether another operator has recorded a step since we read the Secret.
-pub fn is_overtaken(recorded: &TaskStoreClusterStatus, known: &Authority) -> bool {
-    known.as_of != recorded.tls && told(recorded, known, Timestamp::UNIX_EPOCH) != recorded.tls
+pub fn is_stale(recorded: &TaskStoreClusterStatus, known: &Authority) -> bool {
+    known.as_of != recorded.tls
+        && tls_status(recorded, known, Timestamp::UNIX_EPOCH) != recorded.tls
 }
 
 pub fn plan(draft: &mut Draft<'_>) {
     let known = draft.observed.credentials.authority.as_ref();
-    let Some(known) = known.filter(|known| !is_overtaken(draft.recorded, known)) else {
+    let Some(known) = known.filter(|known| !is_stale(draft.recorded, known)) else {
         return;
     };
-    draft.plan.progress.tls = told(draft.recorded, known, draft.now);
+    draft.plan.progress.tls = tls_status(draft.recorded, known, draft.now);
     let rotation = draft.plan.progress.tls.as_ref();
     let to = match rotation.and_then(|tls| tls.rotation.clone()) {
         None if !is_due(draft, known) => return,
         None => Some(RotationStep::OldSigns),
         Some(rotation) => {
-            let state = look(draft, known, &rotation);
-            let is_read = state.clients_until.is_none_or(|at| draft.has_come(at));
-            let is_loaded = state.unheard.is_empty() && state.behind.is_empty();
+            let state = progress(draft, known, &rotation);
+            let is_read = state.clients_until.is_none_or(|at| draft.is_due_at(at));
+            let is_loaded = state.unreported.is_empty() && state.behind.is_empty();
             draft.plan.rotation = Some(state);
             match rotation.step {
                 _ if !is_read || !is_loaded => return,
@@ -56,7 +57,7 @@ pub fn plan(draft: &mut Draft<'_>) {
 }
 
 /// Returns `status.tls` for the stored CA.
-fn told(recorded: &TaskStoreClusterStatus, known: &Authority, now: Timestamp) -> Option<Tls> {
+fn tls_status(recorded: &TaskStoreClusterStatus, known: &Authority, now: Timestamp) -> Option<Tls> {
     let before = recorded.tls.clone().unwrap_or_default();
     let tls = match known.step {
         None => Tls {
@@ -78,24 +79,27 @@ fn told(recorded: &TaskStoreClusterStatus, known: &Authority, now: Timestamp) ->
 /// Whether the user requested a rotation or the CA expires soon.
 fn is_due(draft: &Draft<'_>, known: &Authority) -> bool {
     let asked = draft.cluster.spec.tls.rotate.as_ref();
-    let near = draft.observed.lives.replace_authority_at(known.expires);
-    asked.is_some_and(|word| known.made_for.as_ref() != Some(word)) || near <= draft.now
+    let near = draft.observed.lifetimes.rotate_ca_at(known.expires);
+    asked.is_some_and(|value| known.made_for.as_ref() != Some(value)) || near <= draft.now
 }
 
 /// Determines what the next step waits for. Only members on the roster can delay it.
-fn look(draft: &Draft<'_>, known: &Authority, rotation: &Rotation) -> Rotating {
-    let (mut unheard, mut behind) = (Vec::new(), Vec::new());
-    for member in draft.seats().into_keys() {
+fn progress(draft: &Draft<'_>, known: &Authority, rotation: &Rotation) -> RotationProgress {
+    let (mut unreported, mut behind) = (Vec::new(), Vec::new());
+    for member in draft.roster().into_keys() {
         match draft.observed.report_of(member) {
-            None => unheard.push(member),
+            None => unreported.push(member),
             Some(report) if report.bundle != known.bundle => behind.push(member),
             Some(_) => {}
         }
     }
-    let until = rotation.since.0.checked_add(draft.observed.lives.overlap);
-    Rotating {
+    let until = rotation
+        .since
+        .0
+        .checked_add(draft.observed.lifetimes.overlap);
+    RotationProgress {
         step: rotation.step,
-        unheard,
+        unreported,
         behind,
         clients_until: until.ok().filter(|until| *until > draft.now),
     }

@@ -15,7 +15,7 @@ pub fn plan(draft: &mut Draft<'_>) {
     if !draft.identity.initialized {
         return;
     }
-    for member in draft.seats().into_keys() {
+    for member in draft.roster().into_keys() {
         let report = draft.observed.report_of(member);
         let runs = report.filter(|known| matches!(known.phase, Phase::Recovering | Phase::Serving));
         let fenced = draft.cluster.spec.fenced.contains(&member);

@@ -7,48 +7,48 @@ use crds::MemberId;
 use crds::cluster::{AccessMode, Spread};
 use jiff::SignedDuration;
 
-use crate::actions::{CertificateAction, PodAction, PodEnd, VolumeAction};
+use crate::actions::{CertificateAction, DeleteReason, PodAction, VolumeAction};
 use crate::plan::draft::Draft;
 use crate::plan::loss::{self, Loss};
 use crate::plan::maintenance::objects::must_issue;
 use crate::plan::maintenance::{objects, pod_update};
-use crate::plan::roster::Seat;
+use crate::plan::roster::MemberRole;
 use crate::plan::waiting::Waiting;
-use crate::world::{Life, Owner, Phase, Pod, PodPhase, Start, Trouble, Volume};
+use crate::world::{Lifecycle, Owner, Phase, Pod, PodPhase, PodProblem, StartMode, Volume};
 
 /// Minimum time between two pods of a member, to avoid a hot loop on a node that rejects them.
-const POD_PAUSE: SignedDuration = SignedDuration::from_secs(5);
+const POD_BACKOFF: SignedDuration = SignedDuration::from_secs(5);
 
 pub fn plan(draft: &mut Draft<'_>) {
-    let mut startable = draft.seats();
-    startable.retain(|member, seat| has_volume(draft, *member, *seat));
+    let mut startable = draft.roster();
+    startable.retain(|member, role| has_volume(draft, *member, *role));
     // Group actions by kind, because adjacent actions of one kind run concurrently.
     for member in startable.keys() {
         certificate(draft, *member);
     }
-    for (member, seat) in startable {
-        pod(draft, member, Start::Serve, seat);
+    for (member, role) in startable {
+        pod(draft, member, StartMode::Serve, role);
     }
 }
 
 /// Whether the member's volume exists. If not, creates it, or reports that it is lost.
-fn has_volume(draft: &mut Draft<'_>, member: MemberId, seat: Seat) -> bool {
+fn has_volume(draft: &mut Draft<'_>, member: MemberId, role: MemberRole) -> bool {
     let observed = draft.observed;
     let volume = observed.volume_of(member);
-    if volume.is_none() && is_first(draft, member, seat) {
+    if volume.is_none() && is_first(draft, member, role) {
         draft.act(VolumeAction::Create(member));
         return false;
     }
-    let is_another = volume.is_some_and(|volume| !draft.is_the_one(volume));
+    let is_another = volume.is_some_and(|volume| !draft.is_original(volume));
     let loss = loss::volume(observed, member, draft.recorded_volume(member));
     match loss {
         Some(Loss::VolumeRetired) => draft.wait(Waiting::VolumeRetired(member)),
         Some(_) if is_another && draft.leader.is_none() => {
-            draft.wait_for(member, Waiting::VolumesExchanged);
+            draft.wait_for(member, Waiting::VolumesRecreated);
         }
         Some(_) => draft.wait(Waiting::VolumeLost(member)),
         None => {
-            let was_formatted = draft.identity.initialized && seat != Seat::Joining;
+            let was_formatted = draft.identity.initialized && role != MemberRole::Joining;
             if was_formatted && loss::disk(observed, member) == Some(Loss::Emptied) {
                 draft.wait(Waiting::VolumeLost(member));
             }
@@ -59,15 +59,15 @@ fn has_volume(draft: &mut Draft<'_>, member: MemberId, seat: Seat) -> bool {
 
 /// Whether the member cannot have had a volume. A founder may have voted as soon as `initialize` was about to be
 /// called, even if the outcome was never recorded.
-fn is_first(draft: &Draft<'_>, member: MemberId, seat: Seat) -> bool {
+fn is_first(draft: &Draft<'_>, member: MemberId, role: MemberRole) -> bool {
     let may_have_voted = draft.identity.initialized || draft.is_initializing();
-    draft.recorded_volume(member).is_none() && (!may_have_voted || seat == Seat::Joining)
+    draft.recorded_volume(member).is_none() && (!may_have_voted || role == MemberRole::Joining)
 }
 
 /// Ensures the certificate and pod of a member that is not on the roster yet.
-pub fn start(draft: &mut Draft<'_>, member: MemberId, start: Start, seat: Seat) {
+pub fn start(draft: &mut Draft<'_>, member: MemberId, start: StartMode, role: MemberRole) {
     certificate(draft, member);
-    pod(draft, member, start, seat);
+    pod(draft, member, start, role);
 }
 
 /// Ensures a member's certificate. It is always re-read before a pod is created, because the pod could not start if the
@@ -78,7 +78,7 @@ pub fn certificate(draft: &mut Draft<'_>, member: MemberId) {
         must_issue(draft, known.get(&member).copied()) || draft.observed.credentials.is_stale;
     let has_no_pod = draft.observed.pod_of(member).is_none();
     if has_no_pod {
-        objects::look_again(draft);
+        objects::recheck_mounts(draft);
     }
     if is_due || has_no_pod {
         draft.act(CertificateAction::Ensure(member));
@@ -86,8 +86,8 @@ pub fn certificate(draft: &mut Draft<'_>, member: MemberId) {
 }
 
 /// Ensures a pod in the given start mode. Pods are created in parallel, without any ordering between members.
-pub fn pod(draft: &mut Draft<'_>, member: MemberId, start: Start, seat: Seat) {
-    let (observed, is_voter) = (draft.observed, seat == Seat::Voter);
+pub fn pod(draft: &mut Draft<'_>, member: MemberId, start: StartMode, role: MemberRole) {
+    let (observed, is_voter) = (draft.observed, role == MemberRole::Voter);
     let starting = |members| Waiting::PodsStarting(members, None);
     let Some(volume) = observed.volume_of(member) else {
         return;
@@ -101,39 +101,41 @@ pub fn pod(draft: &mut Draft<'_>, member: MemberId, start: Start, seat: Seat) {
         });
         return draft.wait_for(member, starting);
     };
-    if pod.life == Life::Deleting || pod.owner == Owner::Other {
+    if pod.lifecycle == Lifecycle::Deleting || pod.owner == Owner::Other {
         return draft.wait_for(member, Waiting::PodsGone);
     }
     let is_through = match pod.start {
-        Start::Inspect => Some(PodEnd::Inspected),
-        Start::Rewrite { .. } | Start::RewriteAny | Start::Restore => Some(PodEnd::Rewritten),
-        Start::Serve => None,
+        StartMode::Inspect => Some(DeleteReason::Inspected),
+        StartMode::Rewrite { .. } | StartMode::RewriteAny | StartMode::Restore => {
+            Some(DeleteReason::Rewritten)
+        }
+        StartMode::Serve => None,
     };
-    if let Some(why) = is_through.filter(|_| start == Start::Serve) {
+    if let Some(why) = is_through.filter(|_| start == StartMode::Serve) {
         return draft.act(PodAction::Delete(pod.seen(), why));
     }
     if pod.phase == PodPhase::Ended {
-        return clear(draft, pod);
+        return delete_terminated(draft, pod);
     }
-    if pod_update::pod(draft, pod, seat) {
+    if pod_update::pod(draft, pod, role) {
         return draft.wait_for(member, starting);
     }
     if is_voter && !pod.is_voter {
         draft.act(PodAction::MarkVoter(pod.seen()));
     }
-    match &pod.trouble {
-        Some(Trouble::Unschedulable(words)) => {
+    match &pod.problem {
+        Some(PodProblem::Unschedulable(message)) => {
             draft.wait(Waiting::Unschedulable {
                 members: vec![member],
-                trouble: format!("{words}{}", missing_volume(draft, volume, words)),
+                problem: format!("{message}{}", missing_volume(draft, volume, message)),
                 lacks_node: draft.cluster.spec.scheduling.spread == Spread::Required
-                    && words.contains("anti-affinity"),
+                    && message.contains("anti-affinity"),
             });
         }
-        Some(Trouble::Container(words)) => {
-            let words = format!("{words}{}", old_node(draft, pod));
+        Some(PodProblem::Container(message)) => {
+            let message = format!("{message}{}", old_node(draft, pod));
             draft.wait_for(member, |all| {
-                Waiting::PodsStarting(all, Some(words.clone()))
+                Waiting::PodsStarting(all, Some(message.clone()))
             });
         }
         None if pod.phase == PodPhase::Pending => draft.wait_for(member, starting),
@@ -162,10 +164,10 @@ fn old_node(draft: &Draft<'_>, pod: &Pod) -> &'static str {
 }
 
 /// Returns a hint about `spec.storage` if the pod is unschedulable because of an unbound PVC.
-fn missing_volume(draft: &Draft<'_>, volume: &Volume, trouble: &str) -> String {
+fn missing_volume(draft: &Draft<'_>, volume: &Volume, problem: &str) -> String {
     let mut of_volume = ["PersistentVolumeClaim", "storageclass"].into_iter();
-    let is_of_volume = of_volume.any(|word| trouble.contains(word));
-    if !is_of_volume || volume.capacity_bytes.is_some() {
+    let is_volume_affinity = of_volume.any(|word| problem.contains(word));
+    if !is_volume_affinity || volume.capacity_bytes.is_some() {
         return String::new();
     }
     let storage = &draft.cluster.spec.storage;
@@ -178,10 +180,10 @@ fn missing_volume(draft: &Draft<'_>, volume: &Volume, trouble: &str) -> String {
 }
 
 /// Deletes a terminated pod, so that its name can be reused.
-pub fn clear(draft: &mut Draft<'_>, pod: &Pod) {
-    let due = pod.created.checked_add(POD_PAUSE).unwrap_or(draft.now);
-    match draft.has_come(due) {
-        true => draft.act(PodAction::Delete(pod.seen(), PodEnd::Ended)),
+pub fn delete_terminated(draft: &mut Draft<'_>, pod: &Pod) {
+    let due = pod.created.checked_add(POD_BACKOFF).unwrap_or(draft.now);
+    match draft.is_due_at(due) {
+        true => draft.act(PodAction::Delete(pod.seen(), DeleteReason::Ended)),
         false => draft.wait(Waiting::FailedPodPause(pod.member)),
     }
 }

@@ -5,13 +5,13 @@
 
 use crds::{TaskStoreCluster, TaskStoreClusterStatus};
 
-use crate::actions::{PodAction, PodEnd};
+use crate::actions::{DeleteReason, PodAction};
 use crate::plan::draft::Draft;
 use crate::plan::waiting::Waiting;
-use crate::world::{Life, Owner};
+use crate::world::{Lifecycle, Owner};
 
 /// Whether the cluster is hibernated or about to be. A running operation or bootstrap completes first.
-pub fn is_asleep(cluster: &TaskStoreCluster, progress: &TaskStoreClusterStatus) -> bool {
+pub fn is_hibernated(cluster: &TaskStoreCluster, progress: &TaskStoreClusterStatus) -> bool {
     let identity = progress.identity.as_ref();
     cluster.spec.hibernated
         && identity.is_some_and(|identity| identity.initialized)
@@ -19,14 +19,14 @@ pub fn is_asleep(cluster: &TaskStoreCluster, progress: &TaskStoreClusterStatus) 
 }
 
 pub fn plan(draft: &mut Draft<'_>) {
-    let mut going = Vec::from_iter(draft.observed.present_pods().map(|pod| pod.member));
-    going.retain(|member| draft.observed.is_volume_going(*member));
-    if !going.is_empty() {
-        return draft.wait(Waiting::KeptAwake(going));
+    let mut terminating = Vec::from_iter(draft.observed.present_pods().map(|pod| pod.member));
+    terminating.retain(|member| draft.observed.is_volume_terminating(*member));
+    if !terminating.is_empty() {
+        return draft.wait(Waiting::HibernationBlocked(terminating));
     }
     for pod in draft.observed.pods.values() {
-        if pod.life == Life::Present && pod.owner != Owner::Other {
-            draft.act(PodAction::Delete(pod.seen(), PodEnd::Hibernated));
+        if pod.lifecycle == Lifecycle::Present && pod.owner != Owner::Other {
+            draft.act(PodAction::Delete(pod.seen(), DeleteReason::Hibernated));
         } else {
             draft.wait_for(pod.member, Waiting::PodsGone);
         }

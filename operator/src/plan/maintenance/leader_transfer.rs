@@ -7,7 +7,7 @@
 use crate::actions::{Action, MemberAction};
 use crate::plan::change;
 use crate::plan::draft::Draft;
-use crate::world::{Life, Phase};
+use crate::world::{Lifecycle, Phase};
 
 pub fn plan(draft: &mut Draft<'_>) {
     let Some(leader) = draft.serving() else {
@@ -15,23 +15,24 @@ pub fn plan(draft: &mut Draft<'_>) {
     };
     let observed = draft.observed;
     let pod = observed.pod_of(leader.id);
-    let outlasts_its_pod = pod.is_some_and(|pod| pod.life == Life::Deleting && pod.app.is_some());
+    let outlasts_its_pod =
+        pod.is_some_and(|pod| pod.lifecycle == Lifecycle::Deleting && pod.app.is_some());
     let is_stopping = observed.phase_of(leader.id) == Some(Phase::Stopping);
-    let is_ordered =
+    let is_requested =
         |action: &Action| matches!(action, Action::Member(MemberAction::TransferLeader(..)));
-    if is_stopping || draft.plan.actions.iter().any(is_ordered) {
+    if is_stopping || draft.plan.actions.iter().any(is_requested) {
         return;
     }
     let voters = leader.voters();
     if outlasts_its_pod && voters.len() > 1 {
-        return change::transfer(draft, &leader, voters);
+        return change::transfer_leadership(draft, &leader, voters);
     }
     // A running operation picks the next leader itself.
-    if draft.operation().is_none() && observed.must_move(leader.id) {
+    if draft.operation().is_none() && observed.is_node_draining(leader.id) {
         let mut stay = voters.clone();
-        stay.retain(|voter| !observed.must_move(*voter));
+        stay.retain(|voter| !observed.is_node_draining(*voter));
         if !stay.is_empty() {
-            change::transfer(draft, &leader, &stay);
+            change::transfer_leadership(draft, &leader, &stay);
         }
     }
 }

@@ -3,43 +3,52 @@
 use crds::cluster::VolumePolicy;
 use jiff::{SignedDuration, Timestamp};
 
-use crate::actions::{CertificateAction, Fixture, ObjectAction, Owned};
+use crate::actions::{CertificateAction, ObjectAction, Owned, SupportObject};
 use crate::certificates;
 use crate::plan::draft::Draft;
 use crate::plan::maintenance::ca_rotation;
 use crate::plan::waiting::Waiting;
-use crate::world::{Drift, Life, Owner, cluster_name};
+use crate::world::{Drift, Lifecycle, Owner, cluster_name};
 
 /// Poll interval for a missing or invalid user-provided Secret.
-const SECRET_RECHECK: SignedDuration = SignedDuration::from_secs(10);
+const SECRET_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
 
 pub fn plan(draft: &mut Draft<'_>, cluster_id: &str) {
-    fixtures(draft);
+    support_objects(draft);
     authority(draft, cluster_id);
     owners(draft, cluster_id);
 }
 
-fn fixtures(draft: &mut Draft<'_>) {
+fn support_objects(draft: &mut Draft<'_>) {
     let observed = draft.observed;
-    for (fixture, found) in [
-        (Fixture::ServiceAccount, &observed.account),
-        (Fixture::PeerService, &observed.peer_service),
-        (Fixture::ClientService, &observed.client_service),
+    for (support_object, found) in [
+        (SupportObject::ServiceAccount, &observed.account),
+        (SupportObject::PeerService, &observed.peer_service),
+        (SupportObject::ClientService, &observed.client_service),
     ] {
         let Some(object) = found else {
-            draft.act(ObjectAction::Create(fixture));
+            draft.act(ObjectAction::Create(support_object));
             continue;
         };
         let version = object.version.clone();
         match object.owner {
-            Owner::Other => draft.wait(Waiting::EarlierObjects(vec![format!("{fixture:?}")])),
+            Owner::Other => {
+                draft.wait(Waiting::EarlierObjects(vec![format!("{support_object:?}")]))
+            }
             Owner::Nobody => {
-                let name = fixture.name(cluster_name(draft.cluster));
-                set_owner(draft, Owned::Fixture(fixture), &name, &version, Owner::Ours);
+                let name = support_object.name(cluster_name(draft.cluster));
+                set_owner(
+                    draft,
+                    Owned::SupportObject(support_object),
+                    &name,
+                    &version,
+                    Owner::Ours,
+                );
             }
-            Owner::Ours if object.drift == Drift::Changed => {
-                draft.act(ObjectAction::Repair { fixture, version })
-            }
+            Owner::Ours if object.drift == Drift::Changed => draft.act(ObjectAction::Repair {
+                support_object,
+                version,
+            }),
             Owner::Ours => {}
         }
     }
@@ -68,7 +77,7 @@ fn authority(draft: &mut Draft<'_>, cluster_id: &str) {
     let known = credentials.authority.as_ref().filter(|known| {
         known.cluster_id == cluster_id
             && known.owner == owner_of_data(draft)
-            && !ca_rotation::is_overtaken(draft.recorded, known)
+            && !ca_rotation::is_stale(draft.recorded, known)
     });
     let both = known.zip(draft.observed.published.as_ref());
     let is_published = both.is_none_or(|(known, found)| known.bundle == *found);
@@ -83,20 +92,20 @@ fn authority(draft: &mut Draft<'_>, cluster_id: &str) {
         draft.act(CertificateAction::EnsureClient);
     }
     // Secrets are not watched, so poll.
-    if let Some((name, state)) = credentials.useless_secret() {
-        draft.wait(Waiting::ClientSecret(name, state));
-        draft.wake_at(draft.now + SECRET_RECHECK);
+    if let Some((name, state)) = credentials.unusable_secret() {
+        draft.wait(Waiting::TlsSecret(name, state));
+        draft.wake_at(draft.now + SECRET_POLL_INTERVAL);
     }
 }
 
 /// Rechecks the shared objects that a new pod mounts. If one was deleted, the pod would wait for it forever.
-pub fn look_again(draft: &mut Draft<'_>) {
+pub fn recheck_mounts(draft: &mut Draft<'_>) {
     if draft.cluster.spec.tls.secret_name.is_some() {
         return;
     }
     // In sidecar mode the app also mounts the CA.
-    let is_beside = draft.cluster.spec.template.is_some();
-    let authority = is_beside.then_some(CertificateAction::EnsureAuthority);
+    let is_sidecar_mode = draft.cluster.spec.template.is_some();
+    let authority = is_sidecar_mode.then_some(CertificateAction::EnsureAuthority);
     let client = CertificateAction::EnsureClient;
     for action in authority.into_iter().chain([client]) {
         if !draft.plan.actions.contains(&action.clone().into()) {
@@ -107,7 +116,7 @@ pub fn look_again(draft: &mut Draft<'_>) {
 
 /// Whether a certificate is missing or due for renewal. Otherwise schedules a requeue.
 pub fn must_issue(draft: &mut Draft<'_>, expires: Option<Timestamp>) -> bool {
-    let renew_before = draft.observed.lives.renew_before;
+    let renew_before = draft.observed.lifetimes.renew_before;
     let due = expires.map(|expires| expires.checked_sub(renew_before).unwrap_or(expires));
     let Some(due) = due.filter(|due| *due > draft.now) else {
         // Requeue to learn the new expiry, because Secrets are not watched.
@@ -123,7 +132,7 @@ pub fn must_issue(draft: &mut Draft<'_>, expires: Option<Timestamp>) -> bool {
 /// this cluster.
 fn owners(draft: &mut Draft<'_>, cluster_id: &str) {
     let volumes = draft.observed.volumes.values();
-    for volume in volumes.filter(|volume| volume.life == Life::Present) {
+    for volume in volumes.filter(|volume| volume.lifecycle == Lifecycle::Present) {
         let wanted = match volume.cluster_id == cluster_id {
             true => owner_of_data(draft),
             false => Owner::Nobody,

@@ -7,27 +7,29 @@ use crds::MemberId;
 use crds::cluster::VolumePolicy;
 use crds::job::Job;
 
-use crate::actions::{PodAction, PodEnd, VolumeAction};
+use crate::actions::{DeleteReason, PodAction, VolumeAction};
 use crate::plan::draft::Draft;
-use crate::plan::roster::is_beside;
-use crate::world::{Life, Pod, Start, Volume, VolumeState};
+use crate::plan::roster::is_restoring_in_place;
+use crate::world::{Lifecycle, Pod, StartMode, Volume, VolumeState};
 
 pub fn plan(draft: &mut Draft<'_>) {
     let observed = draft.observed;
     let volumes = observed.volumes.values();
-    for volume in volumes.filter(|volume| volume.life == Life::Present) {
+    for volume in volumes.filter(|volume| volume.lifecycle == Lifecycle::Present) {
         let has_left = has_left(draft, volume.member, &volume.cluster_id);
         match volume.state {
-            VolumeState::Retired => bury(draft, volume, has_left),
+            VolumeState::Retired => clean_up(draft, volume, has_left),
             _ if !has_left => {}
-            VolumeState::Unformatted if is_unused(draft, volume) => bury(draft, volume, has_left),
+            VolumeState::Unformatted if is_unused(draft, volume) => {
+                clean_up(draft, volume, has_left)
+            }
             _ => draft.act(VolumeAction::Retire(volume.seen(), None)),
         }
     }
     for pod in observed.present_pods() {
         let is_alone = observed.volume_of(pod.member).is_none();
         if is_alone && has_left(draft, pod.member, &pod.cluster_id) {
-            unplace(draft, pod);
+            remove_pod(draft, pod);
         }
     }
 }
@@ -39,13 +41,13 @@ fn has_left(draft: &Draft<'_>, member: MemberId, cluster_id: &str) -> bool {
     let Some(leader) = draft.serving() else {
         return false;
     };
-    let is_taking_up = matches!(draft.job(), Some(Job::Bootstrap(_) | Job::Adopt(_)));
+    let is_starting_up = matches!(draft.job(), Some(Job::Bootstrap(_) | Job::Adopt(_)));
     !draft.plan.must_record(draft.cluster)
-        && !is_taking_up
-        && !is_beside(&draft.plan.progress, member)
+        && !is_starting_up
+        && !is_restoring_in_place(&draft.plan.progress, member)
         && !leader.raft.membership.is_joint()
         && cluster_id == draft.identity.cluster_id
-        && !draft.seats().contains_key(&member)
+        && !draft.roster().contains_key(&member)
 }
 
 /// Whether the volume was created for a member of this incarnation that never joined, and so holds no data.
@@ -56,16 +58,16 @@ fn is_unused(draft: &Draft<'_>, volume: &Volume) -> bool {
 }
 
 /// Deletes a retired member's certificate and pod, and its PVC if it was never used or the spec says so.
-fn bury(draft: &mut Draft<'_>, volume: &Volume, has_left: bool) {
+fn clean_up(draft: &mut Draft<'_>, volume: &Volume, has_left: bool) {
     let member = volume.member;
     match draft.observed.pod_of(member) {
-        Some(pod) if pod.life == Life::Deleting && !has_left => {}
+        Some(pod) if pod.lifecycle == Lifecycle::Deleting && !has_left => {}
         // The node may be gone, leaving the pod terminating forever. If it comes back, it must not find a certificate.
-        Some(pod) if pod.life == Life::Deleting => _ = draft.withdraw_certificate(member),
-        Some(pod) if pod.start == Start::Inspect => {
-            draft.act(PodAction::Delete(pod.seen(), PodEnd::Inspected));
+        Some(pod) if pod.lifecycle == Lifecycle::Deleting => _ = draft.delete_certificate(member),
+        Some(pod) if pod.start == StartMode::Inspect => {
+            draft.act(PodAction::Delete(pod.seen(), DeleteReason::Inspected));
         }
-        Some(pod) if has_left => unplace(draft, pod),
+        Some(pod) if has_left => remove_pod(draft, pod),
         None if has_left
             && !volume.is_kept
             && (volume.state == VolumeState::Unformatted
@@ -78,7 +80,7 @@ fn bury(draft: &mut Draft<'_>, volume: &Volume, has_left: bool) {
 }
 
 /// Deletes a member's certificate and pod, without waiting for the pod to terminate.
-fn unplace(draft: &mut Draft<'_>, pod: &Pod) {
-    draft.withdraw_certificate(pod.member);
-    draft.act(PodAction::Delete(pod.seen(), PodEnd::Retired));
+fn remove_pod(draft: &mut Draft<'_>, pod: &Pod) {
+    draft.delete_certificate(pod.member);
+    draft.act(PodAction::Delete(pod.seen(), DeleteReason::Retired));
 }

@@ -5,19 +5,25 @@ use std::collections::BTreeSet;
 use crds::MemberId;
 use crds::status::Membership;
 
-use crate::actions::{PodAction, PodEnd, VolumeAction};
+use crate::actions::{DeleteReason, PodAction, VolumeAction};
 use crate::plan::draft::Draft;
 use crate::plan::waiting::Waiting;
-use crate::world::{Life, Pod, PodPhase, Volume};
+use crate::world::{Lifecycle, Pod, PodPhase, Volume};
 
 /// Deletes the pods of earlier incarnations. Returns true once all are gone or listed in
 /// `spec.recovery.acceptUnconfirmed`.
-pub fn are_gone(draft: &mut Draft<'_>, new: MemberId, source: MemberId, why: PodEnd) -> bool {
+pub fn stop_old_pods(
+    draft: &mut Draft<'_>,
+    new: MemberId,
+    source: MemberId,
+    why: DeleteReason,
+) -> bool {
     let accepted = &draft.cluster.spec.recovery.accept_unconfirmed;
     let pods = draft.observed.pods.values();
     let earlier = pods.filter(|pod| pod.member.incarnation() < new.incarnation());
-    let (present, going): (Vec<&Pod>, _) = earlier.partition(|pod| pod.life == Life::Present);
-    let mut members: Vec<MemberId> = going.iter().map(|pod| pod.member).collect();
+    let (present, terminating): (Vec<&Pod>, _) =
+        earlier.partition(|pod| pod.lifecycle == Lifecycle::Present);
+    let mut members: Vec<MemberId> = terminating.iter().map(|pod| pod.member).collect();
     members.retain(|member| *member == source || !accepted.contains(member));
     let is_done = present.is_empty() && members.is_empty();
     for pod in present {
@@ -30,24 +36,24 @@ pub fn are_gone(draft: &mut Draft<'_>, new: MemberId, source: MemberId, why: Pod
 }
 
 /// Deletes inspection pods. Returns true once all are gone.
-pub fn are_read(draft: &mut Draft<'_>, these: impl Fn(MemberId) -> bool) -> bool {
+pub fn stop_inspections(draft: &mut Draft<'_>, these: impl Fn(MemberId) -> bool) -> bool {
     let pods = draft.observed.pods.values();
     let pods: Vec<&Pod> = pods.filter(|pod| these(pod.member)).collect();
     for pod in &pods {
-        if pod.life == Life::Deleting {
+        if pod.lifecycle == Lifecycle::Deleting {
             draft.wait_for(pod.member, Waiting::PodsGone);
         } else if pod.phase == PodPhase::Ended {
-            draft.act(PodAction::Delete(pod.seen(), PodEnd::Ended));
+            draft.act(PodAction::Delete(pod.seen(), DeleteReason::Ended));
         } else {
-            draft.act(PodAction::Delete(pod.seen(), PodEnd::Inspected));
+            draft.act(PodAction::Delete(pod.seen(), DeleteReason::Inspected));
         }
     }
     pods.is_empty()
 }
 
 /// Records the new incarnation of a store, with the new member as its only voter.
-pub fn raise(draft: &mut Draft<'_>, cluster_id: &str, new: MemberId) {
-    draft.note_identity(cluster_id, vec![new], true);
+pub fn record_incarnation(draft: &mut Draft<'_>, cluster_id: &str, new: MemberId) {
+    draft.record_identity(cluster_id, vec![new], true);
     draft.plan.progress.membership = Some(Membership {
         voters: [new].into(),
         ..Membership::default()
@@ -73,7 +79,7 @@ pub fn retire_others(
     let trusted: BTreeSet<MemberId> = trusted.filter(|member| is_earlier(*member)).collect();
     let mut is_done = others.is_empty();
     for member in trusted {
-        is_done &= draft.withdraw_certificate(member);
+        is_done &= draft.delete_certificate(member);
     }
     for volume in others {
         draft.act(VolumeAction::Retire(volume.seen(), kept_for));

@@ -18,15 +18,17 @@ use crds::MemberId;
 use crds::job::{ClaimsStep, Heir, Job, RecoverStep};
 use crds::status::Survivor;
 
-use crate::actions::{MemberAction, PodEnd, VolumeAction};
+use crate::actions::{DeleteReason, MemberAction, VolumeAction};
 use crate::plan::backups::destination;
 use crate::plan::draft::Draft;
 use crate::plan::maintenance::healing;
-use crate::plan::recover::incarnation::{are_gone, are_read, raise, retire_others};
-use crate::plan::recover::survivors::{Assessed, OFFER_AFTER, assess, reaches};
-use crate::plan::roster::Seat;
+use crate::plan::recover::incarnation::{
+    record_incarnation, retire_others, stop_inspections, stop_old_pods,
+};
+use crate::plan::recover::survivors::{Assessment, OFFER_AFTER, assess, positions};
+use crate::plan::roster::MemberRole;
 use crate::plan::waiting::Waiting;
-use crate::world::{Phase, Start, Volume};
+use crate::world::{Phase, StartMode, Volume};
 
 /// Takes the next step of a recovery, or offers one. Returns true while nothing else may be planned.
 pub fn plan(draft: &mut Draft<'_>) -> bool {
@@ -34,16 +36,16 @@ pub fn plan(draft: &mut Draft<'_>) -> bool {
         Some(Job::Recover(RecoverStep::StopMembers(heir))) => stop(draft, heir),
         Some(Job::Recover(RecoverStep::Rewrite(heir))) => {
             // A stale operator may have recreated an old pod.
-            if are_gone(draft, heir.new, heir.source, PodEnd::QuorumLost)
-                && rewrite(draft, heir, Start::Rewrite { from: heir.source }, None)
+            if stop_old_pods(draft, heir.new, heir.source, DeleteReason::QuorumLost)
+                && rewrite(draft, heir, StartMode::Rewrite { from: heir.source }, None)
             {
                 draft.step(Job::Recover(RecoverStep::Start(heir)));
             }
         }
         Some(Job::RecoverClaims(ClaimsStep::Rewrite(heir))) => {
             let is_earlier = |member: MemberId| member.incarnation() < heir.new.incarnation();
-            if are_read(draft, is_earlier)
-                && rewrite(draft, heir, Start::RewriteAny, Some(heir.new))
+            if stop_inspections(draft, is_earlier)
+                && rewrite(draft, heir, StartMode::RewriteAny, Some(heir.new))
             {
                 draft.step(Job::RecoverClaims(ClaimsStep::Start(heir)));
             }
@@ -59,17 +61,17 @@ pub fn plan(draft: &mut Draft<'_>) -> bool {
 /// Offers a recovery, and starts it once the user has acknowledged exactly this offer.
 fn offer(draft: &mut Draft<'_>) -> bool {
     let offer = match assess(draft) {
-        Assessed::Quorate => {
+        Assessment::Quorate => {
             draft.plan.progress.recovery = None;
             return false;
         }
         // The last offer stays until a survivor or a leader reports.
-        Assessed::Unheard => return false,
-        Assessed::Lost(offer) => offer,
+        Assessment::NoReports => return false,
+        Assessment::Lost(offer) => offer,
     };
     draft.plan.progress.recovery = Some(offer.clone());
     let (Some(nonce), Some(source)) = (offer.nonce, offer.source) else {
-        draft.has_come(offer.since.0 + OFFER_AFTER);
+        draft.is_due_at(offer.since.0 + OFFER_AFTER);
         return false;
     };
     let given = draft.cluster.spec.recovery.acknowledge.clone();
@@ -99,44 +101,49 @@ fn stop(draft: &mut Draft<'_>, heir @ Heir { new, source }: Heir) {
     let survivors = offer.survivors;
     let has_pod = |survivor: &Survivor| observed.present_pod(survivor.id).is_some();
     let is_untouched = survivors.iter().all(has_pod);
-    let is_as_shown = match is_untouched {
-        true => matches!(assess(draft), Assessed::Lost(now) if now.nonce == offer.nonce),
+    let matches_offer = match is_untouched {
+        true => matches!(assess(draft), Assessment::Lost(now) if now.nonce == offer.nonce),
         // A survivor's pod is already gone. Every member that still responds must be in the offer, with an unchanged
         // log.
-        false => reaches(observed, draft.identity).all(|(member, reach)| {
+        false => positions(observed, draft.identity).all(|(member, position)| {
             let shown = survivors.iter().find(|survivor| survivor.id == member);
-            shown.is_some_and(|shown| shown.last_log == reach.last)
+            shown.is_some_and(|shown| shown.last_log == position.last)
         }),
     };
-    if !is_as_shown {
+    if !matches_offer {
         return draft.finish();
     }
     if is_untouched {
         draft.act(MemberAction::ConfirmLoss(survivors));
     }
-    if are_gone(draft, new, source, PodEnd::QuorumLost) {
-        raise(draft, &draft.identity.cluster_id, new);
+    if stop_old_pods(draft, new, source, DeleteReason::QuorumLost) {
+        record_incarnation(draft, &draft.identity.cluster_id, new);
         draft.step(Job::Recover(RecoverStep::Rewrite(heir)));
     }
 }
 
 /// Rewrites the survivor's volume for the new sole voter. Other volumes are retired only afterwards, because until then
 /// they may hold the only usable data. Returns true when done.
-fn rewrite(draft: &mut Draft<'_>, heir: Heir, start: Start, kept_for: Option<MemberId>) -> bool {
+fn rewrite(
+    draft: &mut Draft<'_>,
+    heir: Heir,
+    start: StartMode,
+    kept_for: Option<MemberId>,
+) -> bool {
     let (observed, Heir { new, source }) = (draft.observed, heir);
     if observed.volume_of(new).is_none() {
         match observed.volume_of(source) {
-            Some(volume) => draft.act(VolumeAction::Hand(volume.seen(), new)),
+            Some(volume) => draft.act(VolumeAction::Reassign(volume.seen(), new)),
             None => draft.wait(Waiting::VolumeLost(source)),
         }
         return false;
     }
-    healing::start(draft, new, start, Seat::Voter);
+    healing::start(draft, new, start, MemberRole::Voter);
     match observed.report_of(new) {
         Some(report) if report.phase == Phase::Damaged => {
             draft.wait(Waiting::Damaged(new, report.damage.clone()))
         }
-        Some(report) if report.begins_alone(new) => {
+        Some(report) if report.is_sole_voter(new) => {
             return retire_others(draft, new, Some(source), kept_for);
         }
         _ => draft.wait(Waiting::Rewrite(source)),

@@ -9,24 +9,24 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::plan::draft::Draft;
 use crate::plan::loss;
-use crate::world::{Observed, Phase, Reach, Report, list, quorum, short};
+use crate::world::{LogPosition, Observed, Phase, Report, list, quorum, short_id};
 
 /// Delay before offering a recovery, so that restarting members can come back first.
 pub const OFFER_AFTER: SignedDuration = SignedDuration::from_secs(30);
 
-pub enum Assessed {
+pub enum Assessment {
     /// There is a leader, or enough voters respond to elect one.
     Quorate,
     /// No member has reported its log position.
-    Unheard,
+    NoReports,
     Lost(RecoveryOffer),
 }
 
 /// Uses the newest membership that status or any member knows.
-pub fn assess(draft: &Draft<'_>) -> Assessed {
+pub fn assess(draft: &Draft<'_>) -> Assessment {
     let (observed, identity) = (draft.observed, draft.identity);
     if draft.leader.is_some() || !identity.initialized {
-        return Assessed::Quorate;
+        return Assessment::Quorate;
     }
     let members = observed.members.keys();
     let members = members.filter(|member| member.incarnation() == identity.incarnation);
@@ -35,22 +35,22 @@ pub fn assess(draft: &Draft<'_>) -> Assessed {
     let recorded = draft.plan.progress.membership.iter();
     let config = recorded.chain(reported).max_by_key(|known| known.log_id);
     let Some(config) = config.filter(|known| !known.voters.is_empty()) else {
-        return Assessed::Unheard;
+        return Assessment::NoReports;
     };
-    let is_able = |voter| observed.report_of(voter).is_some_and(is_sound);
+    let is_able = |voter| observed.report_of(voter).is_some_and(is_intact);
     if quorum::is_quorum(config, is_able) {
-        return Assessed::Quorate;
+        return Assessment::Quorate;
     }
     let members = config.members();
-    let mut reaches: Vec<(MemberId, Reach)> = reaches(observed, identity).collect();
-    reaches.retain(|(member, _)| members.contains(member));
-    let source = reaches.iter();
-    let source = source.max_by_key(|(member, reach)| (reach.last, Reverse(*member)));
-    let Some((source, reach)) = source.copied() else {
-        return Assessed::Unheard;
+    let mut positions: Vec<(MemberId, LogPosition)> = positions(observed, identity).collect();
+    positions.retain(|(member, _)| members.contains(member));
+    let source = positions.iter();
+    let source = source.max_by_key(|(member, position)| (position.last, Reverse(*member)));
+    let Some((source, position)) = source.copied() else {
+        return Assessment::NoReports;
     };
     let earlier = draft.recorded.recovery.as_ref();
-    let since = earlier.map_or(Time(loss::begins(draft.now)), |known| known.since.clone());
+    let since = earlier.map_or(Time(loss::round_up(draft.now)), |known| known.since.clone());
     let mut offer = RecoveryOffer {
         since,
         nonce: None,
@@ -60,44 +60,46 @@ pub fn assess(draft: &Draft<'_>) -> Assessed {
         loss_bound: None,
     };
     if offer.since.0 + OFFER_AFTER > draft.now {
-        return Assessed::Lost(offer);
+        return Assessment::Lost(offer);
     }
-    let survivors = reaches.iter().map(|(member, reach)| Survivor {
+    let survivors = positions.iter().map(|(member, position)| Survivor {
         id: *member,
-        last_log: reach.last,
+        last_log: position.last,
     });
     offer.survivors = survivors.collect();
-    let answers = |member: &MemberId| reaches.iter().any(|(other, _)| other == member);
-    offer.missing = members.into_iter().filter(|it| !answers(it)).collect();
+    let responds = |member: &MemberId| positions.iter().any(|(other, _)| other == member);
+    offer.missing = members.into_iter().filter(|it| !responds(it)).collect();
     offer.nonce = Some(nonce(identity, &offer));
     offer.source = Some(source);
-    let LogId { term, index } = reach.last;
+    let LogId { term, index } = position.last;
     offer.loss_bound = Some(format!(
         "writes acknowledged after entry {} that are missing from the log of {}, which ends at {term}.{index}; only \
          {} can have them",
-        reach.committed_index,
-        short(source),
+        position.committed_index,
+        short_id(source),
         list(&offer.missing)
     ));
-    Assessed::Lost(offer)
+    Assessment::Lost(offer)
 }
 
 /// Returns the log position of each member of this incarnation that responds and can read its disk.
-pub fn reaches<'a>(
+pub fn positions<'a>(
     observed: &'a Observed,
     identity: &'a Identity,
-) -> impl Iterator<Item = (MemberId, Reach)> + 'a {
+) -> impl Iterator<Item = (MemberId, LogPosition)> + 'a {
     let members = observed.members.keys().copied();
     members
         .filter(|member| member.incarnation() == identity.incarnation)
         .filter_map(|member| {
-            let report = observed.report_of(member).filter(|known| is_sound(known))?;
-            Some((member, report.raft.as_ref()?.reach?))
+            let report = observed
+                .report_of(member)
+                .filter(|known| is_intact(known))?;
+            Some((member, report.raft.as_ref()?.position?))
         })
 }
 
 /// Whether a member can vote now, or will once it has replayed its log or got a newer image.
-fn is_sound(report: &Report) -> bool {
+fn is_intact(report: &Report) -> bool {
     matches!(
         report.phase,
         Phase::Recovering | Phase::Serving | Phase::TooOld { .. }

@@ -21,7 +21,10 @@ use crate::world::Leader;
 const HOUR: SignedDuration = SignedDuration::from_hours(1);
 
 /// Returns the voter to replace now, or what its replacement waits for. `None` if there is nothing to report.
-fn verdict(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<Result<MemberId, Waiting>> {
+fn next_replacement(
+    draft: &mut Draft<'_>,
+    leader: &Leader<'_>,
+) -> Option<Result<MemberId, Waiting>> {
     let lost = leader.voters().iter();
     let lost = lost.filter_map(|voter| Some((*voter, draft.lost_since(leader, *voter)?)));
     let mut lost: Vec<(MemberId, Timestamp)> = lost.collect();
@@ -33,7 +36,7 @@ fn verdict(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<Result<MemberId
     }
     let due = lost.iter().map(|(it, since)| (draft.due(*it, *since), *it));
     let (due, later): (Vec<_>, Vec<_>) = due.partition(|(at, _)| *at <= draft.now);
-    let Some((_, member)) = due.into_iter().find(|(_, it)| may_go(leader, *it)) else {
+    let Some((_, member)) = due.into_iter().find(|(_, it)| may_remove(leader, *it)) else {
         // A lost voter that still votes stays until all others are alive. `budget` reports that wait.
         let (at, member) = later.into_iter().min()?;
         draft.wake_at(at);
@@ -41,13 +44,13 @@ fn verdict(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<Result<MemberId
     };
     let max = draft.cluster.spec.replacement.max_per_hour;
     Some(match limited_until(draft) {
-        Some(at) if !draft.has_come(at) => Err(Waiting::ReplacementLimit { member, max, at }),
+        Some(at) if !draft.is_due_at(at) => Err(Waiting::ReplacementLimit { member, max, at }),
         _ => Ok(member),
     })
 }
 
 pub fn begin(draft: &mut Draft<'_>, leader: &Leader<'_>) {
-    let Some(Ok(victim)) = verdict(draft, leader) else {
+    let Some(Ok(victim)) = next_replacement(draft, leader) else {
         return;
     };
     draft.begin(Job::Replace(victim, JoinStep::Reserve));
@@ -59,7 +62,7 @@ pub fn begin(draft: &mut Draft<'_>, leader: &Leader<'_>) {
 
 /// Reports what a replacement waits for. Runs late, so that shorter waits are listed first.
 pub fn explain(draft: &mut Draft<'_>, leader: &Leader<'_>) {
-    if let Some(Err(waiting)) = verdict(draft, leader) {
+    if let Some(Err(waiting)) = next_replacement(draft, leader) {
         draft.wait(waiting);
     }
 }
@@ -75,7 +78,7 @@ pub fn explain_alone(draft: &mut Draft<'_>) {
 }
 
 /// A voter that still votes is removed only while all others are alive, so that this never costs the quorum.
-fn may_go(leader: &Leader<'_>, victim: MemberId) -> bool {
+fn may_remove(leader: &Leader<'_>, victim: MemberId) -> bool {
     !leader.is_alive(victim) || leader.voters().iter().all(|voter| leader.is_alive(*voter))
 }
 
@@ -89,22 +92,22 @@ fn limited_until(draft: &Draft<'_>) -> Option<Timestamp> {
 /// Whether a replacement has completed or has been fully rolled back.
 pub fn is_over(draft: &mut Draft<'_>, leader: Leader<'_>, old: MemberId, step: &JoinStep) -> bool {
     let joining = Joining::new(leader, step, std::slice::from_ref(&old));
-    if joining.is_made() {
+    if joining.is_done() {
         return is_gone(draft, old) && draft.observed.credentials.withdrawn.contains(&old);
     }
-    let is_undone = is_unwanted(draft, &joining, old) && joining.never_joined();
+    let is_undone = is_cancelled(draft, &joining, old) && joining.never_joined();
     if is_undone {
-        spread::note_end(draft, &leader, old);
+        spread::record_end(draft, &leader, old);
     }
     is_undone
 }
 
 /// Whether to roll back: the old member has recovered or already left, a scale-in will remove it anyway, or the new
 /// member has failed.
-fn is_unwanted(draft: &mut Draft<'_>, joining: &Joining<'_>, old: MemberId) -> bool {
+fn is_cancelled(draft: &mut Draft<'_>, joining: &Joining<'_>, old: MemberId) -> bool {
     let change @ Change { leader, .. } = &joining.change;
     let is_due = leader.voters().contains(&old)
-        && (draft.loss(leader, old).is_some() || spread::goes_on(draft, change, old));
+        && (draft.loss(leader, old).is_some() || spread::should_continue(draft, change, old));
     !is_due || draft.replicas() < leader.voters().len() || joining.has_failed(draft)
 }
 
@@ -112,14 +115,14 @@ fn is_unwanted(draft: &mut Draft<'_>, joining: &Joining<'_>, old: MemberId) -> b
 /// here.
 pub fn advance(draft: &mut Draft<'_>, leader: Leader<'_>, old: MemberId, step: &JoinStep) {
     let joining = Joining::new(leader, step, std::slice::from_ref(&old));
-    let next = if joining.is_made() {
+    let next = if joining.is_done() {
         if is_gone(draft, old) {
-            draft.withdraw_certificate(old);
+            draft.delete_certificate(old);
         }
         JoinStep::Retire(step.members().to_vec())
     } else {
-        let is_unwanted = is_unwanted(draft, &joining, old);
-        joining.advance(draft, is_unwanted)
+        let is_cancelled = is_cancelled(draft, &joining, old);
+        joining.advance(draft, is_cancelled)
     };
     draft.step(Job::Replace(old, next));
 }

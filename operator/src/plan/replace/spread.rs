@@ -19,21 +19,20 @@ use crate::plan::draft::Draft;
 use crate::plan::pod_diff::outdated;
 use crate::world::Leader;
 
-const PAUSE: SignedDuration = SignedDuration::from_hours(24);
+const COOLDOWN: SignedDuration = SignedDuration::from_hours(24);
 
 pub fn plan(draft: &mut Draft<'_>) {
     let (Some(leader), Some(_)) = (draft.serving(), &draft.observed.free_node) else {
         return;
     };
-    if draft.operation().is_some() || !is_all_well(draft, &leader) {
+    if draft.operation().is_some() || !are_all_healthy(draft, &leader) {
         return;
     }
     let Some(victim) = most_crowded(draft, &leader) else {
         return;
     };
-    let not_before =
-        spread_paused_until(&draft.plan.progress).max(well_for_long_at(draft, &leader));
-    if not_before.is_none_or(|at| draft.has_come(at)) {
+    let not_before = spread_paused_until(&draft.plan.progress).max(stable_at(draft, &leader));
+    if not_before.is_none_or(|at| draft.is_due_at(at)) {
         draft.begin(Job::Replace(victim, JoinStep::Reserve));
     }
 }
@@ -49,23 +48,23 @@ fn is_move(draft: &Draft<'_>) -> bool {
 /// Returns the end of the cooldown after a failed move.
 pub fn spread_paused_until(progress: &TaskStoreClusterStatus) -> Option<Timestamp> {
     let failed_at = progress.spread_failed_at.as_ref()?.0;
-    failed_at.checked_add(PAUSE).ok()
+    failed_at.checked_add(COOLDOWN).ok()
 }
 
-fn is_all_well(draft: &Draft<'_>, leader: &Leader<'_>) -> bool {
-    let is_well = |voter: &MemberId| {
+fn are_all_healthy(draft: &Draft<'_>, leader: &Leader<'_>) -> bool {
+    let is_healthy = |voter: &MemberId| {
         leader.is_caught_up(*voter)
             && draft.loss(leader, *voter).is_none()
             && draft.observed.is_ready(*voter)
     };
     !draft.is_changing()
         && leader.voters().len() == draft.replicas()
-        && leader.voters().iter().all(is_well)
+        && leader.voters().iter().all(is_healthy)
         && outdated(draft.cluster, draft.observed).is_empty()
 }
 
 /// Returns when all voters will have been healthy for `spec.replacement.after`.
-fn well_for_long_at(draft: &Draft<'_>, leader: &Leader<'_>) -> Option<Timestamp> {
+fn stable_at(draft: &Draft<'_>, leader: &Leader<'_>) -> Option<Timestamp> {
     let members = draft.recorded.members.iter();
     let voters = members.filter(|known| leader.voters().contains(&known.id));
     let since = voters.filter_map(|known| Some(draft.due(known.id, known.since.as_ref()?.0)));
@@ -87,12 +86,14 @@ fn most_crowded(draft: &Draft<'_>, leader: &Leader<'_>) -> Option<MemberId> {
 }
 
 /// Whether the move should continue.
-pub fn goes_on(draft: &mut Draft<'_>, change: &Change<'_>, victim: MemberId) -> bool {
-    is_move(draft) && is_better_off(draft, change) && !is_outranked(draft, &change.leader, victim)
+pub fn should_continue(draft: &mut Draft<'_>, change: &Change<'_>, victim: MemberId) -> bool {
+    is_move(draft)
+        && is_better_placed(draft, change)
+        && !is_preempted(draft, &change.leader, victim)
 }
 
 /// Whether the new member joins in time, and on a node without another voter.
-fn is_better_off(draft: &Draft<'_>, change: &Change<'_>) -> bool {
+fn is_better_placed(draft: &Draft<'_>, change: &Change<'_>) -> bool {
     let (observed, membership) = (draft.observed, &change.leader.raft.membership);
     change.new.iter().all(|new| {
         let node = observed.node_of(*new);
@@ -106,15 +107,16 @@ fn is_better_off(draft: &Draft<'_>, change: &Change<'_>) -> bool {
 }
 
 /// Whether scaling or another voter's replacement takes priority.
-fn is_outranked(draft: &mut Draft<'_>, leader: &Leader<'_>, victim: MemberId) -> bool {
+fn is_preempted(draft: &mut Draft<'_>, leader: &Leader<'_>, victim: MemberId) -> bool {
     let voters = leader.voters();
     let mut others = voters.iter().filter(|voter| **voter != victim);
-    draft.replicas() != voters.len() || others.any(|other| draft.is_lost_for_good(leader, *other))
+    draft.replicas() != voters.len()
+        || others.any(|other| draft.is_due_for_replacement(leader, *other))
 }
 
 /// Starts the cooldown, unless the move was only preempted.
-pub fn note_end(draft: &mut Draft<'_>, leader: &Leader<'_>, victim: MemberId) {
-    if is_move(draft) && !is_outranked(draft, leader, victim) {
+pub fn record_end(draft: &mut Draft<'_>, leader: &Leader<'_>, victim: MemberId) {
+    if is_move(draft) && !is_preempted(draft, leader, victim) {
         draft.plan.progress.spread_failed_at = Some(Time(draft.now));
     }
 }

@@ -19,21 +19,23 @@ use crds::restore::RestoreUpto;
 use crds::status::Restored;
 use jiff::SignedDuration;
 
-use crate::actions::{PodEnd, VolumeAction};
+use crate::actions::{DeleteReason, VolumeAction};
 use crate::plan::draft::Draft;
 use crate::plan::maintenance::healing;
-use crate::plan::recover::incarnation::raise;
-use crate::plan::roster::Seat;
+use crate::plan::recover::incarnation::record_incarnation;
+use crate::plan::roster::MemberRole;
 use crate::plan::waiting::Waiting;
-use crate::world::{Filled, Life, Phase, Report, Restore, RestoreOrder, Start, VolumeState, uid};
+use crate::world::{
+    Lifecycle, Phase, Report, Restore, RestoreProgress, RestoreRequest, StartMode, VolumeState, uid,
+};
 
 /// Poll interval for the TaskStoreRestore.
-const LOOK_AGAIN: SignedDuration = SignedDuration::from_secs(5);
+const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(5);
 
 /// Decides the identity of the restored cluster.
 pub fn begin(draft: &mut Draft<'_>) {
-    if let Some(order) = ordered(draft) {
-        let first = draft.next_member(order.source.lineage.incarnation);
+    if let Some(request) = resolved_request(draft) {
+        let first = draft.next_member(request.source.lineage.incarnation);
         record(draft, uid(draft.cluster), first, None);
     }
 }
@@ -43,7 +45,9 @@ pub fn begin(draft: &mut Draft<'_>) {
 pub fn resume(draft: &mut Draft<'_>, cluster_id: &str, first: MemberId) {
     let is_own = uid(draft.cluster) == cluster_id;
     let is_above = match &draft.observed.restore {
-        Some(Restore::Ordered(order)) => first.incarnation() > order.source.lineage.incarnation,
+        Some(Restore::Resolved(request)) => {
+            first.incarnation() > request.source.lineage.incarnation
+        }
         _ => true,
     };
     match is_own && is_above {
@@ -55,27 +59,27 @@ pub fn resume(draft: &mut Draft<'_>, cluster_id: &str, first: MemberId) {
 /// Starts with the member `new`, which inherits the blank volume of `before`.
 fn record(draft: &mut Draft<'_>, cluster_id: &str, new: MemberId, before: Option<MemberId>) {
     draft.begin(Job::Restore(RestoreStep::Fill(First { new, before })));
-    raise(draft, cluster_id, new);
+    record_incarnation(draft, cluster_id, new);
 }
 
-fn ordered<'a>(draft: &mut Draft<'a>) -> Option<&'a RestoreOrder> {
+fn resolved_request<'a>(draft: &mut Draft<'a>) -> Option<&'a RestoreRequest> {
     let observed = draft.observed;
-    if let Some(Restore::Ordered(order)) = &observed.restore {
-        return Some(order);
+    if let Some(Restore::Resolved(request)) = &observed.restore {
+        return Some(request);
     }
     let has_ended = observed.restore == Some(Restore::Ended);
-    draft.wait(Waiting::RestoreOrder {
+    draft.wait(Waiting::RestoreRequest {
         name: draft.cluster.spec.restored_by.clone().unwrap_or_default(),
         has_ended,
     });
     if !has_ended {
-        look_again(draft);
+        poll(draft);
     }
     None
 }
 
-pub fn look_again(draft: &mut Draft<'_>) {
-    draft.wake_at(draft.now + LOOK_AGAIN);
+pub fn poll(draft: &mut Draft<'_>) {
+    draft.wake_at(draft.now + POLL_INTERVAL);
 }
 
 /// Takes the next step of a restore. Returns true while nothing else may be planned.
@@ -91,64 +95,64 @@ fn fill(draft: &mut Draft<'_>, step: First) {
     let (observed, first) = (draft.observed, step.new);
     let Some(volume) = observed.volume_of(first) else {
         return match draft.recorded_volume(first) {
-            None => take_over(draft, step),
+            None => reuse_volume(draft, step),
             Some(_) => draft.wait(Waiting::VolumeLost(first)),
         };
     };
-    if !draft.is_the_one(volume) || volume.state == VolumeState::Retired {
+    if !draft.is_original(volume) || volume.state == VolumeState::Retired {
         return draft.wait(Waiting::VolumeLost(first));
     }
     // An existing pod has the request in its arguments. Only a new one needs the TaskStoreRestore.
-    if observed.pod_of(first).is_none() && ordered(draft).is_none() {
+    if observed.pod_of(first).is_none() && resolved_request(draft).is_none() {
         return;
     }
-    healing::start(draft, first, Start::Restore, Seat::Voter);
+    healing::start(draft, first, StartMode::Restore, MemberRole::Voter);
     let Some(report) = observed.report_of(first) else {
         return;
     };
     if report.phase == Phase::Damaged {
         return draft.wait(Waiting::Damaged(first, report.damage.clone()));
     }
-    if let Some(Filled::Outlived(highest)) = report.filled
+    if let Some(RestoreProgress::IncarnationTaken(highest)) = report.restore_progress
         && highest >= first.incarnation()
     {
         let next = draft.next_member(highest);
         return record(draft, &draft.identity.cluster_id, next, Some(first));
     }
-    if report.begins_alone(first) {
-        note(draft, report);
+    if report.is_sole_voter(first) {
+        record_restored(draft, report);
         match volume.state {
             VolumeState::Unformatted => draft.act(VolumeAction::MarkFormatted(volume.seen())),
             _ => draft.step(Job::Restore(RestoreStep::Start(step))),
         }
     } else if observed.restore == Some(Restore::Ended) {
         // Delete the pod, or a restarted container could still complete a restore that was reported as failed.
-        draft.end_pod(first, PodEnd::Cancelled);
-        ordered(draft);
+        draft.delete_pod(first, DeleteReason::Cancelled);
+        resolved_request(draft);
     } else {
-        draft.wait(Waiting::Restore(first, report.filled.clone()));
+        draft.wait(Waiting::Restore(first, report.restore_progress.clone()));
     }
 }
 
 /// Reassigns the previous member's blank PVC once its pod is gone, or creates a new one.
-fn take_over(draft: &mut Draft<'_>, First { new, before }: First) {
+fn reuse_volume(draft: &mut Draft<'_>, First { new, before }: First) {
     let volume = before.and_then(|before| draft.observed.volume_of(before));
-    let Some(volume) = volume.filter(|volume| volume.life == Life::Present) else {
+    let Some(volume) = volume.filter(|volume| volume.lifecycle == Lifecycle::Present) else {
         return draft.act(VolumeAction::Create(new));
     };
     if draft.observed.pod_of(volume.member).is_none() {
-        return draft.act(VolumeAction::Hand(volume.seen(), new));
+        return draft.act(VolumeAction::Reassign(volume.seen(), new));
     }
-    draft.withdraw_certificate(volume.member);
-    if !draft.end_pod(volume.member, PodEnd::Cancelled) {
+    draft.delete_certificate(volume.member);
+    if !draft.delete_pod(volume.member, DeleteReason::Cancelled) {
         draft.wait(Waiting::Restore(new, None));
     }
 }
 
-fn note(draft: &mut Draft<'_>, report: &Report) {
-    if let Some(Filled::Done { restored, .. }) = &report.filled {
+fn record_restored(draft: &mut Draft<'_>, report: &Report) {
+    if let Some(RestoreProgress::Done { restored, .. }) = &report.restore_progress {
         let upto = match &draft.observed.restore {
-            Some(Restore::Ordered(order)) => order.upto.recorded(),
+            Some(Restore::Resolved(request)) => request.upto.recorded(),
             _ => RestoreUpto::default(),
         };
         let restored = (**restored).clone();

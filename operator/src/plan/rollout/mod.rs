@@ -20,15 +20,15 @@ use crds::MemberId;
 use crds::job::{Job, RolloutStep};
 use jiff::Timestamp;
 
-use crate::actions::Cost;
-use crate::plan::change::transfer;
+use crate::actions::Disruption;
+use crate::plan::change::transfer_leadership;
 use crate::plan::draft::Draft;
-use crate::plan::maintenance::pod_update::{ends_volume, is_idle, renew};
-use crate::plan::pod_diff::{Due, outdated};
-use crate::plan::roster::Seat;
+use crate::plan::maintenance::pod_update::{is_idle, loses_volume, update_action};
+use crate::plan::pod_diff::{PodChange, outdated};
+use crate::plan::roster::MemberRole;
 use crate::plan::waiting::Waiting;
 use crate::plan::{budget, membership};
-use crate::world::{Life, Pod, VolumeState, quorum};
+use crate::world::{Lifecycle, Pod, VolumeState, quorum};
 
 /// Starts, continues or completes a rollout.
 pub fn plan(draft: &mut Draft<'_>) {
@@ -42,12 +42,12 @@ pub fn plan(draft: &mut Draft<'_>) {
     if draft.operation().is_some() || draft.is_changing() {
         return;
     }
-    match turn(draft) {
-        Turn::Of(member) => draft.begin(Job::Rollout(RolloutStep::CloseBudget(member))),
-        Turn::Blocked { next, by } if !by.is_empty() => {
-            draft.wait(Waiting::TurnBlocked { next, by });
+    match next_member(draft) {
+        Next::Of(member) => draft.begin(Job::Rollout(RolloutStep::CloseBudget(member))),
+        Next::Blocked { next, by } if !by.is_empty() => {
+            draft.wait(Waiting::UpdateBlocked { next, by });
         }
-        Turn::Blocked { .. } | Turn::Nobody => {}
+        Next::Blocked { .. } | Next::Nobody => {}
     }
 }
 
@@ -60,27 +60,27 @@ fn current(draft: &Draft<'_>) -> Option<MemberId> {
 }
 
 fn review(draft: &mut Draft<'_>, member: MemberId) {
-    if is_lost_for_good(draft, member) {
+    if is_due_for_replacement(draft, member) {
         return draft.finish();
     }
-    let is_back = is_back(draft, member);
-    if is_back && gives_way(draft) {
+    let has_rejoined = has_rejoined(draft, member);
+    if has_rejoined && yields(draft) {
         return;
     }
-    let is_settled = is_back && app_in_trouble(draft, member).is_none();
+    let is_settled = has_rejoined && blocking_app_problem(draft, member).is_none();
     let pod = draft.observed.pod_of(member);
-    let is_due = pod.is_some_and(|pod| draft.wanted.restart(pod).is_some());
-    match turn(draft) {
-        Turn::Of(next) if next == member => {}
-        Turn::Of(next) => {
+    let is_due = pod.is_some_and(|pod| draft.desired.restart(pod).is_some());
+    match next_member(draft) {
+        Next::Of(next) if next == member => {}
+        Next::Of(next) => {
             // Same operation, with a fresh deadline for the next member.
             draft.step(Job::Rollout(RolloutStep::CloseBudget(next)));
             draft.renew_deadline();
         }
-        Turn::Blocked { .. } if is_due => {}
+        Next::Blocked { .. } if is_due => {}
         // The current member is updated, and others may be blocking the next one.
-        Turn::Nobody | Turn::Blocked { .. } if is_settled => draft.finish(),
-        Turn::Nobody | Turn::Blocked { .. } => {
+        Next::Nobody | Next::Blocked { .. } if is_settled => draft.finish(),
+        Next::Nobody | Next::Blocked { .. } => {
             draft.step(Job::Rollout(RolloutStep::Rejoin(member)))
         }
     }
@@ -88,30 +88,30 @@ fn review(draft: &mut Draft<'_>, member: MemberId) {
 
 /// Whether the member's pod may be running but the leader has not reached it for too long. A member whose pod cannot
 /// start waits for a fixed spec instead.
-fn is_lost_for_good(draft: &mut Draft<'_>, member: MemberId) -> bool {
+fn is_due_for_replacement(draft: &mut Draft<'_>, member: MemberId) -> bool {
     let pod = draft.observed.pod_of(member);
-    let may_run = pod.is_some_and(|pod| pod.runs() || pod.life == Life::Deleting);
+    let may_run = pod.is_some_and(|pod| pod.runs() || pod.lifecycle == Lifecycle::Deleting);
     let leader = draft.leader.filter(|_| may_run);
-    leader.is_some_and(|leader| draft.is_lost_for_good(&leader, member))
+    leader.is_some_and(|leader| draft.is_due_for_replacement(&leader, member))
 }
 
 /// Yields to scaling, because new members get the current spec and removed ones need no update, and to the replacement
 /// of a lost voter, which would block the rollout.
-fn gives_way(draft: &mut Draft<'_>) -> bool {
+fn yields(draft: &mut Draft<'_>) -> bool {
     let rollout = draft.plan.progress.operation.take();
     membership::plan(draft);
-    let gives_way = draft.operation().is_some();
-    if !gives_way {
+    let yields = draft.operation().is_some();
+    if !yields {
         draft.plan.progress.operation = rollout;
     }
-    gives_way
+    yields
 }
 
 /// Whether the member is serving again, or has lost its volume and needs a replacement instead.
-fn is_back(draft: &Draft<'_>, member: MemberId) -> bool {
+fn has_rejoined(draft: &Draft<'_>, member: MemberId) -> bool {
     let can_start = draft.own_volume(member).is_some_and(|volume| {
         volume.state != VolumeState::Retired
-            && (volume.life == Life::Present || draft.observed.pod_of(member).is_some())
+            && (volume.lifecycle == Lifecycle::Present || draft.observed.pod_of(member).is_some())
     });
     let is_caught_up = draft.leader.is_some_and(|it| it.is_caught_up(member));
     !can_start
@@ -120,15 +120,15 @@ fn is_back(draft: &Draft<'_>, member: MemberId) -> bool {
 }
 
 /// Returns the app problem that delays the next member, and until when.
-fn app_in_trouble(draft: &Draft<'_>, member: MemberId) -> Option<(String, Timestamp)> {
+fn blocking_app_problem(draft: &Draft<'_>, member: MemberId) -> Option<(String, Timestamp)> {
     let pod = draft.observed.pod_of(member)?;
-    let trouble = pod.app.as_ref()?.trouble.clone()?;
+    let problem = pod.app.as_ref()?.problem.clone()?;
     let until = draft.deadline()?;
     let is_waited_for = current(draft) == Some(member) && until > draft.now;
-    (is_waited_for && draft.wanted.restart(pod).is_none()).then_some((trouble, until))
+    (is_waited_for && draft.desired.restart(pod).is_none()).then_some((problem, until))
 }
 
-enum Turn {
+enum Next {
     Nobody,
     Of(MemberId),
     /// The next member, and those that must become healthy first. `by` is empty if the cause is not a member.
@@ -138,28 +138,30 @@ enum Turn {
     },
 }
 
-fn turn(draft: &Draft<'_>) -> Turn {
+fn next_member(draft: &Draft<'_>) -> Next {
     let (voters, leader, current) = (draft.voters(), draft.leader, current(draft));
     let pods = voters.iter().filter_map(|it| draft.observed.pod_of(*it));
     let mut due: Vec<&Pod> = pods.collect();
-    due.retain(|pod| draft.wanted.restart(pod).is_some() && !is_idle(draft, pod, Seat::Voter));
+    due.retain(|pod| {
+        draft.desired.restart(pod).is_some() && !is_idle(draft, pod, MemberRole::Voter)
+    });
     // The sort is stable, so the oldest of equal members comes first.
     due.sort_by_key(|pod| {
         let is_caught_up = leader.is_some_and(|leader| leader.is_caught_up(pod.member));
         let leads = leader.is_some_and(|leader| leader.id == pod.member);
         let is_next = Some(pod.member) != current;
-        let app_is_well = pod.app.as_ref().is_none_or(|app| app.trouble.is_none());
-        (pod.ready, is_caught_up, leads, is_next, app_is_well)
+        let is_app_healthy = pod.app.as_ref().is_none_or(|app| app.problem.is_none());
+        (pod.ready, is_caught_up, leads, is_next, is_app_healthy)
     });
     let mut first = None;
     for pod in due {
         let next = pod.member;
         let Some(by) = blockers(draft, &voters, pod) else {
-            return Turn::Of(next);
+            return Next::Of(next);
         };
-        first.get_or_insert(Turn::Blocked { next, by });
+        first.get_or_insert(Next::Blocked { next, by });
     }
-    first.unwrap_or(Turn::Nobody)
+    first.unwrap_or(Next::Nobody)
 }
 
 /// Returns the members that keep this one from its turn, or none if it may go down.
@@ -176,16 +178,16 @@ fn blockers(draft: &Draft<'_>, voters: &BTreeSet<MemberId>, pod: &Pod) -> Option
         return (!is_free).then_some(by);
     };
     // A restarted member would not come back while a user-provided Secret is missing or invalid.
-    let secret = observed.credentials.useless_secret();
+    let secret = observed.credentials.unusable_secret();
     if leader.raft.membership.is_joint() || secret.is_some() {
         return Some(Vec::new());
     }
-    let is_well = |member: MemberId| {
+    let is_healthy = |member: MemberId| {
         leader.is_caught_up(member)
             && observed.is_ready(member)
-            && app_in_trouble(draft, member).is_none()
+            && blocking_app_problem(draft, member).is_none()
     };
-    let by: Vec<MemberId> = others.filter(|other| !is_well(*other)).collect();
+    let by: Vec<MemberId> = others.filter(|other| !is_healthy(*other)).collect();
     (!by.is_empty()).then_some(by)
 }
 
@@ -204,43 +206,48 @@ pub fn change(draft: &mut Draft<'_>) {
     let Some(member) = current(draft) else {
         return;
     };
-    match turn(draft) {
-        Turn::Of(next) if next == member => restart(draft, member),
-        Turn::Blocked { next, by } if next == member && !by.is_empty() => {
-            draft.wait(Waiting::TurnBlocked { next, by });
+    match next_member(draft) {
+        Next::Of(next) if next == member => restart(draft, member),
+        Next::Blocked { next, by } if next == member && !by.is_empty() => {
+            draft.wait(Waiting::UpdateBlocked { next, by });
         }
-        _ if !is_back(draft, member) => draft.wait(Waiting::Rejoin(member)),
+        _ if !has_rejoined(draft, member) => draft.wait(Waiting::Rejoin(member)),
         _ => {
-            if let Some((trouble, until)) = app_in_trouble(draft, member) {
-                draft.wait(Waiting::App(member, trouble, until));
+            if let Some((problem, until)) = blocking_app_problem(draft, member) {
+                draft.wait(Waiting::App(member, problem, until));
             }
         }
     }
     let mut left = outdated(draft.cluster, draft.observed);
     left.retain(|other| *other != member);
     if !left.is_empty() {
-        draft.wait(Waiting::Turns(left));
+        draft.wait(Waiting::PendingUpdates(left));
     }
 }
 
 fn restart(draft: &mut Draft<'_>, member: MemberId) {
     let pod = draft.observed.pod_of(member);
-    let Some((pod, due)) = pod.and_then(|pod| Some((pod, draft.wanted.restart(pod)?))) else {
+    let Some((pod, due)) = pod.and_then(|pod| Some((pod, draft.desired.restart(pod)?))) else {
         return;
     };
-    if ends_volume(draft, member, due) {
-        return draft.wait(Waiting::VolumesGoing(vec![member]));
+    if loses_volume(draft, member, due) {
+        return draft.wait(Waiting::VolumesTerminating(vec![member]));
     }
     let voters = draft.voters();
-    if voters.len() > 1 && due != Due::App {
+    if voters.len() > 1 && due != PodChange::App {
         if !budget::is_closed(draft) {
             return draft.step(Job::Rollout(RolloutStep::CloseBudget(member)));
         }
         if let Some(leader) = draft.leader.filter(|leader| leader.id == member) {
             draft.step(Job::Rollout(RolloutStep::HandOver(member)));
-            return transfer(draft, &leader, &voters);
+            return transfer_leadership(draft, &leader, &voters);
         }
     }
     draft.step(Job::Rollout(RolloutStep::Restart(member)));
-    draft.act(renew(draft, pod, due, Cost::Vote { of: voters }));
+    draft.act(update_action(
+        draft,
+        pod,
+        due,
+        Disruption::Vote { of: voters },
+    ));
 }

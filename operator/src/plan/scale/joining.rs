@@ -25,12 +25,12 @@ impl<'a> Joining<'a> {
         Self { change, step }
     }
 
-    pub fn is_made(&self) -> bool {
-        *self.step != JoinStep::Reserve && self.change.is_made()
+    pub fn is_done(&self) -> bool {
+        *self.step != JoinStep::Reserve && self.change.is_done()
     }
 
     /// Takes the next step, or rolls one back if the change is cancelled. Returns the step to record.
-    pub fn advance(&self, draft: &mut Draft<'_>, is_unwanted: bool) -> JoinStep {
+    pub fn advance(&self, draft: &mut Draft<'_>, is_cancelled: bool) -> JoinStep {
         let (leader, new) = (&self.change.leader, self.change.new.to_vec());
         if *self.step == JoinStep::Reserve {
             let lacking = draft.replicas().saturating_sub(leader.voters().len());
@@ -47,17 +47,17 @@ impl<'a> Joining<'a> {
         outside.retain(|member| !leader.raft.membership.contains(*member));
         // A recorded AddLearners may have taken effect without being reported, so it is repeated even when cancelled.
         // Its precondition fails if the membership has changed.
-        let is_ordered = matches!(self.step, JoinStep::AddLearners(_));
-        if is_unwanted && (outside.is_empty() || !is_ordered) {
+        let is_requested = matches!(self.step, JoinStep::AddLearners(_));
+        if is_cancelled && (outside.is_empty() || !is_requested) {
             drop_learners(draft, leader);
             // This step is recorded together with the membership that contains the learners, so older reports are
             // ignored from then on.
             return JoinStep::CatchUp(new);
         }
         if !outside.is_empty() {
-            if is_unwanted || bootstrap::stamp(draft, &outside) {
+            if is_cancelled || bootstrap::format_volumes(draft, &outside) {
                 draft.act(MemberAction::AddLearners(leader.guard(), outside));
-            } else if !is_ordered {
+            } else if !is_requested {
                 return JoinStep::CreateMembers(new);
             }
             return JoinStep::AddLearners(new);
@@ -98,8 +98,8 @@ impl<'a> Joining<'a> {
         }
         let mut is_lost = false;
         for new in new {
-            is_lost |=
-                draft.is_lost_for_good(&leader, *new) || is_outside(new) && is_stuck(draft, *new);
+            is_lost |= draft.is_due_for_replacement(&leader, *new)
+                || is_outside(new) && is_stuck(draft, *new);
         }
         is_lost
     }
@@ -123,9 +123,9 @@ fn are_counted(draft: &mut Draft<'_>, new: &[MemberId]) -> bool {
 /// either scheduled or pinned by its volume to an unavailable node. Other pod problems would recur with a new volume.
 fn is_stuck(draft: &Draft<'_>, member: MemberId) -> bool {
     let pod = draft.observed.pod_of(member);
-    let is_bound = pod.is_some_and(|pod| match &pod.trouble {
+    let is_bound = pod.is_some_and(|pod| match &pod.problem {
         None => pod.node.is_some(),
-        Some(trouble) => trouble.is_of_volume(),
+        Some(problem) => problem.is_volume_affinity(),
     });
     draft.is_overdue() && is_bound && draft.observed.report_of(member).is_none()
 }

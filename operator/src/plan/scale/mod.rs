@@ -47,11 +47,11 @@ fn victims(draft: &Draft<'_>, leader: &Leader<'_>, count: usize) -> Vec<MemberId
 /// Whether a scale-out has completed or has been fully rolled back.
 pub fn is_out_over(draft: &mut Draft<'_>, leader: Leader<'_>, step: &JoinStep) -> bool {
     let joining = Joining::new(leader, step, &[]);
-    joining.is_made() || is_out_unwanted(draft, &joining) && joining.never_joined()
+    joining.is_done() || is_out_cancelled(draft, &joining) && joining.never_joined()
 }
 
 /// Whether the spec now asks for fewer members, or a new member has failed.
-fn is_out_unwanted(draft: &mut Draft<'_>, joining: &Joining<'_>) -> bool {
+fn is_out_cancelled(draft: &mut Draft<'_>, joining: &Joining<'_>) -> bool {
     // The number of new members follows the spec until they are reserved.
     let Change { leader, new, .. } = joining.change;
     draft.replicas() < leader.voters().len() + new.len().max(1) || joining.has_failed(draft)
@@ -59,8 +59,8 @@ fn is_out_unwanted(draft: &mut Draft<'_>, joining: &Joining<'_>) -> bool {
 
 pub fn add(draft: &mut Draft<'_>, leader: Leader<'_>, step: &JoinStep) {
     let joining = Joining::new(leader, step, &[]);
-    let is_unwanted = is_out_unwanted(draft, &joining);
-    let next = joining.advance(draft, is_unwanted);
+    let is_cancelled = is_out_cancelled(draft, &joining);
+    let next = joining.advance(draft, is_cancelled);
     draft.step(Job::ScaleOut(next));
 }
 
@@ -69,7 +69,7 @@ pub fn add(draft: &mut Draft<'_>, leader: Leader<'_>, step: &JoinStep) {
 pub fn is_in_over(draft: &Draft<'_>, leader: Leader<'_>, step: &LeaveStep) -> bool {
     let (old, voters) = (step.members(), leader.voters());
     let change = Change::new(leader, &[], old);
-    if change.is_made() {
+    if change.is_done() {
         return old.iter().all(|old| is_gone(draft, *old));
     }
     let is_outdated = leader.shortage(&change.voters()).is_some();
@@ -80,7 +80,7 @@ pub fn is_in_over(draft: &Draft<'_>, leader: Leader<'_>, step: &LeaveStep) -> bo
 /// `retirement` handles the PVCs and pods of removed members.
 pub fn remove(draft: &mut Draft<'_>, leader: Leader<'_>, step: &LeaveStep) {
     let change = Change::new(leader, &[], step.members());
-    let next = if change.is_made() {
+    let next = if change.is_done() {
         LeaveStep::Retire
     } else if !change.can_commit(draft) {
         return;

@@ -10,13 +10,14 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use operator::actions::{Action, BackupAction};
 use operator::world::backups::{
-    About, Ask, Backup, Failure, Heard, Order, Pruned, Shipped, Verdict, Writing,
+    Assignment, Backup, BackupProgress, DestinationCheck, Failure, PruneResult, Request,
+    RequestState, ShippingStatus, Subject,
 };
-use operator::world::{DrillPod, Life};
+use operator::world::{Lifecycle, RestoreTestPod};
 
 use super::effects::{Outcome, guarded};
 use super::raft::serves;
-use super::{Refused, World};
+use super::{Rejected, World};
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Bucket {
@@ -24,24 +25,24 @@ pub struct Bucket {
     pub backups: BTreeMap<String, (u64, Timestamp)>,
     /// UID of the TaskStoreBackup that each backup was made for, by name.
     asked_by: BTreeMap<String, String>,
-    /// A right that all members lack.
+    /// A permission that all members lack.
     pub lacks: Option<String>,
-    /// Members without the right to write, even if `lacks` is none.
+    /// Members without the permission to write, even if `lacks` is none.
     pub refuses: BTreeSet<MemberId>,
     pub is_down: bool,
     /// Whether requests to the bucket are never answered.
     pub is_silent: bool,
     /// The highest incarnation that the bucket knows of. Nothing else records it.
     pub incarnation_max: u16,
-    /// Whether the API server refuses the pod of a drill.
+    /// Whether the API server rejects the pod of a restore test.
     pub has_no_room_for_drills: bool,
-    /// Why a drill cannot restore the contents of the bucket.
+    /// Why a restore test cannot restore the contents of the bucket.
     pub rot: Option<String>,
     /// Whether a restore's target time is later than everything in the bucket.
     pub is_end: bool,
     /// Members that ship the log.
     pub shippers: BTreeSet<MemberId>,
-    /// How many backups the last order to prune keeps, and which ones it must not delete.
+    /// How many backups the last request to prune keeps, and which ones it must not delete.
     spared: (usize, BTreeSet<String>),
     written: u64,
 }
@@ -73,54 +74,54 @@ impl World {
             version: self.fresh("v"),
             created: self.now,
             generation: Some(1),
-            life: Life::Present,
+            lifecycle: Lifecycle::Present,
             status: TaskStoreBackupStatus::default(),
         };
         let objects = &mut self.objects.backups.objects;
         objects.entry(name.into()).or_insert(backup);
     }
 
-    /// Runs turns and passes until a member is in the middle of a backup, and returns that member.
+    /// Runs turns and reconciles until a member is in the middle of a backup, and returns that member.
     pub fn until_under_way(&mut self) -> MemberId {
         for _ in 0..50 {
             self.turn();
             let seen = self.look().expect("there is a cluster");
-            self.pass(&seen, usize::MAX);
-            let order = self.objects.backups.orders.backup.as_ref();
-            if let Some(order) = order.filter(|order| order.news().is_some()) {
-                return order.ask.member;
+            self.reconcile_once(&seen, usize::MAX);
+            let order = self.objects.backups.requests.backup.as_ref();
+            if let Some(order) = order.filter(|order| order.reported().is_some()) {
+                return order.assignment.member;
             }
         }
         panic!("no backup begins: {:?}", self.objects.backups);
     }
 
     pub(super) fn backup_effect(&mut self, action: &Action) -> Outcome {
-        let given = self.now;
+        let sent_at = self.now;
         match action.clone() {
-            Action::Backup(BackupAction::CheckDestination(ask)) => {
-                self.objects.backups.orders.check = Some(order(ask, given));
+            Action::Backup(BackupAction::CheckDestination(assignment)) => {
+                self.objects.backups.requests.check = Some(order(assignment, sent_at));
             }
             Action::Backup(BackupAction::Create { name }) => self.create_backup(&name),
-            Action::Backup(BackupAction::Order { ask, .. }) => {
-                let orders = &mut self.objects.backups.orders;
-                let busy = orders.backup.as_ref().filter(|order| {
-                    backup_of(&order.ask) != backup_of(&ask)
+            Action::Backup(BackupAction::Write { assignment, .. }) => {
+                let requests = &mut self.objects.backups.requests;
+                let busy = requests.backup.as_ref().filter(|order| {
+                    backup_of(&order.assignment) != backup_of(&assignment)
                         && order.failure().is_none()
-                        && !order.news().is_some_and(has_ended)
+                        && !order.reported().is_some_and(has_ended)
                 });
                 assert_eq!(busy, None, "two backups at once");
-                orders.backup = Some(order(ask, given));
+                requests.backup = Some(order(assignment, sent_at));
             }
-            Action::Backup(BackupAction::Note {
+            Action::Backup(BackupAction::UpdateStatus {
                 name,
                 version,
                 status,
-            }) => return self.note_backup(&name, &version, *status),
-            Action::Backup(BackupAction::Prune(ask, in_use)) => {
+            }) => return self.record_backup(&name, &version, *status),
+            Action::Backup(BackupAction::Prune(assignment, in_use)) => {
                 let policy = self.policy().expect("it is asked for");
                 let count = usize::try_from(policy.keep.count).expect("positive");
                 self.bucket.spared = (count, in_use);
-                self.objects.backups.orders.prune = Some(order(ask, given));
+                self.objects.backups.requests.prune = Some(order(assignment, sent_at));
             }
             Action::Backup(BackupAction::Delete { name, uid }) => {
                 let objects = &mut self.objects.backups.objects;
@@ -133,8 +134,8 @@ impl World {
                     objects.remove(&name);
                 }
             }
-            Action::Backup(BackupAction::CreateDrill {
-                about,
+            Action::Backup(BackupAction::CreateRestoreTest {
+                location,
                 lineage,
                 shipped_to,
             }) => {
@@ -148,44 +149,45 @@ impl World {
                     .expect("it serves");
                 assert_eq!(lineage.cluster_id, identity.cluster_id);
                 if self.bucket.has_no_room_for_drills {
-                    self.objects.answers.refused_drill = Some(operator::world::Refused {
-                        about,
-                        words: "exceeded quota".into(),
-                        at: given,
-                    });
+                    self.objects.responses.rejected_restore_test =
+                        Some(operator::world::Rejected {
+                            subject: location,
+                            message: "exceeded quota".into(),
+                            at: sent_at,
+                        });
                     return Ok(());
                 }
                 let uid = self.fresh("uid");
-                self.objects.drill.get_or_insert(DrillPod {
+                self.objects.restore_test.get_or_insert(RestoreTestPod {
                     uid,
-                    life: Life::Present,
-                    about,
-                    created: given,
+                    lifecycle: Lifecycle::Present,
+                    location,
+                    created: sent_at,
                     shipped_to,
                     pending: None,
                     end: None,
                 });
             }
-            Action::Backup(BackupAction::DeleteDrill { uid }) => {
-                let drill = &mut self.objects.drill;
-                if let Some(pod) = drill.as_mut().filter(|pod| pod.uid == uid) {
-                    pod.life = Life::Deleting;
+            Action::Backup(BackupAction::DeleteRestoreTest { uid }) => {
+                let restore_test = &mut self.objects.restore_test;
+                if let Some(pod) = restore_test.as_mut().filter(|pod| pod.uid == uid) {
+                    pod.lifecycle = Lifecycle::Deleting;
                 }
             }
-            Action::Backup(BackupAction::Ship { ask, .. }) => {
+            Action::Backup(BackupAction::Ship { assignment, .. }) => {
                 let recorded = self
                     .cluster
                     .as_ref()
                     .and_then(|known| known.status.as_ref());
                 let backup = recorded.and_then(|status| status.backup.as_ref());
                 let shipper = backup.and_then(|backup| backup.shipper);
-                assert_eq!(shipper, Some(ask.member));
-                self.end_shipping(ask.member);
-                self.objects.backups.orders.shipping = Some(order(ask, given));
+                assert_eq!(shipper, Some(assignment.member));
+                self.end_shipping(assignment.member);
+                self.objects.backups.requests.shipping = Some(order(assignment, sent_at));
             }
-            Action::Backup(BackupAction::StopShipping(ask)) => {
-                self.end_shipping(ask.member);
-                self.objects.backups.orders.shipping = Some(order(ask, given));
+            Action::Backup(BackupAction::StopShipping(assignment)) => {
+                self.end_shipping(assignment.member);
+                self.objects.backups.requests.shipping = Some(order(assignment, sent_at));
             }
             other => panic!("{other} is not about backups"),
         }
@@ -199,10 +201,17 @@ impl World {
         self.bucket.shippers.retain(is_left);
     }
 
-    fn note_backup(&mut self, name: &str, version: &str, status: TaskStoreBackupStatus) -> Outcome {
+    fn record_backup(
+        &mut self,
+        name: &str,
+        version: &str,
+        status: TaskStoreBackupStatus,
+    ) -> Outcome {
         let fresh = self.fresh("v");
         let objects = &mut self.objects.backups.objects;
-        let backup = objects.get_mut(name).ok_or(Refused("the backup is gone"))?;
+        let backup = objects
+            .get_mut(name)
+            .ok_or(Rejected("the backup is gone"))?;
         guarded(&backup.version, version)?;
         let is_verified = TaskStoreBackupStatus {
             verified_at: status.verified_at.clone(),
@@ -224,22 +233,22 @@ impl World {
         self.cluster.as_ref()?.spec.backup.as_ref()
     }
 
-    /// Ends the drill of a running pod, and removes a deleted pod.
-    pub(super) fn run_drill(&mut self) {
+    /// Ends the restore test of a running pod, and removes a deleted pod.
+    pub(super) fn run_restore_test(&mut self) {
         let now = self.now;
         let newest = self.bucket.backups.iter().max_by_key(|(_, index)| **index);
         let newest = newest.map(|(name, (index, _))| (name.clone(), *index));
-        let Some(pod) = &mut self.objects.drill else {
+        let Some(pod) = &mut self.objects.restore_test else {
             return;
         };
-        if pod.life == Life::Deleting {
-            self.objects.drill = None;
+        if pod.lifecycle == Lifecycle::Deleting {
+            self.objects.restore_test = None;
             return;
         }
         if self.bucket.is_silent || pod.pending.is_some() {
             return;
         }
-        let about = pod.about.clone();
+        let about = pod.location.clone();
         let rot = self.bucket.rot.clone();
         pod.end.get_or_insert_with(|| Drill {
             ended_at: Time(now),
@@ -267,8 +276,8 @@ impl World {
         });
     }
 
-    /// Lets members carry out their orders.
-    pub(super) fn run_orders(&mut self) {
+    /// Lets members carry out their requests.
+    pub(super) fn run_requests(&mut self) {
         let dead = self.bucket.shippers.clone();
         let dead = dead.into_iter().filter(|member| !self.serves(*member));
         for member in dead.collect::<Vec<_>>() {
@@ -277,86 +286,89 @@ impl World {
         if self.bucket.is_silent {
             return;
         }
-        let mut orders = self.objects.backups.orders.clone();
-        if let Some(order) = open(&mut orders.check) {
-            order.heard = self.trouble(order.ask.member).unwrap_or_else(|| {
-                let lacks = self.lacks(order.ask.member);
-                Heard::News(Verdict {
-                    lacks: lacks.map(|right| (right, "AccessDenied".into())),
+        let mut requests = self.objects.backups.requests.clone();
+        if let Some(order) = open(&mut requests.check) {
+            order.state = self.problem(order.assignment.member).unwrap_or_else(|| {
+                let lacks = self.lacks(order.assignment.member);
+                RequestState::Reported(DestinationCheck {
+                    missing_permission: lacks.map(|right| (right, "AccessDenied".into())),
                     incarnation_max: self.bucket.incarnation_max,
                     at: self.now,
                 })
             });
         }
-        if let Some(order) = orders.backup.as_mut() {
+        if let Some(order) = requests.backup.as_mut() {
             let name = self.objects.backups.objects.values();
             let name = name
                 .clone()
-                .find(|backup| Some(backup.uid.as_str()) == backup_of(&order.ask));
+                .find(|backup| Some(backup.uid.as_str()) == backup_of(&order.assignment));
             let name = name.map(|backup| backup.name.clone());
             self.write(name, order);
         }
-        if let Some(order) = open(&mut orders.prune) {
-            order.heard = self
-                .trouble(order.ask.member)
-                .unwrap_or_else(|| Heard::News(self.pruned()));
+        if let Some(order) = open(&mut requests.prune) {
+            order.state = self
+                .problem(order.assignment.member)
+                .unwrap_or_else(|| RequestState::Reported(self.pruned()));
         }
-        if let Some(order) = orders.shipping.as_mut() {
+        if let Some(order) = requests.shipping.as_mut() {
             self.ship(order);
         }
-        self.objects.backups.orders = orders;
+        self.objects.backups.requests = requests;
     }
 
-    fn trouble<T>(&self, member: MemberId) -> Option<Heard<T>> {
+    fn problem<T>(&self, member: MemberId) -> Option<RequestState<T>> {
         let words = match serves(&self.objects, &self.disks, member) {
             true => self.bucket.is_down.then_some(NO_ANSWER)?,
             false => "not reached",
         };
-        Some(Heard::Failed(Failure {
-            words: words.into(),
+        Some(RequestState::Failed(Failure {
+            message: words.into(),
             is_final: false,
             at: self.now,
         }))
     }
 
-    /// Returns the right that this member lacks.
+    /// Returns the permission that this member lacks.
     fn lacks(&self, member: MemberId) -> Option<String> {
-        let is_refused = self.bucket.refuses.contains(&member);
-        let write = is_refused.then(|| "write".to_owned());
+        let is_rejected = self.bucket.refuses.contains(&member);
+        let write = is_rejected.then(|| "write".to_owned());
         self.bucket.lacks.clone().or(write)
     }
 
-    fn write(&mut self, name: Option<String>, order: &mut Order<Writing>) {
-        if order.failure().is_some() || order.news().is_some_and(has_ended) {
+    fn write(&mut self, name: Option<String>, order: &mut Request<BackupProgress>) {
+        if order.failure().is_some() || order.reported().is_some_and(has_ended) {
             return;
         }
         let Some(name) = name else { return };
-        if let Some(trouble) = self.trouble(order.ask.member) {
-            order.heard = trouble;
+        if let Some(problem) = self.problem(order.assignment.member) {
+            order.state = problem;
             return;
         }
-        if let Some(right) = self.lacks(order.ask.member) {
-            order.heard = Heard::Failed(Failure {
-                words: format!("no right to {right} s3://bucket"),
+        if let Some(right) = self.lacks(order.assignment.member) {
+            order.state = RequestState::Failed(Failure {
+                message: format!("no right to {right} s3://bucket"),
                 is_final: true,
                 at: self.now,
             });
             return;
         }
-        let uid = backup_of(&order.ask).unwrap_or_default().to_owned();
+        let uid = backup_of(&order.assignment).unwrap_or_default().to_owned();
         let asked_by = self.bucket.asked_by.get(&name);
         let is_earlier = asked_by.is_some_and(|theirs| *theirs != uid);
         let is_found = is_earlier && self.bucket.backups.contains_key(&name);
         if !self.bucket.backups.contains_key(&name) {
-            let next = match order.news() {
+            let next = match order.reported() {
                 None => Some(BackupPhase::Running),
-                Some(Writing::UnderWay { phase, .. }) if *phase == BackupPhase::Running => {
+                Some(BackupProgress::InProgress { phase, .. })
+                    if *phase == BackupPhase::Running =>
+                {
                     Some(BackupPhase::Verifying)
                 }
                 Some(_) => None,
             };
             if let Some(phase) = next {
-                order.heard = Heard::News(Writing::UnderWay { phase, percent: 50 });
+                order.state =
+                    RequestState::Reported(BackupProgress::InProgress { phase, percent: 50 });
                 return;
             }
             self.bucket.written += 1;
@@ -365,10 +377,10 @@ impl World {
             self.bucket.asked_by.insert(name.clone(), uid);
         }
         let (index, taken_at) = self.bucket.backups[&name];
-        let facts = self.facts(order.ask.member, index, taken_at);
-        order.heard = Heard::News(match is_found {
-            true => Writing::Found(facts),
-            false => Writing::Done(facts),
+        let facts = self.facts(order.assignment.member, index, taken_at);
+        order.state = RequestState::Reported(match is_found {
+            true => BackupProgress::Found(facts),
+            false => BackupProgress::Done(facts),
         });
     }
 
@@ -395,7 +407,7 @@ impl World {
         })
     }
 
-    fn pruned(&mut self) -> Pruned {
+    fn pruned(&mut self) -> PruneResult {
         let (count, in_use) = self.bucket.spared.clone();
         let mut newest_first: Vec<_> = self.bucket.backups.clone().into_iter().collect();
         newest_first.sort_by_key(|(_, (index, _))| std::cmp::Reverse(*index));
@@ -404,51 +416,51 @@ impl World {
         self.bucket
             .backups
             .retain(|name, _| !deleted.contains(name));
-        Pruned {
+        PruneResult {
             deleted,
             kept: self.bucket.backups.keys().cloned().collect(),
-            is_put_off: false,
+            is_postponed: false,
         }
     }
 
-    fn ship(&mut self, order: &mut Order<Shipped>) {
+    fn ship(&mut self, order: &mut Request<ShippingStatus>) {
         if order.failure().is_some() {
             return;
         }
-        let is_there = serves(&self.objects, &self.disks, order.ask.member);
-        let is_stopped = order.ask.about == About::NoLog;
-        match (is_there, &order.heard) {
-            (_, Heard::News(_)) if is_stopped => {}
+        let is_there = serves(&self.objects, &self.disks, order.assignment.member);
+        let is_stopped = order.assignment.subject == Subject::NoLog;
+        match (is_there, &order.state) {
+            (_, RequestState::Reported(_)) if is_stopped => {}
             (false, _) => {
-                order.heard = Heard::Failed(Failure {
-                    words: "not reached".into(),
+                order.state = RequestState::Failed(Failure {
+                    message: "not reached".into(),
                     is_final: false,
                     at: self.now,
                 });
             }
-            (true, Heard::Nothing) if is_stopped => {
-                self.bucket.shippers.remove(&order.ask.member);
-                order.heard = Heard::News(Shipped::default());
+            (true, RequestState::Pending) if is_stopped => {
+                self.bucket.shippers.remove(&order.assignment.member);
+                order.state = RequestState::Reported(ShippingStatus::default());
             }
-            (true, heard) => {
-                let before = match heard {
-                    Heard::News(before) => Some(before.clone()),
+            (true, state) => {
+                let before = match state {
+                    RequestState::Reported(before) => Some(before.clone()),
                     _ => None,
                 };
-                self.bucket.shippers.insert(order.ask.member);
-                let lacks = self.lacks(order.ask.member);
+                self.bucket.shippers.insert(order.assignment.member);
+                let lacks = self.lacks(order.assignment.member);
                 let problem = match self.bucket.is_down {
                     true => NO_ANSWER.to_owned(),
                     false => lacks.map_or(String::new(), |right| format!("no right to {right}")),
                 };
                 if before.as_ref().is_none_or(|news| news.problem != problem) {
-                    order.heard = Heard::News(Shipped {
+                    order.state = RequestState::Reported(ShippingStatus {
                         to: Some(self.now).filter(|_| problem.is_empty()),
                         is_starting: false,
                         problem,
                         since: self.now,
                         gap: before.and_then(|news| news.gap),
-                        ..Shipped::default()
+                        ..ShippingStatus::default()
                     });
                 }
             }
@@ -479,27 +491,29 @@ impl World {
 
 const NO_ANSWER: &str = "the bucket does not answer";
 
-fn has_ended(writing: &Writing) -> bool {
-    !matches!(writing, Writing::UnderWay { .. })
+fn has_ended(writing: &BackupProgress) -> bool {
+    !matches!(writing, BackupProgress::InProgress { .. })
 }
 
-/// Returns the UID of the backup that the order is about.
-fn backup_of(ask: &Ask) -> Option<&str> {
-    match &ask.about {
-        About::Backup { uid, .. } => Some(uid),
+/// Returns the UID of the backup that the request is about.
+fn backup_of(assignment: &Assignment) -> Option<&str> {
+    match &assignment.subject {
+        Subject::Backup { uid, .. } => Some(uid),
         _ => None,
     }
 }
 
-fn order<T>(ask: Ask, given: Timestamp) -> Order<T> {
-    Order {
-        ask,
-        given,
-        heard: Heard::Nothing,
+fn order<T>(assignment: Assignment, sent_at: Timestamp) -> Request<T> {
+    Request {
+        assignment,
+        sent_at,
+        state: RequestState::Pending,
     }
 }
 
-/// Returns the order if it has not been answered yet.
-fn open<T: PartialEq>(order: &mut Option<Order<T>>) -> Option<&mut Order<T>> {
-    order.as_mut().filter(|order| order.heard == Heard::Nothing)
+/// Returns the request if it has not been answered yet.
+fn open<T: PartialEq>(order: &mut Option<Request<T>>) -> Option<&mut Request<T>> {
+    order
+        .as_mut()
+        .filter(|order| order.state == RequestState::Pending)
 }

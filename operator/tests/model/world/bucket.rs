@@ -7,7 +7,7 @@ use crds::destination::{Destination, Lineage};
 use crds::restore::{BucketSource, RestoreUpto};
 use crds::status::{LogId, Membership, OperationKind, Restored};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use operator::world::{Filled, Observed, Restore, RestoreOrder, Start};
+use operator::world::{Observed, Restore, RestoreProgress, RestoreRequest, StartMode};
 
 use super::World;
 
@@ -15,8 +15,8 @@ use super::World;
 const INCARNATION: u16 = 4;
 const LAST: LogId = LogId { term: 7, index: 90 };
 
-pub fn order() -> RestoreOrder {
-    RestoreOrder {
+pub fn order() -> RestoreRequest {
+    RestoreRequest {
         source: BucketSource {
             destination: Destination {
                 url: "s3://bucket/team".into(),
@@ -37,7 +37,7 @@ impl World {
     pub fn create_restored(&mut self, replicas: i32) {
         self.create(replicas, VolumePolicy::Retain, VolumePolicy::Delete);
         self.edit(|cluster| cluster.spec.restored_by = Some("r".into()));
-        self.objects.restore = Some(Restore::Ordered(Box::new(order())));
+        self.objects.restore = Some(Restore::Resolved(Box::new(order())));
     }
 
     /// Returns the restore that the operator sees. It asks the API server only while the cluster has not started.
@@ -55,11 +55,11 @@ impl World {
         }
     }
 
-    /// Fills the blank disks of members that were told to do so, unless the bucket refuses.
+    /// Fills the blank disks of members that were told to do so, unless the bucket rejects.
     pub fn fill_disks(&mut self) {
         let starts_so = |objects: &Observed| {
             let pods = objects.pods.values();
-            let told = pods.filter(|pod| pod.runs() && pod.start == Start::Restore);
+            let told = pods.filter(|pod| pod.runs() && pod.start == StartMode::Restore);
             told.map(|pod| pod.member).collect::<Vec<_>>()
         };
         for member in starts_so(&self.objects) {
@@ -69,19 +69,20 @@ impl World {
             let Some(disk) = self.disks.get_mut(&volume.uid).filter(|disk| !disk.stamped) else {
                 continue;
             };
-            match &self.bucket_says {
-                Some(Filled::Outlived(highest)) if member.incarnation() > *highest => {}
+            match &self.restore_response {
+                Some(RestoreProgress::IncarnationTaken(highest))
+                    if member.incarnation() > *highest => {}
                 Some(told) => {
-                    disk.filled = Some(told.clone());
+                    disk.restore_progress = Some(told.clone());
                     continue;
                 }
                 None => {}
             }
-            let orders = self
+            let requests = self
                 .restores
                 .iter()
-                .filter_map(|known| known.order.as_ref());
-            let before = orders.map(|order| order.source.lineage.incarnation).max();
+                .filter_map(|known| known.request.as_ref());
+            let before = requests.map(|order| order.source.lineage.incarnation).max();
             let before = before.unwrap_or(INCARNATION);
             assert!(member.incarnation() > before, "tokens only grow");
             let config = Membership {
@@ -92,7 +93,7 @@ impl World {
             disk.stamped = true;
             disk.member = Some(member);
             disk.known = Some(config.clone());
-            disk.filled = Some(Filled::Done {
+            disk.restore_progress = Some(RestoreProgress::Done {
                 restored: Box::new(Restored {
                     parent: Lineage::default(),
                     backup: "b".into(),

@@ -9,22 +9,24 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use operator::actions::{
-    Action, BackupAction, CertificateAction, Cost, Fixture, MemberAction, ObjectAction, Owned,
-    PodAction, PodEnd, Recheck, VolumeAction,
+    Action, BackupAction, CertificateAction, DeleteReason, Disruption, MemberAction, ObjectAction,
+    Owned, PodAction, Recheck, SupportObject, VolumeAction,
 };
 use operator::observe::objects;
-use operator::resources::placement::Place;
-use operator::world::{Drift, Life, Observed, Owner, PodPhase, Seen, Start, VolumeState};
+use operator::resources::placement::Placement;
+use operator::world::{
+    Drift, Lifecycle, Observed, Owner, PodPhase, StartMode, VersionedRef, VolumeState,
+};
 use operator::{certificates, resources};
 
 use super::World;
 use super::raft::{feature_level_max, serves};
 
-/// A guard refused the action, because the world has changed since the decision.
+/// A guard rejected the action, because the world has changed since the decision.
 #[derive(Debug, PartialEq)]
-pub struct Refused(pub &'static str);
+pub struct Rejected(pub &'static str);
 
-pub type Outcome = Result<(), Refused>;
+pub type Outcome = Result<(), Rejected>;
 
 impl World {
     /// Applies an action. Once status says that the cluster is paused, no action may change it, neither in
@@ -48,10 +50,10 @@ impl World {
                 .as_ref()
                 .is_some_and(|budget| budget.allows(voters, &self.pods()));
             if !is_closed {
-                return Err(Refused("the budget is open"));
+                return Err(Rejected("the budget is open"));
             }
         }
-        for fact in action.row().rechecks {
+        for fact in action.info().rechecks {
             let Recheck::EarlierPodsGone {
                 source: from,
                 new: to,
@@ -63,7 +65,7 @@ impl World {
             let pods = self.objects.pods.values().map(|pod| pod.member);
             let mut earlier = pods.filter(|member| member.incarnation() < to.incarnation());
             if earlier.any(|member| member == from || !accepted.contains(&member)) {
-                return Err(Refused("a pod is left"));
+                return Err(Rejected("a pod is left"));
             }
         }
         match action {
@@ -72,7 +74,7 @@ impl World {
                 return self.rotate_authority(bundle);
             }
             Action::Certificate(CertificateAction::EnsureClient) => {
-                let expires = self.now + self.objects.lives.leaf;
+                let expires = self.now + self.objects.lifetimes.leaf;
                 self.objects.credentials.client_expires = Some(expires);
                 let mut names = certificates::needed_names(&seen.0);
                 names.extend(certificates::client_names(&seen.0));
@@ -88,7 +90,7 @@ impl World {
                     "{member} has left and gets a certificate again"
                 );
                 self.issue(*member)?;
-                let expires = self.now + self.objects.lives.leaf;
+                let expires = self.now + self.objects.lifetimes.leaf;
                 self.objects
                     .credentials
                     .member_expires
@@ -101,20 +103,23 @@ impl World {
                 self.objects.credentials.member_expires.remove(member);
                 self.objects.credentials.withdrawn.insert(*member);
             }
-            Action::Object(ObjectAction::Create(fixture)) => {
+            Action::Object(ObjectAction::Create(support_object)) => {
                 let object = self.object();
-                if self.fixture(*fixture).is_none() {
-                    *self.fixture(*fixture) = Some(object);
-                    self.create_service(*fixture, &seen.0);
+                if self.support_object(*support_object).is_none() {
+                    *self.support_object(*support_object) = Some(object);
+                    self.create_service(*support_object, &seen.0);
                 }
             }
-            Action::Object(ObjectAction::Repair { fixture, version }) => {
+            Action::Object(ObjectAction::Repair {
+                support_object,
+                version,
+            }) => {
                 let fresh = self.fresh("v");
-                let object = self.fixture(*fixture).as_mut();
-                let object = object.ok_or(Refused("no such object"))?;
+                let object = self.support_object(*support_object).as_mut();
+                let object = object.ok_or(Rejected("no such object"))?;
                 guarded(&object.version, version)?;
                 object.version = fresh;
-                self.repair_service(*fixture, &seen.0);
+                self.repair_service(*support_object, &seen.0);
             }
             Action::Object(ObjectAction::SetOwner {
                 kind,
@@ -138,7 +143,7 @@ impl World {
                     .as_ref()
                     .and_then(|cluster| cluster.status.as_ref());
                 let is_busy = status.is_some_and(|status| status.operation.is_some());
-                let budget = self.objects.budget.as_mut().ok_or(Refused("no budget"))?;
+                let budget = self.objects.budget.as_mut().ok_or(Rejected("no budget"))?;
                 guarded(&budget.object.version, version)?;
                 assert!(
                     !is_busy || *min_available >= budget.min_available,
@@ -162,13 +167,13 @@ impl World {
                 }
             }
             Action::Volume(VolumeAction::Create(member)) => self.create_volume(*member),
-            Action::Volume(VolumeAction::MarkFormatted(Seen {
+            Action::Volume(VolumeAction::MarkFormatted(VersionedRef {
                 member, version, ..
             })) => {
                 return self.mark_volume(*member, version, VolumeState::Formatted);
             }
             Action::Volume(VolumeAction::Retire(
-                Seen {
+                VersionedRef {
                     member, version, ..
                 },
                 kept_for,
@@ -179,7 +184,7 @@ impl World {
                 let volume = volumes.find(|volume| volume.member == *member);
                 volume.expect("it was marked").is_kept = kept_for.is_some();
             }
-            Action::Volume(VolumeAction::GiveUp(Seen {
+            Action::Volume(VolumeAction::DeleteUnused(VersionedRef {
                 member,
                 uid,
                 version,
@@ -191,10 +196,10 @@ impl World {
                     let disk = &self.disks[uid];
                     let holds_data = disk.known.is_some() || disk.damage.is_some();
                     assert!(!holds_data, "the volume of {member} holds something");
-                    volume.life = Life::Deleting;
+                    volume.lifecycle = Lifecycle::Deleting;
                 }
             }
-            Action::Volume(VolumeAction::Delete(Seen { member, uid, .. })) => {
+            Action::Volume(VolumeAction::Delete(VersionedRef { member, uid, .. })) => {
                 let volume = self
                     .objects
                     .volumes
@@ -207,7 +212,7 @@ impl World {
                         VolumeState::Formatted,
                         "only a volume that is retired, or was never used, is deleted"
                     );
-                    volume.life = Life::Deleting;
+                    volume.lifecycle = Lifecycle::Deleting;
                 }
                 self.assert_left(*member, "its volume is deleted");
             }
@@ -220,18 +225,18 @@ impl World {
                 let volume = self
                     .objects
                     .volume_of(*member)
-                    .ok_or(Refused("no volume"))?;
+                    .ok_or(Rejected("no volume"))?;
                 if volume.uid != *volume_uid
                     || volume.state == VolumeState::Retired
-                    || volume.life != Life::Present
+                    || volume.lifecycle != Lifecycle::Present
                 {
-                    return Err(Refused("the volume is another or retired"));
+                    return Err(Rejected("the volume is another or retired"));
                 }
                 self.create_pod(seen, *member, volume_uid, *start, *is_voter);
             }
             Action::Member(MemberAction::SetFenced { member, fenced }) => {
                 if !serves(&self.objects, &self.disks, *member) {
-                    return Err(Refused("not connected"));
+                    return Err(Rejected("not connected"));
                 }
                 let volume = self.objects.volume_of(*member).expect("it serves");
                 let disk = self.disks.get_mut(&volume.uid).expect("it serves");
@@ -245,7 +250,7 @@ impl World {
                 };
                 let config = self.raft.config.clone().unwrap_or_default();
                 if self.raft.leader != Some(*leader) || !config.members().into_iter().all(knows) {
-                    return Err(Refused("not every member knows the level"));
+                    return Err(Rejected("not every member knows the level"));
                 }
                 self.raft.feature_level = self.raft.feature_level.max(*level);
                 self.raft.spread(&self.objects, &mut self.disks);
@@ -253,8 +258,8 @@ impl World {
             Action::Member(MemberAction::SetAccess { member, rules }) => {
                 return self.set_access(&seen.0, *member, rules.clone());
             }
-            Action::Volume(VolumeAction::Grow(
-                Seen {
+            Action::Volume(VolumeAction::Expand(
+                VersionedRef {
                     member, version, ..
                 },
                 size,
@@ -262,8 +267,8 @@ impl World {
             Action::Volume(VolumeAction::Take { claim, member }) => {
                 return self.take_volume(claim, *member);
             }
-            Action::Volume(VolumeAction::Hand(
-                Seen {
+            Action::Volume(VolumeAction::Reassign(
+                VersionedRef {
                     member: from,
                     version,
                     ..
@@ -279,18 +284,18 @@ impl World {
                         .get(&survivor.id)
                         .and_then(|one| one.report.as_deref());
                     let raft = report.and_then(|report| report.raft.as_ref());
-                    let reach = raft.and_then(|raft| raft.reach);
-                    if reach.map(|reach| reach.last) != Some(survivor.last_log) {
-                        return Err(Refused("a survivor is another"));
+                    let position = raft.and_then(|raft| raft.position);
+                    if position.map(|position| position.last) != Some(survivor.last_log) {
+                        return Err(Rejected("a survivor is another"));
                     }
                 }
             }
-            Action::Pod(PodAction::MarkVoter(Seen {
+            Action::Pod(PodAction::MarkVoter(VersionedRef {
                 member, version, ..
             })) => return self.label_pod(*member, version),
-            Action::Pod(PodAction::Delete(Seen { member, uid, .. }, why)) => {
+            Action::Pod(PodAction::Delete(VersionedRef { member, uid, .. }, why)) => {
                 if let Some(pod) = self.objects.pods.values_mut().find(|pod| pod.uid == *uid) {
-                    if *why == PodEnd::QuorumLost && pod.life == Life::Present {
+                    if *why == DeleteReason::QuorumLost && pod.lifecycle == Lifecycle::Present {
                         let cluster = self.cluster.as_ref().expect("checked");
                         let status = cluster.status.clone().unwrap_or_default();
                         let nonce = status.recovery.and_then(|offer| offer.nonce);
@@ -298,52 +303,52 @@ impl World {
                         assert_eq!(cluster.spec.recovery.acknowledge, nonce);
                         assert_eq!(self.raft.leader, None, "a leader loses its pod");
                     }
-                    if *why == PodEnd::Cancelled {
+                    if *why == DeleteReason::Cancelled {
                         let is_new = self.raft.config.is_none();
                         assert!(
-                            is_new || pod.start == Start::Restore,
+                            is_new || pod.start == StartMode::Restore,
                             "a member loses its pod"
                         );
                     }
-                    if *why == PodEnd::InPlaceRestore {
+                    if *why == DeleteReason::InPlaceRestore {
                         let status = self.cluster.as_ref().and_then(|known| known.status.clone());
                         let operation = status.and_then(|status| status.operation);
                         let kind = operation.map(|operation| operation.job.kind());
                         assert_eq!(kind, Some(OperationKind::RestoreInPlace));
                     }
-                    if *why == PodEnd::Ended {
+                    if *why == DeleteReason::Ended {
                         assert_eq!(
                             pod.phase,
                             PodPhase::Ended,
                             "a pod that runs is not called ended"
                         );
                     }
-                    pod.life = Life::Deleting;
+                    pod.lifecycle = Lifecycle::Deleting;
                 }
-                if *why == PodEnd::Hibernated {
+                if *why == DeleteReason::Hibernated {
                     let cluster = self.cluster.as_ref().expect("checked");
                     assert!(
                         cluster.spec.hibernated,
                         "a cluster that is awake loses a pod"
                     );
                 }
-                if *why == PodEnd::Retired {
+                if *why == DeleteReason::Retired {
                     self.assert_left(*member, "its pod is deleted");
                 }
             }
             Action::Pod(PodAction::SetImage {
-                pod: Seen {
+                pod: VersionedRef {
                     member, version, ..
                 },
                 image,
                 replaces,
-                cost,
+                disruption,
             }) => {
-                let pod = self.objects.pod_of(*member).ok_or(Refused("no pod"))?;
+                let pod = self.objects.pod_of(*member).ok_or(Rejected("no pod"))?;
                 guarded(&pod.version, version)?;
                 let is_other = pod.image != *image;
                 if is_other {
-                    self.guarded_pod(*member, version, cost)?;
+                    self.guarded_pod(*member, version, disruption)?;
                 }
                 let replaced = replaces.clone();
                 let pod = self.pod_mut(*member);
@@ -365,13 +370,13 @@ impl World {
                 }
             }
             Action::Pod(PodAction::SetAppImages {
-                pod: Seen {
+                pod: VersionedRef {
                     member, version, ..
                 },
                 images,
                 replaces,
             }) => {
-                let pod = self.objects.pod_of(*member).ok_or(Refused("no pod"))?;
+                let pod = self.objects.pod_of(*member).ok_or(Rejected("no pod"))?;
                 guarded(&pod.version, version)?;
                 let app = resources::sidecar::App::of(&seen.0).expect("there is a template");
                 let wanted = app.images();
@@ -387,29 +392,29 @@ impl World {
                 self.replaced_apps.extend(replaces.clone());
                 let app = self.pod_mut(*member).app.as_mut().expect("it has an app");
                 app.images = wanted;
-                app.trouble = Some("an image is about to change".into());
+                app.problem = Some("an image is about to change".into());
             }
             Action::Pod(PodAction::Renew(
-                Seen {
+                VersionedRef {
                     member,
                     uid,
                     version,
                 },
-                cost,
+                disruption,
             )) => {
-                self.guarded_pod(*member, version, cost)?;
+                self.guarded_pod(*member, version, disruption)?;
                 let pod = self.pod_mut(*member);
                 assert_eq!(pod.uid, *uid, "the version is of one pod");
-                pod.life = Life::Deleting;
+                pod.lifecycle = Lifecycle::Deleting;
             }
             Action::Member(MemberAction::Format { member, volume_uid }) => {
                 let volume = self
                     .objects
                     .volume_of(*member)
-                    .ok_or(Refused("no volume"))?;
-                let disk = self.disks.get_mut(&volume.uid).ok_or(Refused("no disk"))?;
+                    .ok_or(Rejected("no volume"))?;
+                let disk = self.disks.get_mut(&volume.uid).ok_or(Rejected("no disk"))?;
                 if volume.uid != *volume_uid || disk.stamped || disk.is_off {
-                    return Err(Refused("not this empty volume"));
+                    return Err(Rejected("not this empty volume"));
                 }
                 if let Some(config) = &self.raft.config {
                     assert!(
@@ -447,12 +452,12 @@ impl World {
                     || !serves(&self.objects, &self.disks, *to)
                     || is_behind
                 {
-                    return Err(Refused("another term, or no successor"));
+                    return Err(Rejected("another term, or no successor"));
                 }
                 self.raft.leader = Some(*to);
                 self.raft.term += 1;
             }
-            Action::Backup(BackupAction::NoteRestore {
+            Action::Backup(BackupAction::UpdateRestoreStatus {
                 name,
                 version,
                 status,
@@ -463,16 +468,16 @@ impl World {
     }
 
     /// Checks the guards of a change to a pod. The change must not take down a second voter.
-    fn guarded_pod(&self, member: MemberId, version: &str, cost: &Cost) -> Outcome {
-        let pod = self.objects.pod_of(member).ok_or(Refused("no pod"))?;
+    fn guarded_pod(&self, member: MemberId, version: &str, disruption: &Disruption) -> Outcome {
+        let pod = self.objects.pod_of(member).ok_or(Rejected("no pod"))?;
         guarded(&pod.version, version)?;
-        if let Cost::Vote { of } = cost
+        if let Disruption::Vote { of } = disruption
             && of.len() > 1
         {
             let pods = &self.pods();
             let budget = self.objects.budget.as_ref();
-            if !budget.is_some_and(|budget| budget.spares(member, of, pods)) {
-                return Err(Refused("the budget is open or not all others are up"));
+            if !budget.is_some_and(|budget| budget.allows_down(member, of, pods)) {
+                return Err(Rejected("the budget is open or not all others are up"));
             }
         }
         let voters = self.raft.config.iter().flat_map(|config| &config.voters);
@@ -483,7 +488,9 @@ impl World {
             let down: Vec<&MemberId> = voters.iter().filter(|voter| !is_up(**voter)).collect();
             assert!(down.is_empty(), "{member} is taken down while {down:?} are");
             assert!(
-                *cost != Cost::Nothing || voters.len() == 1 || self.is_told_to_go(member),
+                *disruption != Disruption::Nothing
+                    || voters.len() == 1
+                    || self.is_told_to_go(member),
                 "{member} serves, and its change is called free"
             );
         }
@@ -510,7 +517,7 @@ impl World {
         if same {
             Ok(())
         } else {
-            Err(Refused("the cluster object moved"))
+            Err(Rejected("the cluster object moved"))
         }
     }
 
@@ -529,11 +536,14 @@ impl World {
         }
     }
 
-    fn fixture(&mut self, fixture: Fixture) -> &mut Option<operator::world::Object> {
-        match fixture {
-            Fixture::ServiceAccount => &mut self.objects.account,
-            Fixture::PeerService => &mut self.objects.peer_service,
-            Fixture::ClientService => &mut self.objects.client_service,
+    fn support_object(
+        &mut self,
+        support_object: SupportObject,
+    ) -> &mut Option<operator::world::Object> {
+        match support_object {
+            SupportObject::ServiceAccount => &mut self.objects.account,
+            SupportObject::PeerService => &mut self.objects.peer_service,
+            SupportObject::ClientService => &mut self.objects.client_service,
         }
     }
 
@@ -545,15 +555,18 @@ impl World {
                     .objects
                     .volumes
                     .get_mut(name)
-                    .ok_or(Refused("no volume"))?;
+                    .ok_or(Rejected("no volume"))?;
                 (&mut volume.version, &mut volume.owner)
             }
             Owned::Pod => {
-                let pod = self.objects.pods.get_mut(name).ok_or(Refused("no pod"))?;
+                let pod = self.objects.pods.get_mut(name).ok_or(Rejected("no pod"))?;
                 (&mut pod.version, &mut pod.owner)
             }
-            Owned::Fixture(fixture) => {
-                let object = self.fixture(fixture).as_mut().ok_or(Refused("no object"))?;
+            Owned::SupportObject(support_object) => {
+                let object = self
+                    .support_object(support_object)
+                    .as_mut()
+                    .ok_or(Rejected("no object"))?;
                 (&mut object.version, &mut object.owner)
             }
         };
@@ -569,7 +582,7 @@ impl World {
         (cluster, observed): &(TaskStoreCluster, Observed),
         member: MemberId,
         volume_uid: &str,
-        start: operator::world::Start,
+        start: operator::world::StartMode,
         is_voter: bool,
     ) {
         let cluster_id = self
@@ -585,11 +598,11 @@ impl World {
             volume: &volume.name,
             volume_uid,
             restore: observed
-                .restore_order(cluster)
-                .filter(|_| start == Start::Restore),
-            place: Place::of(cluster, observed, member),
+                .restore_request(cluster)
+                .filter(|_| start == StartMode::Restore),
+            placement: Placement::of(cluster, observed, member),
         };
-        assert_eq!(identity.restore.is_some(), start == Start::Restore);
+        assert_eq!(identity.restore.is_some(), start == StartMode::Restore);
         let image = resources::pod::image(cluster, &observed.default_image);
         let mut pod = resources::pod::build(cluster, &identity, image, start, is_voter);
         self.stamp(&mut pod.metadata);
@@ -624,7 +637,7 @@ impl World {
             .pods
             .values_mut()
             .find(|pod| pod.member == member)
-            .ok_or(Refused("no pod"))?;
+            .ok_or(Rejected("no pod"))?;
         guarded(&pod.version, version)?;
         pod.version = fresh;
         pod.is_voter = true;
@@ -654,6 +667,6 @@ pub fn guarded(now: &str, seen: &str) -> Outcome {
     if now == seen {
         Ok(())
     } else {
-        Err(Refused("the object moved"))
+        Err(Rejected("the object moved"))
     }
 }

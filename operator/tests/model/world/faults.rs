@@ -7,27 +7,27 @@ use operator::error::Error;
 use operator::status;
 use operator::world::Observed;
 
-use super::{Refused, World};
+use super::{Rejected, World};
 
 /// The fault that hits the effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Trouble {
+pub enum Fault {
     /// The process dies before it sends the request.
     DiesBefore,
-    /// The request succeeds, but the process dies before it gets the answer. Of a voter change only the first half
-    /// is done, because the second half is requested for a caller that still exists.
+    /// The request succeeds, but the process dies before it gets the response. Of a voter change only the first half is
+    /// done, because the second half is requested for a caller that still exists.
     DiesAfter,
-    /// The request succeeds as far as possible without a caller, but the answer is lost.
+    /// The request succeeds as far as possible without a caller, but the response is lost.
     AnswerLost,
     /// The request fails, because of throttling or a server error.
     Unavailable,
     /// The request fails, because the object has changed.
     Conflict,
-    /// The request fails for lack of a right or of quota. For many passes, all requests of this kind fail.
+    /// The request fails for lack of a permission or of quota. For many reconciles, all requests of this kind fail.
     Forbidden,
     /// Another operator takes over and runs until nothing changes. Then the first one continues where it was.
     Overtaken,
-    /// The user asks for another size, and another operator takes over for this many passes. Then the first one
+    /// The user asks for another size, and another operator takes over for this many reconciles. Then the first one
     /// continues where it was. Once nothing changes, the user restores the old size.
     OvertakenMidway(usize),
     /// Somebody changes the cluster object, but not its spec.
@@ -39,9 +39,9 @@ pub enum Trouble {
     OvertakenByPause,
     /// The user asks for another size, and restores the old one once nothing changes.
     Resized,
-    /// A watch stalls: for some passes, the operator sees its objects in their old state.
+    /// A watch stalls: for some reconciles, the operator sees its objects in their old state.
     Stalled(Watch),
-    /// Another operator takes over, and its watches start at an API server that is some passes behind.
+    /// Another operator takes over, and its watches start at an API server that is some reconciles behind.
     SentBack,
     /// The user deletes the cluster and creates it again.
     Recreated,
@@ -59,44 +59,44 @@ pub enum Watch {
     Objects,
 }
 
-/// Number of passes for which a watch stalls.
-const STALLED_PASSES: usize = 6;
-/// Number of passes until somebody grants the missing right: enough for everything else to finish.
-const FORBIDDEN_PASSES: usize = 20;
+/// Number of reconciles for which a watch stalls.
+const STALLED_RECONCILES: usize = 6;
+/// Number of reconciles until somebody grants the missing permission: enough for everything else to finish.
+const FORBIDDEN_RECONCILES: usize = 20;
 
-pub const TROUBLES: [Trouble; 22] = [
-    Trouble::DiesBefore,
-    Trouble::DiesAfter,
-    Trouble::AnswerLost,
-    Trouble::Unavailable,
-    Trouble::Conflict,
-    Trouble::Forbidden,
-    Trouble::Overtaken,
-    Trouble::OvertakenMidway(2),
-    Trouble::OvertakenMidway(5),
-    Trouble::OvertakenMidway(9),
-    Trouble::Touched,
-    Trouble::Paused,
-    Trouble::OvertakenByPause,
-    Trouble::Resized,
-    Trouble::Stalled(Watch::Cluster),
-    Trouble::Stalled(Watch::Volumes),
-    Trouble::Stalled(Watch::Pods),
-    Trouble::Stalled(Watch::Budget),
-    Trouble::Stalled(Watch::Members),
-    Trouble::Stalled(Watch::Backups),
-    Trouble::SentBack,
-    Trouble::Recreated,
+pub const FAULTS: [Fault; 22] = [
+    Fault::DiesBefore,
+    Fault::DiesAfter,
+    Fault::AnswerLost,
+    Fault::Unavailable,
+    Fault::Conflict,
+    Fault::Forbidden,
+    Fault::Overtaken,
+    Fault::OvertakenMidway(2),
+    Fault::OvertakenMidway(5),
+    Fault::OvertakenMidway(9),
+    Fault::Touched,
+    Fault::Paused,
+    Fault::OvertakenByPause,
+    Fault::Resized,
+    Fault::Stalled(Watch::Cluster),
+    Fault::Stalled(Watch::Volumes),
+    Fault::Stalled(Watch::Pods),
+    Fault::Stalled(Watch::Budget),
+    Fault::Stalled(Watch::Members),
+    Fault::Stalled(Watch::Backups),
+    Fault::SentBack,
+    Fault::Recreated,
 ];
 
-/// Counts effects, and causes the trouble at one of them.
+/// Counts effects, and causes the fault at one of them.
 pub struct Effects {
     pub done: usize,
-    pub at: Option<(usize, Trouble)>,
+    pub at: Option<(usize, Fault)>,
     /// The old view that an API server returns while it is behind.
     pub earlier: Option<Seen>,
     stalled: Option<Stalled>,
-    /// The kind of request that is forbidden, and for how many more passes.
+    /// The kind of request that is forbidden, and for how many more reconciles.
     forbidden: Option<(Kind, usize)>,
 }
 
@@ -113,11 +113,11 @@ fn kind(action: &Action) -> String {
 struct Stalled {
     watch: Watch,
     saw: Seen,
-    passes_left: usize,
+    reconciles_left: usize,
 }
 
 impl Effects {
-    pub fn without_trouble() -> Self {
+    pub fn without_faults() -> Self {
         Self {
             done: 0,
             at: None,
@@ -127,10 +127,10 @@ impl Effects {
         }
     }
 
-    pub fn with(trouble: Trouble, at: usize) -> Self {
+    pub fn with(fault: Fault, at: usize) -> Self {
         Self {
-            at: Some((at, trouble)),
-            ..Self::without_trouble()
+            at: Some((at, fault)),
+            ..Self::without_faults()
         }
     }
 
@@ -138,11 +138,11 @@ impl Effects {
     pub fn forbidding(action: &Action) -> Self {
         Self {
             forbidden: Some((Some(kind(action)), usize::MAX)),
-            ..Self::without_trouble()
+            ..Self::without_faults()
         }
     }
 
-    /// Whether a watch is still stalled, or a right is still missing.
+    /// Whether a watch is still stalled, or a permission is still missing.
     pub fn is_stalled(&self) -> bool {
         self.stalled.is_some() || self.forbidden.is_some()
     }
@@ -188,19 +188,19 @@ impl Effects {
             }
             Watch::Volumes | Watch::Pods => {}
         }
-        stalled.passes_left -= 1;
-        if stalled.passes_left == 0 {
+        stalled.reconciles_left -= 1;
+        if stalled.reconciles_left == 0 {
             self.stalled = None;
         }
         now
     }
 
-    /// Counts an effect, and returns the trouble if it is due now.
-    fn next(&mut self) -> Option<Trouble> {
+    /// Counts an effect, and returns the fault if it is due now.
+    fn next(&mut self) -> Option<Fault> {
         let is_it = self.at.is_some_and(|(at, _)| at == self.done);
         self.done += 1;
         if is_it {
-            self.at.take().map(|(_, trouble)| trouble)
+            self.at.take().map(|(_, fault)| fault)
         } else {
             None
         }
@@ -211,7 +211,7 @@ type Seen = (TaskStoreCluster, Observed);
 
 enum Effect<'a> {
     Act(&'a Action),
-    /// A write of status, with the error that ended the pass.
+    /// A write of status, with the error that ended the reconcile.
     Report(Option<Error>),
 }
 
@@ -224,7 +224,7 @@ impl Effect<'_> {
     }
 }
 
-/// How the pass continues after an effect.
+/// How the reconcile continues after an effect.
 enum Then {
     GoesOn,
     Failed(Error),
@@ -232,19 +232,19 @@ enum Then {
 }
 
 impl World {
-    /// Runs a pass as the real operator does. If the plan must be recorded first, the pass only writes status.
-    /// Otherwise it runs the actions up to the first failure, and then writes status.
-    pub fn troubled_pass(&mut self, now: Seen, effects: &mut Effects) {
+    /// Runs a reconcile as the real operator does. If the plan must be recorded first, the reconcile only writes
+    /// status. Otherwise it runs the actions up to the first failure, and then writes status.
+    pub fn reconcile_with_faults(&mut self, now: Seen, effects: &mut Effects) {
         let seen = &effects.through_watches(now);
-        let thought = self.think(seen);
+        let thought = self.plan_for(seen);
         self.is_new_process = false;
-        self.call_again(seen, thought.wake_at);
+        self.trigger_again(seen, thought.wake_at);
         let mut failure = None;
         if !thought.must_record(&seen.0) {
             for action in &thought.actions {
-                match self.troubled(seen, &thought, Effect::Act(action), effects) {
+                match self.faulty(seen, &thought, Effect::Act(action), effects) {
                     Then::GoesOn => {}
-                    Then::Failed(error) if action.row().may_wait && error.is_refusal() => {
+                    Then::Failed(error) if action.info().is_optional && error.is_rejection() => {
                         failure = Some(error);
                     }
                     Then::Failed(error) => {
@@ -259,23 +259,23 @@ impl World {
         let has_failed = failure.is_some();
         let reported = match seen.0.status.as_ref() == Some(&wanted) {
             true => Then::GoesOn,
-            false => self.troubled(seen, &thought, Effect::Report(failure), effects),
+            false => self.faulty(seen, &thought, Effect::Report(failure), effects),
         };
         match reported {
             Then::Died => {}
             Then::GoesOn if !has_failed => {}
-            Then::GoesOn | Then::Failed(_) => self.call_again(seen, Some(self.now)),
+            Then::GoesOn | Then::Failed(_) => self.trigger_again(seen, Some(self.now)),
         }
     }
 
-    fn troubled(
+    fn faulty(
         &mut self,
         seen: &Seen,
         thought: &operator::plan::Plan,
         effect: Effect<'_>,
         effects: &mut Effects,
     ) -> Then {
-        let lost = || Error::TimedOut { doing: "test" };
+        let lost = || Error::TimedOut { context: "test" };
         let send = |world: &mut Self| {
             let sent = match &effect {
                 Effect::Act(action) => world.effect(seen, action),
@@ -283,7 +283,7 @@ impl World {
             };
             match sent {
                 Ok(()) => Then::GoesOn,
-                Err(Refused(doing)) => Then::Failed(Error::Stale { doing }),
+                Err(Rejected(context)) => Then::Failed(Error::Stale { context }),
             }
         };
         let send_and_go = |world: &mut Self| {
@@ -294,86 +294,86 @@ impl World {
         if effects.is_forbidden(&effect.kind()) {
             return Then::Failed(forbidden());
         }
-        let Some(trouble) = effects.next() else {
+        let Some(fault) = effects.next() else {
             return send(self);
         };
-        match trouble {
-            Trouble::DiesBefore => {
+        match fault {
+            Fault::DiesBefore => {
                 self.replace_operator();
                 Then::Died
             }
-            Trouble::DiesAfter => {
+            Fault::DiesAfter => {
                 send_and_go(self);
                 self.replace_operator();
                 Then::Died
             }
-            Trouble::AnswerLost => {
+            Fault::AnswerLost => {
                 let known = self.objects.credentials.clone();
                 send_and_go(self);
-                // The operator knows Secrets only from the answers to its requests.
+                // The operator knows Secrets only from the responses to its requests.
                 self.objects.credentials = known;
                 Then::Failed(lost())
             }
-            Trouble::Unavailable => Then::Failed(lost()),
-            Trouble::Conflict => Then::Failed(Error::Stale { doing: "test" }),
-            Trouble::Forbidden => {
-                effects.forbidden = Some((effect.kind(), FORBIDDEN_PASSES));
+            Fault::Unavailable => Then::Failed(lost()),
+            Fault::Conflict => Then::Failed(Error::Stale { context: "test" }),
+            Fault::Forbidden => {
+                effects.forbidden = Some((effect.kind(), FORBIDDEN_RECONCILES));
                 Then::Failed(forbidden())
             }
-            Trouble::Overtaken => {
+            Fault::Overtaken => {
                 self.replace_operator();
                 self.run();
                 send(self)
             }
-            Trouble::OvertakenMidway(passes) => {
+            Fault::OvertakenMidway(reconciles) => {
                 self.resize();
                 self.replace_operator();
-                for _ in 0..passes {
+                for _ in 0..reconciles {
                     self.turn();
                     let seen = self.look().expect("there is a cluster");
-                    self.pass(&seen, usize::MAX);
+                    self.reconcile_once(&seen, usize::MAX);
                 }
                 send(self)
             }
-            Trouble::Touched => {
+            Fault::Touched => {
                 self.edit(|cluster| {
                     let notes = cluster.metadata.annotations.get_or_insert_default();
                     notes.insert("team".into(), "blue".into());
                 });
                 send(self)
             }
-            Trouble::Paused => {
+            Fault::Paused => {
                 self.edit(|cluster| cluster.spec.paused = true);
                 send(self)
             }
-            Trouble::OvertakenByPause => {
+            Fault::OvertakenByPause => {
                 self.edit(|cluster| cluster.spec.paused = true);
                 self.replace_operator();
                 self.run();
                 send(self)
             }
-            Trouble::Stalled(watch) => {
+            Fault::Stalled(watch) => {
                 effects.stalled = Some(Stalled {
                     watch,
                     saw: seen.clone(),
-                    passes_left: STALLED_PASSES,
+                    reconciles_left: STALLED_RECONCILES,
                 });
                 send(self)
             }
-            Trouble::Resized => {
+            Fault::Resized => {
                 self.resize();
                 send(self)
             }
-            Trouble::SentBack => {
+            Fault::SentBack => {
                 self.replace_operator();
                 effects.stalled = effects.earlier.take().map(|saw| Stalled {
                     watch: Watch::Objects,
                     saw,
-                    passes_left: STALLED_PASSES,
+                    reconciles_left: STALLED_RECONCILES,
                 });
                 Then::Died
             }
-            Trouble::Recreated => {
+            Fault::Recreated => {
                 self.recreate();
                 send(self)
             }
@@ -401,7 +401,7 @@ fn forbidden() -> Error {
     let status = kube::core::Status::failure("exceeded quota", "Forbidden").with_code(403);
     let source = kube::Error::Api(Box::new(status));
     Error::Kubernetes {
-        doing: "test",
+        context: "test",
         source,
     }
 }

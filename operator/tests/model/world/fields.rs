@@ -108,8 +108,8 @@ impl Field {
     pub fn may_change(&self) -> bool {
         let words = self.schema["description"].as_str().unwrap_or_default();
         let words = words.split_whitespace().collect::<Vec<_>>().join(" ");
-        let refused = ["Never changes", "May only grow", "May change until"];
-        !refused.iter().any(|part| words.contains(part))
+        let rejected = ["Never changes", "May only grow", "May change until"];
+        !rejected.iter().any(|part| words.contains(part))
     }
 
     /// Returns specs with each value of the field, and one without the field, as far as the rules accept them.
@@ -137,7 +137,7 @@ impl Field {
     }
 }
 
-/// Parses a cluster with this spec; none if the schema would refuse it.
+/// Parses a cluster with this spec; none if the schema would reject it.
 pub fn cluster(spec: &Value) -> Option<TaskStoreCluster> {
     let object = json!({
         "apiVersion": "taskstore.dev/v1alpha1",

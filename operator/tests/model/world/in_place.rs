@@ -4,10 +4,10 @@ use crds::TaskStoreRestoreStatus;
 use crds::destination::Lineage;
 use crds::restore::{RestorePhase, TaskStoreRestoreSpec};
 use crds::status::Identity;
-use operator::world::InPlace;
+use operator::world::InPlaceRestore;
 
 use super::effects::{Outcome, guarded};
-use super::{Refused, World, bucket};
+use super::{Rejected, World, bucket};
 
 impl World {
     fn identity(&self) -> Identity {
@@ -16,10 +16,10 @@ impl World {
         identity.expect("it is known who the cluster is")
     }
 
-    /// Orders a restore in place, whose source is already resolved.
-    pub fn go_back(&mut self, name: &str, change: impl FnOnce(&mut InPlace)) {
+    /// Creates an in-place restore, whose source is already resolved.
+    pub fn restore_in_place(&mut self, name: &str, change: impl FnOnce(&mut InPlaceRestore)) {
         let identity = self.identity();
-        let mut order = InPlace {
+        let mut request = InPlaceRestore {
             name: name.into(),
             uid: self.fresh("uid"),
             version: self.fresh("v"),
@@ -31,33 +31,33 @@ impl World {
             },
             safety_backup: true,
             spec: TaskStoreRestoreSpec::default(),
-            order: Some(bucket::order()),
+            request: Some(bucket::order()),
             status: TaskStoreRestoreStatus::default(),
         };
-        change(&mut order);
+        change(&mut request);
         // The backup that the bucket has.
-        order.spec.source.backup = Some("b".into());
-        order.spec.upto = order
-            .order
+        request.spec.source.backup = Some("b".into());
+        request.spec.upto = request
+            .request
             .as_ref()
-            .map_or_else(Default::default, |order| order.upto.clone());
-        self.restores.push(order);
+            .map_or_else(Default::default, |request| request.upto.clone());
+        self.restores.push(request);
     }
 
-    /// Deletes the only restore in place and applies it again, as a GitOps tool may do.
+    /// Deletes the only in-place restore and applies it again, as a GitOps tool may do.
     pub fn apply_restore_again(&mut self) {
         let (uid, version) = (self.fresh("uid"), self.fresh("v"));
-        let [order] = &mut self.restores[..] else {
+        let [request] = &mut self.restores[..] else {
             panic!("there is not one restore");
         };
-        (order.uid, order.version, order.created) = (uid, version, self.now);
-        order.status = TaskStoreRestoreStatus::default();
+        (request.uid, request.version, request.created) = (uid, version, self.now);
+        request.status = TaskStoreRestoreStatus::default();
     }
 
     /// Returns the restores that have not ended.
-    pub(super) fn in_place_seen(&self) -> Vec<InPlace> {
+    pub(super) fn in_place_seen(&self) -> Vec<InPlaceRestore> {
         let open = self.restores.iter();
-        let open = open.filter(|order| !order.status.phase.is_final());
+        let open = open.filter(|request| !request.status.phase.is_final());
         open.cloned().collect()
     }
 
@@ -70,26 +70,29 @@ impl World {
         let fresh = self.fresh("v");
         let incarnation = self.identity().incarnation;
         let serves = self.raft.leader.is_some();
-        let mut orders = self.restores.iter_mut();
-        let order = orders.find(|order| order.name == name);
-        let order = order.ok_or(Refused("the restore is gone"))?;
-        guarded(&order.version, version)?;
-        assert!(!order.status.phase.is_final(), "{name} has ended");
-        let has_gone_back = incarnation > order.identity.incarnation;
+        let mut requests = self.restores.iter_mut();
+        let request = requests.find(|request| request.name == name);
+        let request = request.ok_or(Rejected("the restore is gone"))?;
+        guarded(&request.version, version)?;
+        assert!(!request.status.phase.is_final(), "{name} has ended");
+        let is_restored = incarnation > request.identity.incarnation;
         match status.phase {
-            RestorePhase::Completed => assert!(has_gone_back && serves, "{name} is not there yet"),
-            RestorePhase::Failed => assert!(!has_gone_back || order.status.started_at.is_none()),
+            RestorePhase::Completed => assert!(is_restored && serves, "{name} is not there yet"),
+            RestorePhase::Failed => assert!(!is_restored || request.status.started_at.is_none()),
             _ => {}
         }
-        (order.status, order.version) = (status, fresh);
+        (request.status, request.version) = (status, fresh);
         Ok(())
     }
 
     pub(super) fn summary_of_restores(&self) -> Vec<String> {
-        let line = |order: &InPlace| {
-            let message = order.status.message.as_ref();
+        let line = |request: &InPlaceRestore| {
+            let message = request.status.message.as_ref();
             let message = message.map_or(String::new(), |message| format!(": {message}"));
-            format!("restore {} {:?}{message}", order.name, order.status.phase)
+            format!(
+                "restore {} {:?}{message}",
+                request.name, request.status.phase
+            )
         };
         self.restores.iter().map(line).collect()
     }

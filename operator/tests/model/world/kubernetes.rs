@@ -1,10 +1,10 @@
-//! Models what Kubernetes does by itself: garbage collection, scheduling, kubelets, evictions and the disruption
-//! budget's controller. Nodes can also lose their power.
+//! Models what Kubernetes does by itself: garbage collection, scheduling, kubelets, evictions and the PDB's controller.
+//! Nodes can also lose their power.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crds::MemberId;
-use operator::world::{Life, Observed, Owner, Pod, PodPhase, Trouble};
+use operator::world::{Lifecycle, Observed, Owner, Pod, PodPhase, PodProblem};
 
 use super::raft::{self, Raft};
 use super::{NODES, World};
@@ -31,7 +31,7 @@ impl World {
             .values_mut()
             .filter(|pod| is_orphan(&pod.owner))
         {
-            pod.life = Life::Deleting;
+            pod.lifecycle = Lifecycle::Deleting;
         }
         for volume in self
             .objects
@@ -39,7 +39,7 @@ impl World {
             .values_mut()
             .filter(|volume| is_orphan(&volume.owner))
         {
-            volume.life = Life::Deleting;
+            volume.lifecycle = Lifecycle::Deleting;
         }
         // The end of a pod on a dead node is never confirmed.
         let dead = &self.dead;
@@ -48,18 +48,18 @@ impl World {
         let outlasts = |pod: &Pod| are_apps_ending && pod.app.is_some() && pod.node.is_some();
         self.objects
             .pods
-            .retain(|_, pod| pod.life == Life::Present || is_held(pod) || outlasts(pod));
+            .retain(|_, pod| pod.lifecycle == Lifecycle::Present || is_held(pod) || outlasts(pod));
         for volume in self.objects.volumes.values() {
             let pod = self.objects.pod_of(volume.member);
             if let Some(disk) = self.disks.get_mut(&volume.uid) {
                 disk.outlasts_pod =
-                    pod.is_some_and(|pod| pod.life == Life::Deleting && outlasts(pod));
+                    pod.is_some_and(|pod| pod.lifecycle == Lifecycle::Deleting && outlasts(pod));
             }
         }
         let in_use: Vec<MemberId> = self.objects.pods.values().map(|pod| pod.member).collect();
         let disks = &mut self.disks;
         self.objects.volumes.retain(|_, volume| {
-            let stays = volume.life == Life::Present || in_use.contains(&volume.member);
+            let stays = volume.lifecycle == Lifecycle::Present || in_use.contains(&volume.member);
             if !stays {
                 disks.remove(&volume.uid);
             }
@@ -103,7 +103,7 @@ impl World {
             .objects
             .pods
             .values()
-            .filter(|pod| pod.node.is_none() && pod.life == Life::Present)
+            .filter(|pod| pod.node.is_none() && pod.lifecycle == Lifecycle::Present)
             .map(|pod| pod.name.clone())
             .collect();
         for name in unplaced {
@@ -147,13 +147,13 @@ impl World {
                         .iter()
                         .find(|(name, _)| *name == node)
                         .map(|(_, zone)| (*zone).to_owned());
-                    pod.trouble = None;
+                    pod.problem = None;
                     if let Some(disk) = volume_uid.and_then(|uid| self.disks.get_mut(&uid)) {
                         disk.node = Some(node.clone());
                     }
                     pod.node = Some(node);
                 }
-                None => pod.trouble = Some(Trouble::Unschedulable(why.into())),
+                None => pod.problem = Some(PodProblem::Unschedulable(why.into())),
             }
         }
     }
@@ -232,12 +232,12 @@ impl World {
                 pod.container.take_if(|_| !stalled.contains(&pod.member));
             } else if pod.container.is_none() && pod.image.starts_with("bad") {
                 let words = format!("ImagePullBackOff: no such image: {}", pod.image);
-                pod.trouble = Some(Trouble::Container(words));
+                pod.problem = Some(PodProblem::Container(words));
             } else if pod.container.is_none() {
                 *counter += 1;
                 pod.container = Some(format!("container-{counter}"));
                 pod.started_image.clone_from(&pod.image);
-                (pod.phase, pod.trouble) = (PodPhase::Running, None);
+                (pod.phase, pod.problem) = (PodPhase::Running, None);
                 pod.ip = Some("10.0.0.1".into());
             }
         }
@@ -252,12 +252,12 @@ impl World {
             let Some(app) = pod.app.as_mut().filter(|_| is_running) else {
                 continue;
             };
-            app.trouble = None;
+            app.problem = None;
             for (name, image) in &app.images {
                 let known = app.containers.get(name);
                 if known.is_some_and(|id| replaced.contains(id)) {
                     app.containers.remove(name);
-                    app.trouble = Some(format!("{name} is not Ready"));
+                    app.problem = Some(format!("{name} is not Ready"));
                 } else if known.is_none() && !image.starts_with("bad") {
                     *counter += 1;
                     let id = format!("container-{counter}");
@@ -268,7 +268,7 @@ impl World {
                     Some(("crashing", _)) => "CrashLoopBackOff",
                     _ => continue,
                 };
-                app.trouble = Some(format!("{name} is not Ready: {reason}"));
+                app.problem = Some(format!("{name} is not Ready: {reason}"));
             }
         }
     }
@@ -307,7 +307,7 @@ impl World {
         let expected = pods.values().filter(|pod| pod.is_voter);
         let healthy = expected
             .clone()
-            .filter(|pod| is_pod_ready(pod) && pod.life == Life::Present)
+            .filter(|pod| is_pod_ready(pod) && pod.lifecycle == Lifecycle::Present)
             .count();
         let expected = expected.count();
         if let Some(budget) = self.objects.budget.as_mut() {
@@ -318,7 +318,7 @@ impl World {
         }
     }
 
-    /// Evicts a pod through the API, if the disruption budget allows it. Returns whether it did.
+    /// Evicts a pod through the API, if the PDB allows it. Returns whether it did.
     pub fn evict(&mut self, member: MemberId) -> bool {
         let Some(pod) = self.objects.pod_of(member) else {
             return false;
@@ -341,8 +341,12 @@ impl World {
             None => true,
         };
         if is_granted {
-            self.objects.pods.get_mut(&name).expect("it was found").life = Life::Deleting;
-            self.referee_quorum("an eviction was granted");
+            self.objects
+                .pods
+                .get_mut(&name)
+                .expect("it was found")
+                .lifecycle = Lifecycle::Deleting;
+            self.check_quorum("an eviction was granted");
         }
         is_granted
     }
@@ -355,5 +359,5 @@ fn is_replaced(replaced: &BTreeMap<String, String>, pod: &Pod) -> bool {
 /// Whether the pod is Ready, which requires all of its containers to be ready.
 fn is_pod_ready(pod: &Pod) -> bool {
     let app = pod.app.as_ref();
-    pod.ready && app.is_none_or(|app| app.trouble.is_none())
+    pod.ready && app.is_none_or(|app| app.problem.is_none())
 }

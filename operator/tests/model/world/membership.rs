@@ -11,7 +11,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::World;
 use super::raft::{has_quorum, serves};
 
-use super::effects::{Outcome, Refused};
+use super::effects::{Outcome, Rejected};
 
 impl World {
     pub(super) fn initialize(&mut self, on: MemberId, voters: &[MemberId]) -> Outcome {
@@ -62,7 +62,7 @@ impl World {
             voters: set,
             ..Membership::default()
         });
-        let volume = self.objects.volume_of(on).ok_or(Refused("no volume"))?;
+        let volume = self.objects.volume_of(on).ok_or(Rejected("no volume"))?;
         if let Some(disk) = self.disks.get_mut(&volume.uid) {
             disk.known.clone_from(&self.raft.config);
         }
@@ -72,7 +72,7 @@ impl World {
     pub(super) fn reserve(&mut self, seen: &TaskStoreCluster, count: u32) -> Outcome {
         let mut status = seen.status.clone().unwrap_or_default();
         let is_spread = is_spread(&status);
-        let operation = status.operation.as_mut().ok_or(Refused("no operation"))?;
+        let operation = status.operation.as_mut().ok_or(Rejected("no operation"))?;
         if operation.job.kind() == OperationKind::Replace && !is_spread {
             let begun = operation.started_at.0;
             self.replacements.insert(operation.id.clone(), begun);
@@ -94,12 +94,12 @@ impl World {
         self.raft.spread(&self.objects, &mut self.disks);
     }
 
-    pub(super) fn guarded_config(&self, guard: Guard) -> Result<Membership, Refused> {
+    pub(super) fn guarded_config(&self, guard: Guard) -> Result<Membership, Rejected> {
         let config = self
             .raft
             .config
             .clone()
-            .ok_or(Refused("no configuration"))?;
+            .ok_or(Rejected("no configuration"))?;
         let leads = |leader| serves(&self.objects, &self.disks, leader);
         let holds = self.raft.leader.is_some_and(leads)
             && has_quorum(&self.objects, &self.disks, &config)
@@ -108,7 +108,7 @@ impl World {
         if holds {
             Ok(config)
         } else {
-            Err(Refused("the configuration or the term moved"))
+            Err(Rejected("the configuration or the term moved"))
         }
     }
 
@@ -120,7 +120,7 @@ impl World {
         );
         let added: Vec<MemberId> = voters.difference(&next.voters).copied().collect();
         let removed: Vec<MemberId> = next.voters.difference(voters).copied().collect();
-        self.referee_change(&added, &removed);
+        self.check_change(&added, &removed);
         for member in &added {
             assert!(
                 next.learners.contains(member),
@@ -160,7 +160,7 @@ impl World {
         }
         next.joint.clear();
         self.commit(next);
-        self.referee_quorum("the voters were set");
+        self.check_quorum("the voters were set");
         Ok(())
     }
 }
@@ -168,7 +168,7 @@ impl World {
 impl World {
     /// Checks the members that a change adds and removes. A scale-out only adds and a scale-in only removes. A
     /// replacement adds one member and removes one, which must be lost or share its node.
-    pub(super) fn referee_change(&self, added: &[MemberId], removed: &[MemberId]) {
+    pub(super) fn check_change(&self, added: &[MemberId], removed: &[MemberId]) {
         if added.is_empty() || removed.is_empty() {
             return;
         }

@@ -41,20 +41,20 @@ use operator::error::Error;
 use operator::plan::{Plan, plan};
 use operator::resources::disruption_budget;
 use operator::status;
-use operator::world::backups::Orders;
+use operator::world::backups::BackupRequests;
 use operator::world::{
-    Budget, ClientSecret, Credentials, Drift, Filled, InPlace, Life, Object, Observed, Owner, Pod,
-    Volume, VolumeState,
+    Budget, Credentials, Drift, InPlaceRestore, Lifecycle, Object, Observed, Owner, Pod,
+    RestoreProgress, SecretState, Volume, VolumeState,
 };
 
-pub use effects::Refused;
+pub use effects::Rejected;
 pub use raft::{Disk, Raft};
 
 #[derive(Clone)]
 pub struct World {
     pub cluster: Option<TaskStoreCluster>,
     pub objects: Observed,
-    /// Disks by volume UID. A disk outlives its pod, but not its volume claim.
+    /// Disks by volume UID. A disk outlives its pod, but not its PVC.
     pub disks: BTreeMap<String, Disk>,
     pub raft: Raft,
     pub now: Timestamp,
@@ -74,13 +74,13 @@ pub struct World {
     pub bucket: backups::Bucket,
     /// Until when the apps of terminating pods keep running.
     pub apps_end_at: Option<Timestamp>,
-    /// The bucket's answer to a restore, instead of the requested data.
-    pub bucket_says: Option<Filled>,
-    /// The disruption budget as it was last written.
+    /// The bucket's response to a restore, instead of the requested data.
+    pub restore_response: Option<RestoreProgress>,
+    /// The PDB as it was last written.
     rendered_budget: Option<PodDisruptionBudget>,
     /// TaskStoreRestores that take the cluster back in place.
-    pub restores: Vec<InPlace>,
-    /// Claims that no cluster has labelled. The operator does not see them.
+    pub restores: Vec<InPlaceRestore>,
+    /// PVCs that no cluster has labelled. The operator does not see them.
     pub unlabelled: BTreeMap<String, Volume>,
     /// Existing Secrets of the user's.
     pub secrets: Vec<String>,
@@ -95,14 +95,14 @@ pub struct World {
     /// Whether the scheduler obeys anti-affinity. Without it, all sizes fit on the few nodes.
     pub has_affinity: bool,
     services: services::Services,
-    /// Founders that know the rules of access with which their store begins.
+    /// Founders that know the access rules with which their store begins.
     pub told_founders: BTreeSet<MemberId>,
-    /// Actions of passes without trouble, in order.
+    /// Actions of reconciles without faults, in order.
     pub done: Vec<Action>,
     /// Whether the operator's process has just started: no member has reported to it, and it knows of no Secret.
     is_new_process: bool,
-    /// The trigger of the next pass; none before the first one.
-    called: Option<triggers::Called>,
+    /// The trigger of the next reconcile; none before the first one.
+    last_reconcile: Option<triggers::LastReconcile>,
     counter: u64,
 }
 
@@ -115,7 +115,7 @@ pub fn m(number: u32) -> MemberId {
 
 impl World {
     /// Creates a cluster of this size and runs it until nothing changes any more.
-    pub fn at_rest(size: i32) -> Self {
+    pub fn settled_with(size: i32) -> Self {
         let mut world = Self::new();
         world.create(size, VolumePolicy::Retain, VolumePolicy::Retain);
         world.run();
@@ -141,7 +141,7 @@ impl World {
             trust: trust::Trust::default(),
             bucket: backups::Bucket::default(),
             apps_end_at: None,
-            bucket_says: None,
+            restore_response: None,
             rendered_budget: None,
             restores: Vec::new(),
             unlabelled: BTreeMap::new(),
@@ -155,7 +155,7 @@ impl World {
             told_founders: BTreeSet::new(),
             done: Vec::new(),
             is_new_process: false,
-            called: None,
+            last_reconcile: None,
             counter: 0,
         }
     }
@@ -217,15 +217,15 @@ impl World {
                 known.report.as_mut().expect("it reports").bundle = bundle;
             }
         }
-        observed.leaving_nodes = self.cordoned.iter().cloned().collect();
+        observed.draining_nodes = self.cordoned.iter().cloned().collect();
         self.compare_services(&mut observed);
         observed.free_node = self.free_node();
         observed.restore = self.restore_seen();
         observed.in_place = self.in_place_seen();
         let read = |name: String| {
             let state = match self.secrets.contains(&name) {
-                true => ClientSecret::Good,
-                false => ClientSecret::Missing,
+                true => SecretState::Valid,
+                false => SecretState::Missing,
             };
             (name, state)
         };
@@ -243,7 +243,7 @@ impl World {
         observed
     }
 
-    /// Whether the disruption budget rendered now differs from the written one.
+    /// Whether the PDB rendered now differs from the written one.
     fn is_budget_outdated(&self, observed: &Observed) -> bool {
         let (Some(cluster), Some(budget)) = (&self.cluster, &observed.budget) else {
             return false;
@@ -267,22 +267,22 @@ impl World {
     /// Ends the operator, and lets a new process take over.
     pub fn replace_operator(&mut self) {
         self.objects.credentials = Credentials::default();
-        self.objects.answers.refused_growth.clear();
-        (self.objects.signer, self.objects.answers.told_rules) = Default::default();
-        self.objects.backups.orders = Orders::default();
+        self.objects.responses.rejected_expansion.clear();
+        (self.objects.issuer, self.objects.responses.applied_rules) = Default::default();
+        self.objects.backups.requests = BackupRequests::default();
         self.is_new_process = true;
-        self.called = None;
+        self.last_reconcile = None;
     }
 
     /// Returns the plan of an operator that has seen this.
-    pub fn think(&self, seen: &(TaskStoreCluster, Observed)) -> Plan {
+    pub fn plan_for(&self, seen: &(TaskStoreCluster, Observed)) -> Plan {
         let first = plan(&seen.0, &seen.1, self.now);
         assert_eq!(
             first,
             plan(&seen.0, &seen.1, self.now),
             "the same input gives the same plan"
         );
-        self.referee_calls(&first);
+        self.check_requeue(&first);
         first
     }
 
@@ -290,17 +290,21 @@ impl World {
         Some((self.cluster.clone()?, self.observe()))
     }
 
-    /// Runs one pass of an operator that dies after `effects_max` effects. Returns what it did.
-    pub fn pass(&mut self, seen: &(TaskStoreCluster, Observed), effects_max: usize) -> Vec<String> {
+    /// Runs one reconcile of an operator that dies after `effects_max` effects. Returns what it did.
+    pub fn reconcile_once(
+        &mut self,
+        seen: &(TaskStoreCluster, Observed),
+        effects_max: usize,
+    ) -> Vec<String> {
         let violations = crds::validate::obstacles(&seen.0);
         if !violations.is_empty() {
             let _ = self.record(&seen.0, status::invalid(&seen.0, &violations, self.now));
-            self.call_again(seen, None);
+            self.trigger_again(seen, None);
             return Vec::new();
         }
-        let thought = self.think(seen);
+        let thought = self.plan_for(seen);
         self.is_new_process = false;
-        self.call_again(seen, thought.wake_at);
+        self.trigger_again(seen, thought.wake_at);
         let mut done = Vec::new();
         if thought.must_record(&seen.0) {
             if effects_max > 0 && self.report(seen, &thought, None).is_ok() {
@@ -314,9 +318,9 @@ impl World {
                     done.push(action.to_string());
                     self.done.push(action.clone());
                 }
-                Err(Refused(why)) => {
+                Err(Rejected(why)) => {
                     done.push(format!("{action}: refused, {why}"));
-                    self.call_again(seen, Some(self.now));
+                    self.trigger_again(seen, Some(self.now));
                     break;
                 }
             }
@@ -333,7 +337,7 @@ impl World {
         seen: &(TaskStoreCluster, Observed),
         thought: &Plan,
         failure: Option<&Error>,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), Rejected> {
         let wanted = status::next(&seen.0, &seen.1, thought, failure, self.now);
         self.record(&seen.0, wanted)
     }
@@ -342,7 +346,7 @@ impl World {
         &mut self,
         seen: &TaskStoreCluster,
         wanted: crds::TaskStoreClusterStatus,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), Rejected> {
         self.recheck_cluster(seen)?;
         if seen.status.as_ref() != Some(&wanted) {
             self.write_status(wanted);
@@ -364,21 +368,21 @@ impl World {
         }
     }
 
-    /// Runs everything that happens without the operator: scheduling, kubelets, garbage collection, elections and
-    /// the disruption budget's controller. Returns whether anything changed.
+    /// Runs everything that happens without the operator: scheduling, kubelets, garbage collection, elections and the
+    /// PDB's controller. Returns whether anything changed.
     pub fn turn(&mut self) -> bool {
         let before = (self.objects.clone(), self.raft.clone(), self.disks.clone());
         self.collect_garbage();
         self.run_nodes();
         self.observe_budget();
-        self.run_orders();
-        self.run_drill();
+        self.run_requests();
+        self.run_restore_test();
         self.number_pods(&before.0);
         let has_loaded = self.trust.turn(&self.objects, &self.dead);
-        self.referee_trust();
+        self.check_trust();
         let now = (self.objects.clone(), self.raft.clone(), self.disks.clone());
         let has_moved = has_loaded || before != now;
-        // A world at rest gets no more work, so that it is recognized as being at rest.
+        // A settled world gets no more work, so that it is recognized as settled.
         self.raft
             .serve_clients(&self.objects, &mut self.disks, has_moved);
         has_moved
@@ -391,7 +395,7 @@ impl World {
         self.run_pods();
         self.fill_disks();
         self.raft.rewrite(&self.objects, &mut self.disks);
-        self.raft.go_back(&self.objects, &self.disks);
+        self.raft.restore_in_place(&self.objects, &self.disks);
         self.raft.turn(&self.objects, &mut self.disks);
         self.ready_pods();
         self.run_apps();
@@ -459,11 +463,11 @@ impl World {
 
     fn is_leaving(&self, member: MemberId) -> bool {
         let pod = self.objects.pod_of(member);
-        pod.is_some_and(|pod| pod.life == Life::Deleting)
+        pod.is_some_and(|pod| pod.lifecycle == Lifecycle::Deleting)
     }
 
     /// Checks that the running voters form a quorum. Members that are being removed do not count.
-    pub fn referee_quorum(&self, after: &str) {
+    pub fn check_quorum(&self, after: &str) {
         let Some(config) = &self.raft.config else {
             return;
         };
@@ -479,13 +483,13 @@ impl World {
         );
     }
 
-    /// Runs turns, and every pass that something triggers, until nothing changes. Returns a transcript.
+    /// Runs turns, and every reconcile that something triggers, until nothing changes. Returns a transcript.
     pub fn run(&mut self) -> Vec<String> {
         let mut transcript = Vec::new();
         for _ in 0..200 {
             let moved = self.turn();
-            match self.look().filter(|seen| self.is_called(seen)) {
-                Some(seen) => transcript.extend(self.pass(&seen, usize::MAX)),
+            match self.look().filter(|seen| self.is_triggered(seen)) {
+                Some(seen) => transcript.extend(self.reconcile_once(&seen, usize::MAX)),
                 None if moved => {}
                 None => return transcript,
             }
@@ -498,10 +502,10 @@ impl World {
         let Some(seen) = self.look() else {
             return Vec::new();
         };
-        let planned = self.think(&seen);
-        let waits = planned.waiting.iter().map(|waiting| waiting.words());
+        let planned = self.plan_for(&seen);
+        let waits = planned.waiting.iter().map(|waiting| waiting.message());
         let waits = waits.map(|words| format!("waits: {words}"));
-        let rotation = planned.rotation.iter().map(|rotation| rotation.words());
+        let rotation = planned.rotation.iter().map(|rotation| rotation.message());
         let rotation = rotation.map(|words| format!("beside: {words}"));
         waits.chain(rotation).collect()
     }
@@ -517,7 +521,7 @@ impl World {
         (volume.state, volume.version) = (state, version);
     }
 
-    /// Deletes a member's volume claim and its pod.
+    /// Deletes a member's PVC and its pod.
     pub fn lose_volume(&mut self, member: MemberId) {
         let Some(volume) = self.objects.volume_of(member).cloned() else {
             return;
@@ -557,9 +561,9 @@ impl World {
         for volume in self.objects.volumes.values() {
             let pod = self.objects.pod_of(volume.member);
             let pod = pod.map_or("no pod".to_owned(), |pod| {
-                let phase = match pod.life {
-                    Life::Present => format!("{:?}", pod.phase),
-                    Life::Deleting => "Terminating".to_owned(),
+                let phase = match pod.lifecycle {
+                    Lifecycle::Present => format!("{:?}", pod.phase),
+                    Lifecycle::Deleting => "Terminating".to_owned(),
                 };
                 format!("pod {phase} ready={} voter={}", pod.ready, pod.is_voter)
             });
@@ -626,12 +630,12 @@ impl World {
                 config.learners.len()
             ));
         }
-        let is_asleep = self.objects.pods.is_empty();
+        let is_hibernated = self.objects.pods.is_empty();
         let of_objects = |line: &String| {
             line.starts_with("demo-")
                 || line.starts_with("raft ")
-                // Without pods, the disruption budget has no effect.
-                || is_asleep && line.starts_with("budget ")
+                // Without pods, the PDB has no effect.
+                || is_hibernated && line.starts_with("budget ")
         };
         lines.extend(self.summary().into_iter().filter(|line| !of_objects(line)));
         lines
@@ -723,7 +727,7 @@ fn describe(cluster: &TaskStoreCluster, thought: &Plan) -> String {
         } else {
             "not accepted"
         };
-        let shipper = backup.shipper.map(operator::world::short);
+        let shipper = backup.shipper.map(operator::world::short_id);
         let up_to = backup.scheduled_up_to.as_ref().map(|at| at.0.to_string());
         let shipped = match &backup.unshipped_since {
             Some(_) => "not shipped",
@@ -738,16 +742,16 @@ fn describe(cluster: &TaskStoreCluster, thought: &Plan) -> String {
     if old.recovery != new.recovery {
         words.push(match &new.recovery {
             Some(offer) => match offer.source {
-                Some(source) => format!("recovery from {}", operator::world::short(source)),
+                Some(source) => format!("recovery from {}", operator::world::short_id(source)),
                 None => "a lost majority".to_owned(),
             },
             None => "no recovery".to_owned(),
         });
     }
     if old_backup.last_drill != backup.last_drill
-        && let Some(drill) = &backup.last_drill
+        && let Some(restore_test) = &backup.last_drill
     {
-        words.push(match &drill.message {
+        words.push(match &restore_test.message {
             Some(problem) => format!("drill failed: {problem}"),
             None => "drill passed".to_owned(),
         });

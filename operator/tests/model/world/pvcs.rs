@@ -5,11 +5,11 @@ use crds::destination::Lineage;
 use operator::world::{Owner, VolumeState};
 
 use super::World;
-use super::effects::{Outcome, Refused};
+use super::effects::{Outcome, Rejected};
 
 impl World {
-    /// Deletes the cluster, and makes new claims around all of its volumes. Returns their names. A backup
-    /// tool copies the labels of claims, and a user leaves them out.
+    /// Deletes the cluster, and makes new PVCs around all of its volumes. Returns their names. A backup tool copies the
+    /// labels of PVCs, and a user leaves them out.
     pub fn come_back(&mut self, has_labels: bool) -> Vec<String> {
         self.delete_cluster();
         self.run();
@@ -45,7 +45,7 @@ impl World {
         assert!(self.objects.pods.is_empty(), "a pod uses the volume");
         let unlabelled = self.unlabelled.remove(claim);
         let known = unlabelled.or_else(|| self.objects.volumes.remove(claim));
-        let mut volume = known.ok_or(Refused("no such claim"))?;
+        let mut volume = known.ok_or(Rejected("no such claim"))?;
         self.stamp_elsewhere(&volume.uid, &volume.cluster_id);
         volume.version = self.fresh("v");
         volume.cluster_id = self.uid();

@@ -6,8 +6,8 @@ use crds::MemberId;
 use crds::destination::Lineage;
 use crds::status::{Health, LogId, Membership};
 use operator::world::{
-    Filled, Life, Link, Member, Observed, Phase, Pod, PodPhase, Raft as RaftReport, Reach, Report,
-    Start,
+    Lifecycle, LogPosition, Member, Observed, Phase, Pod, PodPhase, Raft as RaftReport, Report,
+    RestoreProgress, StartMode, StreamState,
 };
 
 use super::client_writes::held;
@@ -16,7 +16,7 @@ use super::client_writes::held;
 pub struct Disk {
     pub node: Option<String>,
     pub stamped: bool,
-    /// The member that the disk is stamped for.
+    /// The member that the disk is formatted for.
     pub member: Option<MemberId>,
     /// The newest configuration on the disk; none if it was never initialized.
     pub known: Option<Membership>,
@@ -29,10 +29,10 @@ pub struct Disk {
     /// The feature level on the disk: Raft's, once the member has learned of it.
     pub feature_level: u32,
     /// The member's report about filling the disk.
-    pub filled: Option<Filled>,
+    pub restore_progress: Option<RestoreProgress>,
     /// How many of the clients' writes are on the disk.
     pub held: u64,
-    /// The store in the disk's stamp, if the disk came back under another claim.
+    /// The store in the disk's identity, if the disk came back under another PVC.
     pub came_back_from: Option<Lineage>,
 }
 
@@ -58,7 +58,7 @@ pub struct Raft {
 }
 
 /// Returns the highest feature level that the pod's image supports. `next:1` is the next version, and `ruled:1` one
-/// with rules of access.
+/// with access rules.
 pub fn feature_level_max(pod: &Pod) -> u32 {
     match pod.image.split(':').next() {
         Some("next") => 2,
@@ -68,11 +68,11 @@ pub fn feature_level_max(pod: &Pod) -> u32 {
 }
 
 pub fn is_up(pod: &Pod) -> bool {
-    is_started(pod) && pod.life == Life::Present
+    is_started(pod) && pod.lifecycle == Lifecycle::Present
 }
 
 fn is_started(pod: &Pod) -> bool {
-    pod.phase == PodPhase::Running && pod.container.is_some() && pod.start == Start::Serve
+    pod.phase == PodPhase::Running && pod.container.is_some() && pod.start == StartMode::Serve
 }
 
 /// Whether the member cannot start only because its image is too old.
@@ -123,8 +123,8 @@ impl Raft {
                 continue;
             };
             let from = match (pod.start, disk.member) {
-                (Start::Rewrite { from }, _) => from,
-                (Start::RewriteAny, Some(before))
+                (StartMode::Rewrite { from }, _) => from,
+                (StartMode::RewriteAny, Some(before))
                     if before.incarnation() < pod.member.incarnation() =>
                 {
                     before
@@ -134,7 +134,7 @@ impl Raft {
             disk.came_back_from = disk
                 .came_back_from
                 .take()
-                .filter(|_| pod.start != Start::RewriteAny);
+                .filter(|_| pod.start != StartMode::RewriteAny);
             if disk.member == Some(pod.member) || disk.damage.is_some() {
                 continue;
             }
@@ -146,8 +146,8 @@ impl Raft {
             let others = objects.pods.values().filter(|other| older(other));
             for other in others {
                 assert_eq!(
-                    other.life,
-                    Life::Deleting,
+                    other.lifecycle,
+                    Lifecycle::Deleting,
                     "{} is not told to go",
                     other.name
                 );
@@ -199,7 +199,7 @@ impl Raft {
 
     /// Starts a store that is restored in place, once its first member serves. By then no member of the old store
     /// may serve.
-    pub fn go_back(&mut self, objects: &Observed, disks: &BTreeMap<String, Disk>) {
+    pub fn restore_in_place(&mut self, objects: &Observed, disks: &BTreeMap<String, Disk>) {
         let Some(config) = &self.config else {
             return;
         };
@@ -211,7 +211,12 @@ impl Raft {
             return;
         };
         for pod in objects.pods.values().filter(|pod| pod.member != first) {
-            assert_eq!(pod.life, Life::Deleting, "{} is not told to go", pod.name);
+            assert_eq!(
+                pod.lifecycle,
+                Lifecycle::Deleting,
+                "{} is not told to go",
+                pod.name
+            );
         }
         let volume = objects.volume_of(first).expect("it serves");
         let known = disks[&volume.uid].known.clone().expect("it was filled");
@@ -353,7 +358,7 @@ impl Raft {
             reports.insert(
                 pod.member,
                 Member {
-                    link: Link::Connected,
+                    stream_state: StreamState::Connected,
                     report: Some(Box::new(report)),
                 },
             );
@@ -385,7 +390,7 @@ impl Raft {
             Phase::Empty
         } else if disk.member != Some(pod.member) {
             Phase::Damaged
-        } else if pod.start != Start::Serve {
+        } else if pod.start != StartMode::Serve {
             Phase::Recovering
         } else {
             Phase::Serving
@@ -445,9 +450,9 @@ impl Raft {
                     } else {
                         BTreeMap::new()
                     },
-                    reach: (!leads).then(|| {
+                    position: (!leads).then(|| {
                         let index = known.log_id.index + disk.held;
-                        Reach {
+                        LogPosition {
                             last: LogId {
                                 index,
                                 ..known.log_id
@@ -460,7 +465,10 @@ impl Raft {
                 .came_back_from
                 .clone()
                 .filter(|_| disk.damage.is_none()),
-            filled: disk.filled.clone().filter(|_| pod.start == Start::Restore),
+            restore_progress: disk
+                .restore_progress
+                .clone()
+                .filter(|_| pod.start == StartMode::Restore),
             is_disk_high_water: false,
             is_fenced: disk.is_fenced,
             bundle: Vec::new(),

@@ -3,7 +3,7 @@
 use operator::context::Context;
 use operator::leadership::Role;
 
-/// Serves these answers, and returns how to connect to them.
+/// Serves these responses, and returns how to connect to them.
 pub async fn config(answers: axum::Router) -> kube::Config {
     let _ = rustls::crypto::ring::default_provider().install_default();
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();

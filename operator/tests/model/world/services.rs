@@ -1,7 +1,7 @@
 //! Keeps the Services as the API server stores them, so that a changed spec shows as drift, and the repair is the
 //! operator's own patch.
 
-use operator::actions::Fixture;
+use operator::actions::SupportObject;
 use std::collections::BTreeMap;
 
 use crds::TaskStoreCluster;
@@ -17,11 +17,11 @@ use super::fields::merge;
 /// Services by name, as JSON.
 pub type Services = BTreeMap<String, Value>;
 
-fn rendered(fixture: Fixture, cluster: &TaskStoreCluster) -> Option<Service> {
-    match fixture {
-        Fixture::ServiceAccount => None,
-        Fixture::PeerService => Some(service::peers(cluster)),
-        Fixture::ClientService => Some(service::clients(cluster)),
+fn rendered(support_object: SupportObject, cluster: &TaskStoreCluster) -> Option<Service> {
+    match support_object {
+        SupportObject::ServiceAccount => None,
+        SupportObject::PeerService => Some(service::peers(cluster)),
+        SupportObject::ClientService => Some(service::clients(cluster)),
     }
 }
 
@@ -34,14 +34,22 @@ fn read(stored: &Value) -> Service {
 }
 
 impl World {
-    pub(super) fn create_service(&mut self, fixture: Fixture, cluster: &TaskStoreCluster) {
-        if let Some(service) = rendered(fixture, cluster) {
+    pub(super) fn create_service(
+        &mut self,
+        support_object: SupportObject,
+        cluster: &TaskStoreCluster,
+    ) {
+        if let Some(service) = rendered(support_object, cluster) {
             self.services.insert(name(&service), json!(service));
         }
     }
 
-    pub(super) fn repair_service(&mut self, fixture: Fixture, cluster: &TaskStoreCluster) {
-        if let Some(wanted) = rendered(fixture, cluster) {
+    pub(super) fn repair_service(
+        &mut self,
+        support_object: SupportObject,
+        cluster: &TaskStoreCluster,
+    ) {
+        if let Some(wanted) = rendered(support_object, cluster) {
             let stored = self.services.get_mut(&name(&wanted)).expect("it exists");
             let patch = service::repair(&read(stored).metadata, &wanted);
             merge(stored, patch);
@@ -51,11 +59,11 @@ impl World {
     /// Compares the stored Services with the spec, as the operator does.
     pub(super) fn compare_services(&self, observed: &mut Observed) {
         let Some(cluster) = &self.cluster else { return };
-        for (fixture, object) in [
-            (Fixture::PeerService, &mut observed.peer_service),
-            (Fixture::ClientService, &mut observed.client_service),
+        for (support_object, object) in [
+            (SupportObject::PeerService, &mut observed.peer_service),
+            (SupportObject::ClientService, &mut observed.client_service),
         ] {
-            let wanted = rendered(fixture, cluster).expect("it is a Service");
+            let wanted = rendered(support_object, cluster).expect("it is a Service");
             let stored = self.services.get(&name(&wanted)).map(read);
             if let (Some(object), Some(stored)) = (object, stored) {
                 object.drift = objects::service(&stored, &wanted, cluster).drift;

@@ -8,7 +8,7 @@ use crds::status::RotationStep;
 use jiff::{SignedDuration, Timestamp};
 use operator::world::{Authority, Observed, Owner, Pod};
 
-use super::{Refused, World};
+use super::{Rejected, World};
 
 /// The trusted CAs; the first one signs.
 type Bundle = Vec<String>;
@@ -113,15 +113,15 @@ impl World {
             step: stored.step,
             made_for: stored.made_for,
             expires: stored.expires,
-            own_expires: self.now + self.objects.lives.leaf,
+            own_expires: self.now + self.objects.lifetimes.leaf,
             as_of: status.and_then(|status| status.tls),
         });
     }
 
-    pub fn rotate_authority(&mut self, decided_on: &[String]) -> Result<(), Refused> {
+    pub fn rotate_authority(&mut self, decided_on: &[String]) -> Result<(), Rejected> {
         let cluster = self.cluster.as_ref().expect("there is a cluster");
         let word = cluster.spec.tls.rotate.clone();
-        let mut stored = self.trust.stored.clone().ok_or(Refused("no authority"))?;
+        let mut stored = self.trust.stored.clone().ok_or(Rejected("no authority"))?;
         if stored.bundle == decided_on {
             stored.step = match stored.step {
                 None => {
@@ -146,8 +146,8 @@ impl World {
     }
 
     /// Issues a member's certificate from the stored CA, even if the operator knows an older one.
-    pub fn issue(&mut self, member: MemberId) -> Result<(), Refused> {
-        let stored = self.trust.stored.as_ref().ok_or(Refused("no authority"))?;
+    pub fn issue(&mut self, member: MemberId) -> Result<(), Rejected> {
+        let stored = self.trust.stored.as_ref().ok_or(Rejected("no authority"))?;
         self.trust.secrets.insert(member, stored.bundle.clone());
         Ok(())
     }
@@ -163,7 +163,7 @@ impl World {
     }
 
     /// Checks that every running member trusts the certificates of all others.
-    pub fn referee_trust(&self) {
+    pub fn check_trust(&self) {
         let config = self.raft.config.as_ref();
         let pods = self.objects.pods.values();
         let members: Vec<_> = pods

@@ -8,7 +8,7 @@ use operator::world::{self, VolumeState};
 
 use super::{Disk, World};
 
-use super::effects::{Outcome, Refused, guarded};
+use super::effects::{Outcome, Rejected, guarded};
 
 impl World {
     pub(super) fn create_volume(&mut self, member: MemberId) {
@@ -41,7 +41,7 @@ impl World {
             .volumes
             .values_mut()
             .find(|volume| volume.member == member)
-            .ok_or(Refused("no volume"))?;
+            .ok_or(Rejected("no volume"))?;
         guarded(&volume.version, version)?;
         volume.version = fresh;
         volume.state = state;
@@ -50,20 +50,23 @@ impl World {
 
     pub(super) fn grow_volume(&mut self, member: MemberId, size: &str, version: &str) -> Outcome {
         let bytes = quantity::units(&Quantity(size.to_owned())).expect("the spec is valid");
-        let refused = world::Refused {
-            about: bytes,
-            words: "the class does not expand volumes".into(),
+        let rejected = world::Rejected {
+            subject: bytes,
+            message: "the class does not expand volumes".into(),
             at: self.now,
         };
         let fresh = self.fresh("v");
         let mut volumes = self.objects.volumes.values_mut();
         let volume = volumes.find(|volume| volume.member == member);
-        let volume = volume.ok_or(Refused("no volume"))?;
+        let volume = volume.ok_or(Rejected("no volume"))?;
         guarded(&volume.version, version)?;
         assert!(bytes > volume.requested_bytes, "a volume only grows");
         assert!(volume.capacity_bytes.is_some(), "only a bound claim grows");
         if self.has_fixed_volumes {
-            self.objects.answers.refused_growth.insert(member, refused);
+            self.objects
+                .responses
+                .rejected_expansion
+                .insert(member, rejected);
             return Ok(());
         }
         (volume.version, volume.requested_bytes) = (fresh, bytes);
@@ -76,7 +79,7 @@ impl World {
         let has_volume = self.objects.volume_of(to).is_some();
         let mut volumes = self.objects.volumes.values_mut();
         let volume = volumes.find(|volume| volume.member == from);
-        let volume = volume.ok_or(Refused("no volume"))?;
+        let volume = volume.ok_or(Rejected("no volume"))?;
         guarded(&volume.version, version)?;
         assert!(!has_pod, "{from} still has a pod");
         assert!(!has_volume, "{to} has a volume");

@@ -19,20 +19,22 @@ use crds::job::{InPlaceStep, Job, Ordered};
 use crds::restore::RestorePhase;
 
 use crate::plan::draft::Draft;
-use crate::plan::restore::in_place::progress::{no_way_back, note, ours, write};
-use crate::world::{InPlace, cluster_name};
+use crate::plan::restore::in_place::progress::{
+    current, missing_target_error, set_phase, write_status,
+};
+use crate::world::{InPlaceRestore, cluster_name};
 
 /// Starts the oldest pending restore if no other operation is running.
 pub fn begin(draft: &mut Draft<'_>) {
-    let under_way = ours(draft).and_then(|(.., order)| order);
+    let under_way = current(draft).and_then(|(.., restore)| restore);
     let Some(next) = under_way.or(draft.observed.in_place.first()) else {
         return;
     };
     // A restore with an unresolved source reports its own wait.
     for other in &draft.observed.in_place {
-        if other.uid != next.uid && other.order.is_some() {
-            let words = format!("waiting for TaskStoreRestore {}", next.name);
-            note(draft, other, RestorePhase::Pending, words);
+        if other.uid != next.uid && other.request.is_some() {
+            let message = format!("waiting for TaskStoreRestore {}", next.name);
+            set_phase(draft, other, RestorePhase::Pending, message);
         }
     }
     if under_way.is_some() {
@@ -41,23 +43,23 @@ pub fn begin(draft: &mut Draft<'_>) {
     if next.status.phase == RestorePhase::Starting && is_behind(draft, next) {
         // This restore was performed, but the cluster has lost its status since.
         if draft.leader.is_some() {
-            note(draft, next, RestorePhase::Completed, String::new());
+            set_phase(draft, next, RestorePhase::Completed, String::new());
         }
         return;
     }
     if was_done(draft, next) {
-        return show(draft, next);
+        return report_earlier_result(draft, next);
     }
-    if let Some(words) = refusal(draft, next) {
-        return note(draft, next, RestorePhase::Failed, words);
+    if let Some(message) = validate(draft, next) {
+        return set_phase(draft, next, RestorePhase::Failed, message);
     }
-    let Some(order) = &next.order else {
+    let Some(restore) = &next.request else {
         return;
     };
-    if let Some(words) = obstacle(draft) {
-        return note(draft, next, RestorePhase::Pending, words);
+    if let Some(message) = blocker(draft) {
+        return set_phase(draft, next, RestorePhase::Pending, message);
     }
-    let restored = order.source.lineage.incarnation;
+    let restored = restore.source.lineage.incarnation;
     draft.begin(Job::RestoreInPlace(InPlaceStep::Fill(Ordered {
         new: draft.next_member(restored.max(draft.identity.incarnation)),
         restore_uid: next.uid.clone(),
@@ -65,24 +67,24 @@ pub fn begin(draft: &mut Draft<'_>) {
 }
 
 /// Whether the restore targets an earlier incarnation of the cluster.
-fn is_behind(draft: &Draft<'_>, order: &InPlace) -> bool {
-    order.identity.cluster_id == draft.identity.cluster_id
-        && order.identity.incarnation < draft.identity.incarnation
+fn is_behind(draft: &Draft<'_>, restore: &InPlaceRestore) -> bool {
+    restore.identity.cluster_id == draft.identity.cluster_id
+        && restore.identity.incarnation < draft.identity.incarnation
 }
 
 /// Whether an earlier object with this name and spec was already applied. A GitOps tool may delete and reapply it,
 /// which must not roll the store back a second time.
-fn was_done(draft: &Draft<'_>, order: &InPlace) -> bool {
+fn was_done(draft: &Draft<'_>, restore: &InPlaceRestore) -> bool {
     let restored = draft.plan.progress.restored.as_ref();
-    is_behind(draft, order)
+    is_behind(draft, restore)
         && restored.is_some_and(|restored| {
-            restored.restore.as_ref() == Some(&order.name) && order.spec.asks_for(restored)
+            restored.restore.as_ref() == Some(&restore.name) && restore.spec.asks_for(restored)
         })
 }
 
 /// Reports the result of the earlier object. Its completion time was not recorded.
-fn show(draft: &mut Draft<'_>, order: &InPlace) {
-    let (phase, words) = match draft.leader {
+fn report_earlier_result(draft: &mut Draft<'_>, restore: &InPlaceRestore) {
+    let (phase, message) = match draft.leader {
         Some(_) => (
             RestorePhase::Completed,
             "the cluster was already restored; to restore it again, create a new TaskStoreRestore with its current \
@@ -95,27 +97,27 @@ fn show(draft: &mut Draft<'_>, order: &InPlace) {
     };
     let status = TaskStoreRestoreStatus {
         phase,
-        message: Some(words.into()),
+        message: Some(message.into()),
         restored: draft.plan.progress.restored.clone(),
-        ..order.status.clone()
+        ..restore.status.clone()
     };
-    write(draft, order, status);
+    write_status(draft, restore, status);
 }
 
 /// Returns why the restore can never succeed.
-fn refusal(draft: &Draft<'_>, order: &InPlace) -> Option<String> {
+fn validate(draft: &Draft<'_>, restore: &InPlaceRestore) -> Option<String> {
     let name = cluster_name(draft.cluster);
-    if order.identity != draft.identity.lineage() {
+    if restore.identity != draft.identity.lineage() {
         return Some(format!(
             "cluster.inPlace.identity does not match the current identity of cluster {name}: copy clusterId and \
              incarnation from status.identity of the TaskStoreCluster"
         ));
     }
-    if let Some(words) = no_way_back(draft, order) {
-        return Some(words);
+    if let Some(message) = missing_target_error(draft, restore) {
+        return Some(message);
     }
-    let has_no_place = order.safety_backup && draft.cluster.spec.backup.is_none();
-    has_no_place.then(|| {
+    let lacks_destination = restore.safety_backup && draft.cluster.spec.backup.is_none();
+    lacks_destination.then(|| {
         format!(
             "cluster {name} has no destination for the safety backup: set its spec.backup, or set \
              cluster.inPlace.safetyBackup to false"
@@ -124,23 +126,24 @@ fn refusal(draft: &Draft<'_>, order: &InPlace) -> Option<String> {
 }
 
 /// Returns why a restore cannot begin yet.
-fn obstacle(draft: &Draft<'_>) -> Option<String> {
+fn blocker(draft: &Draft<'_>) -> Option<String> {
     if let Some(kind) = draft.job().map(Job::kind) {
         return Some(format!(
             "waiting for the cluster's {kind:?} operation to finish"
         ));
     }
-    let shipping = draft.orders().shipped();
-    let problem = shipping.map(|news| news.problem.as_str());
-    let problem = problem.filter(|words| !words.is_empty());
+    let shipping = draft.requests().shipped();
+    let problem = shipping.map(|shipping_status| shipping_status.problem.as_str());
+    let problem = problem.filter(|message| !message.is_empty());
     let backup = draft.plan.backup();
     // An operator that has just started has no shipping status yet.
-    let is_shipped = backup.shipper.is_none() || shipping.is_some_and(|news| !news.is_starting);
-    let is_behind = shipping.is_some_and(|news| !news.behind.is_zero());
+    let is_shipped = backup.shipper.is_none()
+        || shipping.is_some_and(|shipping_status| !shipping_status.is_starting);
+    let is_behind = shipping.is_some_and(|shipping_status| !shipping_status.behind.is_zero());
     let is_unshipped = backup.unshipped_since.is_some() || !is_shipped || is_behind;
     if draft.leader.is_some() && (is_unshipped || problem.is_some()) {
         // A restore now would silently lose the writes that are not in the bucket yet.
-        let says = problem.map_or(String::new(), |words| format!(" (last error: {words})"));
+        let says = problem.map_or(String::new(), |message| format!(" (last error: {message})"));
         return Some(format!(
             "waiting for log shipping to catch up{says}; set spec.backup.logShipping to false to restore from what \
              the bucket has now"
@@ -151,10 +154,10 @@ fn obstacle(draft: &Draft<'_>) -> Option<String> {
 }
 
 /// Marks pending restores as waiting for the end of hibernation.
-pub fn put_off(draft: &mut Draft<'_>) {
+pub fn postpone(draft: &mut Draft<'_>) {
     let resolved = draft.observed.in_place.iter();
-    for order in resolved.filter(|order| order.order.is_some()) {
-        let words = "waiting for the cluster to resume from hibernation (spec.hibernated)";
-        note(draft, order, RestorePhase::Pending, words.into());
+    for restore in resolved.filter(|restore| restore.request.is_some()) {
+        let message = "waiting for the cluster to resume from hibernation (spec.hibernated)";
+        set_phase(draft, restore, RestorePhase::Pending, message.into());
     }
 }

@@ -6,53 +6,58 @@ use crds::restore::RestorePhase;
 use crds::status::Restored;
 use crds::{MemberId, TaskStoreRestoreStatus, names};
 
-use crate::actions::{BackupAction, PodAction, PodEnd, VolumeAction};
+use crate::actions::{BackupAction, DeleteReason, PodAction, VolumeAction};
 use crate::plan::draft::Draft;
 use crate::plan::maintenance::healing;
-use crate::plan::restore::in_place::progress::{no_way_back, note, note_waits, ours, spare, tell};
-use crate::plan::roster::Seat;
+use crate::plan::restore::in_place::progress::{
+    current, missing_target_error, report_waits, set_phase, set_status, staged_volume,
+};
+use crate::plan::roster::MemberRole;
 use crate::plan::waiting::Waiting;
 use crate::world::backups::Backup;
-use crate::world::{Filled, InPlace, Life, Phase, Report, Start, Trouble, cluster_name, short};
+use crate::world::{
+    InPlaceRestore, Lifecycle, Phase, PodProblem, Report, RestoreProgress, StartMode, cluster_name,
+    short_id,
+};
 
 pub fn prepare(draft: &mut Draft<'_>) {
-    match ours(draft) {
-        Some((InPlaceStep::Fill(job), Some(order))) => fill(draft, order, job),
-        Some((InPlaceStep::Fill(job), None)) => take_back(draft, job.new),
-        Some((InPlaceStep::Start(job), order)) => end(draft, order, job.new),
+    match current(draft) {
+        Some((InPlaceStep::Fill(job), Some(restore))) => fill(draft, restore, job),
+        Some((InPlaceStep::Fill(job), None)) => roll_back(draft, job.new),
+        Some((InPlaceStep::Start(job), restore)) => end(draft, restore, job.new),
         // `cutover` handles these steps.
         Some((InPlaceStep::StopMembers(_) | InPlaceStep::Retire(_), _)) | None => {}
     }
 }
 
 /// Has a new member restore the bucket into its own volume.
-fn fill(draft: &mut Draft<'_>, order: &InPlace, job @ Ordered { new, .. }: Ordered) {
+fn fill(draft: &mut Draft<'_>, restore: &InPlaceRestore, job @ Ordered { new, .. }: Ordered) {
     let observed = draft.observed;
     if draft.leader.is_none() {
         // Members of an earlier attempt are only retired when there is a leader, and may occupy the only node that this
         // one fits on.
         let pods = observed.present_pods();
-        for pod in pods.filter(|pod| pod.start == Start::Restore && pod.member != new) {
-            draft.act(PodAction::Delete(pod.seen(), PodEnd::Cancelled));
+        for pod in pods.filter(|pod| pod.start == StartMode::Restore && pod.member != new) {
+            draft.act(PodAction::Delete(pod.seen(), DeleteReason::Cancelled));
         }
     }
-    if spare(draft, new).is_none() {
+    if staged_volume(draft, new).is_none() {
         match observed.volume_of(new).is_none() && draft.recorded_volume(new).is_none() {
             true => draft.act(VolumeAction::Create(new)),
             false => draft.wait(Waiting::VolumeLost(new)),
         }
-        return note_waits(draft, order, RestorePhase::Restoring);
+        return report_waits(draft, restore, RestorePhase::Restoring);
     }
-    healing::start(draft, new, Start::Restore, Seat::Joining);
+    healing::start(draft, new, StartMode::Restore, MemberRole::Joining);
     let report = observed.report_of(new);
-    let filled = report.and_then(|report| report.filled.clone());
+    let filled = report.and_then(|report| report.restore_progress.clone());
     let waits = observed.pod_of(new).filter(|pod| !pod.runs());
     match (report, filled) {
         (Some(report), _) if report.phase == Phase::Damaged => {
             let damaged = Waiting::Damaged(new, report.damage.clone());
-            note(draft, order, RestorePhase::Failed, damaged.words());
+            set_phase(draft, restore, RestorePhase::Failed, damaged.message());
         }
-        (_, Some(Filled::Outlived(highest))) if highest >= new.incarnation() => {
+        (_, Some(RestoreProgress::IncarnationTaken(highest))) if highest >= new.incarnation() => {
             // The next member gets a new PVC, because none is reassigned while the store is serving.
             let new = draft.next_member(highest);
             draft.step(Job::RestoreInPlace(InPlaceStep::Fill(Ordered {
@@ -60,82 +65,92 @@ fn fill(draft: &mut Draft<'_>, order: &InPlace, job @ Ordered { new, .. }: Order
                 ..job
             })));
         }
-        (_, Some(Filled::Refused(words))) => note(draft, order, RestorePhase::Failed, words),
-        (Some(report), _) if report.begins_alone(new) => ready(draft, order, job, report),
+        (_, Some(RestoreProgress::Rejected(message))) => {
+            set_phase(draft, restore, RestorePhase::Failed, message)
+        }
+        (Some(report), _) if report.is_sole_voter(new) => {
+            prepare_cutover(draft, restore, job, report)
+        }
         // The restore needs a timeout, because it blocks member replacement.
-        (_, Some(Filled::Failing(words))) if draft.is_overdue() => {
-            let words = format!("timed out reading from the bucket: {words}");
-            note(draft, order, RestorePhase::Failed, words);
+        (_, Some(RestoreProgress::Failing(message))) if draft.is_overdue() => {
+            let message = format!("timed out reading from the bucket: {message}");
+            set_phase(draft, restore, RestorePhase::Failed, message);
         }
         (None, _) if draft.is_overdue() && waits.is_some() => {
-            let trouble = waits.and_then(|pod| pod.trouble.as_ref());
-            let words = trouble.map_or("the kubelet reports no reason", Trouble::words);
-            let new = short(new);
-            let words = format!("timed out waiting for the pod of {new} to start: {words}");
-            note(draft, order, RestorePhase::Failed, words);
+            let problem = waits.and_then(|pod| pod.problem.as_ref());
+            let message = problem.map_or("the kubelet reports no reason", PodProblem::message);
+            let new = short_id(new);
+            let message = format!("timed out waiting for the pod of {new} to start: {message}");
+            set_phase(draft, restore, RestorePhase::Failed, message);
         }
         // The new member has reported before and is only briefly disconnected.
-        (None, _) if order.status.restored.is_some() => {
+        (None, _) if restore.status.restored.is_some() => {
             draft.wait(Waiting::Reports(vec![new]));
-            note_waits(draft, order, order.status.phase);
+            report_waits(draft, restore, restore.status.phase);
         }
         (_, filled) => {
-            if let Some(Filled::Reading { percent: 1.. }) = filled {
-                draft.put_off_deadline();
+            if let Some(RestoreProgress::Reading { percent: 1.. }) = filled {
+                draft.extend_deadline();
             }
             draft.wait(Waiting::Restore(new, filled));
-            note_waits(draft, order, RestorePhase::Restoring);
+            report_waits(draft, restore, RestorePhase::Restoring);
         }
     }
 }
 
 /// Once the restored data is ready, takes the safety backup and then starts the cutover.
-fn ready(draft: &mut Draft<'_>, order: &InPlace, job: Ordered, report: &Report) {
+fn prepare_cutover(draft: &mut Draft<'_>, restore: &InPlaceRestore, job: Ordered, report: &Report) {
     if draft.leader.is_some() {
-        draft.put_off_deadline();
+        draft.extend_deadline();
     }
     // The cluster may have started serving while the bucket was being read.
-    if let Some(words) = no_way_back(draft, order) {
-        return note(draft, order, RestorePhase::Failed, words);
+    if let Some(message) = missing_target_error(draft, restore) {
+        return set_phase(draft, restore, RestorePhase::Failed, message);
     }
-    let restored = match &report.filled {
-        Some(Filled::Done { restored, is_end }) => {
-            if let Some(words) = ends_before(draft, order, restored).filter(|_| *is_end) {
-                return note(draft, order, RestorePhase::Failed, words);
+    let restored = match &report.restore_progress {
+        Some(RestoreProgress::Done { restored, is_end }) => {
+            if let Some(message) =
+                target_beyond_bucket(draft, restore, restored).filter(|_| *is_end)
+            {
+                return set_phase(draft, restore, RestorePhase::Failed, message);
             }
-            let wanted = order.order.as_ref();
+            let request = restore.request.as_ref();
             Some(Restored {
-                upto: wanted.map_or_else(Default::default, |wanted| wanted.upto.recorded()),
-                restore: Some(order.name.clone()),
+                upto: request.map_or_else(Default::default, |request| request.upto.recorded()),
+                restore: Some(restore.name.clone()),
                 ..(**restored).clone()
             })
         }
         _ => None,
     };
-    let (phase, message) = match back_up(draft, order) {
-        Safety::Under(words) => (RestorePhase::BackingUp, Some(words)),
-        Safety::Failed(words) => (RestorePhase::Failed, Some(words)),
-        Safety::Given if is_told(order, restored.as_ref()) => {
+    let (phase, message) = match back_up(draft, restore) {
+        SafetyBackup::Waiting(message) => (RestorePhase::BackingUp, Some(message)),
+        SafetyBackup::Failed(message) => (RestorePhase::Failed, Some(message)),
+        SafetyBackup::Done if reports_stopping(restore, restored.as_ref()) => {
             draft.plan.progress.restored = restored;
             return draft.step(Job::RestoreInPlace(InPlaceStep::StopMembers(job)));
         }
-        Safety::Given => (RestorePhase::Stopping, None),
+        SafetyBackup::Done => (RestorePhase::Stopping, None),
     };
     let status = TaskStoreRestoreStatus {
         phase,
         message,
         restored,
-        ..order.status.clone()
+        ..restore.status.clone()
     };
-    tell(draft, order, status);
+    set_status(draft, restore, status);
 }
 
 /// Rejects a target time past the end of the bucket while the store is serving: the restore would silently lose more
 /// than the user asked for.
-fn ends_before(draft: &Draft<'_>, order: &InPlace, restored: &Restored) -> Option<String> {
-    let wanted = order.order.as_ref()?;
-    let is_own = wanted.source.lineage == order.identity;
-    (is_own && wanted.upto.time.is_some() && draft.leader.is_some()).then(|| {
+fn target_beyond_bucket(
+    draft: &Draft<'_>,
+    restore: &InPlaceRestore,
+    restored: &Restored,
+) -> Option<String> {
+    let request = restore.request.as_ref()?;
+    let is_own = request.source.lineage == restore.identity;
+    (is_own && request.upto.time.is_some() && draft.leader.is_some()).then(|| {
         let (ends, index) = (restored.restored_to.0, restored.log_id.index);
         format!(
             "the cluster is serving and the bucket ends at {ends}, so writes between then and spec.upto.time would be \
@@ -145,80 +160,83 @@ fn ends_before(draft: &Draft<'_>, order: &InPlace, restored: &Restored) -> Optio
 }
 
 /// Whether the TaskStoreRestore already reports the Stopping phase for this data.
-fn is_told(order: &InPlace, restored: Option<&Restored>) -> bool {
-    let status = &order.status;
+fn reports_stopping(restore: &InPlaceRestore, restored: Option<&Restored>) -> bool {
+    let status = &restore.status;
     status.phase == RestorePhase::Stopping && status.restored.as_ref() == restored
 }
 
 /// State of the backups that must complete before the cutover.
-enum Safety {
-    Under(String),
-    Given,
+enum SafetyBackup {
+    Waiting(String),
+    Done,
     Failed(String),
 }
 
-fn back_up(draft: &mut Draft<'_>, order: &InPlace) -> Safety {
+fn back_up(draft: &mut Draft<'_>, restore: &InPlaceRestore) -> SafetyBackup {
     let cluster = cluster_name(draft.cluster);
     // An on-demand backup created before the restore is meant to capture the old data.
     let is_wanted = |backup: &&Backup| {
         let scheduled_at = names::scheduled_at(cluster, draft.identity.incarnation, &backup.name);
-        backup.is_open() && backup.created <= order.created && scheduled_at.is_none()
+        backup.is_open() && backup.created <= restore.created && scheduled_at.is_none()
     };
     let mut objects = draft.observed.backups.objects.values();
     // A store that stays leaderless can never take that backup, so stop waiting once overdue.
     let may_be_made = draft.leader.is_some() || !draft.is_overdue();
     if let Some(backup) = objects.find(is_wanted).filter(|_| may_be_made) {
         let name = &backup.name;
-        return Safety::Under(format!(
+        return SafetyBackup::Waiting(format!(
             "waiting for backup {name}, which was requested before this restore; delete it to continue without it"
         ));
     }
-    if !order.safety_backup {
-        return Safety::Given;
+    if !restore.safety_backup {
+        return SafetyBackup::Done;
     }
-    let name = names::safety_backup(cluster, draft.identity.incarnation, &order.uid);
+    let name = names::safety_backup(cluster, draft.identity.incarnation, &restore.uid);
     let Some(backup) = draft.observed.backups.objects.get(&name) else {
         draft.act(BackupAction::Create { name: name.clone() });
-        return Safety::Under(format!("waiting for backup {name}"));
+        return SafetyBackup::Waiting(format!("waiting for backup {name}"));
     };
     let status = &backup.status;
-    let words = status.message.clone().unwrap_or_default();
+    let message = status.message.clone().unwrap_or_default();
     match status.phase {
-        BackupPhase::Completed if status.is_found() => Safety::Failed(format!(
-            "the cluster was not stopped, because safety backup {name} was deleted after it completed: {words}"
+        BackupPhase::Completed if status.is_found() => SafetyBackup::Failed(format!(
+            "the cluster was not stopped, because safety backup {name} was deleted after it completed: {message}"
         )),
-        BackupPhase::Completed => Safety::Given,
-        BackupPhase::Failed => Safety::Failed(format!(
-            "the cluster was not stopped, because safety backup {name} failed: {words}"
+        BackupPhase::Completed => SafetyBackup::Done,
+        BackupPhase::Failed => SafetyBackup::Failed(format!(
+            "the cluster was not stopped, because safety backup {name} failed: {message}"
         )),
-        _ if words.is_empty() => Safety::Under(format!("waiting for backup {name}")),
-        _ => Safety::Under(format!("waiting for backup {name}: {words}")),
+        _ if message.is_empty() => SafetyBackup::Waiting(format!("waiting for backup {name}")),
+        _ => SafetyBackup::Waiting(format!("waiting for backup {name}: {message}")),
     }
 }
 
 /// Rolls back a cancelled or failed restore. The store is unchanged.
-fn take_back(draft: &mut Draft<'_>, new: MemberId) {
+fn roll_back(draft: &mut Draft<'_>, new: MemberId) {
     let (pod, volume) = (draft.observed.pod_of(new), draft.observed.volume_of(new));
     // A PVC that stays terminating is held by a pod that is not in the cache yet.
-    let is_held = pod.is_none() && volume.is_some_and(|volume| volume.life == Life::Deleting);
-    let has_ended = !draft.end_pod(new, PodEnd::Cancelled);
-    if let Some(volume) = spare(draft, new) {
+    let is_held =
+        pod.is_none() && volume.is_some_and(|volume| volume.lifecycle == Lifecycle::Deleting);
+    let has_ended = !draft.delete_pod(new, DeleteReason::Cancelled);
+    if let Some(volume) = staged_volume(draft, new) {
         draft.act(VolumeAction::Delete(volume.seen()));
-    } else if has_ended && !is_held && draft.withdraw_certificate(new) {
+    } else if has_ended && !is_held && draft.delete_certificate(new) {
         draft.finish();
     }
 }
 
 /// Completes the restore once its first voter is serving.
-fn end(draft: &mut Draft<'_>, order: Option<&InPlace>, new: MemberId) {
+fn end(draft: &mut Draft<'_>, restore: Option<&InPlaceRestore>, new: MemberId) {
     let pod = draft.observed.pod_of(new);
     let serves = draft.leader.is_some() && pod.is_some_and(|pod| pod.ready);
-    match order {
+    match restore {
         None if serves => draft.finish(),
-        Some(order) if serves => note(draft, order, RestorePhase::Completed, String::new()),
-        Some(order) => {
-            let words = format!("waiting for {} to start serving", short(new));
-            note(draft, order, RestorePhase::Starting, words);
+        Some(restore) if serves => {
+            set_phase(draft, restore, RestorePhase::Completed, String::new())
+        }
+        Some(restore) => {
+            let message = format!("waiting for {} to start serving", short_id(new));
+            set_phase(draft, restore, RestorePhase::Starting, message);
         }
         None => {}
     }
