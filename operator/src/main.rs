@@ -84,9 +84,9 @@ async fn main() -> anyhow::Result<()> {
     start(run).await
 }
 
-fn duration(text: &str) -> Result<SignedDuration, &'static str> {
+fn duration(text: &str) -> anyhow::Result<SignedDuration> {
     let seconds = crds::duration::seconds(text).and_then(|seconds| i64::try_from(seconds).ok());
-    let seconds = seconds.ok_or("must be a duration such as 90s or 1h30m")?;
+    let seconds = seconds.context("must be a duration such as 90s or 1h30m")?;
     Ok(SignedDuration::from_secs(seconds))
 }
 
@@ -98,7 +98,7 @@ async fn start(run: Run) -> anyhow::Result<()> {
             .unwrap_or_else(|| CertLifetimes::default_renew_before(run.certificate_life)),
         overlap: run.authority_overlap,
     };
-    lifetimes.check().map_err(anyhow::Error::msg)?;
+    lifetimes.check()?;
     let installed = rustls::crypto::ring::default_provider().install_default();
     anyhow::ensure!(
         installed.is_ok(),

@@ -6,12 +6,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crds::validate::obstacles;
-use crds::{TaskStoreCluster, TaskStoreClusterSpec, Violation};
+use crds::TaskStoreCluster;
 use jiff::Timestamp;
 use kube::runtime::controller::Action as Requeue;
 
-use crate::admission::{accepted, dry_run};
+use crate::admission::{accepted, admit};
 use crate::apply::status::{is_cache_stale, write_status};
 use crate::apply::{Scope, apply};
 use crate::context::Context;
@@ -69,7 +68,7 @@ async fn reconcile_once(
     if ctx.reset_if_recreated(stored) {
         return Ok(Requeue::await_change());
     }
-    let (spec, rejected) = followed(ctx, stored).await?;
+    let (spec, rejected) = admit(ctx, stored).await?;
     let Some(spec) = spec else {
         write_status(ctx, stored, status::invalid(stored, &rejected, now)).await?;
         return Ok(Requeue::requeue(ADMISSION_RETRY));
@@ -160,33 +159,6 @@ async fn record_secret_poll(scope: &Scope<'_>, failure: Option<&Error>, now: Tim
     let read = read.following(observed.credentials.read.as_ref());
     scope.memory(|memory| memory.credentials.read = Some(read));
     Ok(())
-}
-
-/// Returns the spec to follow, and why that is not the cluster's own: the rules that it breaks, or the API server's
-/// refusal of its pod. An accepted generation is not checked again.
-async fn followed(
-    ctx: &Context,
-    cluster: &TaskStoreCluster,
-) -> Result<(Option<TaskStoreClusterSpec>, Vec<Violation>)> {
-    let (key, mut rejected) = (&key(cluster), obstacles(cluster));
-    let verified = ctx.memory(key, |memory| memory.verified_generation);
-    if rejected.is_empty() && !dry_run::is_due(cluster, verified) {
-        return Ok((Some(cluster.spec.clone()), rejected));
-    }
-    let kept = accepted::find(&ctx.client, cluster).await?;
-    if rejected.is_empty() {
-        let image = &ctx.default_image;
-        rejected.extend(dry_run::check(&ctx.client, cluster, kept.as_ref(), image).await?);
-    }
-    if !rejected.is_empty() {
-        // A pause counts whatever else the spec says.
-        let paused = cluster.spec.paused;
-        let kept = kept.map(|kept| TaskStoreClusterSpec { paused, ..kept });
-        return Ok((kept, rejected));
-    }
-    let generation = cluster.metadata.generation;
-    ctx.memory(key, |memory| memory.verified_generation = generation);
-    Ok((Some(cluster.spec.clone()), rejected))
 }
 
 /// Requeues the cluster for the next time-based action.

@@ -18,6 +18,12 @@ use crate::world::{
     uid,
 };
 
+/// Why the API server rejected a pod, with its message.
+enum Rejection {
+    Quota(String),
+    Invalid(String),
+}
+
 /// Each generation is checked once: it is skipped if this process has verified it or status shows it as accepted.
 /// Paused clusters are never checked.
 pub fn is_due(cluster: &TaskStoreCluster, verified_generation: Option<i64>) -> bool {
@@ -57,13 +63,13 @@ pub async fn check(
             let message = "sidecar containers need Kubernetes 1.29 or later";
             return violation("spec.template".into(), message.into());
         }
-        // A full quota is inconclusive, because the real pod replaces a running one.
-        Err(message) if !message.contains(quota::EXCEEDED) => {
+        Err(Rejection::Invalid(message)) => {
             let advice = resources::pod::advice(cluster, &message);
             let field = rejected_field::find(cluster, &message).unwrap_or(suspects);
             return violation(field, format!("{message}{advice}"));
         }
-        Ok(_) | Err(_) => {}
+        // A full quota is inconclusive, because the real pod replaces a running one.
+        Ok(_) | Err(Rejection::Quota(_)) => {}
     }
     let mut sizes = ["spec.resources", "spec.template"].into_iter();
     if let Some(field) = sizes.find(|field| changed.contains(*field))
@@ -86,10 +92,10 @@ async fn quota_rejection(
 ) -> Result<Option<String>> {
     // A limit on pod size may reject the combined pod. Then at least one member must fit.
     for count in [usize::try_from(cluster.spec.replicas).unwrap_or(1), 1] {
-        let Err(message) = dry_run(client, &quota::times(pod.clone(), count)).await? else {
+        let Err(rejection) = dry_run(client, &quota::times(pod.clone(), count)).await? else {
             break;
         };
-        if message.contains(quota::EXCEEDED) {
+        if let Rejection::Quota(message) = rejection {
             let pods = Namespace::of(client, cluster).listed::<Pod>(cluster_name(cluster));
             let mut pods = pods.await.map_err(kubernetes("list pods"))?;
             let counts =
@@ -103,14 +109,18 @@ async fn quota_rejection(
 }
 
 /// Returns the pod that the API server would create, or its rejection.
-async fn dry_run(client: &Client, pod: &Pod) -> Result<Result<Pod, String>> {
+async fn dry_run(client: &Client, pod: &Pod) -> Result<Result<Pod, Rejection>> {
     let how = PostParams {
         dry_run: true,
         ..PostParams::default()
     };
     match Namespace::of(client, pod).api().create(&how, pod).await {
         Err(kube::Error::Api(status)) if is_rejection(&status) => {
-            Ok(Err(reason(&status.message).to_owned()))
+            let message = reason(&status.message).to_owned();
+            Ok(Err(match message.contains(quota::EXCEEDED) {
+                true => Rejection::Quota(message),
+                false => Rejection::Invalid(message),
+            }))
         }
         made => made.map(Ok).map_err(kubernetes("dry-run pod")),
     }

@@ -3,3 +3,37 @@
 
 pub mod accepted;
 pub mod dry_run;
+
+use crds::validate::obstacles;
+use crds::{TaskStoreCluster, TaskStoreClusterSpec, Violation};
+
+use crate::context::Context;
+use crate::error::Result;
+use crate::world::key;
+
+/// Returns the spec to reconcile, and the violations of the cluster's own spec. If there are any, the returned spec is
+/// the last accepted one, or `None` if there never was one.
+pub async fn admit(
+    ctx: &Context,
+    cluster: &TaskStoreCluster,
+) -> Result<(Option<TaskStoreClusterSpec>, Vec<Violation>)> {
+    let (key, mut rejected) = (&key(cluster), obstacles(cluster));
+    let verified = ctx.memory(key, |memory| memory.verified_generation);
+    if rejected.is_empty() && !dry_run::is_due(cluster, verified) {
+        return Ok((Some(cluster.spec.clone()), rejected));
+    }
+    let kept = accepted::find(&ctx.client, cluster).await?;
+    if rejected.is_empty() {
+        let image = &ctx.default_image;
+        rejected.extend(dry_run::check(&ctx.client, cluster, kept.as_ref(), image).await?);
+    }
+    if !rejected.is_empty() {
+        // A pause applies even if the rest of the spec is rejected.
+        let paused = cluster.spec.paused;
+        let kept = kept.map(|kept| TaskStoreClusterSpec { paused, ..kept });
+        return Ok((kept, rejected));
+    }
+    let generation = cluster.metadata.generation;
+    ctx.memory(key, |memory| memory.verified_generation = generation);
+    Ok((Some(cluster.spec.clone()), rejected))
+}

@@ -25,6 +25,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use crate::error::{Error, kubernetes};
 use term::{Decision, ObservedLease, decide};
 
 /// Another operator may take the Lease when it has seen no renewal for this long.
@@ -91,11 +92,11 @@ impl Candidate {
         });
         let time_left = time_left.max(Duration::from_millis(1));
         let outcome = tokio::time::timeout(time_left, self.try_acquire(started)).await;
-        let outcome = outcome.map_err(|_| "timed out".to_owned());
-        let outcome = outcome.and_then(|done| done.map_err(|error| error.to_string()));
+        let context = "update Lease";
+        let outcome = outcome.map(|done| done.map_err(kubernetes(context)));
+        let outcome = outcome.unwrap_or(Err(Error::TimedOut { context }));
         let held = outcome.unwrap_or_else(|error| {
-            warn!(
-                error,
+            warn!(%error,
                 "failed to acquire or renew the leader election lease"
             );
             self.renewed_at

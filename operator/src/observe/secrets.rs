@@ -4,9 +4,9 @@ use crds::TaskStoreCluster;
 use k8s_openapi::api::core::v1::Secret;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
-use taskstore_api::tls::client_config;
+use taskstore_api::tls::{ConnectError, client_config};
 
-use crate::certificates;
+use crate::certificates::{self, CertificateError};
 use crate::clients::objects::Namespace;
 use crate::resources::secret::{CA_CERTIFICATE, CLIENT_CERTIFICATE, CLIENT_KEY};
 use crate::world::{Credentials, SecretState};
@@ -14,7 +14,22 @@ use crate::world::{Credentials, SecretState};
 /// Members reject shorter tokens.
 const TOKEN_CHARS_MIN: usize = 32;
 
-type Check = fn(&Secret) -> Result<(), String>;
+/// Why members cannot use a Secret.
+#[derive(Debug, thiserror::Error)]
+enum InvalidSecret {
+    #[error("missing key {0}")]
+    MissingKey(&'static str),
+    #[error("{CLIENT_CERTIFICATE}: {0}")]
+    Certificate(#[from] CertificateError),
+    #[error("{CLIENT_KEY} contains no private key")]
+    PrivateKey,
+    #[error("{CA_CERTIFICATE}: {0}")]
+    CaBundle(#[from] ConnectError),
+    #[error("token {0} is shorter than {TOKEN_CHARS_MIN} characters")]
+    ShortToken(String),
+}
+
+type Check = fn(&Secret) -> Result<(), InvalidSecret>;
 
 /// A valid Secret is re-read only if `is_due`.
 pub async fn validate(
@@ -40,7 +55,7 @@ pub async fn validate(
             let state = match found.as_ref().map(check) {
                 None => SecretState::Missing,
                 Some(Ok(())) => SecretState::Valid,
-                Some(Err(why)) => SecretState::Invalid(why),
+                Some(Err(error)) => SecretState::Invalid(error.to_string()),
             };
             *known = Some((name.clone(), state));
         }
@@ -48,37 +63,32 @@ pub async fn validate(
     Ok(())
 }
 
-pub fn client_certificate(found: &Secret) -> Result<(), String> {
+fn client_certificate(found: &Secret) -> Result<(), InvalidSecret> {
     let (certificate, key) = (entry(found, CLIENT_CERTIFICATE)?, entry(found, CLIENT_KEY)?);
-    let expires = certificates::expires(certificate);
-    expires.map_err(|error| format!("{CLIENT_CERTIFICATE}: {error}"))?;
-    let key = PrivateKeyDer::from_pem_slice(key);
-    key.map_err(|_| format!("{CLIENT_KEY} contains no private key"))?;
+    certificates::expires(certificate)?;
+    PrivateKeyDer::from_pem_slice(key).map_err(|_| InvalidSecret::PrivateKey)?;
     Ok(())
 }
 
-pub fn clients_ca(found: &Secret) -> Result<(), String> {
+fn clients_ca(found: &Secret) -> Result<(), InvalidSecret> {
     // The client's parser is as strict as a member's.
     let bundle = String::from_utf8_lossy(entry(found, CA_CERTIFICATE)?);
-    let read = client_config(&bundle, None, rustls::ALL_VERSIONS);
-    read.map_err(|error| format!("{CA_CERTIFICATE}: {error}"))?;
+    client_config(&bundle, None, rustls::ALL_VERSIONS)?;
     Ok(())
 }
 
-pub fn tokens(found: &Secret) -> Result<(), String> {
+fn tokens(found: &Secret) -> Result<(), InvalidSecret> {
     for (name, token) in found.data.iter().flatten() {
         if String::from_utf8_lossy(&token.0).trim().chars().count() < TOKEN_CHARS_MIN {
-            let message = format!("token {name} is shorter than {TOKEN_CHARS_MIN} characters");
-            return Err(message);
+            return Err(InvalidSecret::ShortToken(name.clone()));
         }
     }
     Ok(())
 }
 
-fn entry<'a>(found: &'a Secret, key: &str) -> Result<&'a [u8], String> {
+fn entry<'a>(found: &'a Secret, key: &'static str) -> Result<&'a [u8], InvalidSecret> {
     let value = found.data.as_ref().and_then(|data| data.get(key));
-    let value = value.map(|value| value.0.as_slice());
-    value.ok_or_else(|| format!("missing key {key}"))
+    Ok(&value.ok_or(InvalidSecret::MissingKey(key))?.0)
 }
 
 #[cfg(test)]
@@ -122,7 +132,7 @@ mod tests {
                 data: Some(data.collect()),
                 ..Default::default()
             };
-            match (check(&secret), expected) {
+            match (check(&secret).map_err(|error| error.to_string()), expected) {
                 (Ok(()), Ok(())) => {}
                 (Err(reported), Err(message)) => {
                     assert!(reported.starts_with(message), "{reported}")

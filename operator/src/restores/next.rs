@@ -18,7 +18,7 @@ use crds::status::Restored;
 use crds::validate::restore::violations;
 use crds::{
     ConditionType, Reason, TaskStoreBackup, TaskStoreCluster, TaskStoreRestore,
-    TaskStoreRestoreStatus,
+    TaskStoreRestoreStatus, Violation,
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -49,36 +49,50 @@ pub fn next(restore: &TaskStoreRestore, found: &Found, now: Timestamp) -> Next {
         polls: false,
     };
     if !next.status.phase.is_final()
-        && let Err(message) = advance(restore, found, now, &mut next)
+        && let Err(error) = advance(restore, found, now, &mut next)
     {
-        fail(&mut next.status, now, message);
+        fail(&mut next.status, now, error.to_string());
     }
     next
 }
 
-/// The error says why the restore has failed for good.
-type Outcome = Result<(), String>;
+/// A permanent failure of a restore.
+#[derive(Debug, thiserror::Error)]
+enum RestoreError {
+    #[error("{}", .0.message)]
+    InvalidSpec(Violation),
+    #[error("TaskStoreCluster {0} already exists")]
+    ClusterExists(String),
+    #[error("TaskStoreCluster {0} not found, so it cannot be restored in place")]
+    ClusterNotFound(String),
+    #[error("TaskStoreCluster {0} was deleted before the restore completed")]
+    ClusterDeleted(String),
+    #[error("TaskStoreBackup {0} failed")]
+    BackupFailed(String),
+    /// The message of the cluster's Progressing condition.
+    #[error("{0}")]
+    Rejected(String),
+}
+
+type Outcome = Result<(), RestoreError>;
 
 fn advance(restore: &TaskStoreRestore, found: &Found, now: Timestamp, next: &mut Next) -> Outcome {
     if let Some(broken) = violations(&restore.spec).into_iter().next() {
-        return Err(broken.message.into_owned());
+        return Err(RestoreError::InvalidSpec(broken));
     }
     if restore.spec.cluster.in_place.is_some() {
         return in_place(restore, found, next);
     }
-    let own = found.cluster.as_ref();
+    let (name, own) = (&restore.spec.cluster.name, found.cluster.as_ref());
     let own = own.filter(|it| is_made_by(restore, it) || was_asked_for(restore, it));
     match (&next.status.source, &next.status.cluster_uid, own) {
         (_, None, None) if found.cluster.is_some() => {
-            let name = &restore.spec.cluster.name;
-            return Err(format!("TaskStoreCluster {name} already exists"));
+            return Err(RestoreError::ClusterExists(name.clone()));
         }
         (_, Some(uid), Some(cluster)) if cluster.uid().as_ref() == Some(uid) => {
             follow(cluster, now, &mut next.status)?;
         }
-        (_, Some(_), _) => {
-            return Err("the cluster was deleted before the restore completed".into());
-        }
+        (_, Some(_), _) => return Err(RestoreError::ClusterDeleted(name.clone())),
         // An earlier TaskStoreRestore with this name did the work. Its completion time was not recorded.
         (_, None, Some(it)) if !is_made_by(restore, it) && restored(it).is_some() => {
             next.status.cluster_uid = it.uid();
@@ -102,8 +116,8 @@ fn in_place(restore: &TaskStoreRestore, found: &Found, next: &mut Next) -> Outco
     let is_original = |cluster: &&TaskStoreCluster| known.is_none() || cluster.uid() == known;
     let Some(cluster) = found.cluster.as_ref().filter(is_original) else {
         return Err(match known {
-            None => format!("TaskStoreCluster {name} not found, so it cannot be restored in place"),
-            Some(_) => format!("TaskStoreCluster {name} was deleted before the restore completed"),
+            None => RestoreError::ClusterNotFound(name.clone()),
+            Some(_) => RestoreError::ClusterDeleted(name.clone()),
         });
     };
     next.status.cluster_uid = cluster.uid();
@@ -164,7 +178,7 @@ fn resolve(restore: &TaskStoreRestore, found: &Found, next: &mut Next) -> Outcom
             });
             next.status.message = None;
         }
-        (BackupPhase::Failed, ..) => return Err(format!("TaskStoreBackup {name} failed")),
+        (BackupPhase::Failed, ..) => return Err(RestoreError::BackupFailed(name)),
         _ => {
             let what = found.backup.as_ref().map_or("be created", |_| "complete");
             let message = format!("waiting for TaskStoreBackup {name} to {what}");
@@ -189,7 +203,7 @@ fn follow(
     let message = progress.map_or("", |condition| &condition.message);
     let is = |reason: Reason| progress.is_some_and(|condition| condition.reason == reason.as_str());
     if status.restored.is_none() && is(Reason::RestoreRefused) {
-        return Err(message.to_owned());
+        return Err(RestoreError::Rejected(message.to_owned()));
     }
     status.message = Some(shortened(message.to_owned())).filter(|message| !message.is_empty());
     let is_ready = is_true(&theirs.conditions, ConditionType::Ready);

@@ -31,21 +31,32 @@ impl Default for CertLifetimes {
     }
 }
 
+/// A lifetime that is out of range. The message names its flag.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum LifetimeError {
+    #[error("certificate-life must be between 5m and 17520h")]
+    Leaf,
+    #[error(
+        "certificate-renew-before must be at least 2m (the time to update a mounted Secret) and less than \
+         certificate-life"
+    )]
+    RenewBefore,
+    #[error(
+        "authority-overlap must be between 2m (the time to update a mounted ConfigMap) and 720h"
+    )]
+    Overlap,
+}
+
 impl CertLifetimes {
-    pub fn check(&self) -> Result<(), &'static str> {
+    pub fn check(&self) -> Result<(), LifetimeError> {
         if !(SignedDuration::from_mins(5)..=CA_LIFETIME / 5).contains(&self.leaf) {
-            return Err("certificate-life must be between 5m and 17520h");
+            return Err(LifetimeError::Leaf);
         }
         if !(MOUNT_UPDATE_TIME..self.leaf).contains(&self.renew_before) {
-            return Err(
-                "certificate-renew-before must be at least 2m (the time to update a mounted Secret) and less than \
-                 certificate-life",
-            );
+            return Err(LifetimeError::RenewBefore);
         }
         if !(MOUNT_UPDATE_TIME..=SignedDuration::from_hours(24 * 30)).contains(&self.overlap) {
-            return Err(
-                "authority-overlap must be between 2m (the time to update a mounted ConfigMap) and 720h",
-            );
+            return Err(LifetimeError::Overlap);
         }
         Ok(())
     }
@@ -73,7 +84,9 @@ mod tests {
                 renew_before: minutes(renew_before),
                 overlap: minutes(overlap),
             };
-            let message = lifetimes.check().err().unwrap_or("good");
+            let message = lifetimes
+                .check()
+                .map_or_else(|error| error.to_string(), |()| "good".into());
             message.split(' ').next().unwrap().to_owned()
         };
         assert_eq!(CertLifetimes::default().check(), Ok(()));

@@ -27,7 +27,7 @@ use crds::{MemberId, TaskStoreCluster, TaskStoreClusterStatus, Violation};
 pub use access::{AppliedRules, Issuer, IssuerState, audiences, unknown_keys};
 pub use backups::{Backups, RestoreTestPod};
 pub use budget::Budget;
-pub use cert_lifetimes::{CA_LIFETIME, CertLifetimes};
+pub use cert_lifetimes::{CA_LIFETIME, CertLifetimes, LifetimeError};
 pub use cluster::{Key, cluster_name, identity, is_managed, job, key, namespace, recorded, uid};
 pub use credentials::{Authority, Credentials, SecretState};
 pub use format::{digest, format_time, list, short_id};

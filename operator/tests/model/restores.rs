@@ -189,7 +189,7 @@ fn a_restore_tracks_its_cluster_to_completion() {
     let gone = ask(&restore, None, None);
     assert_eq!(
         words(&gone),
-        "Failed the cluster was deleted before the restore completed"
+        "Failed TaskStoreCluster demo was deleted before the restore completed"
     );
     let mut again = cluster.clone();
     again.metadata.uid = Some("another".into());
