@@ -22,17 +22,15 @@ use x509_parser::pem::Pem;
 use crate::certificates::{self, CertPair, CertificateError};
 use crate::world::{Authority, Owner};
 
-/// The CAs, as the cluster's CA Secret stores them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Authorities {
-    /// The CA that signs new certificates.
     pub signer: CertPair,
     pub other: Option<SecondCa>,
     /// Value of `spec.tls.rotate` when the newest CA was generated.
     pub made_for: Option<String>,
 }
 
-/// The second CA during a rotation. It is trusted but does not sign.
+/// Trusted during a rotation, but does not sign.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SecondCa {
     Next(CertPair),
@@ -103,7 +101,6 @@ impl Authorities {
         matches!(self.other, Some(SecondCa::Lost(_)))
     }
 
-    /// Returns the SHA-256 of each certificate in the bundle, in the form that members report.
     pub fn bundle_sha256(&self) -> Vec<String> {
         fingerprints(&self.bundle_pem())
     }

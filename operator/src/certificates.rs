@@ -22,7 +22,6 @@ const CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(10);
 /// The names that an app uses to reach its sidecar.
 const LOCAL_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
-/// A certificate and its key, in PEM.
 #[derive(Clone, PartialEq, Eq)]
 pub struct CertPair {
     pub certificate_pem: String,
@@ -99,7 +98,6 @@ fn comparable(name: &str) -> String {
     address.map_or_else(|_| name.to_lowercase(), |address| address.to_string())
 }
 
-/// Returns the host names and IP addresses that a certificate is valid for.
 pub fn names_of(certificate_pem: &[u8]) -> BTreeSet<String> {
     let names = || {
         let (_, pem) = x509_parser::pem::parse_x509_pem(certificate_pem).ok()?;
@@ -119,7 +117,6 @@ pub fn names_of(certificate_pem: &[u8]) -> BTreeSet<String> {
     names().unwrap_or_default()
 }
 
-/// Returns when a certificate expires.
 pub fn expires(certificate_pem: &[u8]) -> Result<Timestamp> {
     let read = || -> Result<_, Box<dyn std::error::Error>> {
         let (_, pem) = x509_parser::pem::parse_x509_pem(certificate_pem)?;
@@ -134,11 +131,11 @@ pub fn leaf(
     authority: &CertPair,
     names: Vec<String>,
     now: Timestamp,
-    lifetime: SignedDuration,
+    ttl: SignedDuration,
 ) -> Result<CertPair> {
     let key = KeyPair::from_pem(&authority.key_pem)?;
     let issuer = Issuer::from_ca_cert_pem(&authority.certificate_pem, key)?;
-    let mut params = params(names, now, lifetime)?;
+    let mut params = params(names, now, ttl)?;
     params.use_authority_key_identifier_extension = true;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![
@@ -148,18 +145,14 @@ pub fn leaf(
     CertPair::signed(|key| params.signed_by(key, &issuer))
 }
 
-fn params(
-    names: Vec<String>,
-    now: Timestamp,
-    lifetime: SignedDuration,
-) -> Result<CertificateParams> {
+fn params(names: Vec<String>, now: Timestamp, ttl: SignedDuration) -> Result<CertificateParams> {
     let mut params = CertificateParams::new(names)?;
     let at = |moment: Timestamp| {
         let seconds = u64::try_from(moment.as_second()).unwrap_or(0);
         rcgen::date_time_ymd(1970, 1, 1) + std::time::Duration::from_secs(seconds)
     };
     params.not_before = at(now.checked_sub(CLOCK_SKEW).unwrap_or(now));
-    params.not_after = at(now.checked_add(lifetime).unwrap_or(now));
+    params.not_after = at(now.checked_add(ttl).unwrap_or(now));
     params.distinguished_name = rcgen::DistinguishedName::new();
     Ok(params)
 }

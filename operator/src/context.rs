@@ -24,7 +24,6 @@ pub struct Context {
     pub metrics: Metrics,
     pub events: Events,
     pub role: watch::Receiver<Role>,
-    /// Image for clusters that do not set `spec.image`.
     pub default_image: String,
     pub lifetimes: CertLifetimes,
     pub issuer: IssuerClient,

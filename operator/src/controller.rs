@@ -123,7 +123,6 @@ async fn wait_for_sync(sets: &[WatchSet]) {
     }
 }
 
-/// One set of watches with its caches, and the queue that it feeds.
 #[derive(Clone)]
 struct WatchSet {
     scope: Option<String>,
@@ -134,7 +133,6 @@ struct WatchSet {
     queue_tx: mpsc::Sender<Key>,
 }
 
-/// Starts the watches of one namespace, or of all.
 struct Watches<'a> {
     client: &'a Client,
     scope: Option<String>,
@@ -183,7 +181,6 @@ impl Watches<'_> {
         watcher(within(self.client, self.scope.as_deref()), config).default_backoff()
     }
 
-    /// Watches the objects of one kind that are labelled for a cluster.
     fn ours<K: ClusterObject + Namespaced>(&mut self, is_needed: bool) -> Cache<Packed<K>> {
         let events = self.events::<K>(watch_config().labels(label::CLUSTER));
         self.cache(events, Packed::from, is_needed)
@@ -223,7 +220,6 @@ impl Watches<'_> {
     }
 }
 
-/// The stream of a watch.
 trait Events<K>: Stream<Item = watcher::Result<watcher::Event<K>>> + Send + 'static {}
 impl<K, S: Stream<Item = watcher::Result<watcher::Event<K>>> + Send + 'static> Events<K> for S {}
 

@@ -4,7 +4,7 @@ use crds::{MemberId, Reason};
 use kube::core::Status;
 
 use crate::certificates::CertificateError;
-use crate::world::short_id;
+use crate::world::short;
 
 /// Cause that the API server gives for a rejected create in a terminating namespace.
 const NAMESPACE_TERMINATING: &str = "NamespaceTerminating";
@@ -27,14 +27,14 @@ pub enum Error {
     /// Garbage collection has not deleted a previous cluster's object yet.
     #[error("{kind} {name} still belongs to a previous cluster with this name")]
     Earlier { kind: String, name: String },
-    #[error("{context} on {}: {} ({:?})", short_id(*member), source.message(), source.code())]
+    #[error("{context} on {}: {} ({:?})", short(*member), source.message(), source.code())]
     Member {
         member: MemberId,
         context: &'static str,
         #[source]
         source: Box<tonic::Status>,
     },
-    #[error("{context} on {}: not connected", short_id(*member))]
+    #[error("{context} on {}: not connected", short(*member))]
     NotConnected {
         member: MemberId,
         context: &'static str,

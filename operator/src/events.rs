@@ -7,7 +7,7 @@ use kube::runtime::events::{Event, EventType, Recorder, Reporter};
 use tracing::debug;
 
 use crate::actions::Action;
-use crate::world::{format_time, recorded};
+use crate::world::{recorded, rfc3339};
 
 /// The API server rejects Events with longer fields.
 const ACTION_BYTES_MAX: usize = 128;
@@ -85,7 +85,7 @@ fn status_events(before: Option<&BackupStatus>, status: &TaskStoreClusterStatus)
     });
     let is_new = |gap: &&_| before.is_none_or(|before| !before.gaps.contains(gap));
     let gaps = backup.gaps.iter().filter(is_new).map(|gap| {
-        let (from, to) = (format_time(gap.from.0), format_time(gap.to.0));
+        let (from, to) = (rfc3339(gap.from.0), rfc3339(gap.to.0));
         let message = format!("point-in-time restore is unavailable between {from} and {to}");
         warning("BreakLog", message)
     });

@@ -7,7 +7,6 @@ use serde_json::Value;
 use crate::resources::pod::{Identity, build};
 use crate::world::StartMode;
 
-/// Returns the cluster `demo` in the namespace `shop`.
 pub fn cluster(spec: Value) -> TaskStoreCluster {
     let spec = serde_json::from_value(spec).expect("a spec");
     let mut cluster = TaskStoreCluster::new("demo", spec);

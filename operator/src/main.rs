@@ -118,8 +118,7 @@ async fn start(run: Run) -> anyhow::Result<()> {
         .await
         .with_context(|| format!("listen on metrics address {}", run.metrics_address))?;
 
-    // A restarted container keeps its pod's name, so a random suffix tells the two processes apart in the
-    // Lease.
+    // A restarted container keeps its pod's name, so a random suffix tells the two processes apart in the Lease.
     let identity = format!("{}-{:08x}", run.pod_name, fastrand::u32(..));
     let (role, role_seen) = watch::channel(Role::Standby);
     let settings = Settings {

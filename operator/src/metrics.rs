@@ -17,7 +17,6 @@ use prometheus_client::registry::{Metric, Registry, Unit};
 use self::clusters::Clusters;
 use crate::clients::backups::BackupClient;
 
-/// Names and values of labels.
 type Labels<const N: usize> = [(&'static str, &'static str); N];
 
 pub struct Metrics {
@@ -75,7 +74,6 @@ impl Metrics {
         self.actions.get_or_create(&labels).inc();
     }
 
-    /// Returns the metrics in the text format of a scrape.
     pub fn text(&self) -> String {
         let mut text = String::new();
         let registry = self.registry.read().unwrap_or_else(PoisonError::into_inner);

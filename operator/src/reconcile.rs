@@ -36,7 +36,7 @@ pub async fn reconcile(
         return Ok(Requeue::await_change());
     }
     let started = Instant::now();
-    let outcome = tokio::time::timeout(RECONCILE_TIMEOUT, reconcile_once(&cluster, &ctx, &caches))
+    let outcome = tokio::time::timeout(RECONCILE_TIMEOUT, run(&cluster, &ctx, &caches))
         .await
         .unwrap_or(Err(Error::TimedOut {
             context: "reconcile",
@@ -56,11 +56,7 @@ pub async fn reconcile(
     }
 }
 
-async fn reconcile_once(
-    stored: &TaskStoreCluster,
-    ctx: &Context,
-    caches: &Caches,
-) -> Result<Requeue> {
+async fn run(stored: &TaskStoreCluster, ctx: &Context, caches: &Caches) -> Result<Requeue> {
     let now = Timestamp::now();
     if is_cache_stale(ctx, stored) {
         return Ok(Requeue::requeue(STALE_RETRY));
@@ -78,7 +74,7 @@ async fn reconcile_once(
         ..stored.clone()
     };
     let was_opening = ctx.members.is_opening(&key(cluster));
-    let mut observed = observe_cluster(ctx, caches, cluster).await?;
+    let mut observed = snapshot(ctx, caches, cluster).await?;
     observed.spec_violations = rejected;
     let scope = &Scope::new(ctx, cluster, &observed);
     if must_wait(scope, was_opening).await {
@@ -98,11 +94,7 @@ async fn reconcile_once(
 }
 
 /// Combines the caches with this process's in-memory state.
-async fn observe_cluster(
-    ctx: &Context,
-    caches: &Caches,
-    cluster: &TaskStoreCluster,
-) -> Result<Observed> {
+async fn snapshot(ctx: &Context, caches: &Caches, cluster: &TaskStoreCluster) -> Result<Observed> {
     let key = &key(cluster);
     let known = Observed {
         credentials: ctx.memory(key, |memory| memory.credentials.clone()),

@@ -2,7 +2,7 @@
 //! the operator right after that effect. Each run has its own namespace and process.
 
 use operator::actions::{
-    Action, CertificateAction, ObjectAction, PodAction, SupportObject, VolumeAction,
+    Action, CertificateAction, ObjectAction, PodAction, Singleton, VolumeAction,
 };
 use operator::world::VersionedRef;
 use std::collections::{BTreeMap, BTreeSet};
@@ -370,13 +370,13 @@ fn writes(action: &Action) -> Vec<String> {
         Action::Certificate(CertificateAction::Delete(member)) => {
             format!("delete secrets/{}", secret(member))
         }
-        Action::Object(ObjectAction::Create(SupportObject::ServiceAccount)) => {
+        Action::Object(ObjectAction::Create(Singleton::ServiceAccount)) => {
             format!("create serviceaccounts/{}", names::service_account(CLUSTER))
         }
-        Action::Object(ObjectAction::Create(SupportObject::PeerService)) => {
+        Action::Object(ObjectAction::Create(Singleton::PeerService)) => {
             format!("create services/{}", names::peer_service(CLUSTER))
         }
-        Action::Object(ObjectAction::Create(SupportObject::ClientService)) => {
+        Action::Object(ObjectAction::Create(Singleton::ClientService)) => {
             format!("create services/{}", names::client_service(CLUSTER))
         }
         Action::Object(ObjectAction::CreateBudget { .. }) => {

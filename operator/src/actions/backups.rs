@@ -10,15 +10,15 @@ use jiff::Timestamp;
 
 use super::info::ActionInfo;
 use crate::described_enum::described_enum;
-use crate::world::backups::Assignment;
-use crate::world::short_id;
+use crate::world::backups::Call;
+use crate::world::short;
 
 described_enum! {
     #[derive(Clone, Debug, PartialEq)]
     BackupAction, info -> ActionInfo {
         /// Checks that a member can write to the destination.
-        CheckDestination(assignment: Assignment) => ActionInfo::new("CheckDestination",
-            format!("check backup destination from {}", short_id(assignment.member)), "the check leaves no objects behind")
+        CheckDestination(call: Call) => ActionInfo::new("CheckDestination",
+            format!("check backup destination from {}", short(call.member)), "the check leaves no objects behind")
             .no_event().tracked_in_memory();
 
         /// Creates a TaskStoreBackup for a scheduled or safety backup.
@@ -27,19 +27,19 @@ described_enum! {
 
         /// Has a member write the backup, unless the bucket already contains it.
         Write {
-            assignment: Assignment,
+            call: Call,
             name: String,
             /// Name and checksum of the previous backup.
             previous: Option<(String, String)>
-        } => ActionInfo::new("OrderBackup", format!("start backup {name} on {}", short_id(assignment.member)),
+        } => ActionInfo::new("OrderBackup", format!("start backup {name} on {}", short(call.member)),
             "backups are atomic and idempotent by name").no_event().tracked_in_memory();
 
-        UpdateStatus { name: String, version: String, status: Box<TaskStoreBackupStatus> } => backup_status_update(name, status);
+        UpdateStatus { name: String, version: String, status: Box<TaskStoreBackupStatus> } => describe_backup(name, status);
 
         /// Applies the retention policy, sparing `in_use`.
-        Prune(assignment: Assignment, in_use: BTreeSet<String>) => {
+        Prune(call: Call, in_use: BTreeSet<String>) => {
             let but = if in_use.is_empty() { String::new() } else { format!(" except {in_use:?}") };
-            ActionInfo::new("PruneBackups", format!("prune backups from {}{but}", short_id(assignment.member)),
+            ActionInfo::new("PruneBackups", format!("prune backups from {}{but}", short(call.member)),
                 "the spec was rechecked; the newest backup and those in use by a restore are kept").no_event().tracked_in_memory()
         };
 
@@ -50,7 +50,7 @@ described_enum! {
                 _ => "NoteRestore",
             };
             let message = format!("mark restore {name} {:?}", status.phase);
-            status_update(kind, message, &status.message, status.phase.is_final(), status.phase == RestorePhase::Failed)
+            describe(kind, message, &status.message, status.phase.is_final(), status.phase == RestorePhase::Failed)
         };
 
         /// Deletes the object of a backup that is no longer in the bucket.
@@ -69,21 +69,21 @@ described_enum! {
 
         /// Starts log shipping on one member and stops it on all others.
         Ship {
-            assignment: Assignment,
+            call: Call,
             /// The previous shipper, if this operator knows it.
             instead_of: Option<MemberId>
         } => {
-            let before = instead_of.map_or(String::new(), |before| format!(" instead of {}", short_id(before)));
-            ActionInfo::new("ShipLog", format!("ship log from {}{before}", short_id(assignment.member)),
+            let before = instead_of.map_or(String::new(), |before| format!(" instead of {}", short(before)));
+            ActionInfo::new("ShipLog", format!("ship log from {}{before}", short(call.member)),
                 "log shipping is idempotent, even from two members at once").tracked_in_memory()
         };
 
-        StopShipping(assignment: Assignment) => ActionInfo::new("StopShipping",
-            format!("stop shipping log from {}", short_id(assignment.member)), "the spec was rechecked").tracked_in_memory();
+        StopShipping(call: Call) => ActionInfo::new("StopShipping",
+            format!("stop shipping log from {}", short(call.member)), "the spec was rechecked").tracked_in_memory();
     }
 }
 
-fn backup_status_update(name: &str, status: &TaskStoreBackupStatus) -> ActionInfo {
+fn describe_backup(name: &str, status: &TaskStoreBackupStatus) -> ActionInfo {
     let kind = match status.phase {
         BackupPhase::Completed if status.verified_at.is_some() => "VerifyBackup",
         BackupPhase::Completed => "CompleteBackup",
@@ -98,7 +98,7 @@ fn backup_status_update(name: &str, status: &TaskStoreBackupStatus) -> ActionInf
         message += ", verified by a restore test";
     }
     let warns = status.phase == BackupPhase::Failed;
-    status_update(
+    describe(
         kind,
         message,
         &status.message,
@@ -108,7 +108,7 @@ fn backup_status_update(name: &str, status: &TaskStoreBackupStatus) -> ActionInf
 }
 
 /// Describes a status update. Only a final phase produces an Event.
-fn status_update(
+fn describe(
     kind: &'static str,
     message: String,
     why: &Option<String>,

@@ -5,7 +5,7 @@ use crds::status::RotationStep;
 
 use super::info::ActionInfo;
 use crate::described_enum::described_enum;
-use crate::world::short_id;
+use crate::world::short;
 
 const IDEMPOTENT: &str =
     "an existing Secret is reused, and updates are conditional on the resourceVersion";
@@ -35,10 +35,10 @@ described_enum! {
         EnsureClient => ActionInfo::new("EnsureClientCertificate", "ensure client certificate", IDEMPOTENT).no_event();
 
         Ensure(member: MemberId) => ActionInfo::new("EnsureCertificate",
-            format!("ensure certificate of {}", short_id(*member)), IDEMPOTENT).no_event();
+            format!("ensure certificate of {}", short(*member)), IDEMPOTENT).no_event();
 
         Delete(member: MemberId) => ActionInfo::new("DeleteCertificate",
-            format!("delete certificate of {}", short_id(*member)),
+            format!("delete certificate of {}", short(*member)),
             "the member's volume is retired, so it will not start again");
     }
 }

@@ -7,7 +7,7 @@ use crds::status::Survivor;
 
 use super::info::{ActionInfo, Recheck};
 use crate::described_enum::described_enum;
-use crate::world::{Guard, list, short_id};
+use crate::world::{Guard, list, short};
 
 const LEARNERS_ONLY: &str =
     "learners do not vote, and the change is rejected if the membership has changed";
@@ -21,15 +21,15 @@ described_enum! {
             ActionInfo::new("ConfirmLoss", format!("confirm that the only survivors are {}", list(ids)), "the check is read-only")
         };
 
-        Format { member: MemberId, volume_uid: String } => ActionInfo::new("Format", format!("format {}", short_id(*member)),
+        Format { member: MemberId, volume_uid: String } => ActionInfo::new("Format", format!("format {}", short(*member)),
             "the member only formats an empty directory, and only if its identity matches").no_event();
 
         Initialize { on: MemberId, voters: Vec<MemberId> } => ActionInfo::new("Initialize",
-            format!("initialize on {} with {}", short_id(*on), list(voters)),
+            format!("initialize on {} with {}", short(*on), list(voters)),
             "every attempt uses the same recorded voters, and only empty formatted disks accept it");
 
         Reserve { leader: MemberId, count: u32 } => ActionInfo::new("ReserveMembers",
-            format!("reserve {count} members at {}", short_id(*leader)), "the reservation is idempotent per operation");
+            format!("reserve {count} members at {}", short(*leader)), "the reservation is idempotent per operation");
 
         AddLearners(guard: Guard, members: Vec<MemberId>) => ActionInfo::new("AddLearners",
             format!("add learners {} at {}", list(members), at(guard)), LEARNERS_ONLY);
@@ -44,17 +44,17 @@ described_enum! {
             .recheck_first([Recheck::Voters(voters.clone())]);
 
         TransferLeader(guard: Guard, to: MemberId) => ActionInfo::new("TransferLeader",
-            format!("transfer leadership from {} to {}", short_id(guard.leader), short_id(*to)),
+            format!("transfer leadership from {} to {}", short(guard.leader), short(*to)),
             "it is a normal Raft election, rejected if the term has changed");
 
         SetFenced { member: MemberId, fenced: bool } => match fenced {
-            true => ActionInfo::new("SetFenced", format!("fence {}", short_id(*member)),
+            true => ActionInfo::new("SetFenced", format!("fence {}", short(*member)),
                 "it remains a voter, another voter can lead, and the spec was rechecked"),
-            false => ActionInfo::new("SetFenced", format!("unfence {}", short_id(*member)), "the spec was rechecked"),
+            false => ActionInfo::new("SetFenced", format!("unfence {}", short(*member)), "the spec was rechecked"),
         }.heals();
 
         RaiseFeatureLevel { leader: MemberId, level: u32 } => ActionInfo::new("RaiseFeatureLevel",
-            format!("raise feature level to {level} at {}", short_id(*leader)),
+            format!("raise feature level to {level} at {}", short(*leader)),
             "the leader rejects it unless every member supports the level, and the spec was rechecked");
 
         /// Sends the access rules: to each founder before initialization, and to the leader afterwards.
@@ -67,7 +67,7 @@ described_enum! {
                 Some(_) => "apply access rules",
                 None => "disable authorization",
             };
-            ActionInfo::new("SetAccess", format!("{message} on {}", short_id(*member)),
+            ActionInfo::new("SetAccess", format!("{message} on {}", short(*member)),
                 "the spec was rechecked, and a store that rejects the rules keeps its previous ones").tracked_in_memory()
         };
     }

@@ -15,8 +15,8 @@ pub use backups::BackupAction;
 pub use certificates::CertificateAction;
 pub use info::{ActionInfo, Recheck};
 pub use members::MemberAction;
-pub use objects::{ObjectAction, Owned, SupportObject};
-pub use pods::{DeleteReason, Disruption, PodAction};
+pub use objects::{ObjectAction, Owned, Singleton};
+pub use pods::{DeleteReason, Impact, PodAction};
 pub use volumes::VolumeAction;
 
 macro_rules! actions {

@@ -8,13 +8,13 @@ use crate::world::Owner;
 
 /// A stateless object that every cluster has exactly one of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SupportObject {
+pub enum Singleton {
     ServiceAccount,
     PeerService,
     ClientService,
 }
 
-impl SupportObject {
+impl Singleton {
     pub fn name(self, cluster: &str) -> String {
         match self {
             Self::ServiceAccount => names::service_account(cluster),
@@ -24,12 +24,11 @@ impl SupportObject {
     }
 }
 
-/// An object whose owner reference may have to change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owned {
     Volume,
     Pod,
-    SupportObject(SupportObject),
+    Singleton(Singleton),
 }
 
 const CREATED: &str = "creating an existing object has no effect";
@@ -38,11 +37,11 @@ const PATCHED: &str = "the patch is conditional on the resourceVersion";
 described_enum! {
     #[derive(Clone, Debug, PartialEq)]
     ObjectAction, info -> ActionInfo {
-        Create(support_object: SupportObject) =>
-            ActionInfo::new("CreateFixture", format!("create {support_object:?}"), CREATED).heals().optional();
+        Create(singleton: Singleton) =>
+            ActionInfo::new("CreateFixture", format!("create {singleton:?}"), CREATED).heals().optional();
 
-        Repair { support_object: SupportObject, version: String } =>
-            ActionInfo::new("RepairFixture", format!("repair {support_object:?}"), PATCHED).heals().optional();
+        Repair { singleton: Singleton, version: String } =>
+            ActionInfo::new("RepairFixture", format!("repair {singleton:?}"), PATCHED).heals().optional();
 
         SetOwner { kind: Owned, name: String, version: String, owner: Owner } => {
             let owner = if *owner == Owner::Ours { "Cluster" } else { "Nobody" };

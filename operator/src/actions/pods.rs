@@ -6,12 +6,11 @@ use crds::MemberId;
 
 use super::info::{ActionInfo, Recheck};
 use crate::described_enum::described_enum;
-use crate::world::{StartMode, VersionedRef, short_id};
+use crate::world::{StartMode, VersionedRef, short};
 
 const NOT_SERVING: &str = "the member is not voting or serving; deleted by UID";
 
 described_enum! {
-    /// Why a pod is deleted.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     DeleteReason, safety -> &'static str {
         Ended => "the pod has already terminated; deleted by UID";
@@ -33,7 +32,7 @@ described_enum! {
 described_enum! {
     /// The effect of a pod change on the quorum.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    Disruption, safety -> &'static str {
+    Impact, safety -> &'static str {
         /// The member does not run, or it does not vote.
         Nothing => "no voter goes down, and the change is rejected if the pod has changed";
         /// One of these voters goes down.
@@ -43,7 +42,7 @@ described_enum! {
     }
 }
 
-impl Disruption {
+impl Impact {
     /// A single voter has no PDB and no peers to check.
     fn recheck(&self, pod: &VersionedRef) -> Option<Recheck> {
         match self {
@@ -63,17 +62,17 @@ described_enum! {
                 StartMode::RewriteAny => Some(*member),
                 StartMode::Serve | StartMode::Inspect | StartMode::Restore => None,
             };
-            ActionInfo::new("CreatePod", format!("create pod of {} ({start:?}, {role})", short_id(*member)),
+            ActionInfo::new("CreatePod", format!("create pod of {} ({start:?}, {role})", short(*member)),
                 "its PVC was rechecked: same UID, not retired").heals().optional()
                 .recheck_first([Recheck::Volume(*member, volume_uid.clone())])
                 .recheck_first(source.map(|source| Recheck::EarlierPodsGone { source, new: *member }))
         };
 
-        MarkVoter(pod: VersionedRef) => ActionInfo::new("MarkVoter", format!("label {} as voter", short_id(pod.member)),
+        MarkVoter(pod: VersionedRef) => ActionInfo::new("MarkVoter", format!("label {} as voter", short(pod.member)),
             "counting one more pod only makes the PDB stricter");
 
         Delete(pod: VersionedRef, why: DeleteReason) => ActionInfo::new("DeletePod",
-            format!("delete pod of {} ({why:?})", short_id(pod.member)), why.safety()).heals();
+            format!("delete pod of {} ({why:?})", short(pod.member)), why.safety()).heals();
 
         /// Changes the image in place. Only the member's container restarts.
         SetImage {
@@ -81,27 +80,26 @@ described_enum! {
             image: String,
             /// ID of the container that will be replaced.
             replaces: Option<String>,
-            disruption: Disruption
-        } => ActionInfo::new("SetImage", format!("set image of {} to {image}", short_id(pod.member)), disruption.safety())
-            .heals().optional().recheck_first(disruption.recheck(pod));
+            impact: Impact
+        } => ActionInfo::new("SetImage", format!("set image of {} to {image}", short(pod.member)), impact.safety())
+            .heals().optional().recheck_first(impact.recheck(pod));
 
         /// Changes the images of app containers in place. The member keeps running.
         SetAppImages {
             pod: VersionedRef,
-            /// Images by container.
             images: BTreeMap<String, String>,
             /// IDs of the containers that will be replaced.
             replaces: Vec<String>
         } => {
             let images = images.iter().map(|(container, image)| format!("{container} to {image}"));
             let images = images.collect::<Vec<_>>().join(", ");
-            ActionInfo::new("SetAppImages", format!("set app images of {}: {images}", short_id(pod.member)),
+            ActionInfo::new("SetAppImages", format!("set app images of {}: {images}", short(pod.member)),
                 "the member keeps running, and the change is rejected if the pod has changed").heals().optional()
         };
 
         /// Deletes an outdated pod, which is then recreated for the same member and volume.
-        Renew(pod: VersionedRef, disruption: Disruption) => ActionInfo::new("RenewPod",
-            format!("delete pod of {} (Outdated)", short_id(pod.member)), disruption.safety())
-            .heals().optional().recheck_first(disruption.recheck(pod));
+        Renew(pod: VersionedRef, impact: Impact) => ActionInfo::new("RenewPod",
+            format!("delete pod of {} (Outdated)", short(pod.member)), impact.safety())
+            .heals().optional().recheck_first(impact.recheck(pod));
     }
 }

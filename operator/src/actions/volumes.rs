@@ -4,45 +4,45 @@ use crds::MemberId;
 
 use super::info::{ActionInfo, Recheck};
 use crate::described_enum::described_enum;
-use crate::world::{VersionedRef, short_id};
+use crate::world::{VersionedRef, short};
 
 described_enum! {
     #[derive(Clone, Debug, PartialEq)]
     VolumeAction, info -> ActionInfo {
-        Create(member: MemberId) => ActionInfo::new("CreateVolume", format!("create PVC of {}", short_id(*member)),
+        Create(member: MemberId) => ActionInfo::new("CreateVolume", format!("create PVC of {}", short(*member)),
             "its member never had a volume and has not joined yet").heals().optional();
 
         MarkFormatted(volume: VersionedRef) => ActionInfo::new("MarkFormatted",
-            format!("mark PVC of {} formatted", short_id(volume.member)),
+            format!("mark PVC of {} formatted", short(volume.member)),
             "the member reported that it formatted this volume");
 
         /// With `kept_for`, the first member of a new store, the PVC is retained whatever the spec says.
         Retire(volume: VersionedRef, kept_for: Option<MemberId>) => ActionInfo::new("RetireVolume",
-            format!("retire PVC of {}", short_id(volume.member)),
+            format!("retire PVC of {}", short(volume.member)),
             "its member is not part of the committed membership or of an operation")
             .recheck_first(kept_for.map(|new| Recheck::EarlierPodsGone { source: new, new }));
 
-        Delete(volume: VersionedRef) => ActionInfo::new("DeleteVolume", format!("delete PVC of {}", short_id(volume.member)),
+        Delete(volume: VersionedRef) => ActionInfo::new("DeleteVolume", format!("delete PVC of {}", short(volume.member)),
             "it was never used, or it is retired, its pod is gone and spec.storage.whenScaled is Delete");
 
         /// Deletes a founder's unbound or empty PVC before initialization.
-        DeleteUnused(volume: VersionedRef) => ActionInfo::new("GiveUpVolume", format!("delete unused PVC of {}", short_id(volume.member)),
+        DeleteUnused(volume: VersionedRef) => ActionInfo::new("GiveUpVolume", format!("delete unused PVC of {}", short(volume.member)),
             "the store is not initialized yet, and the delete is rejected if the PVC has changed");
 
         /// `size` is a Kubernetes quantity. A rejection is remembered.
         Expand(volume: VersionedRef, size: String) => ActionInfo::new("GrowVolume",
-            format!("expand PVC of {} to {size}", short_id(volume.member)),
+            format!("expand PVC of {} to {size}", short(volume.member)),
             "volumes expand online, and the patch is conditional on the resourceVersion").heals();
 
         /// Labels a PVC from `spec.recovery.fromClaims` as this member's, so that the member can inspect it.
         Take { claim: String, member: MemberId } => ActionInfo::new("TakeVolume",
-            format!("adopt PVC {claim} for {}", short_id(*member)),
+            format!("adopt PVC {claim} for {}", short(*member)),
             "spec.recovery.fromClaims lists it and no other cluster uses it; the patch is conditional on the \
              resourceVersion").heals();
 
         /// Relabels the PVC of a former member for a member of a new incarnation.
         Reassign(volume: VersionedRef, to: MemberId) => ActionInfo::new("HandVolume",
-            format!("reassign PVC of {} to {}", short_id(volume.member), short_id(*to)),
+            format!("reassign PVC of {} to {}", short(volume.member), short(*to)),
             "no pod of the previous incarnation uses it, and the patch is conditional on the resourceVersion")
             .recheck_first([Recheck::EarlierPodsGone { source: volume.member, new: *to }]);
     }

@@ -20,18 +20,18 @@ use crate::error::{Error, Result};
 use crate::resources::backup::{CREDENTIALS, ENCRYPTION_KEYS};
 use crate::resources::{self, labels};
 use crate::world::Rejected;
-use crate::world::backups::Assignment;
+use crate::world::backups::Call;
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
 
 pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
     let namespace = scope.namespace;
     match action {
-        BackupAction::CheckDestination(assignment) => {
-            prepare(scope, assignment)?.check(destination(policy(scope)?))
+        BackupAction::CheckDestination(call) => {
+            prepare(scope, call)?.check(destination(policy(scope)?))
         }
         BackupAction::Write {
-            assignment,
+            call,
             name,
             previous,
         } => {
@@ -46,9 +46,9 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
                 previous,
                 bytes_per_second_max: bytes_per_second_max(policy),
             };
-            prepare(scope, assignment)?.back_up(request);
+            prepare(scope, call)?.back_up(request);
         }
-        BackupAction::Prune(assignment, in_use) => {
+        BackupAction::Prune(call, in_use) => {
             let policy = policy(scope)?;
             let days = policy.keep.days.and_then(|days| u64::try_from(days).ok());
             let request = v1::PruneBackupsRequest {
@@ -59,18 +59,18 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
                 in_use: in_use.iter().cloned().collect(),
                 now_ms: u64::try_from(Timestamp::now().as_millisecond()).unwrap_or(0),
             };
-            prepare(scope, assignment)?.prune(request);
+            prepare(scope, call)?.prune(request);
         }
-        BackupAction::Ship { assignment, .. } => {
+        BackupAction::Ship { call, .. } => {
             let policy = policy(scope)?;
             let request = v1::ShipLogRequest {
                 destination: Some(destination(policy)),
                 bytes_per_second_max: bytes_per_second_max(policy),
             };
-            prepare(scope, assignment)?.ship(request, others(scope, assignment));
+            prepare(scope, call)?.ship(request, others(scope, call));
         }
-        BackupAction::StopShipping(assignment) => {
-            prepare(scope, assignment)?.stop_shipping(others(scope, assignment))
+        BackupAction::StopShipping(call) => {
+            prepare(scope, call)?.stop_shipping(others(scope, call))
         }
         BackupAction::Create { name } => {
             let mut backup = object(scope, name);
@@ -119,15 +119,15 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
 }
 
 /// Resolves the member's address and the certificate to connect with.
-fn prepare(scope: &Scope<'_>, assignment: &Assignment) -> Result<PendingRequest> {
-    let (member, context) = (assignment.member, "send backup request");
+fn prepare(scope: &Scope<'_>, call: &Call) -> Result<PendingRequest> {
+    let (member, context) = (call.member, "send backup request");
     let address = scope.observed.pod_of(member).and_then(target);
     let position = address.zip(scope.memory(|memory| memory.tls.clone()));
     let (target, tls) = position.ok_or(Error::NotConnected { member, context })?;
     Ok(PendingRequest {
         client: scope.ctx.backups.clone(),
         key: scope.key(),
-        assignment: assignment.clone(),
+        call: call.clone(),
         target,
         tls,
     })
@@ -141,9 +141,9 @@ fn policy<'a>(scope: &Scope<'a>) -> Result<&'a BackupPolicy> {
 }
 
 /// Returns all other running members. Any of them may still be shipping, if an earlier operator failed to stop it.
-fn others(scope: &Scope<'_>, assignment: &Assignment) -> Vec<Target> {
+fn others(scope: &Scope<'_>, call: &Call) -> Vec<Target> {
     let pods = scope.observed.pods.values();
-    let others = pods.filter(|pod| pod.runs() && pod.member != assignment.member);
+    let others = pods.filter(|pod| pod.runs() && pod.member != call.member);
     others.filter_map(target).collect()
 }
 
@@ -187,7 +187,6 @@ fn object(scope: &Scope<'_>, name: &str) -> TaskStoreBackup {
     backup
 }
 
-/// Returns the limit for uploads. 0 means no limit.
 fn bytes_per_second_max(policy: &BackupPolicy) -> u64 {
     let bound = policy.bytes_per_second_max.as_ref();
     bound.and_then(quantity::units).unwrap_or(0)

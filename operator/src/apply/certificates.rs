@@ -18,7 +18,6 @@ use crate::resources::label_of;
 use crate::resources::secret::{self, CA_CERTIFICATE, Leaf, entry};
 use crate::world::{Credentials, Owner, StartMode, VolumeState, identity};
 
-/// The error when another operator is changing the CA.
 const CA_CHANGED: Error = Error::Stale {
     context: "recheck CA",
 };
@@ -99,7 +98,6 @@ fn generate_ca(scope: &Scope<'_>) -> Result<(CertPair, Option<String>)> {
     Ok((generated, scope.cluster.spec.tls.rotate.clone()))
 }
 
-/// Reads the Secret with the CAs of this store.
 async fn stored(scope: &Scope<'_>) -> Result<Option<(Secret, Authorities)>> {
     let found = read(scope, &names::ca_secret(scope.name())).await?;
     Ok(found.and_then(|found| ours(scope, found)))
@@ -278,7 +276,6 @@ async fn read(scope: &Scope<'_>, name: &str) -> Result<Option<Secret>> {
     scope.namespace.get("get Secret", name).await
 }
 
-/// Creates a Secret, or replaces exactly the version that was read.
 async fn write(scope: &Scope<'_>, found: Option<&Secret>, wanted: Secret) -> Result {
     let Some(found) = found else {
         return create(scope, "create Secret", &wanted).await;

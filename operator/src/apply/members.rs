@@ -19,7 +19,7 @@ use super::status::write_status;
 use crate::actions::MemberAction;
 use crate::clients::calls::with_timeout;
 use crate::error::{Error, Result};
-use crate::world::{AppliedRules, Guard, Report, identity, short_id};
+use crate::world::{AppliedRules, Guard, Report, identity, short};
 
 /// A call returns only once its change is committed.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
@@ -126,7 +126,7 @@ fn format(scope: &Scope<'_>, member: MemberId, volume_uid: &str) -> Result {
     let mut client = client(scope, member, "format")?;
     let formatted = async move {
         match with_timeout(CALL_TIMEOUT, client.format(request)).await {
-            Ok(_) => info!(member = short_id(member), "volume formatted"),
+            Ok(_) => info!(member = short(member), "volume formatted"),
             Err(error) => {
                 warn!(%error, "failed to format volume");
                 tokio::time::sleep(FORMAT_RETRY).await;
@@ -194,7 +194,6 @@ fn named(scope: &Scope<'_>, member: MemberId) -> v1::Member {
     v1::Member { id: member.0, name }
 }
 
-/// Returns a client over the connection of the member's status stream.
 fn client(scope: &Scope<'_>, member: MemberId, context: &'static str) -> Result<Client> {
     let client = scope.ctx.members.client(&scope.key(), member);
     client.ok_or(Error::NotConnected { member, context })

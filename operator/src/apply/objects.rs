@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::scope::Scope;
 use super::writes::{create, patch, replace};
-use crate::actions::{ObjectAction, Owned, SupportObject};
+use crate::actions::{ObjectAction, Owned, Singleton};
 use crate::error::{Error, Result};
 use crate::resources::{self, disruption_budget, service};
 use crate::world::Owner;
@@ -20,19 +20,16 @@ pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result {
         disruption_budget::build(cluster, min_available, scope.observed.is_any_fenced())
     };
     match action {
-        ObjectAction::Create(support_object) => match service_of(cluster, *support_object) {
+        ObjectAction::Create(singleton) => match service_of(cluster, *singleton) {
             Some(service) => create(scope, "create Service", &service).await,
             None => {
                 let account = resources::service_account(cluster);
                 create(scope, "create ServiceAccount", &account).await
             }
         },
-        ObjectAction::Repair {
-            support_object,
-            version,
-        } => {
+        ObjectAction::Repair { singleton, version } => {
             // A service account has no fields that could drift.
-            let Some(wanted) = service_of(cluster, *support_object) else {
+            let Some(wanted) = service_of(cluster, *singleton) else {
                 return Ok(());
             };
             let (context, name) = ("repair Service", wanted.name_any());
@@ -52,10 +49,10 @@ pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result {
             match kind {
                 Owned::Volume => patch::<Pvc>(scope, context, name, version, change).await,
                 Owned::Pod => patch::<Pod>(scope, context, name, version, change).await,
-                Owned::SupportObject(SupportObject::ServiceAccount) => {
+                Owned::Singleton(Singleton::ServiceAccount) => {
                     patch::<ServiceAccount>(scope, context, name, version, change).await
                 }
-                Owned::SupportObject(_) => {
+                Owned::Singleton(_) => {
                     patch::<Service>(scope, context, name, version, change).await
                 }
             }
@@ -88,10 +85,10 @@ pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result {
     }
 }
 
-fn service_of(cluster: &TaskStoreCluster, support_object: SupportObject) -> Option<Service> {
-    match support_object {
-        SupportObject::ServiceAccount => None,
-        SupportObject::PeerService => Some(service::peers(cluster)),
-        SupportObject::ClientService => Some(service::clients(cluster)),
+fn service_of(cluster: &TaskStoreCluster, singleton: Singleton) -> Option<Service> {
+    match singleton {
+        Singleton::ServiceAccount => None,
+        Singleton::PeerService => Some(service::peers(cluster)),
+        Singleton::ClientService => Some(service::clients(cluster)),
     }
 }

@@ -14,7 +14,7 @@ use crate::actions::VolumeAction;
 use crate::error::{Error, Result, reason};
 use crate::observe::objects::{is_taken, volume as read};
 use crate::resources::{self, label_of};
-use crate::world::{Rejected, VersionedRef, short_id};
+use crate::world::{Rejected, VersionedRef, short};
 
 pub async fn act(scope: &Scope<'_>, action: &VolumeAction) -> Result {
     let labels = |labels: Value| json!({ "metadata": { "labels": labels } });
@@ -86,7 +86,7 @@ async fn expand(scope: &Scope<'_>, volume: &VersionedRef, size: &str) -> Result 
         message: reason(&api_status.message).to_owned(),
         at: Timestamp::now(),
     };
-    let (member, error) = (short_id(volume.member), &rejected.message);
+    let (member, error) = (short(volume.member), &rejected.message);
     warn!(member, error, "failed to expand PVC");
     scope.memory(|memory| {
         memory

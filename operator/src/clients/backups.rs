@@ -24,8 +24,8 @@ use super::streams::Target;
 use crate::by_cluster::ByCluster;
 use crate::world::Key;
 use crate::world::backups::{
-    Assignment, BackupProgress, BackupRequests, DestinationCheck, Failure, PruneResult, Request,
-    RequestState, ShippingStatus,
+    BackupProgress, Call, DestinationCheck, Failure, PruneResult, Reply, Request, Requests,
+    Shipping,
 };
 
 /// A member tries each operation on the bucket for up to 30 s.
@@ -33,14 +33,14 @@ const CHECK_TIMEOUT: Duration = Duration::from_mins(4);
 const PRUNE_TIMEOUT: Duration = Duration::from_mins(30);
 /// Time limit for opening a stream. A member sends the first message of a stream at once.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(20);
-/// Minimum time between two updates of `ShippingStatus::to`.
+/// Minimum time between two updates of `Shipping::to`.
 const SHIPPED_EVERY: Duration = Duration::from_mins(1);
 
 /// A request that is ready to be sent.
 pub struct PendingRequest {
     pub client: Arc<BackupClient>,
     pub key: Key,
-    pub assignment: Assignment,
+    pub call: Call,
     pub target: Target,
     pub tls: ClientTls,
 }
@@ -49,7 +49,7 @@ pub type BackupClient = ByCluster<Tracker>;
 
 #[derive(Default)]
 pub struct Tracker {
-    known: BackupRequests,
+    known: Requests,
     /// Running requests, by the type of their result. Dropping the task cancels the request.
     tasks: HashMap<TypeId, AbortOnDropHandle<()>>,
     /// Since when the log should have been shipped but, according to the members' reports, was not.
@@ -59,11 +59,11 @@ pub struct Tracker {
 impl Tracker {
     fn track_shipping(&mut self, now: Instant) {
         let tracked = self.known.shipping.as_ref();
-        let behind = tracked.map_or(Some(Duration::ZERO), |tracked| match &tracked.state {
-            RequestState::Reported(news) if news.problem.is_empty() && !news.is_starting => {
+        let behind = tracked.map_or(Some(Duration::ZERO), |tracked| match &tracked.reply {
+            Reply::Received(news) if news.problem.is_empty() && !news.is_starting => {
                 Some(news.behind)
             }
-            RequestState::Reported(_) | RequestState::Pending | RequestState::Failed(_) => None,
+            Reply::Received(_) | Reply::Pending | Reply::Failed(_) => None,
         });
         match behind {
             Some(Duration::ZERO) => self.unshipped_since = None,
@@ -74,14 +74,13 @@ impl Tracker {
 }
 
 /// Selects the slot for one kind of request.
-type Slot<T> = fn(&mut BackupRequests) -> &mut Option<Request<T>>;
+type Slot<T> = fn(&mut Requests) -> &mut Option<Request<T>>;
 
 impl BackupClient {
-    pub fn known(&self, key: &Key) -> BackupRequests {
+    pub fn known(&self, key: &Key) -> Requests {
         self.with(key, |tracker| tracker.known.clone())
     }
 
-    /// Returns for how long the log of a cluster should have been shipped but was not.
     pub fn unshipped(&self, key: &Key, now: Instant) -> Option<Duration> {
         Some(now.duration_since(self.all().get(key)?.unshipped_since?))
     }
@@ -145,7 +144,7 @@ impl PendingRequest {
 
     /// Starts log shipping on this member, and stops it on all others that are reachable.
     pub fn ship(self, request: v1::ShipLogRequest, others: Vec<Target>) {
-        let slot: Slot<ShippingStatus> = |known| &mut known.shipping;
+        let slot: Slot<Shipping> = |known| &mut known.shipping;
         let tls = self.tls.clone();
         self.send(slot, move |mut client, reporter| async move {
             end_shipping(&others, &tls).await;
@@ -157,13 +156,13 @@ impl PendingRequest {
     }
 
     pub fn stop_shipping(self, others: Vec<Target>) {
-        let slot: Slot<ShippingStatus> = |known| &mut known.shipping;
+        let slot: Slot<Shipping> = |known| &mut known.shipping;
         let tls = self.tls.clone();
         self.send(slot, move |mut client, _| async move {
             end_shipping(&others, &tls).await;
             let nowhere = v1::ShipLogRequest::default();
             with_timeout(OPEN_TIMEOUT, client.ship_log(nowhere)).await?;
-            Ok(ShippingStatus::default())
+            Ok(Shipping::default())
         });
     }
 
@@ -171,7 +170,7 @@ impl PendingRequest {
     fn send<T, F>(
         self,
         slot: Slot<T>,
-        call: impl FnOnce(admin::Client, Reporter<T>) -> F + Send + 'static,
+        run: impl FnOnce(admin::Client, Reporter<T>) -> F + Send + 'static,
     ) where
         T: Clone + PartialEq + Send + 'static,
         F: Future<Output = Result<T, Status>> + Send,
@@ -184,18 +183,18 @@ impl PendingRequest {
         };
         self.client.with(&self.key, |tracker| {
             *slot(&mut tracker.known) = Some(Request {
-                assignment: self.assignment,
+                call: self.call,
                 sent_at: reporter.sent_at,
-                state: RequestState::Pending,
+                reply: Reply::Pending,
             });
             let task = tokio::spawn(async move {
                 let ended = match dial(&self.target, self.tls).await {
-                    Ok(client) => call(client, reporter.clone()).await,
+                    Ok(client) => run(client, reporter.clone()).await,
                     Err(status) => Err(status),
                 };
-                let failed = |status: Status| RequestState::Failed(failure(&status));
+                let failed = |status: Status| Reply::Failed(failure(&status));
                 reporter
-                    .state(ended.map_or_else(failed, RequestState::Reported))
+                    .reply(ended.map_or_else(failed, Reply::Received))
                     .await;
             });
             let task = AbortOnDropHandle::new(task);
@@ -226,18 +225,18 @@ struct Reporter<T> {
 
 impl<T: PartialEq> Reporter<T> {
     async fn reported(&self, news: T) {
-        self.state(RequestState::Reported(news)).await;
+        self.reply(Reply::Received(news)).await;
     }
 
     /// Stores the outcome and triggers a reconcile if it changed. Does nothing if the request was superseded.
-    async fn state(&self, state: RequestState<T>) {
+    async fn reply(&self, reply: Reply<T>) {
         let has_changed = |tracker: &mut Tracker| {
             let tracked = (self.slot)(&mut tracker.known).as_mut();
             let Some(tracked) = tracked.filter(|tracked| tracked.sent_at == self.sent_at) else {
                 return false;
             };
-            let has_changed = tracked.state != state;
-            tracked.state = state;
+            let has_changed = tracked.reply != reply;
+            tracked.reply = reply;
             tracker.track_shipping(Instant::now());
             has_changed
         };
@@ -276,11 +275,11 @@ async fn end_shipping(members: &[Target], tls: &ClientTls) {
 /// Reports problems immediately, and progress once a minute.
 async fn follow_shipping(
     mut stream: tonic::Streaming<v1::LogShipped>,
-    reporter: &Reporter<ShippingStatus>,
+    reporter: &Reporter<Shipping>,
 ) -> Result<(), Status> {
-    let mut current = ShippingStatus {
+    let mut current = Shipping {
         since: Timestamp::now(),
-        ..ShippingStatus::default()
+        ..Shipping::default()
     };
     let mut to = None;
     let mut next = Instant::now();
@@ -311,31 +310,31 @@ mod tests {
 
     #[test]
     fn the_unshipped_time_resets_when_a_member_reports_success() {
-        let tracked = |state| {
+        let tracked = |reply| {
             Some(Request {
-                assignment: Assignment::first(Subject::Permissions("bucket".into()), MemberId(1)),
+                call: Call::first(Subject::Permissions("bucket".into()), MemberId(1)),
                 sent_at: Timestamp::UNIX_EPOCH,
-                state,
+                reply,
             })
         };
         let problem = |message: &str| {
-            RequestState::Reported(ShippingStatus {
+            Reply::Received(Shipping {
                 problem: message.into(),
-                ..ShippingStatus::default()
+                ..Shipping::default()
             })
         };
-        let starting = RequestState::Reported(ShippingStatus {
+        let starting = Reply::Received(Shipping {
             is_starting: true,
-            ..ShippingStatus::default()
+            ..Shipping::default()
         });
-        let late = RequestState::Reported(ShippingStatus {
+        let late = Reply::Received(Shipping {
             behind: Duration::from_mins(2),
-            ..ShippingStatus::default()
+            ..Shipping::default()
         });
         let (wake, _news) = tokio::sync::mpsc::channel(1);
         let client = BackupClient::new(wake);
         let rows = [
-            (tracked(RequestState::Pending), Some(60)),
+            (tracked(Reply::Pending), Some(60)),
             (tracked(problem("AccessDenied")), Some(120)),
             (tracked(starting), Some(180)),
             (tracked(problem("")), None),

@@ -46,7 +46,7 @@ impl IssuerClient {
             *known = match response.unwrap_or(Err(Error::TimedOut { context: KEYS })) {
                 Ok(issuer) => IssuerState::Known {
                     issuer,
-                    fetched_at: now,
+                    fetched: now,
                 },
                 Err(error) => {
                     warn!(%error, "failed to discover the ServiceAccount token issuer");
@@ -58,10 +58,7 @@ impl IssuerClient {
                         }
                         false => error.to_string(),
                     };
-                    IssuerState::Failed {
-                        why,
-                        fetched_at: now,
-                    }
+                    IssuerState::Failed { why, fetched: now }
                 }
             };
         }

@@ -25,7 +25,7 @@ use super::calls::{DIAL_TIMEOUT, dial, with_timeout};
 use super::streams::Target;
 use crate::backoff::backoff;
 use crate::by_cluster::ByCluster;
-use crate::world::{Key, Member, Report, StreamState};
+use crate::world::{Key, Link, Member, Report};
 
 /// A member sends its status at least every 5 s, so this tolerates two missed messages.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(12);
@@ -92,7 +92,7 @@ impl Members {
             cluster.known.retain(|member, _| present.contains(member));
             for (member, known) in &mut cluster.known {
                 if !watched.contains_key(member) {
-                    known.stream_state = StreamState::Unwatched;
+                    known.link = Link::Unwatched;
                 }
             }
             for (member, target) in targets {
@@ -100,14 +100,8 @@ impl Members {
                     continue;
                 }
                 let report = cluster.known.remove(&member).and_then(|known| known.report);
-                let stream_state = StreamState::Silent;
-                cluster.known.insert(
-                    member,
-                    Member {
-                        stream_state,
-                        report,
-                    },
-                );
+                let link = Link::Silent;
+                cluster.known.insert(member, Member { link, report });
                 let stream = follow(self.clone(), key.clone(), member, target.clone());
                 let opened = Watched {
                     target,
@@ -163,16 +157,8 @@ impl Members {
             }
             cluster.known.get(&member)?.report.clone()
         });
-        let stream_state = StreamState::Silent;
-        self.update(
-            key,
-            member,
-            Member {
-                stream_state,
-                report,
-            },
-        )
-        .await;
+        let link = Link::Silent;
+        self.update(key, member, Member { link, report }).await;
     }
 }
 
@@ -220,17 +206,8 @@ async fn read_stream(
             key_since = Some(Instant::now());
         }
         report.unknown_key.clone_from(&unknown_key);
-        let (stream_state, report) = (StreamState::Connected, Some(report));
-        members
-            .update(
-                key,
-                member,
-                Member {
-                    stream_state,
-                    report,
-                },
-            )
-            .await;
+        let (link, report) = (Link::Connected, Some(report));
+        members.update(key, member, Member { link, report }).await;
     }
     Ok(())
 }

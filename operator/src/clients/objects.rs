@@ -9,7 +9,6 @@ use serde::de::DeserializeOwned;
 
 use crate::error::{Error, Result, kubernetes, outdated};
 
-/// A kind of object in a namespace.
 pub trait Namespaced:
     Resource<DynamicType = (), Scope = NamespaceResourceScope>
     + Clone
@@ -27,7 +26,6 @@ impl<K> Namespaced for K where
 {
 }
 
-/// Returns an API client for the objects of one namespace, or of all.
 pub fn within<K: Namespaced>(client: &Client, scope: Option<&str>) -> Api<K> {
     match scope {
         Some(namespace) => Api::namespaced(client.clone(), namespace),
@@ -42,7 +40,6 @@ pub struct Namespace<'a> {
 }
 
 impl<'a> Namespace<'a> {
-    /// Returns the namespace of an object.
     pub fn of(client: &'a Client, object: &'a impl Resource) -> Self {
         let name = object.meta().namespace.as_deref().unwrap_or_default();
         Self { client, name }
@@ -65,7 +62,6 @@ impl<'a> Namespace<'a> {
         Ok(found.map_err(kubernetes(context))?.map(|it| it.metadata))
     }
 
-    /// Lists the objects that are labelled for a cluster.
     pub async fn listed<K: Namespaced>(self, cluster: &str) -> kube::Result<Vec<K>> {
         let ours = ListParams::default().labels(&format!("{}={cluster}", label::CLUSTER));
         Ok(self.api().list(&ours).await?.items)

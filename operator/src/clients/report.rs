@@ -13,7 +13,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use taskstore_api::v1;
 
-use crate::world::backups::{BackupProgress, ShippingStatus};
+use crate::world::backups::{BackupProgress, Shipping};
 use crate::world::{LogPosition, Phase, Raft, Report, RestoreProgress, quorum};
 
 impl Report {
@@ -57,7 +57,6 @@ fn filled(restore: &v1::RestoreStatus) -> RestoreProgress {
     }
 }
 
-/// Returns progress in steps of ten percent.
 fn percent(done: u64, total: u64) -> u8 {
     let tenths = done.saturating_mul(10).checked_div(total).unwrap_or(0);
     tenths.min(10) as u8 * 10
@@ -108,7 +107,7 @@ fn phase(status: &v1::MemberStatus) -> Phase {
     }
 }
 
-/// Reads a member's Raft status. `own_level_max` is the highest feature level that its build supports.
+/// `own_level_max` is the highest feature level that its build supports.
 fn raft(raft: &v1::RaftStatus, own_level_max: u32) -> Raft {
     let peers = raft.peers.iter();
     let peers = peers.map(|known| (MemberId(known.member_id), health(known)));
@@ -189,7 +188,7 @@ fn facts(facts: v1::BackupFacts) -> TaskStoreBackupStatus {
     }
 }
 
-impl ShippingStatus {
+impl Shipping {
     /// Applies a member's message, except for the `to` field.
     pub fn then(self, message: v1::LogShipped, now: Timestamp) -> Self {
         let is_as_before = message.problem.is_empty() == self.problem.is_empty()
@@ -208,7 +207,6 @@ impl ShippingStatus {
     }
 }
 
-/// Converts a time in milliseconds to whole seconds, as they are written to status.
 pub fn timestamp(ms: u64) -> Option<Timestamp> {
     Some(whole_seconds(i64::try_from(ms).ok()?).0)
 }

@@ -10,7 +10,6 @@ use crds::{MemberId, TaskStoreCluster};
 
 use crate::world::{Observed, Pod, PodPhase, identity, recorded};
 
-/// The address of one member, and the name that its certificate must have.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Target {
     /// `ip:port`. A new DNS name would take longer to resolve.
@@ -41,7 +40,6 @@ pub fn wanted(observed: &Observed, cluster: &TaskStoreCluster) -> BTreeMap<Membe
     BTreeMap::from_iter(pods.filter_map(|pod| Some((pod.member, target(pod)?))))
 }
 
-/// Returns how to reach the member of a pod, once the pod has an address.
 pub fn target(pod: &Pod) -> Option<Target> {
     let ip: IpAddr = pod.ip.as_ref()?.parse().ok()?;
     Some(Target {

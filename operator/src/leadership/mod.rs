@@ -26,13 +26,12 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::error::{Error, kubernetes};
-use term::{Decision, ObservedLease, decide};
+use term::{Decision, SeenLease, decide};
 
 /// Another operator may take the Lease when it has seen no renewal for this long.
 pub const TERM: Duration = Duration::from_secs(10);
 /// A leader that could not renew for this long steps down; the rest of the term is for requests in flight.
 pub const RENEW_DEADLINE: Duration = Duration::from_secs(7);
-/// Interval between two reads of the Lease.
 pub const RETRY_EVERY: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +40,6 @@ pub enum Role {
     Leading,
 }
 
-/// Namespace and name of the Lease, and this process's identity in it.
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub namespace: String,
@@ -79,7 +77,7 @@ pub async fn run(
 struct Candidate {
     leases: Api<Lease>,
     settings: Settings,
-    seen: Option<ObservedLease>,
+    seen: Option<SeenLease>,
     renewed_at: Option<Instant>,
 }
 
@@ -117,7 +115,7 @@ impl Candidate {
         let found = self.leases.get_opt(name).await?;
         // A holder's term starts at the response. Starting it at the request would end it too early.
         let now = Instant::now();
-        self.seen = found.map(|lease| ObservedLease::update(self.seen.as_ref(), lease, now));
+        self.seen = found.map(|lease| SeenLease::update(self.seen.as_ref(), lease, now));
         let wanted = self.lease();
         let written = match decide(&self.settings.identity, self.seen.as_ref(), started) {
             Decision::Wait => return Ok(false),
@@ -126,7 +124,7 @@ impl Candidate {
         };
         match written {
             Ok(lease) => {
-                self.seen = Some(ObservedLease::update(None, lease, Instant::now()));
+                self.seen = Some(SeenLease::update(None, lease, Instant::now()));
                 self.renewed_at = Some(started);
                 Ok(true)
             }
@@ -138,7 +136,6 @@ impl Candidate {
         }
     }
 
-    /// Returns the Lease that this process holds from now on.
     fn lease(&self) -> Lease {
         let now = MicroTime(k8s_openapi::jiff::Timestamp::now());
         let current = self.seen.as_ref().map(|seen| seen.lease.clone());

@@ -6,12 +6,12 @@ use k8s_openapi::api::coordination::v1::Lease;
 
 /// A Lease, and when this process first saw this version of it, on its own monotonic clock.
 #[derive(Clone, Debug)]
-pub struct ObservedLease {
+pub struct SeenLease {
     pub lease: Lease,
     pub since: Instant,
 }
 
-impl ObservedLease {
+impl SeenLease {
     /// Returns what is known once the Lease was read again. An unchanged version keeps its age, which measures how
     /// long the holder has been silent. Every write changes the version, whoever makes it.
     pub fn update(last: Option<&Self>, lease: Lease, now: Instant) -> Self {
@@ -30,9 +30,8 @@ pub enum Decision {
     Wait,
 }
 
-/// Decides what the operator `me` does about the Lease now.
-pub fn decide(me: &str, seen: Option<&ObservedLease>, now: Instant) -> Decision {
-    let Some(ObservedLease { lease, since }) = seen else {
+pub fn decide(me: &str, seen: Option<&SeenLease>, now: Instant) -> Decision {
+    let Some(SeenLease { lease, since }) = seen else {
         return Decision::Create;
     };
     let spec = lease.spec.clone().unwrap_or_default();
@@ -53,16 +52,16 @@ mod tests {
     use serde_json::json;
 
     fn seen(
-        last: Option<&ObservedLease>,
+        last: Option<&SeenLease>,
         version: &str,
         holder: Option<&str>,
         now: Instant,
-    ) -> ObservedLease {
+    ) -> SeenLease {
         let lease = json!({
             "metadata": {"resourceVersion": version},
             "spec": {"holderIdentity": holder, "leaseDurationSeconds": TERM.as_secs()},
         });
-        ObservedLease::update(last, serde_json::from_value(lease).unwrap(), now)
+        SeenLease::update(last, serde_json::from_value(lease).unwrap(), now)
     }
 
     #[test]

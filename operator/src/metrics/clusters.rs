@@ -25,7 +25,6 @@ use crate::world::{Key, key, recorded};
 
 const NAMED_MAX: usize = 100;
 
-/// The type, status and reason of a condition.
 type ConditionKey = (ConditionType, &'static str, Reason);
 
 pub struct Clusters {
@@ -99,7 +98,6 @@ fn loss_windows(encoder: &mut DescriptorEncoder<'_>, windows: BTreeSet<Window>) 
     gauges(encoder, ("cluster_data_loss_window", help, unit), oldest)
 }
 
-/// Encodes a metric with one value for each set of labels.
 fn gauges(
     encoder: &mut DescriptorEncoder<'_>,
     (name, help, unit): (&str, &str, Option<&Unit>),
@@ -153,10 +151,9 @@ fn needs_attention((condition, status, reason): &ConditionKey) -> bool {
     }
 }
 
-/// Returns how old a cluster's newest recoverable state is, and whether its log should be shipped. With log
-/// shipping, `recoverableTo` in status lags behind the bucket, so the age counts from `unshippedSince`, and
-/// there is none while shipping works. Returns none for a cluster that is hibernated or whose backups are
-/// suspended.
+/// Returns how old a cluster's newest recoverable state is, and whether its log should be shipped. With log shipping,
+/// `recoverableTo` in status lags behind the bucket, so the age counts from `unshippedSince`, and there is none while
+/// shipping works. Returns none for a cluster that is hibernated or whose backups are suspended.
 fn backup_age(cluster: &TaskStoreCluster, now: Timestamp) -> Option<(bool, Duration)> {
     let policy = cluster.spec.backup.as_ref()?;
     if policy.suspend || cluster.spec.hibernated {

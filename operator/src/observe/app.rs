@@ -9,7 +9,6 @@ use crate::world::App;
 /// Reasons for a pod that is unready because of its containers or readiness gates. On an unreachable node the condition
 /// has no reason.
 const OF_CONTAINERS: [&str; 2] = ["ContainersNotReady", "ReadinessGatesNotReady"];
-/// Reasons why a container waits while it starts normally.
 const STARTING: [&str; 2] = ["ContainerCreating", "PodInitializing"];
 
 /// Returns the kubelet's status of one container, whether it is an init container or not.

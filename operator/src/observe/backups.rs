@@ -6,7 +6,7 @@ use crds::{TaskStoreBackup, TaskStoreCluster, TaskStoreRestore};
 use kube::ResourceExt;
 
 use super::objects::lifecycle;
-use crate::world::backups::{Backup, BackupRequests, Backups};
+use crate::world::backups::{Backup, Backups, Requests};
 
 impl Backups {
     /// `restores` come from all namespaces, because clones are often created in another one.
@@ -21,7 +21,7 @@ impl Backups {
             objects: objects.map(|one| (one.name.clone(), one)).collect(),
             is_any_in_use: in_use.contains(&None),
             in_use: in_use.into_iter().flatten().collect(),
-            requests: BackupRequests::default(),
+            requests: Requests::default(),
         }
     }
 }

@@ -12,14 +12,12 @@ use serde::de::DeserializeOwned;
 use super::kinds::{ClusterObject, Packed};
 use crate::world::Key;
 
-/// The objects of one kind, each kept as a `V`.
 #[derive(Clone)]
 pub struct Cache<V>(Arc<RwLock<Index<V>>>);
 
 struct Index<V> {
     /// The objects by namespace and name, each with its cluster.
     objects: HashMap<Key, (Key, V)>,
-    /// The names of the objects of each cluster.
     names: BTreeMap<Key, BTreeSet<String>>,
     /// Buffer for a list that is still being read.
     listed: Vec<(Key, (Key, V))>,
@@ -58,7 +56,6 @@ impl<V: Clone> Default for Cache<V> {
 }
 
 impl<V: Clone> Cache<V> {
-    /// Returns a cache with fixed content.
     pub fn filled<K: ClusterObject + Into<V>>(objects: impl IntoIterator<Item = K>) -> Self {
         let cache = Self::default();
         for event in objects
@@ -140,12 +137,10 @@ impl<V: Clone> Cache<V> {
 }
 
 impl<K: Clone + DeserializeOwned> Cache<Packed<K>> {
-    /// Unpacks the objects of a cluster.
     pub fn read_all(&self, cluster: &Key) -> Vec<K> {
         self.of(cluster).iter().map(Packed::unpack).collect()
     }
 
-    /// Unpacks an object by its name, from the namespace of the cluster.
     pub fn read(&self, (namespace, _): &Key, name: &str) -> Option<K> {
         let key = (namespace.clone(), name.to_owned());
         Some(self.known().objects.get(&key)?.1.unpack())

@@ -18,7 +18,7 @@ use crate::resources::placement::ZONE;
 const SYSTEM_TAINT_PREFIX: &str = "node.kubernetes.io/";
 /// Key prefixes of taints that mark a node for removal. Autoscalers and cloud tools set them instead of cordoning the
 /// node, or before.
-const REMOVAL_TAINTS: [&str; 7] = [
+const REMOVAL: [&str; 7] = [
     "ToBeDeletedByClusterAutoscaler",
     // Karpenter renamed the taint in version 1.
     "karpenter.sh/disrupted",
@@ -47,9 +47,7 @@ struct Index {
 struct NodeInfo {
     labels: BTreeMap<String, String>,
     taints: Vec<Taint>,
-    /// Whether the node is cordoned or has a taint for its removal.
     is_leaving: bool,
-    /// Minor version of its kubelet, like 31.
     minor: Option<u32>,
 }
 
@@ -60,8 +58,8 @@ impl Nodes {
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
         match event {
             Event::Apply(node) => {
-                let (name, node_info) = summarize(node);
-                known.nodes.insert(name, node_info.clone()) != Some(node_info)
+                let (name, info) = summarize(node);
+                known.nodes.insert(name, info.clone()) != Some(info)
             }
             Event::Delete(node) => known.nodes.remove(&summarize(node).0).is_some(),
             Event::Init => {
@@ -113,7 +111,7 @@ impl Nodes {
             .nodes
             .iter()
             .filter(|(name, it)| it.is_eligible(name, pod));
-        let has_zone = meant.map(|(_, node_info)| node_info.labels.contains_key(ZONE));
+        let has_zone = meant.map(|(_, info)| info.labels.contains_key(ZONE));
         has_zone.min().unwrap_or(false)
     }
 
@@ -125,7 +123,7 @@ impl Nodes {
         }
         let (pod, known) = (pod(), self.known());
         let mut others = known.nodes.iter().filter(|it| !used.contains(&&**it.0));
-        let found = others.find(|(name, node_info)| node_info.accepts(name, &pod));
+        let found = others.find(|(name, info)| info.accepts(name, &pod));
         found.map(|(name, _)| name.clone())
     }
 }
@@ -136,22 +134,17 @@ fn summarize(node: Node) -> (String, NodeInfo) {
     let keeps_away = taints.filter(|taint| taint.effect != "PreferNoSchedule");
     let mut taints: Vec<Taint> = keeps_away.collect();
     taints.iter_mut().for_each(|taint| taint.time_added = None);
-    let is_for_removal = |taint: &Taint| {
-        REMOVAL_TAINTS
-            .iter()
-            .any(|start| taint.key.starts_with(start))
-    };
-    let info = node.status.and_then(|status| status.node_info);
-    let node_info = NodeInfo {
+    let is_for_removal = |taint: &Taint| REMOVAL.iter().any(|start| taint.key.starts_with(start));
+    let system = node.status.and_then(|status| status.node_info);
+    let info = NodeInfo {
         labels: node.metadata.labels.unwrap_or_default(),
         is_leaving: spec.unschedulable == Some(true) || taints.iter().any(is_for_removal),
         taints,
-        minor: info.and_then(|info| minor(&info.kubelet_version)),
+        minor: system.and_then(|it| minor(&it.kubelet_version)),
     };
-    (node.metadata.name.unwrap_or_default(), node_info)
+    (node.metadata.name.unwrap_or_default(), info)
 }
 
-/// Reads the minor version from one like `v1.31.4+k3s1`.
 fn minor(version: &str) -> Option<u32> {
     leading_number(version.split('.').nth(1)?)
 }

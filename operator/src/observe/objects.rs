@@ -122,7 +122,7 @@ pub fn volume(claim: &core::PersistentVolumeClaim, cluster_uid: &str) -> Option<
         is_taken: is_taken(meta),
         owner: owner(meta, cluster_uid),
         lifecycle: lifecycle(meta),
-        immutable_settings: annotation(meta, annotation::STORAGE).map(str::to_owned),
+        settings: annotation(meta, annotation::STORAGE).map(str::to_owned),
         requested_bytes: bytes(resources.and_then(|known| known.requests.as_ref())).unwrap_or(0),
         capacity_bytes: bytes(status.and_then(|known| known.capacity.as_ref())),
     })
@@ -153,8 +153,7 @@ pub fn pod(pod: &core::Pod, cluster_uid: &str) -> Option<Pod> {
         true => is_member_ready(known, ready),
     };
     let running = known.and_then(|known| known.container_id.clone());
-    // The status may be older than the last change of the pod. Newer kubelets report which generation they
-    // have seen.
+    // The status may be older than the last change of the pod. Newer kubelets report which generation they have seen.
     let seen = status.observed_generation;
     let is_seen = seen.is_none_or(|seen| meta.generation.is_none_or(|now| seen >= now));
     // After a change of the image, the old container runs on until the kubelet sees the change.
@@ -238,7 +237,6 @@ pub fn restore(found: Option<&TaskStoreRestore>, cluster: &TaskStoreCluster) -> 
     }
 }
 
-/// Returns why the pod cannot be scheduled or why this container does not start.
 pub(super) fn problem_of(status: &core::PodStatus, container: &str) -> Option<PodProblem> {
     let conditions = status.conditions.as_deref().unwrap_or_default();
     let unschedulable = conditions.iter().find(|known| {
@@ -273,8 +271,7 @@ pub fn budget(
     };
     let wanted = resources::disruption_budget::build(cluster, min_available, is_any_fenced);
     let mut known = object(budget, &wanted, cluster);
-    // An extra condition in the selector would leave voters without protection, so the selectors must be
-    // equal.
+    // An extra condition in the selector would leave voters without protection, so the selectors must be equal.
     let selector =
         |budget: &PodDisruptionBudget| budget.spec.clone().and_then(|spec| spec.selector);
     if selector(budget) != selector(&wanted) {

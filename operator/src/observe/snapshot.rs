@@ -23,7 +23,6 @@ use crate::world::{
     Backups, Observed, Pod, PodPhase, Restore, SecretPoll, cluster_name, identity, job, key, uid,
 };
 
-/// The watch caches of one namespace, or of all.
 #[derive(Clone, Default)]
 pub struct Caches {
     pub pods: Cache<Packed<core::Pod>>,

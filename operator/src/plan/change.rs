@@ -50,7 +50,7 @@ pub fn set_voters(draft: &mut Draft<'_>, leader: &Leader<'_>, voters: BTreeSet<M
     let stays = voters.contains(&leader.id);
     match stays {
         true => draft.act(MemberAction::SetVoters(leader.guard(), voters)),
-        false => transfer_leadership(draft, leader, &voters),
+        false => transfer_leader(draft, leader, &voters),
     }
     stays
 }
@@ -70,11 +70,7 @@ pub fn is_gone(draft: &Draft<'_>, member: MemberId) -> bool {
 
 /// Transfers leadership to the oldest remaining voter that is caught up and not fenced. Members on draining nodes are
 /// the last choice, because they would have to transfer it again.
-pub fn transfer_leadership(
-    draft: &mut Draft<'_>,
-    leader: &Leader<'_>,
-    remaining: &BTreeSet<MemberId>,
-) {
+pub fn transfer_leader(draft: &mut Draft<'_>, leader: &Leader<'_>, remaining: &BTreeSet<MemberId>) {
     let (observed, from) = (draft.observed, leader.id);
     let can_lead = remaining.iter().copied().filter(|member| {
         *member != from

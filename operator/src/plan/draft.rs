@@ -10,7 +10,7 @@ use super::pod_diff::DesiredPod;
 use super::reports::{AccessState, BackupReadiness, RotationProgress};
 use super::waiting::Waiting;
 use crate::actions::{Action, CertificateAction, DeleteReason, PodAction};
-use crate::world::backups::BackupRequests;
+use crate::world::backups::Requests;
 use crate::world::{self, Leader, Observed, Volume};
 
 /// After this time an operation is reported as overdue, and steps that may never finish are abandoned.
@@ -32,7 +32,6 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Whether status must be written before any action.
     pub fn must_record(&self, cluster: &TaskStoreCluster) -> bool {
         self.progress != *world::recorded(cluster)
     }
@@ -89,7 +88,7 @@ impl<'a> Draft<'a> {
         self.leader.filter(|_| self.identity.initialized)
     }
 
-    pub fn requests(&self) -> &'a BackupRequests {
+    pub fn requests(&self) -> &'a Requests {
         &self.observed.backups.requests
     }
 
@@ -163,12 +162,7 @@ impl<'a> Draft<'a> {
     }
 
     /// The incarnation is taken from the founders' IDs.
-    pub fn record_identity(
-        &mut self,
-        cluster_id: &str,
-        founders: Vec<MemberId>,
-        initialized: bool,
-    ) {
+    pub fn set_identity(&mut self, cluster_id: &str, founders: Vec<MemberId>, initialized: bool) {
         self.plan.progress.identity = Some(Identity {
             cluster_id: cluster_id.to_owned(),
             incarnation: founders.first().map_or(1, |first| first.incarnation()),
@@ -222,7 +216,6 @@ impl<'a> Draft<'a> {
             .chain(config.chain(founders).copied())
     }
 
-    /// Returns a number that no member has had.
     pub fn next_number(&self) -> u32 {
         let highest = self.seen().map(MemberId::number).max();
         highest.unwrap_or(0).saturating_add(1)

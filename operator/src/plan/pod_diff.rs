@@ -8,7 +8,6 @@ use jiff::Timestamp;
 use crate::resources::{pod as rendered, revisions, sidecar};
 use crate::world::{App, Lifecycle, Observed, Owner, Pod, PodPhase, StartMode, audiences};
 
-/// The change that a pod needs to match the spec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PodChange {
     /// Only the image annotation differs; the image itself is right.
@@ -57,7 +56,7 @@ impl<'a> DesiredPod<'a> {
     }
 
     pub fn change(&self, pod: &Pod) -> Option<PodChange> {
-        let due = self.change_on_current_nodes(pod)?;
+        let due = self.diff(pod)?;
         let node = pod.node.as_ref();
         let is_old = node.is_some_and(|node| self.old_nodes.contains(node));
         let is_new = |app: &App, name| app.images.get(name) != self.app_images.get(name);
@@ -71,7 +70,7 @@ impl<'a> DesiredPod<'a> {
         Some(if is_ignored { PodChange::Template } else { due })
     }
 
-    fn change_on_current_nodes(&self, pod: &Pod) -> Option<PodChange> {
+    fn diff(&self, pod: &Pod) -> Option<PodChange> {
         if pod.lifecycle == Lifecycle::Deleting
             || pod.phase == PodPhase::Ended
             || pod.owner == Owner::Other

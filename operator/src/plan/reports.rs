@@ -6,9 +6,8 @@ use crds::{MemberId, Reason};
 use jiff::Timestamp;
 
 use crate::described_enum::described_enum;
-use crate::world::{SecretState, format_time, list};
+use crate::world::{SecretState, list, rfc3339};
 
-/// The state, reason and message of a condition.
 pub type Condition = (State, Reason, String);
 
 pub fn yes(reason: Reason, message: impl Into<String>) -> Condition {
@@ -28,7 +27,7 @@ pub fn unknown(reason: Reason, message: impl Into<String>) -> Condition {
 pub struct BackupReadiness {
     /// Validation error in `spec.backup`, and which backups it disables.
     pub invalid: Option<String>,
-    pub destination_state: DestinationState,
+    pub validation: Validation,
     /// Why the log is not shipped although it should be.
     pub unshipped: Option<String>,
     /// A restore, possibly in another Kubernetes cluster, may be reading expired backups.
@@ -36,9 +35,9 @@ pub struct BackupReadiness {
     pub verified: Condition,
 }
 
-/// Whether backups can be written to the destination.
+/// Result of validating the backup destination.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum DestinationState {
+pub enum Validation {
     Accepted,
     Unchecked(String),
     /// Permanent until the destination or its permissions change.
@@ -77,7 +76,7 @@ impl RotationProgress {
         if let Some(until) = self.clients_until {
             waits.push(format!(
                 "the overlap period for clients ends at {}",
-                format_time(until)
+                rfc3339(until)
             ));
         }
         let once = if waits.is_empty() { "" } else { " once " };

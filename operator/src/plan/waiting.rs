@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::reports::{Condition, yes};
 use crate::described_enum::described_enum;
-use crate::world::{RestoreProgress, SecretState, format_time, list, short_id};
+use crate::world::{RestoreProgress, SecretState, list, rfc3339, short};
 
 pub struct WaitInfo {
     pub condition: Condition,
@@ -115,7 +115,7 @@ described_enum! {
         };
 
         FailedPodPause(member: MemberId) => wait(Reason::WaitingForPods, format!(
-            "the pod of {} terminated right after starting; recreating it shortly", short_id(*member),
+            "the pod of {} terminated right after starting; recreating it shortly", short(*member),
         ));
 
         Reports(members: Vec<MemberId>) => wait(Reason::WaitingForMembers, format!(
@@ -123,7 +123,7 @@ described_enum! {
         ));
 
         VolumeLost(member: MemberId) => degraded(Reason::VolumeLost, format!(
-            "the volume of {} is missing, empty or was replaced; a member ID is never reused with a new volume", short_id(*member),
+            "the volume of {} is missing, empty or was replaced; a member ID is never reused with a new volume", short(*member),
         ));
 
         /// The PVCs were recreated, perhaps by a backup tool, and there is no leader.
@@ -145,7 +145,7 @@ described_enum! {
         ));
 
         Damaged(member: MemberId, what: String) =>
-            degraded(Reason::MemberDamaged, format!("{} cannot use its disk: {what}", short_id(*member)));
+            degraded(Reason::MemberDamaged, format!("{} cannot use its disk: {what}", short(*member)));
 
         TooOld(members: Vec<MemberId>, known: u32, needed: u32) => degraded(Reason::MemberTooOld, format!(
             "{} cannot start: the image supports feature levels up to {known}, but the store is at {needed}; the \
@@ -154,7 +154,7 @@ described_enum! {
 
         VolumeRetired(member: MemberId) => degraded(Reason::VolumeRetired, format!(
             "the PVC of {} is labelled taskstore.dev/retired, but {0} is still a member; its pod is not recreated \
-             until the label is removed", short_id(*member),
+             until the label is removed", short(*member),
         ));
 
         TlsSecret(name: String, state: SecretState) => wait(Reason::WaitingForCertificates, match state {
@@ -174,25 +174,25 @@ described_enum! {
         ));
 
         HandOver { from: MemberId, to: MemberId } => wait(Reason::WaitingForHandOver, format!(
-            "transferring leadership from {} to {} before it stops", short_id(*from), short_id(*to),
+            "transferring leadership from {} to {} before it stops", short(*from), short(*to),
         ));
 
         NoSuccessor(leader: MemberId) => wait(Reason::WaitingForHandOver, format!(
-            "leader {} is about to stop, but no remaining voter is caught up enough to take over", short_id(*leader),
+            "leader {} is about to stop, but no remaining voter is caught up enough to take over", short(*leader),
         ));
 
         Rejoin(member: MemberId) => wait(Reason::WaitingForCatchUp, format!(
-            "waiting for {} to be Ready and caught up after its update", short_id(*member),
+            "waiting for {} to be Ready and caught up after its update", short(*member),
         ));
 
         App(member: MemberId, problem: String, until: Timestamp) => wait(Reason::WaitingForPods, format!(
             "waiting for the app containers of {} to be Ready after their update, until {} at the latest: {problem}",
-            short_id(*member), format_time(*until),
+            short(*member), rfc3339(*until),
         ));
 
         UpdateBlocked { next: MemberId, by: Vec<MemberId> } => wait(Reason::WaitingForMembers, format!(
             "{} will be updated once all other voters are reachable, caught up and Ready; waiting for {}",
-            short_id(*next), list(by),
+            short(*next), list(by),
         ));
 
         PendingUpdates(members: Vec<MemberId>) => wait(Reason::RollingOut, format!(
@@ -208,16 +208,16 @@ described_enum! {
         ));
 
         ReplacementPause { member: MemberId, at: Timestamp } => wait(Reason::WaitingForReplacement, format!(
-            "{} will be replaced at {} unless it recovers first", short_id(*member), format_time(*at),
+            "{} will be replaced at {} unless it recovers first", short(*member), rfc3339(*at),
         ));
 
         ReplacementLimit { member: MemberId, max: i32, at: Timestamp } => wait(Reason::ReplacementLimit, format!(
             "{} needs to be replaced, but spec.replacement.maxPerHour ({max}) has been reached; it will be replaced \
-             at {} unless it recovers first", short_id(*member), format_time(*at),
+             at {} unless it recovers first", short(*member), rfc3339(*at),
         ));
 
         NothingToReplaceFrom(member: MemberId) => wait(Reason::NothingToReplaceFrom, format!(
-            "{} is the only voter, so there is no replica to rebuild it from", short_id(*member),
+            "{} is the only voter, so there is no replica to rebuild it from", short(*member),
         ));
 
         /// `void` is the outdated nonce in the spec, if any.
@@ -228,12 +228,12 @@ described_enum! {
             wait(Reason::WaitingForAcknowledgement, format!(
                 "quorum is lost; to force a recovery, set spec.recovery.acknowledge to {nonce}: the store then \
                  restarts from {} alone and may lose the writes described in status.recovery.lossBound{given}",
-                short_id(*source),
+                short(*source),
             ))
         };
 
         Incarnations(member: MemberId) => wait(Reason::Recovering, format!(
-            "{} is checking the bucket for incarnations already in use", short_id(*member),
+            "{} is checking the bucket for incarnations already in use", short(*member),
         ));
 
         /// Pods of the old incarnation that are stuck terminating.
@@ -242,7 +242,7 @@ described_enum! {
             wait(Reason::WaitingForPodDeletion, match members.contains(source) {
                 true => format!(
                     "the store will recover from {}, but its pod has not terminated; unset spec.recovery.acknowledge \
-                     to choose again", short_id(*source),
+                     to choose again", short(*source),
                 ),
                 false => format!(
                     "cannot confirm that the pods of {} have terminated: delete their nodes, or list {ids} in \
@@ -252,7 +252,7 @@ described_enum! {
         };
 
         Rewrite(from: MemberId) =>
-            wait(Reason::Recovering, format!("rewriting the volume of {} for the new incarnation", short_id(*from)));
+            wait(Reason::Recovering, format!("rewriting the volume of {} for the new incarnation", short(*from)));
 
         RestoreRequest { name: String, has_ended: bool } => wait(Reason::WaitingForRestore, match has_ended {
             false => format!("waiting for TaskStoreRestore {name}, which provides the cluster's initial data"),
@@ -263,7 +263,7 @@ described_enum! {
         });
 
         Restore(member: MemberId, filled: Option<RestoreProgress>) => {
-            let member = short_id(*member);
+            let member = short(*member);
             let message = match filled {
                 Some(RestoreProgress::Rejected(message)) => format!("nothing was restored: {message}"),
                 Some(RestoreProgress::Reading { percent: 100 }) =>
@@ -282,7 +282,7 @@ described_enum! {
 
         /// A member is to be fenced, and no other voter could lead.
         Successor(member: MemberId) => wait(Reason::WaitingForSuccessor, format!(
-            "{} will be fenced once another voter that is not in spec.fenced is reachable and caught up", short_id(*member),
+            "{} will be fenced once another voter that is not in spec.fenced is reachable and caught up", short(*member),
         ));
 
         VolumesExpanding(members: Vec<MemberId>) => wait(Reason::WaitingForVolumes, format!(

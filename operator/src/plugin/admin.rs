@@ -20,7 +20,6 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 /// The certificate is discarded after one command.
 const CERT_LIFETIME: SignedDuration = SignedDuration::from_hours(1);
 
-/// A client that the members accept as the operator.
 pub struct AdminConnector<'a> {
     session: &'a Session,
     cluster_id: String,
@@ -44,7 +43,6 @@ impl<'a> AdminConnector<'a> {
         })
     }
 
-    /// Opens a client of one member's admin port.
     pub async fn member(&self, member: MemberId) -> Result<admin::Client> {
         let pod = names::pod(self.session.name(), member);
         let server_name = names::member_tls_name(&self.cluster_id, member);

@@ -26,7 +26,6 @@ use kube::{Api, Client};
 use crate::clients::objects::Namespaced;
 use crate::world::{cluster_name, namespace};
 
-/// The queried cluster, as it was when the command started.
 pub struct Session {
     pub client: Client,
     pub cluster: TaskStoreCluster,
@@ -50,18 +49,15 @@ impl Session {
         namespace(&self.cluster)
     }
 
-    /// Returns `namespace/name`.
     pub fn full_name(&self) -> String {
         format!("{}/{}", self.namespace(), self.name())
     }
 
-    /// Returns an API client for objects in the cluster's namespace.
     pub fn api<K: Namespaced>(&self) -> Api<K> {
         Api::namespaced(self.client.clone(), self.namespace())
     }
 }
 
-/// Formats rows as a table. Each column is as wide as its widest cell.
 fn table<const N: usize>(header: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
     let rows = Vec::from_iter([header.map(str::to_owned)].into_iter().chain(rows));
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();

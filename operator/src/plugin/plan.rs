@@ -14,7 +14,7 @@ use serde_json::{Map, Value, json};
 use super::Session;
 use super::snapshot::snapshot;
 use crate::plan::{Plan, plan};
-use crate::world::{format_time, list, recorded, short_id};
+use crate::world::{list, recorded, rfc3339, short};
 
 pub async fn run(session: &Session) -> Result<String> {
     let mut rejected = Vec::from_iter(obstacles(&session.cluster).iter().map(Violation::to_string));
@@ -77,13 +77,12 @@ pub fn render(cluster: &TaskStoreCluster, plan: &Plan) -> String {
     if let Some(at) = plan.wake_at {
         text.push_str(&format!(
             "Next reconcile at {}, unless something changes earlier.\n",
-            format_time(at)
+            rfc3339(at)
         ));
     }
     text
 }
 
-/// Returns one line for each recorded field that changes.
 fn status_changes(cluster: &TaskStoreCluster, plan: &Plan) -> Vec<String> {
     let before = json!(recorded(cluster));
     let after = json!(plan.progress);
@@ -98,15 +97,12 @@ fn status_changes(cluster: &TaskStoreCluster, plan: &Plan) -> Vec<String> {
     lines.collect()
 }
 
-/// Formats an operation, like `ScaleOut, step CatchUp, m4,m5, since …`.
+/// For example: `ScaleOut, step CatchUp, m4,m5, since …`.
 pub fn operation(operation: &Operation) -> String {
     let job = operation.job.fields();
     let mut parts = vec![format!("{:?}, step {:?}", job.kind, job.step)];
     parts.extend(Some(list(&job.members)).filter(|members| !members.is_empty()));
-    parts.extend(
-        job.replaces
-            .map(|old| format!("replaces {}", short_id(old))),
-    );
-    parts.push(format!("since {}", format_time(operation.started_at.0)));
+    parts.extend(job.replaces.map(|old| format!("replaces {}", short(old))));
+    parts.push(format!("since {}", rfc3339(operation.started_at.0)));
     parts.join(", ")
 }

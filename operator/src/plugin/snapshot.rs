@@ -21,8 +21,7 @@ use crate::observe::objects::owner;
 use crate::observe::{Cache, Caches, ClusterObject, Packed, observe};
 use crate::resources::secret::{self, Leaf, entry};
 use crate::world::{
-    Credentials, Member, Observed, PodPhase, Report, StreamState, VolumeState, identity, recorded,
-    uid,
+    Credentials, Link, Member, Observed, PodPhase, Report, VolumeState, identity, recorded, uid,
 };
 
 pub async fn snapshot(session: &Session) -> Result<Observed> {
@@ -41,12 +40,10 @@ pub async fn snapshot(session: &Session) -> Result<Observed> {
         known.default_image.clone_from(&template.image);
     }
     let mut observed = seen(known).await?;
-    // The Secrets were read just now.
     observed.credentials.is_stale = false;
     Ok(observed)
 }
 
-/// Lists each kind once, as a watch does when it begins.
 async fn caches(session: &Session) -> Result<Caches> {
     Ok(Caches {
         pods: ours(session).await?,
@@ -84,24 +81,18 @@ async fn members(session: &Session, objects: &Observed) -> Result<BTreeMap<Membe
     let statuses = admin.statuses(running.map(|pod| pod.member)).await;
     let members = statuses.into_iter().map(|(member, statuses)| {
         let report = statuses.ok().map(|status| Box::new(Report::read(&status)));
-        let stream_state = match report {
-            Some(_) => StreamState::Connected,
-            None => StreamState::Silent,
+        let link = match report {
+            Some(_) => Link::Connected,
+            None => Link::Silent,
         };
-        (
-            member,
-            Member {
-                stream_state,
-                report,
-            },
-        )
+        (member, Member { link, report })
     });
     let mut all = objects.clone();
     all.members = members.collect();
     let heeded = streams::wanted(&all, &session.cluster);
     for (member, known) in &mut all.members {
         if !heeded.contains_key(member) {
-            known.stream_state = StreamState::Unwatched;
+            known.link = Link::Unwatched;
         }
     }
     Ok(all.members)

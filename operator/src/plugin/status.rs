@@ -8,7 +8,7 @@ use taskstore_api::v1;
 
 use super::admin::{AdminConnector, leader};
 use super::{Session, plan, table};
-use crate::world::{format_time, recorded, short_id};
+use crate::world::{recorded, rfc3339, short};
 
 pub async fn run(session: &Session) -> Result<String> {
     let live = live(session).await;
@@ -25,7 +25,7 @@ async fn live(session: &Session) -> Result<(MemberId, v1::RaftStatus)> {
     }
     let silent = statuses.into_iter().find_map(|(member, statuses)| {
         let error = statuses.err()?;
-        Some(error.context(format!("no leader is reachable; {}", short_id(member))))
+        Some(error.context(format!("no leader is reachable; {}", short(member))))
     });
     Err(silent.unwrap_or_else(|| anyhow::anyhow!("there is no leader")))
 }
@@ -52,7 +52,7 @@ pub fn render(
     match live {
         Ok((leader, raft)) => text.push_str(&format!(
             "Leader {}, term {}, last index {}, commit index {}, state hash {}\n",
-            short_id(*leader),
+            short(*leader),
             raft.term,
             raft.last_log_index,
             raft.committed_index,
@@ -76,13 +76,13 @@ fn members(status: &TaskStoreClusterStatus, live: Option<&(MemberId, v1::RaftSta
     ];
     let rows = status.members.iter().map(|member| {
         let or_none = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
-        let since = member.since.as_ref().map(|since| format_time(since.0));
+        let since = member.since.as_ref().map(|since| rfc3339(since.0));
         let role = match status.leader.as_ref() == Some(&member.pod) {
             true => format!("{:?}, leader", member.role),
             false => format!("{:?}", member.role),
         };
         [
-            short_id(member.id),
+            short(member.id),
             member.pod.clone(),
             role,
             format!("{:?}", member.health),

@@ -7,7 +7,7 @@ use taskstore_api::v1;
 
 use super::Session;
 use super::admin::{AdminConnector, leader};
-use crate::world::short_id;
+use crate::world::short;
 
 pub async fn run(session: &Session, to: Option<&str>) -> Result<String> {
     let status = session
@@ -20,14 +20,14 @@ pub async fn run(session: &Session, to: Option<&str>) -> Result<String> {
     let statuses = admin.statuses(status.members.iter().map(|it| it.id)).await;
     let Some((from, raft)) = leader(&statuses) else {
         let silent = statuses.iter().map(|(member, statuses)| match statuses {
-            Ok(_) => format!("{} is not the leader", short_id(*member)),
-            Err(error) => format!("{}: {error:#}", short_id(*member)),
+            Ok(_) => format!("{} is not the leader", short(*member)),
+            Err(error) => format!("{}: {error:#}", short(*member)),
         });
         let silent: Vec<String> = silent.collect();
         bail!("there is no leader: {}", silent.join("; "));
     };
     if to == Some(from) {
-        let (from, term) = (short_id(from), raft.term);
+        let (from, term) = (short(from), raft.term);
         return Ok(format!("{from} is already the leader, in term {term}.\n"));
     }
     let request = v1::TransferLeaderRequest {
@@ -39,15 +39,15 @@ pub async fn run(session: &Session, to: Option<&str>) -> Result<String> {
         Ok(response) => response.into_inner(),
         Err(rejection) => bail!(
             "{} failed to transfer leadership: {}",
-            short_id(from),
+            short(from),
             rejection.message()
         ),
     };
     Ok(format!(
         "{} is now the leader, in term {} (previously {}, in term {}).\n",
-        short_id(MemberId(response.leader_id)),
+        short(MemberId(response.leader_id)),
         response.term,
-        short_id(from),
+        short(from),
         raft.term
     ))
 }
@@ -55,11 +55,11 @@ pub async fn run(session: &Session, to: Option<&str>) -> Result<String> {
 /// Accepts a pod name, a short name like `m3`, or a full ID.
 fn named(members: &[MemberStatus], text: &str) -> Result<MemberId> {
     let is_meant = |member: &&MemberStatus| {
-        member.pod == text || short_id(member.id) == text || member.id.to_string() == text
+        member.pod == text || short(member.id) == text || member.id.to_string() == text
     };
     let found = members.iter().find(is_meant).map(|member| member.id);
     found.with_context(|| {
-        let known: Vec<String> = members.iter().map(|member| short_id(member.id)).collect();
+        let known: Vec<String> = members.iter().map(|member| short(member.id)).collect();
         format!(
             "unknown member {text}; the members are {}",
             known.join(", ")

@@ -11,7 +11,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use serde_json::json;
 
-use super::mounts::{SECRET_MODE, mount, pvc_volume};
+use super::mounts::{SECRET_MODE, from_pvc, mount};
 use super::{label_of, manifest};
 use crate::world::BackupAccess;
 
@@ -35,7 +35,6 @@ impl BackupAccess {
         }
     }
 
-    /// Reads the access that an existing pod has.
     pub fn of_pod(metadata: &ObjectMeta, spec: &PodSpec) -> BackupAccess {
         let of = |name: &str| {
             let mut volumes = spec.volumes.iter().flatten();
@@ -58,7 +57,6 @@ impl BackupAccess {
         needed == *wanted
     }
 
-    /// Returns the labels that the pod needs.
     pub fn labels(&self) -> BTreeMap<String, String> {
         let identity = (AZURE_IDENTITY.to_owned(), label::TRUE.to_owned());
         let labels = self.azure_identity.then_some(identity);
@@ -85,7 +83,7 @@ impl BackupAccess {
             mount(spec, volume, &format!("{CREDENTIALS_DIR}/{dir}"));
         }
         if let Some(claim) = &self.volume_claim {
-            mount(spec, pvc_volume(BACKUP_FOLDER_VOLUME, claim), VOLUME_DIR);
+            mount(spec, from_pvc(BACKUP_FOLDER_VOLUME, claim), VOLUME_DIR);
         }
     }
 }

@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use super::{member_selector, metadata};
 use crate::world::cluster_name;
 
-/// Builds the budget. `is_any_fenced` says whether a member still reports that it is fenced, even if the spec
+/// `is_any_fenced` says whether a member still reports that it is fenced, even if the spec
 /// has changed.
 pub fn build(
     cluster: &TaskStoreCluster,

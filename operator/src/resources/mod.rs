@@ -35,7 +35,6 @@ use serde_json::{Value, json};
 
 use crate::world::{cluster_name, uid};
 
-/// Returns the owner reference that deletes an object together with its cluster.
 pub fn owner(cluster: &TaskStoreCluster) -> OwnerReference {
     OwnerReference {
         api_version: TaskStoreCluster::api_version(&()).into_owned(),
@@ -71,7 +70,6 @@ pub fn annotation_of<'a>(meta: &'a ObjectMeta, key: &str) -> Option<&'a str> {
     Some(meta.annotations.as_ref()?.get(key)?)
 }
 
-/// Copies labels or annotations.
 fn string_map<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {
     let copied = pairs.map(|(key, value)| (key.to_owned(), value.to_owned()));
     copied.into()
@@ -103,7 +101,6 @@ pub fn member_labels(
     labels
 }
 
-/// Returns the selector of Services: every member's pod of the cluster.
 pub fn member_selector(cluster: &TaskStoreCluster) -> BTreeMap<String, String> {
     string_map([
         (label::APP_COMPONENT, label::COMPONENT_MEMBER),

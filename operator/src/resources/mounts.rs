@@ -8,7 +8,7 @@ use super::manifest;
 /// Lets the member's group read, and nobody else.
 pub const SECRET_MODE: i32 = 0o440;
 
-pub fn pvc_volume(name: &str, claim: &str) -> Volume {
+pub fn from_pvc(name: &str, claim: &str) -> Volume {
     manifest(json!({"name": name, "persistentVolumeClaim": {"claimName": claim}}))
 }
 

@@ -21,13 +21,11 @@ use crate::world::{Observed, job};
 
 pub const ZONE: &str = "topology.kubernetes.io/zone";
 pub const HOSTNAME: &str = "kubernetes.io/hostname";
-/// The largest weight that Kubernetes accepts.
 const WEIGHT: i32 = 100;
 
 /// Scheduling inputs at the time a member's pod is created.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Placement {
-    /// The member that this one replaces.
     pub replaces: Option<MemberId>,
     /// Whether every node for members has a zone label. False if the operator may not read nodes.
     pub has_zones: bool,
@@ -45,7 +43,6 @@ impl Placement {
     }
 }
 
-/// Adds the rules for one member's pod to those of the user.
 pub fn add_spread_rules(
     cluster: &TaskStoreCluster,
     member: MemberId,

@@ -15,7 +15,7 @@ use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, Volume};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
 
-use super::mounts::{entries, mount, projected, pvc_volume};
+use super::mounts::{entries, from_pvc, mount, projected};
 use super::placement::{self, Placement};
 use super::secret::{CA_CERTIFICATE, CLIENT_CERTIFICATE, CLIENT_KEY, PEER_CERTIFICATE, PEER_KEY};
 use super::spec_hash::{self, RENDERER_REVISION};
@@ -117,7 +117,6 @@ pub fn advice(cluster: &TaskStoreCluster, rejection: &str) -> &'static str {
     }
 }
 
-/// Returns the image that the spec names, or the operator's default.
 pub fn image<'a>(cluster: &'a TaskStoreCluster, default: &'a str) -> &'a str {
     cluster.spec.image.as_deref().unwrap_or(default)
 }
@@ -156,11 +155,7 @@ pub(super) fn standalone(
         container.image = Some(image.to_owned());
         container.args = Some(arguments(cluster, identity, start));
     }
-    mount(
-        &mut spec,
-        pvc_volume(DATA_VOLUME, identity.volume),
-        DATA_DIR,
-    );
+    mount(&mut spec, from_pvc(DATA_VOLUME, identity.volume), DATA_DIR);
     mount(&mut spec, tls_volume(cluster, identity.member), TLS_DIR);
     if let Some(secret) = &cluster.spec.tls.client_ca_secret_name {
         let bundle = entries(secret, &[(CA_CERTIFICATE, CA_CERTIFICATE)]);

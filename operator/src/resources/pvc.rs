@@ -10,7 +10,7 @@ use super::{manifest, member_labels, metadata, owner_of_data, string_map};
 use crate::world::cluster_name;
 
 /// Returns the value of [`annotation::STORAGE`].
-pub fn immutable_settings(cluster: &TaskStoreCluster) -> String {
+pub fn settings(cluster: &TaskStoreCluster) -> String {
     let storage = &cluster.spec.storage;
     let class = storage.class_name.as_deref().unwrap_or_default();
     let log_bytes = quantity::units(&storage.log_budget).unwrap_or(0);
@@ -28,10 +28,7 @@ pub fn build(
     PersistentVolumeClaim {
         metadata: ObjectMeta {
             labels: Some(member_labels(cluster, cluster_id, member)),
-            annotations: Some(string_map([(
-                annotation::STORAGE,
-                &immutable_settings(cluster),
-            )])),
+            annotations: Some(string_map([(annotation::STORAGE, &settings(cluster))])),
             owner_references: owner_of_data(cluster),
             ..metadata(cluster, name)
         },

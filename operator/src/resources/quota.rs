@@ -8,7 +8,6 @@ use k8s_openapi::api::core::v1::{Container, Pod};
 
 use super::sidecar::is_sidecar;
 
-/// Part of the message when a quota is full.
 pub const EXCEEDED: &str = "exceeded quota";
 
 /// Returns a pod that takes as much of a quota as `count` of this one.
@@ -60,7 +59,6 @@ fn taken(pod: &Pod, resource: &str) -> i128 {
     init(pod).filter_map(of).fold(together, i128::max)
 }
 
-/// Returns the containers that run as long as their pod.
 fn running(pod: &Pod) -> impl Iterator<Item = &Container> {
     let plain = pod.spec.iter().flat_map(|spec| &spec.containers);
     plain.chain(init(pod).filter(|container| is_sidecar(container)))

@@ -86,7 +86,6 @@ fn add_spread_rules(cluster: &TaskStoreCluster, spec: &mut PodSpec) {
     }
 }
 
-/// Returns a pod with sorted keys, as the first renderer wrote it.
 fn sorted(pod: &PodSpec) -> Value {
     let mut fields = json!(pod);
     fields.sort_all_objects();

@@ -13,7 +13,6 @@ use crate::certificates::{self, CertPair};
 use crate::world::{Credentials, Key, cluster_name, key};
 
 pub const CA_CERTIFICATE: &str = "ca.crt";
-/// Entries with the CA and its key.
 const AUTHORITY: [&str; 2] = [CA_CERTIFICATE, "ca.key"];
 /// Entries during a CA rotation: the CA that will sign next, or the one that signed before.
 const NEXT: [&str; 2] = ["next.crt", "next.key"];
@@ -23,7 +22,6 @@ pub const PEER_KEY: &str = "peer.key";
 /// The keys of Secrets of type kubernetes.io/tls, so that a user's Secret can take the same place.
 pub const CLIENT_CERTIFICATE: &str = "tls.crt";
 pub const CLIENT_KEY: &str = "tls.key";
-/// The entry with the last accepted spec, as JSON.
 pub const SPEC: &str = "spec.json";
 
 /// Builds the CA Secret. It is retained together with the PVCs, so that a recreated cluster adopts both.
@@ -51,7 +49,6 @@ pub fn authority(cluster: &TaskStoreCluster, cluster_id: &str, known: &Authoriti
     secret
 }
 
-/// Reads the CAs from a Secret that [`authority`] has built.
 pub fn authorities(found: &Secret) -> Option<Authorities> {
     let next = pair(found, NEXT);
     let previous = || entry(found, PREVIOUS_CERTIFICATE).map(SecondCa::Previous);
@@ -76,7 +73,6 @@ pub enum Leaf {
 }
 
 impl Leaf {
-    /// Returns the name of the Secret.
     pub fn secret(self, cluster: &TaskStoreCluster) -> String {
         match self {
             Self::Member(member) => names::member_secret(cluster_name(cluster), member),
@@ -84,7 +80,6 @@ impl Leaf {
         }
     }
 
-    /// Returns the entries with the certificate and its key.
     fn entries(self) -> [&'static str; 2] {
         match self {
             Self::Member(_) => [PEER_CERTIFICATE, PEER_KEY],
@@ -92,7 +87,6 @@ impl Leaf {
         }
     }
 
-    /// Returns the certificate with its key, and when it expires.
     pub fn read(self, found: &Secret) -> Option<(CertPair, Timestamp)> {
         let pair = pair(found, self.entries())?;
         let expires = certificates::expires(pair.certificate_pem.as_bytes()).ok()?;
@@ -154,12 +148,10 @@ fn published_for((namespace, cluster): &Key) -> String {
     format!("{namespace}/{cluster}")
 }
 
-/// Returns one entry of a Secret as text.
 pub fn entry(found: &Secret, key: &str) -> Option<String> {
     String::from_utf8(found.data.as_ref()?.get(key)?.0.clone()).ok()
 }
 
-/// Reads a certificate and its key from two entries of a Secret.
 fn pair(found: &Secret, [certificate, key]: [&str; 2]) -> Option<CertPair> {
     Some(CertPair {
         certificate_pem: entry(found, certificate)?,
@@ -167,7 +159,6 @@ fn pair(found: &Secret, [certificate, key]: [&str; 2]) -> Option<CertPair> {
     })
 }
 
-/// Returns the two entries with a certificate and its key.
 fn of<'a>([certificate, key]: [&'a str; 2], pair: &'a CertPair) -> [(&'a str, &'a str); 2] {
     [(certificate, &pair.certificate_pem), (key, &pair.key_pem)]
 }

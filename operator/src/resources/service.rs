@@ -35,8 +35,7 @@ pub fn peers(cluster: &TaskStoreCluster) -> Service {
     with_spec_metadata(cluster, name, StringMap::new(), spec)
 }
 
-/// Builds the Service for clients. It selects every Ready member, because followers forward requests to the
-/// leader.
+/// Builds the Service for clients. It selects every Ready member, because followers forward requests to the leader.
 pub fn clients(cluster: &TaskStoreCluster) -> Service {
     let name = names::client_service(cluster_name(cluster));
     let asked = &cluster.spec.service;
@@ -45,7 +44,6 @@ pub fn clients(cluster: &TaskStoreCluster) -> Service {
     with_spec_metadata(cluster, name, asked.annotations.clone(), spec)
 }
 
-/// Selects these ports of all members.
 fn members(cluster: &TaskStoreCluster, ports: &[(&str, u16)]) -> ServiceSpec {
     let ports = ports.iter().map(|&(name, number)| ServicePort {
         name: Some(name.into()),

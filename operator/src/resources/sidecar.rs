@@ -33,7 +33,6 @@ use super::secret::CA_CERTIFICATE;
 use super::{add_metadata, manifest};
 use crate::world::{audiences, cluster_name};
 
-/// Grace period of an app whose template sets none.
 const APP_GRACE_SECONDS: i64 = 30;
 /// Added to the app's grace period. After SIGTERM the member keeps serving for the usual shutdown delay, then transfers
 /// leadership and exits within 10 s. The delay is needed here too: the app may exit at once while the Service still
@@ -44,11 +43,10 @@ const CA_DIR: &str = "/var/run/taskstore";
 /// Environment variables with the host:port of the local member. The CLI reads the second one.
 const ADDRESS_VARIABLES: [&str; 2] = ["TASKSTORE_ADDRESS", "TASKSTORE_ENDPOINTS"];
 const CA_FILE_VARIABLE: &str = "TASKSTORE_CA_FILE";
-/// Where our clients look for a token.
+/// The clients' default token location.
 const TOKEN_DIR: &str = "/var/run/secrets/taskstore";
 const TOKEN_FILE: &str = "token";
 
-/// The pod template of a cluster.
 pub struct App<'a> {
     metadata: &'a TemplateMetadata,
     spec: PodSpec,
@@ -80,7 +78,6 @@ impl<'a> App<'a> {
             .collect()
     }
 
-    /// Whether this container is an init container that runs as long as its pod.
     pub fn has_sidecar(&self, name: &str) -> bool {
         let mut sidecars = self.spec.init_containers.iter().flatten();
         sidecars.any(|container| is_sidecar(container) && container.name == name)
@@ -155,17 +152,14 @@ impl<'a> App<'a> {
     }
 }
 
-/// Returns images in the form in which they are recorded on a pod.
 pub fn named(images: &BTreeMap<String, String>) -> String {
     serde_json::to_string(images).expect("a map of strings is always valid JSON")
 }
 
-/// Whether an init container runs as long as its pod.
 pub fn is_sidecar(container: &Container) -> bool {
     container.restart_policy.as_deref() == Some(ALWAYS)
 }
 
-/// Returns the audience of the token that the operator has given to the containers of a pod.
 pub fn token_audience(spec: &PodSpec) -> Option<&String> {
     let volumes = spec.volumes.iter().flatten();
     let ours = volumes.filter(|volume| volume.name == CA_VOLUME);

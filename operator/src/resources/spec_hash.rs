@@ -65,7 +65,6 @@ pub(super) fn hash(spec: &TaskStoreClusterSpec) -> String {
     digest(&inputs(spec))
 }
 
-/// Returns the fields that a pod is rendered from.
 pub(super) fn inputs(spec: &TaskStoreClusterSpec) -> BTreeMap<String, Value> {
     let mut fields = json!(spec);
     leave_out_images(&mut fields);
@@ -90,7 +89,6 @@ pub(super) fn inputs(spec: &TaskStoreClusterSpec) -> BTreeMap<String, Value> {
     inputs
 }
 
-/// Leaves out the images of the user's containers that can change in a running pod.
 fn leave_out_images(spec: &mut Value) {
     for list in ["containers", "initContainers"] {
         let containers = spec.pointer_mut(&format!("/template/spec/{list}"));

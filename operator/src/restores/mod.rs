@@ -37,11 +37,9 @@ use crate::error::{Error, Result, is_rejection, kubernetes};
 
 pub use next::{Found, Next, next};
 
-/// Poll interval for changes that no watch reports.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const RETRY: Duration = Duration::from_secs(2);
 
-/// Reconciles the TaskStoreRestores of one namespace, or of all, until `stop`.
 pub async fn run(ctx: Arc<Context>, scope: Option<String>, stop: CancellationToken) {
     let of_ours = watch_config().labels(label::RESTORE_UID);
     let (client, scope) = (&ctx.client, scope.as_deref());

@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::gaps;
 use crate::plan::Plan;
 use crate::plan::backups::scope::BackupScope;
-use crate::plan::reports::{BackupReadiness, Condition, DestinationState, no, unknown, yes};
+use crate::plan::reports::{BackupReadiness, Condition, Validation, no, unknown, yes};
 use crate::world::backups::Request;
 use crate::world::{Observed, recorded};
 
@@ -40,16 +40,12 @@ pub fn next(cluster: &TaskStoreCluster, observed: &Observed, plan: &Plan) -> Opt
     let shipping = observed.backups.requests.shipping.as_ref();
     let shipping = shipping.filter(|request| accepted.is_none_or(|here| request.is_to(here)));
     let shipping = shipping.and_then(Request::reported);
-    let shipped = shipping
-        .and_then(|shipping_status| shipping_status.to)
-        .map(Time);
+    let shipped = shipping.and_then(|report| report.to).map(Time);
     // Without a TaskStoreBackup, log shipping writes its own base backup, and the log starts there.
-    let shipped_from = shipping
-        .and_then(|shipping_status| shipping_status.from)
-        .map(Time);
+    let shipped_from = shipping.and_then(|report| report.from).map(Time);
     let recoverable_from = taken.clone().min();
     let recoverable_from = recoverable_from.or(old.recoverable_from).or(shipped_from);
-    let reported = shipping.and_then(|shipping_status| shipping_status.gap);
+    let reported = shipping.and_then(|report| report.gap);
     let found_by_test = || {
         let result = progress.last_drill.as_ref();
         let result = result.filter(|result| policy.log_shipping && result.gap.is_some())?;
@@ -89,9 +85,9 @@ pub fn ready(policy: &BackupPolicy, readiness: &BackupReadiness, gaps: &str) -> 
     if let Some(message) = &readiness.invalid {
         return no(Reason::InvalidSpec, message);
     }
-    match (&readiness.destination_state, &readiness.unshipped) {
-        (DestinationState::Accepted, Some(message)) => no(Reason::LogNotShipped, message),
-        (DestinationState::Accepted, None) => {
+    match (&readiness.validation, &readiness.unshipped) {
+        (Validation::Accepted, Some(message)) => no(Reason::LogNotShipped, message),
+        (Validation::Accepted, None) => {
             let what = match policy.log_shipping {
                 true => "backups and the log",
                 false => "backups",
@@ -106,8 +102,8 @@ pub fn ready(policy: &BackupPolicy, readiness: &BackupReadiness, gaps: &str) -> 
             );
             yes(Reason::DestinationAccepted, message)
         }
-        (DestinationState::Unchecked(message), _) => unknown(Reason::DestinationUnchecked, message),
-        (DestinationState::Unavailable(message), _) => no(Reason::DestinationUnavailable, message),
-        (DestinationState::Rejected { message, .. }, _) => no(Reason::DestinationRefused, message),
+        (Validation::Unchecked(message), _) => unknown(Reason::DestinationUnchecked, message),
+        (Validation::Unavailable(message), _) => no(Reason::DestinationUnavailable, message),
+        (Validation::Rejected { message, .. }, _) => no(Reason::DestinationRefused, message),
     }
 }

@@ -13,7 +13,7 @@ use crate::error::Error;
 use crate::plan::reports::{AccessState, Condition, no, unknown, yes};
 use crate::plan::{Waiting, outdated};
 use crate::resources::{pod, rejected_field};
-use crate::world::{SecretState, list, quorum, short_id};
+use crate::world::{SecretState, list, quorum, short};
 
 type TypedCondition = (ConditionType, Condition);
 
@@ -154,10 +154,7 @@ fn quorate(view: &View<'_>) -> Condition {
     if let Some(offer) = &progress.recovery {
         for survivor in &offer.survivors {
             let LogId { term, index } = survivor.last_log;
-            message += &format!(
-                "; the log of {} ends at {term}.{index}",
-                short_id(survivor.id)
-            );
+            message += &format!("; the log of {} ends at {term}.{index}", short(survivor.id));
         }
         if let Some(bound) = &offer.loss_bound {
             message += &format!("; a forced recovery would lose {bound}");
@@ -244,7 +241,7 @@ fn in_progress(job: &Job) -> Condition {
         Job::Restore(_) | Job::RestoreInPlace(_) => (Reason::Restoring, "replacing"),
     };
     let job = job.fields();
-    let earlier = job.replaces.map(|it| format!(" {how} {}", short_id(it)));
+    let earlier = job.replaces.map(|it| format!(" {how} {}", short(it)));
     let (step, members, earlier) = (job.step, list(&job.members), earlier.unwrap_or_default());
     yes(reason, format!("{step:?}: {members}{earlier}"))
 }

@@ -6,7 +6,7 @@ use crds::{MemberId, Reason};
 use super::view::{View, hibernated, not_initialized};
 use crate::plan::reports::{Condition, no, yes};
 use crate::plan::{Waiting, spread_paused_until};
-use crate::world::{PodProblem, format_time, list, short_id};
+use crate::world::{PodProblem, list, rfc3339, short};
 
 pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     let (observed, plan) = (view.observed, view.plan);
@@ -42,7 +42,7 @@ pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     }
     for pod in voters(status).filter_map(|member| observed.pod_of(member.id)) {
         if let Some(PodProblem::Unschedulable(message)) = &pod.problem {
-            let message = format!("{} cannot be scheduled: {message}", short_id(pod.member));
+            let message = format!("{} cannot be scheduled: {message}", short(pod.member));
             return yes(Reason::MemberUnschedulable, message);
         }
     }
@@ -63,7 +63,7 @@ pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
         report.is_some_and(|report| report.is_disk_high_water)
     };
     if let Some(member) = observed.members.keys().find(is_full) {
-        let member = short_id(*member);
+        let member = short(*member);
         let message = format!("the disk of {member} is nearly full; creates are rejected");
         return yes(Reason::DiskHighWater, message);
     }
@@ -105,8 +105,8 @@ fn drain(view: &View<'_>, status: &TaskStoreClusterStatus) -> Option<String> {
     Some(format!(
         "{} was evicted from node {node}, where its volume is; eviction of {} from the same node is blocked until it \
          is back",
-        short_id(waiting.id),
-        short_id(there.id)
+        short(waiting.id),
+        short(there.id)
     ))
 }
 
@@ -115,21 +115,20 @@ fn shared_node(status: &TaskStoreClusterStatus) -> Option<String> {
     while let Some(one) = voters.next() {
         let other = voters.clone().find(|other| other.node == one.node);
         if let (Some(node), Some(other)) = (&one.node, other) {
-            let (one, other) = (short_id(one.id), short_id(other.id));
+            let (one, other) = (short(one.id), short(other.id));
             return Some(format!("{one} and {other} run on node {node}"));
         }
     }
     None
 }
 
-/// Describes what happens next to voters that share a node.
 fn rebalance_note(view: &View<'_>) -> String {
     let paused_until = spread_paused_until(&view.plan.progress);
     let paused_until = paused_until.filter(|until| *until > view.now);
     match (&view.observed.free_node, paused_until) {
         (None, _) => "no other eligible node is known".to_owned(),
         (Some(_), Some(until)) => {
-            let at = format_time(until);
+            let at = rfc3339(until);
             format!("the last attempt to move one found no better node; retrying at {at}")
         }
         (Some(_), None) => {

@@ -5,7 +5,7 @@ use crds::status::LogGap;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use crate::world::format_time;
+use crate::world::rfc3339;
 
 const GAPS_MAX: usize = 10;
 
@@ -37,13 +37,8 @@ pub fn next(
 
 /// Returns the suffix for the BackupReady message. Empty without gaps.
 pub fn message(gaps: &[LogGap]) -> String {
-    let between = |gap: &LogGap| {
-        format!(
-            "between {} and {}",
-            format_time(gap.from.0),
-            format_time(gap.to.0)
-        )
-    };
+    let between =
+        |gap: &LogGap| format!("between {} and {}", rfc3339(gap.from.0), rfc3339(gap.to.0));
     let all: Vec<String> = gaps.iter().map(between).collect();
     match all.is_empty() {
         true => String::new(),

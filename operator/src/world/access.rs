@@ -21,10 +21,13 @@ pub enum IssuerState {
     NotFetched,
     Known {
         issuer: Issuer,
-        fetched_at: Timestamp,
+        fetched: Timestamp,
     },
     /// Any earlier result is dropped, because one of its keys may have been revoked. Stores keep the issuer they have.
-    Failed { why: String, fetched_at: Timestamp },
+    Failed {
+        why: String,
+        fetched: Timestamp,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,18 +56,18 @@ impl IssuerState {
 
     /// Returns when discovery is due again. `unknown` holds the key IDs that members did not recognize.
     pub fn next<'a>(&self, unknown: impl IntoIterator<Item = &'a str>) -> Option<Timestamp> {
-        let (fetched_at, wait) = match self {
+        let (fetched, wait) = match self {
             Self::NotFetched => return None,
-            Self::Failed { fetched_at, .. } => (fetched_at, FAST_REFRESH_INTERVAL),
-            Self::Known { issuer, fetched_at } => {
+            Self::Failed { fetched, .. } => (fetched, FAST_REFRESH_INTERVAL),
+            Self::Known { issuer, fetched } => {
                 let is_known = |id| issuer.keys.contains(&format!("\"{id}\""));
                 match unknown.into_iter().all(is_known) {
-                    true => (fetched_at, REFRESH_INTERVAL),
-                    false => (fetched_at, FAST_REFRESH_INTERVAL),
+                    true => (fetched, REFRESH_INTERVAL),
+                    false => (fetched, FAST_REFRESH_INTERVAL),
                 }
             }
         };
-        fetched_at.checked_add(wait).ok()
+        fetched.checked_add(wait).ok()
     }
 }
 
@@ -92,23 +95,23 @@ mod tests {
 
     #[test]
     fn keys_are_refreshed_hourly_and_every_minute_while_one_is_unknown() {
-        let fetched_at = Timestamp::from_second(1_795_000_000).unwrap();
+        let fetched = Timestamp::from_second(1_795_000_000).unwrap();
         let signer = IssuerState::Known {
             issuer: Issuer {
                 url: "https://kubernetes.default.svc".into(),
                 keys: r#"{"keys": [{"kid": "one"}]}"#.into(),
             },
-            fetched_at,
+            fetched,
         };
         let minutes = |signer: &IssuerState, unknown: &[&str]| {
             let next = signer.next(unknown.iter().copied()).unwrap();
-            next.duration_since(fetched_at).as_mins()
+            next.duration_since(fetched).as_mins()
         };
         assert_eq!(minutes(&signer, &[]), 60);
         assert_eq!(minutes(&signer, &["one"]), 60);
         assert_eq!(minutes(&signer, &["one", "on"]), 1);
         let why = "forbidden".into();
-        assert_eq!(minutes(&IssuerState::Failed { why, fetched_at }, &[]), 1);
+        assert_eq!(minutes(&IssuerState::Failed { why, fetched }, &[]), 1);
         assert_eq!(IssuerState::default().next([]), None);
     }
 }

@@ -13,13 +13,12 @@ use super::object::Lifecycle;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Backups {
-    /// The TaskStoreBackups of this cluster, by name.
     pub objects: BTreeMap<String, Backup>,
     /// Backups that a running restore reads.
     pub in_use: BTreeSet<String>,
     /// A restore is reading the bucket without naming a backup, so none may be deleted.
     pub is_any_in_use: bool,
-    pub requests: BackupRequests,
+    pub requests: Requests,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -35,24 +34,24 @@ pub struct Backup {
 
 /// The latest request of each kind. Kept in memory only: a new operator sends them again.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct BackupRequests {
+pub struct Requests {
     pub check: Option<Request<DestinationCheck>>,
     pub backup: Option<Request<BackupProgress>>,
     pub prune: Option<Request<PruneResult>>,
-    pub shipping: Option<Request<ShippingStatus>>,
+    pub shipping: Option<Request<Shipping>>,
 }
 
 /// A request to one member, and its outcome so far.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Request<T> {
-    pub assignment: Assignment,
+    pub call: Call,
     pub sent_at: Timestamp,
-    pub state: RequestState<T>,
+    pub reply: Reply<T>,
 }
 
 /// What a request is for, which member gets it, and its earlier attempts.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Assignment {
+pub struct Call {
     /// An outcome is valid only for this subject.
     pub subject: Subject,
     pub member: MemberId,
@@ -74,9 +73,14 @@ pub enum Subject {
     /// Whether members can write backups to this location.
     Permissions(String),
     /// Which incarnations the bucket contains. `nonce` identifies one quorum loss.
-    Incarnations { location: String, nonce: String },
-    /// The TaskStoreBackup with this UID.
-    Backup { location: String, uid: String },
+    Incarnations {
+        location: String,
+        nonce: String,
+    },
+    Backup {
+        location: String,
+        uid: String,
+    },
     /// Applies the retention policy. `known` holds the UIDs of the backups that were complete at the time.
     Prune {
         location: String,
@@ -93,9 +97,9 @@ pub enum Subject {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum RequestState<T> {
+pub enum Reply<T> {
     Pending,
-    Reported(T),
+    Received(T),
     Failed(Failure),
 }
 
@@ -135,14 +139,13 @@ pub enum BackupProgress {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PruneResult {
     pub deleted: BTreeSet<String>,
-    /// All backups that are still in the bucket.
     pub kept: BTreeSet<String>,
     /// Pruning was postponed because a restore is reading the bucket.
     pub is_postponed: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct ShippingStatus {
+pub struct Shipping {
     /// Store time of the last log entry in the bucket. Updated at most once a minute.
     pub to: Option<Timestamp>,
     /// No pending entry has been uploaded yet. A base backup may have to be written first.
@@ -151,7 +154,6 @@ pub struct ShippingStatus {
     pub problem: String,
     /// Time of the last transition between starting, working and failing.
     pub since: Timestamp,
-    /// Period for which the log is missing in the bucket.
     pub gap: Option<(Timestamp, Timestamp)>,
     /// Shipping lag at the last upload. Zero if under a minute.
     pub behind: Duration,
@@ -168,8 +170,8 @@ impl Backups {
     }
 }
 
-impl BackupRequests {
-    pub fn shipped(&self) -> Option<&ShippingStatus> {
+impl Requests {
+    pub fn shipped(&self) -> Option<&Shipping> {
         self.shipping.as_ref()?.reported()
     }
 }
@@ -180,7 +182,7 @@ impl Backup {
     }
 }
 
-impl Assignment {
+impl Call {
     pub fn first(subject: Subject, member: MemberId) -> Self {
         Self {
             subject,
@@ -190,24 +192,24 @@ impl Assignment {
     }
 }
 
-impl Request<ShippingStatus> {
+impl Request<Shipping> {
     pub fn is_to(&self, here: &str) -> bool {
-        matches!(&self.assignment.subject, Subject::Log { location, .. } if location == here)
+        matches!(&self.call.subject, Subject::Log { location, .. } if location == here)
     }
 }
 
 /// Returns the latest request of a kind if it has this subject.
 pub fn latest<'a, T>(last: &'a Option<Request<T>>, subject: &Subject) -> Option<&'a Request<T>> {
     last.as_ref()
-        .filter(|request| request.assignment.subject == *subject)
+        .filter(|request| request.call.subject == *subject)
 }
 
 impl<T> Request<T> {
     /// Returns the attempts to carry over after this member failed the request permanently.
     pub fn rejected(&self) -> Attempts {
-        let mut rejected = self.assignment.attempts.rejected.clone();
-        rejected.retain(|member| *member != self.assignment.member);
-        rejected.push(self.assignment.member);
+        let mut rejected = self.call.attempts.rejected.clone();
+        rejected.retain(|member| *member != self.call.member);
+        rejected.push(self.call.member);
         Attempts {
             failures: 0,
             rejected,
@@ -215,16 +217,16 @@ impl<T> Request<T> {
     }
 
     pub fn reported(&self) -> Option<&T> {
-        match &self.state {
-            RequestState::Reported(value) => Some(value),
-            RequestState::Pending | RequestState::Failed(_) => None,
+        match &self.reply {
+            Reply::Received(value) => Some(value),
+            Reply::Pending | Reply::Failed(_) => None,
         }
     }
 
     pub fn failure(&self) -> Option<&Failure> {
-        match &self.state {
-            RequestState::Failed(failure) => Some(failure),
-            RequestState::Pending | RequestState::Reported(_) => None,
+        match &self.reply {
+            Reply::Failed(failure) => Some(failure),
+            Reply::Pending | Reply::Received(_) => None,
         }
     }
 }

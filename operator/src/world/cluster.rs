@@ -6,7 +6,6 @@ use crds::job::Job;
 use crds::status::Identity;
 use crds::{TaskStoreCluster, TaskStoreClusterStatus};
 
-/// Namespace and name of a cluster object.
 pub type Key = (String, String);
 
 pub fn key(cluster: &TaskStoreCluster) -> Key {
@@ -31,7 +30,6 @@ pub fn is_managed(cluster: &TaskStoreCluster) -> bool {
     !cluster.spec.paused && cluster.metadata.deletion_timestamp.is_none()
 }
 
-/// Returns the status of a cluster, or an empty one.
 pub fn recorded(cluster: &TaskStoreCluster) -> &TaskStoreClusterStatus {
     static EMPTY: LazyLock<TaskStoreClusterStatus> = LazyLock::new(Default::default);
     cluster.status.as_ref().unwrap_or(&EMPTY)

@@ -59,11 +59,9 @@ pub struct Authority {
     pub step: Option<RotationStep>,
     /// Value of `spec.tls.rotate` when the newest CA was generated.
     pub made_for: Option<String>,
-    /// When the signing CA expires.
     pub expires: Timestamp,
     /// Expiry of the operator's own client certificate.
     pub own_expires: Timestamp,
-    /// `status.tls` when the CA was read. If it has changed since, another operator may have advanced the
-    /// rotation.
+    /// `status.tls` when the CA was read. If it has changed since, another operator may have advanced the rotation.
     pub as_of: Option<Tls>,
 }

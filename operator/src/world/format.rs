@@ -4,7 +4,7 @@ use crds::MemberId;
 use jiff::Timestamp;
 
 /// Returns a member's short name: `m3`, or `i2m3` in later incarnations.
-pub fn short_id(member: MemberId) -> String {
+pub fn short(member: MemberId) -> String {
     match member.incarnation() {
         1 => format!("m{}", member.number()),
         later => format!("i{later}m{}", member.number()),
@@ -12,7 +12,7 @@ pub fn short_id(member: MemberId) -> String {
 }
 
 pub fn list<'a>(members: impl IntoIterator<Item = &'a MemberId>) -> String {
-    Vec::from_iter(members.into_iter().copied().map(short_id)).join(",")
+    Vec::from_iter(members.into_iter().copied().map(short)).join(",")
 }
 
 /// Returns a hash of 16 hex digits. It is stored in status and on pods, so the algorithm must not change.
@@ -22,6 +22,6 @@ pub fn digest(value: &impl serde::Serialize) -> String {
 }
 
 /// Formats a time in UTC, to the second. More precision would cause more status updates.
-pub fn format_time(at: Timestamp) -> String {
+pub fn rfc3339(at: Timestamp) -> String {
     at.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }

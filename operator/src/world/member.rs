@@ -7,7 +7,7 @@ use crds::destination::Lineage;
 use crds::status::{Health, LogId, Membership, Restored};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StreamState {
+pub enum Link {
     /// The stream is open and has delivered a report.
     Connected,
     /// The operator is trying to connect.
@@ -19,7 +19,7 @@ pub enum StreamState {
 /// The status stream of one member, and its last report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    pub stream_state: StreamState,
+    pub link: Link,
     /// The box saves memory: there are thousands of members, and the leader reports on most of them.
     pub report: Option<Box<Report>>,
 }
@@ -36,8 +36,7 @@ pub enum Phase {
     Serving,
     Stopping,
     Damaged,
-    /// The member's build supports feature levels up to `known`, but the store on its volume runs at
-    /// `needed`.
+    /// The member's build supports feature levels up to `known`, but the store on its volume runs at `needed`.
     TooOld {
         known: u32,
         needed: u32,
@@ -110,13 +109,11 @@ pub struct Raft {
     pub leads: bool,
     pub leader: Option<MemberId>,
     pub membership: Membership,
-    /// Whether the member knows that `membership` is committed.
     pub is_committed: bool,
     /// `CaughtUp`, `Lagging`, `Unreachable` or `Unknown`: a leader knows nothing of the disk.
     pub peers: BTreeMap<MemberId, Health>,
     /// `None` while the member leads a quorum, because it would change with every write.
     pub position: Option<LogPosition>,
-    /// Feature level that the store runs at.
     pub feature_level: u32,
     /// Highest feature level that every member supports, according to the leader. 0 until the leader has
     /// heard from all members.

@@ -30,8 +30,8 @@ pub use budget::Budget;
 pub use cert_lifetimes::{CA_LIFETIME, CertLifetimes, LifetimeError};
 pub use cluster::{Key, cluster_name, identity, is_managed, job, key, namespace, recorded, uid};
 pub use credentials::{Authority, Credentials, SecretState};
-pub use format::{digest, format_time, list, short_id};
-pub use member::{LogPosition, Member, Phase, Raft, Report, RestoreProgress, StreamState};
+pub use format::{digest, list, rfc3339, short};
+pub use member::{Link, LogPosition, Member, Phase, Raft, Report, RestoreProgress};
 pub use object::{Drift, Lifecycle, Object, Owner, Rejected, VersionedRef};
 pub use pod::{App, BackupAccess, Pod, PodPhase, PodProblem, StartMode};
 pub use quorum::{Guard, Leader};
@@ -75,7 +75,6 @@ pub struct Observed {
     /// Unfinished in-place restores, oldest first.
     pub in_place: Vec<InPlaceRestore>,
     pub restore_test: Option<RestoreTestPod>,
-    /// Image for a spec that names none.
     pub default_image: String,
     pub lifetimes: CertLifetimes,
     pub backups: Backups,
@@ -124,13 +123,11 @@ impl Observed {
         self.pods.values().find(|pod| pod.member == member)
     }
 
-    /// Returns the member's pod, unless it is being deleted.
     pub fn present_pod(&self, member: MemberId) -> Option<&Pod> {
         self.pod_of(member)
             .filter(|pod| pod.lifecycle == Lifecycle::Present)
     }
 
-    /// Returns the pods that are not being deleted.
     pub fn present_pods(&self) -> impl Iterator<Item = &Pod> {
         self.pods
             .values()
@@ -181,7 +178,6 @@ impl Observed {
         self.pods.values().filter(|pod| pod.is_voter).count()
     }
 
-    /// Whether the member was fenced when it last reported.
     pub fn was_fenced(&self, member: MemberId) -> bool {
         let known = self.members.get(&member);
         known.is_some_and(|known| known.report.as_ref().is_some_and(|last| last.is_fenced))
@@ -202,7 +198,7 @@ impl Observed {
         known
             .report
             .as_deref()
-            .filter(|_| known.stream_state == StreamState::Connected)
+            .filter(|_| known.link == Link::Connected)
     }
 
     pub fn phase_of(&self, member: MemberId) -> Option<Phase> {

@@ -3,10 +3,8 @@
 use crds::MemberId;
 use jiff::Timestamp;
 
-/// The owner of an object, by its controller reference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
-    /// The cluster as it exists now.
     Ours,
     /// Usually a previous cluster with this name, in which case garbage collection deletes the object.
     Other,

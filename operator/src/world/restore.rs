@@ -9,7 +9,6 @@ use jiff::Timestamp;
 #[derive(Clone, Debug, PartialEq)]
 pub enum Restore {
     Missing,
-    /// The restore has not resolved its source yet.
     Pending,
     /// The restore has finished, or belongs to another cluster.
     Ended,

@@ -27,9 +27,9 @@ pub struct Volume {
     pub is_taken: bool,
     pub owner: Owner,
     pub lifecycle: Lifecycle,
-    /// The immutable storage settings that the PVC was created with; see `pvc::immutable_settings`. `None` if an older
+    /// The immutable storage settings that the PVC was created with; see `pvc::settings`. `None` if an older
     /// operator created it.
-    pub immutable_settings: Option<String>,
+    pub settings: Option<String>,
     pub requested_bytes: u64,
     /// `None` until the PVC is bound.
     pub capacity_bytes: Option<u64>,

@@ -1,8 +1,8 @@
 //! Runs `apply` against a mock API server, and checks its rechecks and writes.
 
 use operator::actions::{
-    Action, BackupAction, CertificateAction, Disruption, MemberAction, ObjectAction, PodAction,
-    SupportObject, VolumeAction,
+    Action, BackupAction, CertificateAction, Impact, MemberAction, ObjectAction, PodAction,
+    Singleton, VolumeAction,
 };
 use operator::world::{Guard, Observed, StartMode, VersionedRef};
 use std::collections::BTreeMap;
@@ -203,7 +203,7 @@ async fn apply_stops_once_the_cluster_object_has_changed() {
     server.put(CLUSTER, json!(cluster));
     server.is_overtaken.store(true, Ordering::Relaxed);
     let actions = [
-        Action::Object(ObjectAction::Create(SupportObject::ServiceAccount)),
+        Action::Object(ObjectAction::Create(Singleton::ServiceAccount)),
         Action::Member(MemberAction::TransferLeader(
             Guard {
                 leader: MemberId::new(1, 1),
@@ -379,7 +379,7 @@ async fn a_certificate_is_deleted_by_uid_and_only_when_it_is_ours() {
     assert_eq!(deletes[0].1["preconditions"]["uid"], "s-2");
 }
 
-fn image_of_m1(disruption: Disruption) -> Action {
+fn image_of_m1(impact: Impact) -> Action {
     Action::Pod(PodAction::SetImage {
         pod: VersionedRef {
             member: MemberId::new(1, 1),
@@ -388,12 +388,12 @@ fn image_of_m1(disruption: Disruption) -> Action {
         },
         image: "taskstore:2".into(),
         replaces: Some("container-1".into()),
-        disruption,
+        impact,
     })
 }
 
-fn one_vote() -> Disruption {
-    Disruption::Vote {
+fn one_vote() -> Impact {
+    Impact::Vote {
         of: (1..=3).map(|number| MemberId::new(1, number)).collect(),
     }
 }
@@ -481,7 +481,7 @@ async fn an_outdated_pod_is_deleted_only_if_pod_and_spec_are_unchanged() {
             uid: "u".into(),
             version: "7".into(),
         },
-        Disruption::Nothing,
+        Impact::Nothing,
     ))];
     let outcome = apply(&scope, &change).await;
     assert!(matches!(outcome, Err(Error::Stale { .. })), "{outcome:?}");

@@ -12,9 +12,7 @@ use crds::{ConditionType, MemberId, TaskStoreClusterStatus};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use operator::world::backups::{
-    BackupProgress, Failure, PruneResult, RequestState, ShippingStatus,
-};
+use operator::world::backups::{BackupProgress, Failure, PruneResult, Reply, Shipping};
 use operator::world::{Lifecycle, PodPhase, RestoreTestPod};
 
 fn at(text: &str) -> Timestamp {
@@ -160,7 +158,7 @@ fn a_backup_object_is_deleted_only_after_its_data_was_pruned() {
             "nothing is left in the bucket" => &[],
             _ => &["new"],
         };
-        order.expect("it was given").state = RequestState::Reported(PruneResult {
+        order.expect("it was given").reply = Reply::Received(PruneResult {
             deleted: BTreeSet::new(),
             kept: names(kept),
             is_postponed: false,
@@ -180,7 +178,7 @@ fn a_backup_that_completes_during_pruning_is_kept() {
     world.reconcile_once(&seen, usize::MAX);
     let order = world.objects.backups.requests.prune.as_mut();
     let order = order.expect("it was given");
-    order.state = RequestState::Reported(PruneResult {
+    order.reply = Reply::Received(PruneResult {
         kept: world.bucket.backups.keys().cloned().collect(),
         ..PruneResult::default()
     });
@@ -365,15 +363,15 @@ fn only_the_newest_failed_runs_are_kept() {
 #[test]
 fn shipping_errors_are_reported_but_short_interruptions_are_not() {
     let mut world = backed_up();
-    let hear = |world: &mut World, state: RequestState<ShippingStatus>| {
+    let hear = |world: &mut World, state: Reply<Shipping>| {
         let order = world.objects.backups.requests.shipping.as_mut();
-        order.expect("it was given").state = state;
+        order.expect("it was given").reply = state;
         world.run();
         ready(world)
     };
-    let shipped = RequestState::Reported(ShippingStatus {
+    let shipped = Reply::Received(Shipping {
         to: Some(at("2026-11-18T11:30:00Z")),
-        ..ShippingStatus::default()
+        ..Shipping::default()
     });
     let (state, reason, words) = hear(&mut world, shipped);
     assert_eq!(
@@ -381,9 +379,9 @@ fn shipping_errors_are_reported_but_short_interruptions_are_not() {
         ("True", "DestinationAccepted")
     );
     assert_eq!(words, "backups and the log are written to s3://bucket");
-    let gap = RequestState::Reported(ShippingStatus {
+    let gap = Reply::Received(Shipping {
         gap: Some((at("2026-11-18T11:31:00Z"), at("2026-11-18T11:45:00Z"))),
-        ..ShippingStatus::default()
+        ..Shipping::default()
     });
     let (state, _, words) = hear(&mut world, gap);
     let between = "unavailable between 2026-11-18T11:31:00Z and 2026-11-18T11:45:00Z";
@@ -394,7 +392,7 @@ fn shipping_errors_are_reported_but_short_interruptions_are_not() {
         .recoverable_to;
     assert_eq!(to, Some(Time(at("2026-11-18T11:30:00Z"))));
 
-    let failed = RequestState::Failed(Failure {
+    let failed = Reply::Failed(Failure {
         message: "not reached".into(),
         is_final: false,
         at: world.now,
@@ -418,10 +416,10 @@ fn shipping_errors_are_reported_but_short_interruptions_are_not() {
 fn an_in_place_restore_waits_for_the_base_backup() {
     let mut world = backed_up();
     let order = world.objects.backups.requests.shipping.as_mut();
-    order.expect("it was given").state = RequestState::Reported(ShippingStatus {
+    order.expect("it was given").reply = Reply::Received(Shipping {
         is_starting: true,
         since: world.now,
-        ..ShippingStatus::default()
+        ..Shipping::default()
     });
     world.restore_in_place("noon", |order| order.safety_backup = false);
     world.run();
@@ -609,10 +607,10 @@ fn a_log_gap_is_reported_until_it_leaves_the_recovery_window() {
     world.tick(600);
     let order = world.objects.backups.requests.shipping.as_mut();
     let order = order.expect("it was given");
-    let shipper = order.assignment.member;
-    order.state = RequestState::Reported(ShippingStatus {
+    let shipper = order.call.member;
+    order.reply = Reply::Received(Shipping {
         gap: Some((before, world.now)),
-        ..ShippingStatus::default()
+        ..Shipping::default()
     });
     world.run();
     let words = |world: &World| ready(world).2;

@@ -1,7 +1,7 @@
 //! A request that a quota rejects forever must not hold up other work.
 
 use crds::backup::BackupPhase;
-use operator::actions::{Action, Disruption, PodAction, VolumeAction};
+use operator::actions::{Action, Impact, PodAction, VolumeAction};
 use operator::world::{PodPhase, StartMode};
 
 use crate::world::faults::Effects;
@@ -60,7 +60,7 @@ fn backups_continue_while_a_policy_rejects_a_new_image() {
         pod: world.pod_mut(m(2)).seen(),
         image: "taskstore:2".into(),
         replaces: None,
-        disruption: Disruption::Nothing,
+        impact: Impact::Nothing,
     }));
     let mut run = |world: &mut World| {
         for _ in 0..30 {

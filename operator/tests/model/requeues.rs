@@ -2,7 +2,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 use operator::status;
-use operator::world::backups::{Failure, Request, RequestState, Subject};
+use operator::world::backups::{Failure, Reply, Request, Subject};
 
 use crate::cases::chosen;
 use crate::world::{World, m};
@@ -74,7 +74,7 @@ fn until(world: &mut World, is_there: impl Fn(&World) -> bool) {
 }
 
 fn not_reached<T>(order: &mut Option<Request<T>>, at: Timestamp) {
-    order.as_mut().expect("it was given").state = RequestState::Failed(Failure {
+    order.as_mut().expect("it was given").reply = Reply::Failed(Failure {
         message: "not reached".into(),
         is_final: false,
         at,
@@ -98,7 +98,7 @@ fn shipping_not_ended() -> World {
     world.back_up(|policy| policy.log_shipping = false);
     until(&mut world, |world| {
         let order = world.objects.backups.requests.shipping.as_ref();
-        order.is_some_and(|order| order.assignment.subject == Subject::NoLog)
+        order.is_some_and(|order| order.call.subject == Subject::NoLog)
     });
     not_reached(&mut world.objects.backups.requests.shipping, world.now);
     world

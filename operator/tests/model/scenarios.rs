@@ -388,7 +388,7 @@ fn command(world: &mut World, line: &str) -> Vec<String> {
         }
         ["until", "a", "backup", "is", "under", "way"] => {
             let member = world.until_under_way();
-            return vec![format!("at {}", operator::world::short_id(member))];
+            return vec![format!("at {}", operator::world::short(member))];
         }
         ["replace", "operator"] => world.replace_operator(),
         ["bucket", "lacks", right] => world.bucket.lacks = Some((*right).to_owned()),

@@ -1,7 +1,7 @@
 //! Runs effects of sidecar mode against an API server that only stores objects: the dry run of a template, and
 //! patches of images.
 
-use operator::actions::{Action, Disruption, PodAction};
+use operator::actions::{Action, Impact, PodAction};
 use operator::world::VersionedRef;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -268,7 +268,7 @@ async fn images_are_patched_in_the_right_list_and_only_for_the_current_spec() {
         },
         image: "taskstore:2".into(),
         replaces: None,
-        disruption: Disruption::Nothing,
+        impact: Impact::Nothing,
     });
     let scope = Scope::new(&context, &cluster, &observed);
     let rejected = apply(&scope, std::slice::from_ref(&app)).await;

@@ -213,7 +213,7 @@ fn volume_line(volume: &Volume) -> String {
         requested_bytes,
         capacity_bytes,
         // Repeats the spec, up to the moment when the store begins.
-        immutable_settings: _,
+        settings: _,
     } = volume;
     format!(
         "volume {state:?} {is_kept} {owner:?} {lifecycle:?} {requested_bytes} {capacity_bytes:?}"

@@ -5,12 +5,12 @@ use crds::MemberId;
 use crds::status::is_over;
 use jiff::{SignedDuration, Timestamp};
 
+use super::scope::{BackupScope, no_member, retry};
 use crate::actions::BackupAction;
-use crate::plan::backups::scope::{BackupScope, no_member_reason, retry};
 use crate::plan::draft::Draft;
-use crate::plan::reports::DestinationState;
+use crate::plan::reports::Validation;
 use crate::world::backups::{
-    Assignment, Attempts, Backup, DestinationCheck, Request, RequestState, Subject, latest,
+    Attempts, Backup, Call, DestinationCheck, Reply, Request, Subject, latest,
 };
 
 /// Poll interval for a rejected destination: no watch reports that a permission was granted.
@@ -19,39 +19,39 @@ const SECOND: SignedDuration = SignedDuration::from_secs(1);
 /// Timeout of the check during a recovery. It is short because the store is down until then.
 const RECOVERY_CHECK_TIMEOUT: SignedDuration = SignedDuration::from_secs(10);
 
-pub fn plan(draft: &mut Draft<'_>, scope: &BackupScope<'_>) -> DestinationState {
+pub fn plan(draft: &mut Draft<'_>, scope: &BackupScope<'_>) -> Validation {
     if draft.plan.backup().accepted.as_ref() == Some(&scope.location) {
-        return DestinationState::Accepted;
+        return Validation::Accepted;
     }
     let subject = Subject::Permissions(scope.location.clone());
     let Some(request) = latest(&draft.requests().check, &subject) else {
         return check(draft, scope, Attempts::default());
     };
-    match &request.state {
-        RequestState::Pending => DestinationState::Unchecked("checking the destination".into()),
-        RequestState::Reported(verdict) => match &verdict.missing_permission {
+    match &request.reply {
+        Reply::Pending => Validation::Unchecked("checking the destination".into()),
+        Reply::Received(verdict) => match &verdict.missing_permission {
             // This check predates a permanent backup failure, so its result is stale.
             None if is_stale(draft, request.sent_at) => {
                 check(draft, scope, Attempts::default());
-                DestinationState::Unchecked("rechecking the destination".into())
+                Validation::Unchecked("rechecking the destination".into())
             }
             None => {
                 draft.record_backup(|known| known.accepted = Some(scope.location.clone()));
-                DestinationState::Accepted
+                Validation::Accepted
             }
             Some((permission, why)) => {
                 let message = format!("missing permission to {permission}: {why}");
                 reject(draft, scope, request, message, verdict.at)
             }
         },
-        RequestState::Failed(failure) if failure.is_final => {
+        Reply::Failed(failure) if failure.is_final => {
             reject(draft, scope, request, failure.message.clone(), failure.at)
         }
-        RequestState::Failed(failure) => {
+        Reply::Failed(failure) => {
             if let Some(attempts) = retry(draft, request, failure) {
                 check(draft, scope, attempts);
             }
-            DestinationState::Unavailable(failure.message.clone())
+            Validation::Unavailable(failure.message.clone())
         }
     }
 }
@@ -64,13 +64,13 @@ fn reject(
     request: &Request<DestinationCheck>,
     message: String,
     at: Timestamp,
-) -> DestinationState {
+) -> Validation {
     let eligible = scope.eligible(draft);
     let mut attempts = request.rejected();
     attempts.rejected.retain(|member| eligible.contains(member));
     if attempts.rejected.len() < eligible.len() {
         check(draft, scope, attempts);
-        return DestinationState::Unchecked("checking the destination from another member".into());
+        return Validation::Unchecked("checking the destination from another member".into());
     }
     // A user who creates a backup now may just have fixed the destination.
     let is_later = |backup: &&Backup| !is_over(backup.created, request.sent_at);
@@ -84,7 +84,7 @@ fn reject(
         attempts.rejected = attempts.rejected.into_iter().skip(1).collect();
         check(draft, scope, attempts);
     }
-    DestinationState::Rejected { message, at }
+    Validation::Rejected { message, at }
 }
 
 /// Whether a backup has failed permanently since the check.
@@ -93,17 +93,16 @@ fn is_stale(draft: &Draft<'_>, checked_at: Timestamp) -> bool {
     failure.is_some_and(|failure| failure.is_final && failure.at >= checked_at)
 }
 
-/// Asks the next member to check the destination.
-fn check(draft: &mut Draft<'_>, scope: &BackupScope<'_>, attempts: Attempts) -> DestinationState {
-    let Some(assignment) = scope.assign(
+fn check(draft: &mut Draft<'_>, scope: &BackupScope<'_>, attempts: Attempts) -> Validation {
+    let Some(call) = scope.assign(
         draft,
         Subject::Permissions(scope.location.clone()),
         attempts,
     ) else {
-        return DestinationState::Unchecked(no_member_reason(draft).into());
+        return Validation::Unchecked(no_member(draft).into());
     };
-    draft.act(BackupAction::CheckDestination(assignment));
-    DestinationState::Unchecked("checking the destination".into())
+    draft.act(BackupAction::CheckDestination(call));
+    Validation::Unchecked("checking the destination".into())
 }
 
 /// Returns the highest incarnation in the bucket, as a survivor reports it, or `None` while waiting. A missing or
@@ -116,15 +115,13 @@ pub fn incarnation_max(draft: &mut Draft<'_>, member: MemberId, nonce: &str) -> 
     let (location, nonce) = (scope.location, nonce.to_owned());
     let subject = Subject::Incarnations { location, nonce };
     let Some(request) = latest(&draft.requests().check, &subject) else {
-        draft.act(BackupAction::CheckDestination(Assignment::first(
-            subject, member,
-        )));
+        draft.act(BackupAction::CheckDestination(Call::first(subject, member)));
         return None;
     };
-    match &request.state {
-        RequestState::Reported(verdict) => Some(verdict.incarnation_max),
-        RequestState::Failed(_) => Some(0),
-        RequestState::Pending => draft
+    match &request.reply {
+        Reply::Received(verdict) => Some(verdict.incarnation_max),
+        Reply::Failed(_) => Some(0),
+        Reply::Pending => draft
             .is_due_at(request.sent_at + RECOVERY_CHECK_TIMEOUT)
             .then_some(0),
     }

@@ -5,18 +5,14 @@ use crds::backup::{BackupPhase, TaskStoreBackupStatus};
 use crds::status::is_over;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+use super::scope::{BackupScope, failed, no_member, retry, update_status, waiting};
 use crate::actions::BackupAction;
-use crate::plan::backups::scope::{
-    BackupScope, failed, no_member_reason, retry, update_status, waiting,
-};
 use crate::plan::draft::Draft;
-use crate::plan::reports::DestinationState;
-use crate::world::backups::{
-    Attempts, Backup, BackupProgress, Request, RequestState, Subject, latest,
-};
-use crate::world::{format_time, short_id};
+use crate::plan::reports::Validation;
+use crate::world::backups::{Attempts, Backup, BackupProgress, Reply, Request, Subject, latest};
+use crate::world::{rfc3339, short};
 
-pub fn plan(draft: &mut Draft<'_>, scope: &BackupScope<'_>, destination_state: &DestinationState) {
+pub fn plan(draft: &mut Draft<'_>, scope: &BackupScope<'_>, validation: &Validation) {
     let mut open = draft.observed.backups.open().into_iter();
     let Some(first) = open.next() else { return };
     for later in open {
@@ -25,7 +21,7 @@ pub fn plan(draft: &mut Draft<'_>, scope: &BackupScope<'_>, destination_state: &
     }
     match latest(&draft.requests().backup, &subject(scope, first)) {
         Some(request) => follow(draft, scope, first, request),
-        None => begin(draft, scope, first, destination_state),
+        None => begin(draft, scope, first, validation),
     }
 }
 
@@ -35,34 +31,25 @@ fn subject(scope: &BackupScope<'_>, backup: &Backup) -> Subject {
     Subject::Backup { location, uid }
 }
 
-fn failed_at_destination(
-    scope: &BackupScope<'_>,
-    backup: &Backup,
-    message: &str,
-) -> TaskStoreBackupStatus {
+fn failed_here(scope: &BackupScope<'_>, backup: &Backup, message: &str) -> TaskStoreBackupStatus {
     TaskStoreBackupStatus {
         destination: Some(scope.policy.destination.clone()),
         ..failed(backup, message)
     }
 }
 
-fn begin(
-    draft: &mut Draft<'_>,
-    scope: &BackupScope<'_>,
-    backup: &Backup,
-    destination_state: &DestinationState,
-) {
-    let status = match destination_state {
-        DestinationState::Accepted => return send(draft, scope, backup, Attempts::default()),
-        DestinationState::Unchecked(message) | DestinationState::Unavailable(message) => {
+fn begin(draft: &mut Draft<'_>, scope: &BackupScope<'_>, backup: &Backup, validation: &Validation) {
+    let status = match validation {
+        Validation::Accepted => return send(draft, scope, backup, Attempts::default()),
+        Validation::Unchecked(message) | Validation::Unavailable(message) => {
             let message = format!("the destination has not been validated yet: {message}");
             waiting(backup, message)
         }
         // The user may have fixed the destination before creating this backup, so only a later check can fail it.
-        DestinationState::Rejected { message, at } if is_over(backup.created, *at) => {
-            failed_at_destination(scope, backup, message)
+        Validation::Rejected { message, at } if is_over(backup.created, *at) => {
+            failed_here(scope, backup, message)
         }
-        DestinationState::Rejected { .. } => {
+        Validation::Rejected { .. } => {
             let message = "waiting for a member to recheck the destination";
             waiting(backup, message)
         }
@@ -77,46 +64,42 @@ fn follow(
     request: &Request<BackupProgress>,
 ) {
     let before = &backup.status;
-    let status = match &request.state {
-        RequestState::Pending => return,
-        RequestState::Reported(BackupProgress::InProgress { phase, percent }) => {
+    let status = match &request.reply {
+        Reply::Pending => return,
+        Reply::Received(BackupProgress::InProgress { phase, percent }) => {
             TaskStoreBackupStatus {
                 phase: *phase,
                 // Keep showing the previous error during a retry, which may fail the same way.
                 message: before
                     .message
                     .clone()
-                    .filter(|_| request.assignment.attempts.failures > 0),
+                    .filter(|_| request.call.attempts.failures > 0),
                 destination: Some(scope.policy.destination.clone()),
-                member: Some(request.assignment.member),
+                member: Some(request.call.member),
                 progress_percent: Some(*percent),
                 started_at: before.started_at.clone().or(Some(Time(draft.now))),
                 ..before.clone()
             }
         }
-        RequestState::Reported(BackupProgress::NameTaken(message)) => {
-            failed_at_destination(scope, backup, message)
-        }
-        RequestState::Reported(BackupProgress::Done(facts)) => {
-            completed(draft, scope, backup, facts)
-        }
-        RequestState::Reported(BackupProgress::Found(facts)) => {
+        Reply::Received(BackupProgress::NameTaken(message)) => failed_here(scope, backup, message),
+        Reply::Received(BackupProgress::Done(facts)) => completed(draft, scope, backup, facts),
+        Reply::Received(BackupProgress::Found(facts)) => {
             already_existed(completed(draft, scope, backup, facts))
         }
-        RequestState::Failed(failure) if failure.is_final => {
+        Reply::Failed(failure) if failure.is_final => {
             let (attempts, eligible) = (request.rejected(), scope.eligible(draft));
             if eligible.iter().any(|one| !attempts.rejected.contains(one)) {
                 return send(draft, scope, backup, attempts);
             }
             // A permission may have been revoked, so recheck the destination before the next backup.
             draft.record_backup(|known| known.accepted = None);
-            failed_at_destination(scope, backup, &failure.message)
+            failed_here(scope, backup, &failure.message)
         }
-        RequestState::Failed(failure) => {
+        Reply::Failed(failure) => {
             if let Some(attempts) = retry(draft, request, failure) {
                 return send(draft, scope, backup, attempts);
             }
-            let (member, message) = (short_id(request.assignment.member), &failure.message);
+            let (member, message) = (short(request.call.member), &failure.message);
             waiting(backup, format!("{member}: {message}; retrying"))
         }
     };
@@ -124,11 +107,11 @@ fn follow(
 }
 
 fn send(draft: &mut Draft<'_>, scope: &BackupScope<'_>, backup: &Backup, attempts: Attempts) {
-    let Some(assignment) = scope.assign(draft, subject(scope, backup), attempts) else {
-        return update_status(draft, backup, waiting(backup, no_member_reason(draft)));
+    let Some(call) = scope.assign(draft, subject(scope, backup), attempts) else {
+        return update_status(draft, backup, waiting(backup, no_member(draft)));
     };
     draft.act(BackupAction::Write {
-        assignment,
+        call,
         name: backup.name.clone(),
         previous: previous(draft, scope),
     });
@@ -163,9 +146,7 @@ fn completed(
 /// deleted object. It keeps the old timestamps, so that nobody mistakes it for a new backup.
 fn already_existed(status: TaskStoreBackupStatus) -> TaskStoreBackupStatus {
     let taken_at = status.taken_at.clone();
-    let shown = taken_at
-        .as_ref()
-        .map_or(String::new(), |at| format_time(at.0));
+    let shown = taken_at.as_ref().map_or(String::new(), |at| rfc3339(at.0));
     let message = format!(
         "an earlier TaskStoreBackup with this name created this backup, which contains the store as of {shown}; use a \
          different name to take a new backup"

@@ -21,23 +21,23 @@ use crds::job::Job;
 use crds::status::BackupStatus;
 use crds::validate::obstacles_to_backups;
 
-use crate::plan::backups::scope::{BackupScope, GRACE_PERIOD, failed, update_status, waiting};
 use crate::plan::draft::Draft;
-use crate::plan::reports::{BackupReadiness, DestinationState};
+use crate::plan::reports::{BackupReadiness, Validation};
 use crate::world::backups::Request;
+use scope::{BackupScope, GRACE_PERIOD, failed, update_status, waiting};
 
 pub fn plan(draft: &mut Draft<'_>) {
     let Some(scope) = BackupScope::of(draft.cluster, draft.identity) else {
         return disable(draft);
     };
     let (invalid, is_all) = invalid(draft.cluster);
-    let destination_state = match &invalid {
+    let validation = match &invalid {
         // A running backup is still tracked, but no new one starts.
-        Some(message) if is_all => DestinationState::Unchecked(message.clone()),
+        Some(message) if is_all => Validation::Unchecked(message.clone()),
         _ => destination::plan(draft, &scope),
     };
-    execution::plan(draft, &scope, &destination_state);
-    let is_accepted = destination_state == DestinationState::Accepted;
+    execution::plan(draft, &scope, &validation);
+    let is_accepted = validation == Validation::Accepted;
     // An in-place restore reads backups that retention might delete, so retention and restore tests pause.
     let is_restoring = matches!(draft.job(), Some(Job::RestoreInPlace(_)));
     if is_accepted {
@@ -52,7 +52,7 @@ pub fn plan(draft: &mut Draft<'_>) {
     let pruned = draft.requests().prune.as_ref().and_then(Request::reported);
     draft.plan.backup_ready = Some(BackupReadiness {
         invalid,
-        destination_state,
+        validation,
         unshipped,
         is_pruning_postponed: pruned.is_some_and(|pruned| pruned.is_postponed),
         verified,

@@ -8,12 +8,12 @@ use crds::{Reason, duration};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+use super::scope::{BackupScope, update_status};
 use crate::actions::{Action, BackupAction};
-use crate::plan::backups::scope::{BackupScope, update_status};
 use crate::plan::draft::Draft;
 use crate::plan::reports::{Condition, no, unknown, yes};
-use crate::world::backups::{Backup, RequestState, interrupted};
-use crate::world::{Lifecycle, RestoreTestPod, format_time};
+use crate::world::backups::{Backup, Reply, interrupted};
+use crate::world::{Lifecycle, RestoreTestPod, rfc3339};
 
 /// Longest delay before retrying a test that did not pass.
 const RETRY_MAX: SignedDuration = SignedDuration::from_hours(1);
@@ -46,7 +46,7 @@ fn conclude(draft: &mut Draft<'_>, scope: &BackupScope<'_>, pod: &RestoreTestPod
     let Some(mut result) = pod.end.clone().or_else(|| never_started(draft, pod)) else {
         return;
     };
-    if let Some(message) = missing_data(draft, scope, pod, &result) {
+    if let Some(message) = missing(draft, scope, pod, &result) {
         result = Drill {
             outcome: DrillOutcome::Failed,
             message: Some(message),
@@ -62,7 +62,7 @@ fn conclude(draft: &mut Draft<'_>, scope: &BackupScope<'_>, pod: &RestoreTestPod
 
 /// Compares the restored data with what the operator knows was uploaded. The test sees only the bucket, so it cannot
 /// notice a missing manifest or a truncated log.
-fn missing_data(
+fn missing(
     draft: &Draft<'_>,
     scope: &BackupScope<'_>,
     pod: &RestoreTestPod,
@@ -93,7 +93,6 @@ fn missing_data(
     })
 }
 
-/// Marks the restored backup as verified, and also the one that it was compared with.
 fn mark_verified(draft: &mut Draft<'_>, scope: &BackupScope<'_>, result: &Drill) {
     let restored = result.restorable.iter().map(|restored| &restored.backup);
     for name in restored.chain(&result.compared) {
@@ -157,7 +156,7 @@ fn begin(draft: &mut Draft<'_>, scope: &BackupScope<'_>) {
     let prune = observed.backups.requests.prune.as_ref();
     // Pruning could delete what the test reads. Its completion triggers a reconcile.
     let mut actions = draft.plan.actions.iter();
-    let is_pruning = prune.is_some_and(|request| request.state == RequestState::Pending)
+    let is_pruning = prune.is_some_and(|request| request.reply == Reply::Pending)
         || actions.any(|action| matches!(action, Action::Backup(BackupAction::Prune(..))));
     if !is_any || is_pruning || !observed.backups.open().is_empty() {
         return;
@@ -209,7 +208,7 @@ pub fn verified(draft: &mut Draft<'_>, scope: &BackupScope<'_>) -> Condition {
         let message = format!("{never}; the last one did not finish: {why}");
         return unknown(Reason::NotDrilled, message);
     };
-    let (overdue, at) = (passed.checked_add(interval(scope) * 2), format_time(passed));
+    let (overdue, at) = (passed.checked_add(interval(scope) * 2), rfc3339(passed));
     if draft.is_due_at(overdue.unwrap_or(Timestamp::MAX)) {
         let message = format!("the last successful restore test finished at {at}");
         return no(Reason::DrillOverdue, message);
@@ -225,7 +224,7 @@ fn describe(result: &Drill) -> String {
     let restored = result.restorable.as_ref();
     let restored = restored.map_or("the latest backup".to_owned(), |restored| {
         let (backup, to, tasks) = (&restored.backup, restored.restored_to.0, restored.tasks);
-        let to = format_time(to);
+        let to = rfc3339(to);
         format!("{backup} and the log up to {to}: {tasks} tasks")
     });
     let compared = match (&result.compared, &result.gap) {

@@ -8,10 +8,10 @@ use crds::names;
 use crds::status::DrillOutcome;
 use jiff::SignedDuration;
 
+use super::scope::{BackupScope, retry};
 use crate::actions::BackupAction;
-use crate::plan::backups::scope::{BackupScope, retry};
 use crate::plan::draft::Draft;
-use crate::world::backups::{Attempts, Backup, PruneResult, Request, RequestState, Subject};
+use crate::world::backups::{Attempts, Backup, PruneResult, Reply, Request, Subject};
 use crate::world::{Lifecycle, cluster_name};
 
 /// Failed scheduled backups that are kept for troubleshooting.
@@ -31,9 +31,9 @@ pub fn plan(draft: &mut Draft<'_>, scope: &BackupScope<'_>) {
     let Some(request) = request.filter(|request| covers(request, scope, &here)) else {
         return send(draft, scope, &here, Attempts::default());
     };
-    match &request.state {
-        RequestState::Pending => {}
-        RequestState::Reported(pruned) => {
+    match &request.reply {
+        Reply::Pending => {}
+        Reply::Received(pruned) => {
             // If nothing was kept, somebody has emptied the bucket. Keep the objects, so that this gets noticed.
             let is_gone = |name: &String| {
                 let is_missing = !pruned.kept.is_empty() && !pruned.kept.contains(name);
@@ -47,7 +47,7 @@ pub fn plan(draft: &mut Draft<'_>, scope: &BackupScope<'_>) {
                 send(draft, scope, &here, Attempts::default());
             }
         }
-        RequestState::Failed(failure) => {
+        Reply::Failed(failure) => {
             if let Some(attempts) = retry(draft, request, failure) {
                 send(draft, scope, &here, attempts);
             }
@@ -62,7 +62,7 @@ fn covers(request: &Request<PruneResult>, scope: &BackupScope<'_>, here: &[&Back
         location,
         keep,
         known,
-    } = &request.assignment.subject
+    } = &request.call.subject
     else {
         return false;
     };
@@ -91,8 +91,8 @@ fn send(draft: &mut Draft<'_>, scope: &BackupScope<'_>, here: &[&Backup], attemp
         keep: scope.policy.keep.clone(),
         known: here.iter().map(|backup| backup.uid.clone()).collect(),
     };
-    if let Some(assignment) = scope.assign(draft, subject, attempts) {
-        draft.act(BackupAction::Prune(assignment, in_use));
+    if let Some(call) = scope.assign(draft, subject, attempts) {
+        draft.act(BackupAction::Prune(call, in_use));
     }
 }
 

@@ -6,8 +6,8 @@ use crds::names;
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+use super::scope::BackupScope;
 use crate::actions::BackupAction;
-use crate::plan::backups::scope::BackupScope;
 use crate::plan::draft::Draft;
 use crate::world::backups::Backup;
 use crate::world::cluster_name;

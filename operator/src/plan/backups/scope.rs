@@ -10,9 +10,7 @@ use jiff::SignedDuration;
 
 use crate::actions::BackupAction;
 use crate::plan::draft::Draft;
-use crate::world::backups::{
-    Assignment, Attempts, Backup, Failure, Request, ShippingStatus, Subject,
-};
+use crate::world::backups::{Attempts, Backup, Call, Failure, Request, Shipping, Subject};
 use crate::world::{BackupAccess, Observed, StartMode, digest};
 
 /// A backup may be applied shortly before its cluster or `spec.backup`.
@@ -44,7 +42,7 @@ impl<'a> BackupScope<'a> {
     }
 
     /// Returns the shipping status, if the log is shipped to this destination.
-    pub fn shipped<'o>(&self, observed: &'o Observed) -> Option<&'o ShippingStatus> {
+    pub fn shipped<'o>(&self, observed: &'o Observed) -> Option<&'o Shipping> {
         let request = observed.backups.requests.shipping.as_ref()?;
         request.reported().filter(|_| request.is_to(&self.location))
     }
@@ -88,17 +86,12 @@ impl<'a> BackupScope<'a> {
     }
 
     /// Picks a member for a request: a different one after each failure, and never one that has failed it permanently.
-    pub fn assign(
-        &self,
-        draft: &Draft<'_>,
-        subject: Subject,
-        attempts: Attempts,
-    ) -> Option<Assignment> {
+    pub fn assign(&self, draft: &Draft<'_>, subject: Subject, attempts: Attempts) -> Option<Call> {
         let mut eligible = self.eligible(draft);
         eligible.retain(|member| !attempts.rejected.contains(member));
         let turn = usize::try_from(attempts.failures).unwrap_or(0);
         let member = eligible[turn.checked_rem(eligible.len())?];
-        Some(Assignment {
+        Some(Call {
             subject,
             member,
             attempts,
@@ -134,7 +127,7 @@ pub fn failed(backup: &Backup, message: impl Into<String>) -> TaskStoreBackupSta
     }
 }
 
-pub fn no_member_reason(draft: &Draft<'_>) -> &'static str {
+pub fn no_member(draft: &Draft<'_>) -> &'static str {
     match draft.leader {
         None => "waiting for a leader",
         Some(_) => {
@@ -147,7 +140,7 @@ pub fn no_member_reason(draft: &Draft<'_>) -> &'static str {
 pub fn failures<T>(request: &Request<T>, failure: &Failure) -> u32 {
     match failure.at.duration_since(request.sent_at) > BACKOFF_RESET {
         true => 1,
-        false => request.assignment.attempts.failures.saturating_add(1),
+        false => request.call.attempts.failures.saturating_add(1),
     }
 }
 
@@ -159,7 +152,7 @@ pub fn retry<T>(
 ) -> Option<Attempts> {
     let (failures, rejected) = (
         failures(request, failure),
-        request.assignment.attempts.rejected.clone(),
+        request.call.attempts.rejected.clone(),
     );
     let doubled = RETRY_MIN.saturating_mul(1 << failures.saturating_sub(1).min(16));
     let next = failure.at + doubled.min(RETRY_MAX);

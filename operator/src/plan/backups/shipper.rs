@@ -6,9 +6,9 @@ use crds::MemberId;
 use crds::status::Health;
 use jiff::SignedDuration;
 
-use crate::plan::backups::scope::BackupScope;
+use super::scope::BackupScope;
 use crate::plan::draft::Draft;
-use crate::world::backups::{Request, ShippingStatus};
+use crate::world::backups::{Request, Shipping};
 
 const ATTEMPT_MIN: SignedDuration = SignedDuration::from_mins(1);
 const ATTEMPT_MAX: SignedDuration = SignedDuration::from_hours(1);
@@ -50,7 +50,7 @@ pub fn failed_members(draft: &mut Draft<'_>, scope: &BackupScope<'_>) -> Vec<Mem
     let Some(request) = request.filter(|request| request.is_to(&scope.location)) else {
         return Vec::new();
     };
-    let mut failed = request.assignment.attempts.rejected.clone();
+    let mut failed = request.call.attempts.rejected.clone();
     if !failed.is_empty() && draft.is_due_at(request.sent_at + RETRY_AFTER) {
         failed.remove(0);
     }
@@ -58,7 +58,7 @@ pub fn failed_members(draft: &mut Draft<'_>, scope: &BackupScope<'_>) -> Vec<Mem
         .reported()
         .is_some_and(|report| !report.problem.is_empty())
     {
-        failed.push(request.assignment.member);
+        failed.push(request.call.member);
     }
     failed
 }
@@ -66,11 +66,11 @@ pub fn failed_members(draft: &mut Draft<'_>, scope: &BackupScope<'_>) -> Vec<Mem
 fn shipping_report<'a>(
     draft: &Draft<'a>,
     member: MemberId,
-) -> Option<(&'a Request<ShippingStatus>, &'a ShippingStatus)> {
+) -> Option<(&'a Request<Shipping>, &'a Shipping)> {
     let request = draft.requests().shipping.as_ref()?;
     let report = request
         .reported()
-        .filter(|_| request.assignment.member == member)?;
+        .filter(|_| request.call.member == member)?;
     Some((request, report))
 }
 

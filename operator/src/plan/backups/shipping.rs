@@ -6,14 +6,12 @@ use crds::{ConditionType, Reason};
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+use super::scope::{BackupScope, failures, no_member, retry};
+use super::shipper;
 use crate::actions::BackupAction;
-use crate::plan::backups::scope::{BackupScope, failures, no_member_reason, retry};
-use crate::plan::backups::shipper;
 use crate::plan::draft::Draft;
-use crate::world::backups::{
-    Assignment, Attempts, Request, RequestState, ShippingStatus, Subject, latest,
-};
-use crate::world::short_id;
+use crate::world::backups::{Attempts, Call, Reply, Request, Shipping, Subject, latest};
+use crate::world::short;
 
 /// The request is repeated at this interval, which also stops a former shipper that was unreachable when it was
 /// replaced.
@@ -34,7 +32,7 @@ pub fn plan(draft: &mut Draft<'_>, scope: &BackupScope<'_>, is_accepted: bool) -
         return None;
     }
     let Some(member) = shipper::chosen(draft, scope) else {
-        return Some(no_member_reason(draft).into());
+        return Some(no_member(draft).into());
     };
     if draft.plan.backup().shipper != Some(member) {
         draft.record_backup(|known| known.shipper = Some(member));
@@ -46,7 +44,7 @@ pub fn plan(draft: &mut Draft<'_>, scope: &BackupScope<'_>, is_accepted: bool) -
         location: scope.location.clone(),
         bytes_per_second_max: limit.map(|limit| limit.0.clone()),
     };
-    let known = latest(last, &subject).filter(|request| request.assignment.member == member);
+    let known = latest(last, &subject).filter(|request| request.call.member == member);
     let (due, message) = match known {
         Some(request) => follow(draft, request),
         None => (Some(Attempts::default()), last_error(draft)),
@@ -59,19 +57,16 @@ pub fn plan(draft: &mut Draft<'_>, scope: &BackupScope<'_>, is_accepted: bool) -
         }
         let before = last
             .as_ref()
-            .filter(|last| last.assignment.subject != Subject::NoLog);
+            .filter(|last| last.call.subject != Subject::NoLog);
         let instead_of = before
-            .map(|last| last.assignment.member)
+            .map(|last| last.call.member)
             .filter(|it| *it != member);
-        let assignment = Assignment {
+        let call = Call {
             subject,
             member,
             attempts,
         };
-        draft.act(BackupAction::Ship {
-            assignment,
-            instead_of,
-        });
+        draft.act(BackupAction::Ship { call, instead_of });
     }
     message
 }
@@ -79,12 +74,12 @@ pub fn plan(draft: &mut Draft<'_>, scope: &BackupScope<'_>, is_accepted: bool) -
 /// Returns the attempts so far if the request is due again, and why the log is not shipped.
 fn follow(
     draft: &mut Draft<'_>,
-    request: &Request<ShippingStatus>,
+    request: &Request<Shipping>,
 ) -> (Option<Attempts>, Option<String>) {
-    let member = short_id(request.assignment.member);
-    let message = match &request.state {
-        RequestState::Pending => last_error(draft),
-        RequestState::Reported(report) if !report.problem.is_empty() => {
+    let member = short(request.call.member);
+    let message = match &request.reply {
+        Reply::Pending => last_error(draft),
+        Reply::Received(report) if !report.problem.is_empty() => {
             let now = Time(draft.now);
             draft.record_backup(|known| _ = known.unshipped_since.get_or_insert(now));
             Some(format!(
@@ -92,7 +87,7 @@ fn follow(
                 report.problem
             ))
         }
-        RequestState::Reported(report) if report.is_starting => {
+        Reply::Received(report) if report.is_starting => {
             match draft.is_due_at(report.since + START_MAX) {
                 true => Some(format!(
                     "log shipping from {member} has not started yet: it is writing the base backup"
@@ -100,10 +95,10 @@ fn follow(
                 false => last_error(draft),
             }
         }
-        RequestState::Reported(report) if !report.behind.is_zero() => Some(format!(
+        Reply::Received(report) if !report.behind.is_zero() => Some(format!(
             "log shipping from {member} is more than a minute behind: uploads are slower than writes"
         )),
-        RequestState::Reported(report) => {
+        Reply::Received(report) => {
             let was_unshipped = draft.plan.backup().unshipped_since.is_some();
             if was_unshipped && !draft.is_due_at(report.since + PROBATION) {
                 return (None, last_error(draft));
@@ -112,7 +107,7 @@ fn follow(
             let is_due = draft.is_due_at(request.sent_at + REPEAT);
             return (is_due.then(Attempts::default), None);
         }
-        RequestState::Failed(failure) => {
+        Reply::Failed(failure) => {
             // Do not report a member that is only restarting.
             let is_long = failures(request, failure) > 2;
             let message = format!("log shipping from {member} is failing: {}", failure.message);
@@ -126,13 +121,8 @@ fn follow(
 /// Returns the last reported shipping error. It remains until a member ships successfully.
 fn last_error(draft: &Draft<'_>) -> Option<String> {
     draft.plan.backup().unshipped_since?;
-    let conditions = &draft.recorded.conditions;
-    message(
-        conditions,
-        ConditionType::BackupReady,
-        Reason::LogNotShipped,
-    )
-    .map(str::to_owned)
+    let known = &draft.recorded.conditions;
+    message(known, ConditionType::BackupReady, Reason::LogNotShipped).map(str::to_owned)
 }
 
 /// Stops the shipper, then removes it from status.
@@ -143,7 +133,7 @@ pub fn stop(draft: &mut Draft<'_>) {
     };
     let pod = draft.observed.pod_of(member);
     let request = latest(&draft.requests().shipping, &Subject::NoLog);
-    let request = request.filter(|last| last.assignment.member == member);
+    let request = request.filter(|last| last.call.member == member);
     let has_stopped = request.is_some_and(|request| request.reported().is_some());
     if has_stopped || !pod.is_some_and(|pod| pod.runs()) {
         return draft.record_backup(|known| known.shipper = None);
@@ -153,10 +143,7 @@ pub fn stop(draft: &mut Draft<'_>) {
         Some(request) => request.failure().and_then(|it| retry(draft, request, it)),
     };
     if let Some(attempts) = due {
-        let assignment = Assignment::first(Subject::NoLog, member);
-        draft.act(BackupAction::StopShipping(Assignment {
-            attempts,
-            ..assignment
-        }));
+        let call = Call::first(Subject::NoLog, member);
+        draft.act(BackupAction::StopShipping(Call { attempts, ..call }));
     }
 }

@@ -89,7 +89,7 @@ fn decide(draft: &mut Draft<'_>, cluster_id: &str, reports: &[(MemberId, &Report
     let set: BTreeSet<MemberId> = configurations.flat_map(|known| known.members()).collect();
     let founders: Vec<MemberId> = set.intersection(&undamaged).copied().collect();
     draft.begin(Job::Adopt(AdoptStep::Start(founders.clone())));
-    draft.record_identity(cluster_id, founders, true);
+    draft.set_identity(cluster_id, founders, true);
     draft.plan.progress.membership = Some(committed.unwrap_or(newest).clone());
 }
 

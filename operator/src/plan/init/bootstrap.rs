@@ -12,7 +12,7 @@ use crate::world::{Phase, VolumeState};
 
 pub fn begin(draft: &mut Draft<'_>, cluster_id: &str, founders: Vec<MemberId>) {
     draft.begin(Job::Bootstrap(BootstrapStep::Format(founders.clone())));
-    draft.record_identity(cluster_id, founders, false);
+    draft.set_identity(cluster_id, founders, false);
 }
 
 pub fn plan(draft: &mut Draft<'_>) {
@@ -23,7 +23,7 @@ pub fn plan(draft: &mut Draft<'_>) {
     let founders = &identity.founders;
     let mut reports = founders.iter().filter_map(|it| observed.report_of(*it));
     if reports.any(|report| report.initialized) {
-        draft.record_identity(&identity.cluster_id, founders.clone(), true);
+        draft.set_identity(&identity.cluster_id, founders.clone(), true);
         return draft.wait(Waiting::Initialized);
     }
     if format_volumes(draft, founders)
@@ -59,7 +59,7 @@ fn end(draft: &mut Draft<'_>) {
 pub fn format_volumes(draft: &mut Draft<'_>, members: &[MemberId]) -> bool {
     let (mut all, mut unreported) = (true, Vec::new());
     for member in members {
-        all &= ensure_formatted(draft, *member, &mut unreported);
+        all &= format_volume(draft, *member, &mut unreported);
     }
     if !unreported.is_empty() {
         draft.wait(Waiting::Reports(unreported));
@@ -67,11 +67,7 @@ pub fn format_volumes(draft: &mut Draft<'_>, members: &[MemberId]) -> bool {
     all
 }
 
-fn ensure_formatted(
-    draft: &mut Draft<'_>,
-    member: MemberId,
-    unreported: &mut Vec<MemberId>,
-) -> bool {
+fn format_volume(draft: &mut Draft<'_>, member: MemberId, unreported: &mut Vec<MemberId>) -> bool {
     let observed = draft.observed;
     let Some(volume) = observed.volume_of(member) else {
         return false;

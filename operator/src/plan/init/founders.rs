@@ -27,7 +27,7 @@ pub fn plan(draft: &mut Draft<'_>) {
     founders.extend(numbers.map(|number| MemberId::new(identity.incarnation, number)));
     if founders != identity.founders {
         draft.step(Job::Bootstrap(BootstrapStep::Format(founders.clone())));
-        draft.record_identity(&identity.cluster_id, founders, false);
+        draft.set_identity(&identity.cluster_id, founders, false);
     }
 }
 
@@ -59,9 +59,9 @@ fn needs_new_volume(draft: &Draft<'_>, founder: MemberId) -> bool {
 
 fn matches_spec(draft: &Draft<'_>, volume: &Volume) -> bool {
     let size = quantity::units(&draft.cluster.spec.storage.size);
-    let wanted = pvc::immutable_settings(draft.cluster);
+    let wanted = pvc::settings(draft.cluster);
     volume
-        .immutable_settings
+        .settings
         .as_ref()
         .is_none_or(|asked| *asked == wanted)
         && size.is_none_or(|size| volume.requested_bytes <= size)

@@ -15,7 +15,6 @@ use crate::plan::restore;
 use crate::plan::waiting::Waiting;
 use crate::world::{Lifecycle, Owner, PodPhase, Restore, StartMode, Volume, VolumeState, uid};
 
-/// Plans for a cluster without a recorded identity.
 pub fn plan(draft: &mut Draft<'_>) {
     let earlier = earlier_objects(draft);
     if !earlier.is_empty() {
@@ -102,7 +101,7 @@ fn rebuild_from_leader(draft: &mut Draft<'_>, cluster_id: &str) {
         return objects::plan(draft, cluster_id);
     };
     let voters = leader.voters().iter().copied();
-    draft.record_identity(cluster_id, voters.collect(), true);
+    draft.set_identity(cluster_id, voters.collect(), true);
     draft.record_membership();
 }
 

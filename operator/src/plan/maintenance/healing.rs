@@ -147,7 +147,7 @@ pub fn pod(draft: &mut Draft<'_>, member: MemberId, start: StartMode, role: Memb
     }
 }
 
-/// Returns advice if the pod's node is too old for the access mode of its volume.
+/// Returns a hint if the pod's node is too old for the access mode of its volume.
 fn old_node(draft: &Draft<'_>, pod: &Pod) -> &'static str {
     let is_old = pod
         .node

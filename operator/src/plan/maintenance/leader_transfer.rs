@@ -25,14 +25,14 @@ pub fn plan(draft: &mut Draft<'_>) {
     }
     let voters = leader.voters();
     if outlasts_its_pod && voters.len() > 1 {
-        return change::transfer_leadership(draft, &leader, voters);
+        return change::transfer_leader(draft, &leader, voters);
     }
     // A running operation picks the next leader itself.
     if draft.operation().is_none() && observed.is_node_draining(leader.id) {
         let mut stay = voters.clone();
         stay.retain(|voter| !observed.is_node_draining(*voter));
         if !stay.is_empty() {
-            change::transfer_leadership(draft, &leader, &stay);
+            change::transfer_leader(draft, &leader, &stay);
         }
     }
 }

@@ -3,7 +3,7 @@
 use crds::cluster::VolumePolicy;
 use jiff::{SignedDuration, Timestamp};
 
-use crate::actions::{CertificateAction, ObjectAction, Owned, SupportObject};
+use crate::actions::{CertificateAction, ObjectAction, Owned, Singleton};
 use crate::certificates;
 use crate::plan::draft::Draft;
 use crate::plan::maintenance::ca_rotation;
@@ -14,41 +14,38 @@ use crate::world::{Drift, Lifecycle, Owner, cluster_name};
 const SECRET_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
 
 pub fn plan(draft: &mut Draft<'_>, cluster_id: &str) {
-    support_objects(draft);
+    singletons(draft);
     authority(draft, cluster_id);
     owners(draft, cluster_id);
 }
 
-fn support_objects(draft: &mut Draft<'_>) {
+fn singletons(draft: &mut Draft<'_>) {
     let observed = draft.observed;
-    for (support_object, found) in [
-        (SupportObject::ServiceAccount, &observed.account),
-        (SupportObject::PeerService, &observed.peer_service),
-        (SupportObject::ClientService, &observed.client_service),
+    for (singleton, found) in [
+        (Singleton::ServiceAccount, &observed.account),
+        (Singleton::PeerService, &observed.peer_service),
+        (Singleton::ClientService, &observed.client_service),
     ] {
         let Some(object) = found else {
-            draft.act(ObjectAction::Create(support_object));
+            draft.act(ObjectAction::Create(singleton));
             continue;
         };
         let version = object.version.clone();
         match object.owner {
-            Owner::Other => {
-                draft.wait(Waiting::EarlierObjects(vec![format!("{support_object:?}")]))
-            }
+            Owner::Other => draft.wait(Waiting::EarlierObjects(vec![format!("{singleton:?}")])),
             Owner::Nobody => {
-                let name = support_object.name(cluster_name(draft.cluster));
+                let name = singleton.name(cluster_name(draft.cluster));
                 set_owner(
                     draft,
-                    Owned::SupportObject(support_object),
+                    Owned::Singleton(singleton),
                     &name,
                     &version,
                     Owner::Ours,
                 );
             }
-            Owner::Ours if object.drift == Drift::Changed => draft.act(ObjectAction::Repair {
-                support_object,
-                version,
-            }),
+            Owner::Ours if object.drift == Drift::Changed => {
+                draft.act(ObjectAction::Repair { singleton, version })
+            }
             Owner::Ours => {}
         }
     }

@@ -4,7 +4,7 @@
 use crds::MemberId;
 use crds::job::{Job, JoinStep};
 
-use crate::actions::{Disruption, PodAction};
+use crate::actions::{Impact, PodAction};
 use crate::plan::draft::Draft;
 use crate::plan::pod_diff::PodChange;
 use crate::plan::roster::MemberRole;
@@ -35,9 +35,9 @@ pub fn loses_volume(draft: &Draft<'_>, member: MemberId, due: PodChange) -> bool
 /// Updates an idle pod, or the image annotation of any pod. Returns true if the member is about to restart.
 pub fn pod(draft: &mut Draft<'_>, pod: &Pod, role: MemberRole) -> bool {
     match draft.desired.change(pod) {
-        Some(PodChange::Name) => draft.act(set_image(draft, pod, None, Disruption::Nothing)),
+        Some(PodChange::Name) => draft.act(set_image(draft, pod, None, Impact::Nothing)),
         Some(due) if is_idle(draft, pod, role) && !loses_volume(draft, pod.member, due) => {
-            draft.act(update_action(draft, pod, due, Disruption::Nothing));
+            draft.act(update(draft, pod, due, Impact::Nothing));
             return true;
         }
         _ => {}
@@ -45,35 +45,25 @@ pub fn pod(draft: &mut Draft<'_>, pod: &Pod, role: MemberRole) -> bool {
     false
 }
 
-pub fn update_action(
-    draft: &Draft<'_>,
-    pod: &Pod,
-    due: PodChange,
-    disruption: Disruption,
-) -> PodAction {
+pub fn update(draft: &Draft<'_>, pod: &Pod, due: PodChange, impact: Impact) -> PodAction {
     match due {
         PodChange::Name | PodChange::Image => {
             // The change was reverted before the kubelet saw it, so the running container will not be replaced.
             let is_taken_back = pod.started_image == draft.desired.image;
             let replaces = pod.container.clone().filter(|_| !is_taken_back);
-            set_image(draft, pod, replaces, disruption)
+            set_image(draft, pod, replaces, impact)
         }
         PodChange::App => set_app_images(draft, pod),
-        PodChange::Template => PodAction::Renew(pod.seen(), disruption),
+        PodChange::Template => PodAction::Renew(pod.seen(), impact),
     }
 }
 
-fn set_image(
-    draft: &Draft<'_>,
-    pod: &Pod,
-    replaces: Option<String>,
-    disruption: Disruption,
-) -> PodAction {
+fn set_image(draft: &Draft<'_>, pod: &Pod, replaces: Option<String>, impact: Impact) -> PodAction {
     PodAction::SetImage {
         pod: pod.seen(),
         image: draft.desired.image.to_owned(),
         replaces,
-        disruption,
+        impact,
     }
 }
 

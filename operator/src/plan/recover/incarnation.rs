@@ -53,7 +53,7 @@ pub fn stop_inspections(draft: &mut Draft<'_>, these: impl Fn(MemberId) -> bool)
 
 /// Records the new incarnation of a store, with the new member as its only voter.
 pub fn record_incarnation(draft: &mut Draft<'_>, cluster_id: &str, new: MemberId) {
-    draft.record_identity(cluster_id, vec![new], true);
+    draft.set_identity(cluster_id, vec![new], true);
     draft.plan.progress.membership = Some(Membership {
         voters: [new].into(),
         ..Membership::default()

@@ -22,13 +22,11 @@ use crate::actions::{DeleteReason, MemberAction, VolumeAction};
 use crate::plan::backups::destination;
 use crate::plan::draft::Draft;
 use crate::plan::maintenance::healing;
-use crate::plan::recover::incarnation::{
-    record_incarnation, retire_others, stop_inspections, stop_old_pods,
-};
-use crate::plan::recover::survivors::{Assessment, OFFER_AFTER, assess, positions};
 use crate::plan::roster::MemberRole;
 use crate::plan::waiting::Waiting;
 use crate::world::{Phase, StartMode, Volume};
+use incarnation::{record_incarnation, retire_others, stop_inspections, stop_old_pods};
+use survivors::{Assessment, OFFER_AFTER, assess, positions};
 
 /// Takes the next step of a recovery, or offers one. Returns true while nothing else may be planned.
 pub fn plan(draft: &mut Draft<'_>) -> bool {

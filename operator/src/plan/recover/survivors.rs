@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::plan::draft::Draft;
 use crate::plan::loss;
-use crate::world::{LogPosition, Observed, Phase, Report, list, quorum, short_id};
+use crate::world::{LogPosition, Observed, Phase, Report, list, quorum, short};
 
 /// Delay before offering a recovery, so that restarting members can come back first.
 pub const OFFER_AFTER: SignedDuration = SignedDuration::from_secs(30);
@@ -76,7 +76,7 @@ pub fn assess(draft: &Draft<'_>) -> Assessment {
         "writes acknowledged after entry {} that are missing from the log of {}, which ends at {term}.{index}; only \
          {} can have them",
         position.committed_index,
-        short_id(source),
+        short(source),
         list(&offer.missing)
     ));
     Assessment::Lost(offer)

@@ -21,10 +21,7 @@ use crate::world::Leader;
 const HOUR: SignedDuration = SignedDuration::from_hours(1);
 
 /// Returns the voter to replace now, or what its replacement waits for. `None` if there is nothing to report.
-fn next_replacement(
-    draft: &mut Draft<'_>,
-    leader: &Leader<'_>,
-) -> Option<Result<MemberId, Waiting>> {
+fn next_victim(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<Result<MemberId, Waiting>> {
     let lost = leader.voters().iter();
     let lost = lost.filter_map(|voter| Some((*voter, draft.lost_since(leader, *voter)?)));
     let mut lost: Vec<(MemberId, Timestamp)> = lost.collect();
@@ -50,7 +47,7 @@ fn next_replacement(
 }
 
 pub fn begin(draft: &mut Draft<'_>, leader: &Leader<'_>) {
-    let Some(Ok(victim)) = next_replacement(draft, leader) else {
+    let Some(Ok(victim)) = next_victim(draft, leader) else {
         return;
     };
     draft.begin(Job::Replace(victim, JoinStep::Reserve));
@@ -62,7 +59,7 @@ pub fn begin(draft: &mut Draft<'_>, leader: &Leader<'_>) {
 
 /// Reports what a replacement waits for. Runs late, so that shorter waits are listed first.
 pub fn explain(draft: &mut Draft<'_>, leader: &Leader<'_>) {
-    if let Some(Err(waiting)) = next_replacement(draft, leader) {
+    if let Some(Err(waiting)) = next_victim(draft, leader) {
         draft.wait(waiting);
     }
 }

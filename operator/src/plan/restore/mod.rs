@@ -32,7 +32,6 @@ use crate::world::{
 /// Poll interval for the TaskStoreRestore.
 const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(5);
 
-/// Decides the identity of the restored cluster.
 pub fn begin(draft: &mut Draft<'_>) {
     if let Some(request) = resolved_request(draft) {
         let first = draft.next_member(request.source.lineage.incarnation);

@@ -20,10 +20,10 @@ use crds::MemberId;
 use crds::job::{Job, RolloutStep};
 use jiff::Timestamp;
 
-use crate::actions::Disruption;
-use crate::plan::change::transfer_leadership;
+use crate::actions::Impact;
+use crate::plan::change::transfer_leader;
 use crate::plan::draft::Draft;
-use crate::plan::maintenance::pod_update::{is_idle, loses_volume, update_action};
+use crate::plan::maintenance::pod_update::{is_idle, loses_volume, update};
 use crate::plan::pod_diff::{PodChange, outdated};
 use crate::plan::roster::MemberRole;
 use crate::plan::waiting::Waiting;
@@ -164,7 +164,7 @@ fn next_member(draft: &Draft<'_>) -> Next {
     first.unwrap_or(Next::Nobody)
 }
 
-/// Returns the members that keep this one from its turn, or none if it may go down.
+/// Returns the members that block this one's restart, or `None` if it may go down.
 fn blockers(draft: &Draft<'_>, voters: &BTreeSet<MemberId>, pod: &Pod) -> Option<Vec<MemberId>> {
     let observed = draft.observed;
     let others = voters.iter().copied().filter(|voter| *voter != pod.member);
@@ -240,14 +240,9 @@ fn restart(draft: &mut Draft<'_>, member: MemberId) {
         }
         if let Some(leader) = draft.leader.filter(|leader| leader.id == member) {
             draft.step(Job::Rollout(RolloutStep::HandOver(member)));
-            return transfer_leadership(draft, &leader, &voters);
+            return transfer_leader(draft, &leader, &voters);
         }
     }
     draft.step(Job::Rollout(RolloutStep::Restart(member)));
-    draft.act(update_action(
-        draft,
-        pod,
-        due,
-        Disruption::Vote { of: voters },
-    ));
+    draft.act(update(draft, pod, due, Impact::Vote { of: voters }));
 }

@@ -13,7 +13,6 @@ use crate::plan::init::bootstrap;
 use crate::plan::waiting::Waiting;
 use crate::world::Leader;
 
-/// A change that adds members, and its recorded step.
 pub struct Joining<'a> {
     pub change: Change<'a>,
     step: &'a JoinStep,

@@ -10,8 +10,8 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use operator::actions::{Action, BackupAction};
 use operator::world::backups::{
-    Assignment, Backup, BackupProgress, DestinationCheck, Failure, PruneResult, Request,
-    RequestState, ShippingStatus, Subject,
+    Backup, BackupProgress, Call, DestinationCheck, Failure, PruneResult, Reply, Request, Shipping,
+    Subject,
 };
 use operator::world::{Lifecycle, RestoreTestPod};
 
@@ -89,7 +89,7 @@ impl World {
             self.reconcile_once(&seen, usize::MAX);
             let order = self.objects.backups.requests.backup.as_ref();
             if let Some(order) = order.filter(|order| order.reported().is_some()) {
-                return order.assignment.member;
+                return order.call.member;
             }
         }
         panic!("no backup begins: {:?}", self.objects.backups);
@@ -98,30 +98,30 @@ impl World {
     pub(super) fn backup_effect(&mut self, action: &Action) -> Outcome {
         let sent_at = self.now;
         match action.clone() {
-            Action::Backup(BackupAction::CheckDestination(assignment)) => {
-                self.objects.backups.requests.check = Some(order(assignment, sent_at));
+            Action::Backup(BackupAction::CheckDestination(call)) => {
+                self.objects.backups.requests.check = Some(order(call, sent_at));
             }
             Action::Backup(BackupAction::Create { name }) => self.create_backup(&name),
-            Action::Backup(BackupAction::Write { assignment, .. }) => {
+            Action::Backup(BackupAction::Write { call, .. }) => {
                 let requests = &mut self.objects.backups.requests;
                 let busy = requests.backup.as_ref().filter(|order| {
-                    backup_of(&order.assignment) != backup_of(&assignment)
+                    backup_of(&order.call) != backup_of(&call)
                         && order.failure().is_none()
                         && !order.reported().is_some_and(has_ended)
                 });
                 assert_eq!(busy, None, "two backups at once");
-                requests.backup = Some(order(assignment, sent_at));
+                requests.backup = Some(order(call, sent_at));
             }
             Action::Backup(BackupAction::UpdateStatus {
                 name,
                 version,
                 status,
             }) => return self.record_backup(&name, &version, *status),
-            Action::Backup(BackupAction::Prune(assignment, in_use)) => {
+            Action::Backup(BackupAction::Prune(call, in_use)) => {
                 let policy = self.policy().expect("it is asked for");
                 let count = usize::try_from(policy.keep.count).expect("positive");
                 self.bucket.spared = (count, in_use);
-                self.objects.backups.requests.prune = Some(order(assignment, sent_at));
+                self.objects.backups.requests.prune = Some(order(call, sent_at));
             }
             Action::Backup(BackupAction::Delete { name, uid }) => {
                 let objects = &mut self.objects.backups.objects;
@@ -174,20 +174,20 @@ impl World {
                     pod.lifecycle = Lifecycle::Deleting;
                 }
             }
-            Action::Backup(BackupAction::Ship { assignment, .. }) => {
+            Action::Backup(BackupAction::Ship { call, .. }) => {
                 let recorded = self
                     .cluster
                     .as_ref()
                     .and_then(|known| known.status.as_ref());
                 let backup = recorded.and_then(|status| status.backup.as_ref());
                 let shipper = backup.and_then(|backup| backup.shipper);
-                assert_eq!(shipper, Some(assignment.member));
-                self.end_shipping(assignment.member);
-                self.objects.backups.requests.shipping = Some(order(assignment, sent_at));
+                assert_eq!(shipper, Some(call.member));
+                self.end_shipping(call.member);
+                self.objects.backups.requests.shipping = Some(order(call, sent_at));
             }
-            Action::Backup(BackupAction::StopShipping(assignment)) => {
-                self.end_shipping(assignment.member);
-                self.objects.backups.requests.shipping = Some(order(assignment, sent_at));
+            Action::Backup(BackupAction::StopShipping(call)) => {
+                self.end_shipping(call.member);
+                self.objects.backups.requests.shipping = Some(order(call, sent_at));
             }
             other => panic!("{other} is not about backups"),
         }
@@ -288,9 +288,9 @@ impl World {
         }
         let mut requests = self.objects.backups.requests.clone();
         if let Some(order) = open(&mut requests.check) {
-            order.state = self.problem(order.assignment.member).unwrap_or_else(|| {
-                let lacks = self.lacks(order.assignment.member);
-                RequestState::Reported(DestinationCheck {
+            order.reply = self.problem(order.call.member).unwrap_or_else(|| {
+                let lacks = self.lacks(order.call.member);
+                Reply::Received(DestinationCheck {
                     missing_permission: lacks.map(|right| (right, "AccessDenied".into())),
                     incarnation_max: self.bucket.incarnation_max,
                     at: self.now,
@@ -301,14 +301,14 @@ impl World {
             let name = self.objects.backups.objects.values();
             let name = name
                 .clone()
-                .find(|backup| Some(backup.uid.as_str()) == backup_of(&order.assignment));
+                .find(|backup| Some(backup.uid.as_str()) == backup_of(&order.call));
             let name = name.map(|backup| backup.name.clone());
             self.write(name, order);
         }
         if let Some(order) = open(&mut requests.prune) {
-            order.state = self
-                .problem(order.assignment.member)
-                .unwrap_or_else(|| RequestState::Reported(self.pruned()));
+            order.reply = self
+                .problem(order.call.member)
+                .unwrap_or_else(|| Reply::Received(self.pruned()));
         }
         if let Some(order) = requests.shipping.as_mut() {
             self.ship(order);
@@ -316,12 +316,12 @@ impl World {
         self.objects.backups.requests = requests;
     }
 
-    fn problem<T>(&self, member: MemberId) -> Option<RequestState<T>> {
+    fn problem<T>(&self, member: MemberId) -> Option<Reply<T>> {
         let words = match serves(&self.objects, &self.disks, member) {
             true => self.bucket.is_down.then_some(NO_ANSWER)?,
             false => "not reached",
         };
-        Some(RequestState::Failed(Failure {
+        Some(Reply::Failed(Failure {
             message: words.into(),
             is_final: false,
             at: self.now,
@@ -340,19 +340,19 @@ impl World {
             return;
         }
         let Some(name) = name else { return };
-        if let Some(problem) = self.problem(order.assignment.member) {
-            order.state = problem;
+        if let Some(problem) = self.problem(order.call.member) {
+            order.reply = problem;
             return;
         }
-        if let Some(right) = self.lacks(order.assignment.member) {
-            order.state = RequestState::Failed(Failure {
+        if let Some(right) = self.lacks(order.call.member) {
+            order.reply = Reply::Failed(Failure {
                 message: format!("no right to {right} s3://bucket"),
                 is_final: true,
                 at: self.now,
             });
             return;
         }
-        let uid = backup_of(&order.assignment).unwrap_or_default().to_owned();
+        let uid = backup_of(&order.call).unwrap_or_default().to_owned();
         let asked_by = self.bucket.asked_by.get(&name);
         let is_earlier = asked_by.is_some_and(|theirs| *theirs != uid);
         let is_found = is_earlier && self.bucket.backups.contains_key(&name);
@@ -367,8 +367,7 @@ impl World {
                 Some(_) => None,
             };
             if let Some(phase) = next {
-                order.state =
-                    RequestState::Reported(BackupProgress::InProgress { phase, percent: 50 });
+                order.reply = Reply::Received(BackupProgress::InProgress { phase, percent: 50 });
                 return;
             }
             self.bucket.written += 1;
@@ -377,8 +376,8 @@ impl World {
             self.bucket.asked_by.insert(name.clone(), uid);
         }
         let (index, taken_at) = self.bucket.backups[&name];
-        let facts = self.facts(order.assignment.member, index, taken_at);
-        order.state = RequestState::Reported(match is_found {
+        let facts = self.facts(order.call.member, index, taken_at);
+        order.reply = Reply::Received(match is_found {
             true => BackupProgress::Found(facts),
             false => BackupProgress::Done(facts),
         });
@@ -423,44 +422,44 @@ impl World {
         }
     }
 
-    fn ship(&mut self, order: &mut Request<ShippingStatus>) {
+    fn ship(&mut self, order: &mut Request<Shipping>) {
         if order.failure().is_some() {
             return;
         }
-        let is_there = serves(&self.objects, &self.disks, order.assignment.member);
-        let is_stopped = order.assignment.subject == Subject::NoLog;
-        match (is_there, &order.state) {
-            (_, RequestState::Reported(_)) if is_stopped => {}
+        let is_there = serves(&self.objects, &self.disks, order.call.member);
+        let is_stopped = order.call.subject == Subject::NoLog;
+        match (is_there, &order.reply) {
+            (_, Reply::Received(_)) if is_stopped => {}
             (false, _) => {
-                order.state = RequestState::Failed(Failure {
+                order.reply = Reply::Failed(Failure {
                     message: "not reached".into(),
                     is_final: false,
                     at: self.now,
                 });
             }
-            (true, RequestState::Pending) if is_stopped => {
-                self.bucket.shippers.remove(&order.assignment.member);
-                order.state = RequestState::Reported(ShippingStatus::default());
+            (true, Reply::Pending) if is_stopped => {
+                self.bucket.shippers.remove(&order.call.member);
+                order.reply = Reply::Received(Shipping::default());
             }
             (true, state) => {
                 let before = match state {
-                    RequestState::Reported(before) => Some(before.clone()),
+                    Reply::Received(before) => Some(before.clone()),
                     _ => None,
                 };
-                self.bucket.shippers.insert(order.assignment.member);
-                let lacks = self.lacks(order.assignment.member);
+                self.bucket.shippers.insert(order.call.member);
+                let lacks = self.lacks(order.call.member);
                 let problem = match self.bucket.is_down {
                     true => NO_ANSWER.to_owned(),
                     false => lacks.map_or(String::new(), |right| format!("no right to {right}")),
                 };
                 if before.as_ref().is_none_or(|news| news.problem != problem) {
-                    order.state = RequestState::Reported(ShippingStatus {
+                    order.reply = Reply::Received(Shipping {
                         to: Some(self.now).filter(|_| problem.is_empty()),
                         is_starting: false,
                         problem,
                         since: self.now,
                         gap: before.and_then(|news| news.gap),
-                        ..ShippingStatus::default()
+                        ..Shipping::default()
                     });
                 }
             }
@@ -496,24 +495,22 @@ fn has_ended(writing: &BackupProgress) -> bool {
 }
 
 /// Returns the UID of the backup that the request is about.
-fn backup_of(assignment: &Assignment) -> Option<&str> {
-    match &assignment.subject {
+fn backup_of(call: &Call) -> Option<&str> {
+    match &call.subject {
         Subject::Backup { uid, .. } => Some(uid),
         _ => None,
     }
 }
 
-fn order<T>(assignment: Assignment, sent_at: Timestamp) -> Request<T> {
+fn order<T>(call: Call, sent_at: Timestamp) -> Request<T> {
     Request {
-        assignment,
+        call,
         sent_at,
-        state: RequestState::Pending,
+        reply: Reply::Pending,
     }
 }
 
 /// Returns the request if it has not been answered yet.
 fn open<T: PartialEq>(order: &mut Option<Request<T>>) -> Option<&mut Request<T>> {
-    order
-        .as_mut()
-        .filter(|order| order.state == RequestState::Pending)
+    order.as_mut().filter(|order| order.reply == Reply::Pending)
 }

@@ -9,8 +9,8 @@ use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use operator::actions::{
-    Action, BackupAction, CertificateAction, DeleteReason, Disruption, MemberAction, ObjectAction,
-    Owned, PodAction, Recheck, SupportObject, VolumeAction,
+    Action, BackupAction, CertificateAction, DeleteReason, Impact, MemberAction, ObjectAction,
+    Owned, PodAction, Recheck, Singleton, VolumeAction,
 };
 use operator::observe::objects;
 use operator::resources::placement::Placement;
@@ -103,23 +103,20 @@ impl World {
                 self.objects.credentials.member_expires.remove(member);
                 self.objects.credentials.withdrawn.insert(*member);
             }
-            Action::Object(ObjectAction::Create(support_object)) => {
+            Action::Object(ObjectAction::Create(singleton)) => {
                 let object = self.object();
-                if self.support_object(*support_object).is_none() {
-                    *self.support_object(*support_object) = Some(object);
-                    self.create_service(*support_object, &seen.0);
+                if self.singleton(*singleton).is_none() {
+                    *self.singleton(*singleton) = Some(object);
+                    self.create_service(*singleton, &seen.0);
                 }
             }
-            Action::Object(ObjectAction::Repair {
-                support_object,
-                version,
-            }) => {
+            Action::Object(ObjectAction::Repair { singleton, version }) => {
                 let fresh = self.fresh("v");
-                let object = self.support_object(*support_object).as_mut();
+                let object = self.singleton(*singleton).as_mut();
                 let object = object.ok_or(Rejected("no such object"))?;
                 guarded(&object.version, version)?;
                 object.version = fresh;
-                self.repair_service(*support_object, &seen.0);
+                self.repair_service(*singleton, &seen.0);
             }
             Action::Object(ObjectAction::SetOwner {
                 kind,
@@ -342,13 +339,13 @@ impl World {
                 },
                 image,
                 replaces,
-                disruption,
+                impact,
             }) => {
                 let pod = self.objects.pod_of(*member).ok_or(Rejected("no pod"))?;
                 guarded(&pod.version, version)?;
                 let is_other = pod.image != *image;
                 if is_other {
-                    self.guarded_pod(*member, version, disruption)?;
+                    self.guarded_pod(*member, version, impact)?;
                 }
                 let replaced = replaces.clone();
                 let pod = self.pod_mut(*member);
@@ -400,9 +397,9 @@ impl World {
                     uid,
                     version,
                 },
-                disruption,
+                impact,
             )) => {
-                self.guarded_pod(*member, version, disruption)?;
+                self.guarded_pod(*member, version, impact)?;
                 let pod = self.pod_mut(*member);
                 assert_eq!(pod.uid, *uid, "the version is of one pod");
                 pod.lifecycle = Lifecycle::Deleting;
@@ -468,10 +465,10 @@ impl World {
     }
 
     /// Checks the guards of a change to a pod. The change must not take down a second voter.
-    fn guarded_pod(&self, member: MemberId, version: &str, disruption: &Disruption) -> Outcome {
+    fn guarded_pod(&self, member: MemberId, version: &str, impact: &Impact) -> Outcome {
         let pod = self.objects.pod_of(member).ok_or(Rejected("no pod"))?;
         guarded(&pod.version, version)?;
-        if let Disruption::Vote { of } = disruption
+        if let Impact::Vote { of } = impact
             && of.len() > 1
         {
             let pods = &self.pods();
@@ -488,9 +485,7 @@ impl World {
             let down: Vec<&MemberId> = voters.iter().filter(|voter| !is_up(**voter)).collect();
             assert!(down.is_empty(), "{member} is taken down while {down:?} are");
             assert!(
-                *disruption != Disruption::Nothing
-                    || voters.len() == 1
-                    || self.is_told_to_go(member),
+                *impact != Impact::Nothing || voters.len() == 1 || self.is_told_to_go(member),
                 "{member} serves, and its change is called free"
             );
         }
@@ -536,14 +531,11 @@ impl World {
         }
     }
 
-    fn support_object(
-        &mut self,
-        support_object: SupportObject,
-    ) -> &mut Option<operator::world::Object> {
-        match support_object {
-            SupportObject::ServiceAccount => &mut self.objects.account,
-            SupportObject::PeerService => &mut self.objects.peer_service,
-            SupportObject::ClientService => &mut self.objects.client_service,
+    fn singleton(&mut self, singleton: Singleton) -> &mut Option<operator::world::Object> {
+        match singleton {
+            Singleton::ServiceAccount => &mut self.objects.account,
+            Singleton::PeerService => &mut self.objects.peer_service,
+            Singleton::ClientService => &mut self.objects.client_service,
         }
     }
 
@@ -562,9 +554,9 @@ impl World {
                 let pod = self.objects.pods.get_mut(name).ok_or(Rejected("no pod"))?;
                 (&mut pod.version, &mut pod.owner)
             }
-            Owned::SupportObject(support_object) => {
+            Owned::Singleton(singleton) => {
                 let object = self
-                    .support_object(support_object)
+                    .singleton(singleton)
                     .as_mut()
                     .ok_or(Rejected("no object"))?;
                 (&mut object.version, &mut object.owner)

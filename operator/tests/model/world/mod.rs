@@ -41,7 +41,7 @@ use operator::error::Error;
 use operator::plan::{Plan, plan};
 use operator::resources::disruption_budget;
 use operator::status;
-use operator::world::backups::BackupRequests;
+use operator::world::backups::Requests;
 use operator::world::{
     Budget, Credentials, Drift, InPlaceRestore, Lifecycle, Object, Observed, Owner, Pod,
     RestoreProgress, SecretState, Volume, VolumeState,
@@ -269,7 +269,7 @@ impl World {
         self.objects.credentials = Credentials::default();
         self.objects.responses.rejected_expansion.clear();
         (self.objects.issuer, self.objects.responses.applied_rules) = Default::default();
-        self.objects.backups.requests = BackupRequests::default();
+        self.objects.backups.requests = Requests::default();
         self.is_new_process = true;
         self.last_reconcile = None;
     }
@@ -727,7 +727,7 @@ fn describe(cluster: &TaskStoreCluster, thought: &Plan) -> String {
         } else {
             "not accepted"
         };
-        let shipper = backup.shipper.map(operator::world::short_id);
+        let shipper = backup.shipper.map(operator::world::short);
         let up_to = backup.scheduled_up_to.as_ref().map(|at| at.0.to_string());
         let shipped = match &backup.unshipped_since {
             Some(_) => "not shipped",
@@ -742,7 +742,7 @@ fn describe(cluster: &TaskStoreCluster, thought: &Plan) -> String {
     if old.recovery != new.recovery {
         words.push(match &new.recovery {
             Some(offer) => match offer.source {
-                Some(source) => format!("recovery from {}", operator::world::short_id(source)),
+                Some(source) => format!("recovery from {}", operator::world::short(source)),
                 None => "a lost majority".to_owned(),
             },
             None => "no recovery".to_owned(),

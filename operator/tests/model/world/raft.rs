@@ -6,8 +6,8 @@ use crds::MemberId;
 use crds::destination::Lineage;
 use crds::status::{Health, LogId, Membership};
 use operator::world::{
-    Lifecycle, LogPosition, Member, Observed, Phase, Pod, PodPhase, Raft as RaftReport, Report,
-    RestoreProgress, StartMode, StreamState,
+    Lifecycle, Link, LogPosition, Member, Observed, Phase, Pod, PodPhase, Raft as RaftReport,
+    Report, RestoreProgress, StartMode,
 };
 
 use super::client_writes::held;
@@ -358,7 +358,7 @@ impl Raft {
             reports.insert(
                 pod.member,
                 Member {
-                    stream_state: StreamState::Connected,
+                    link: Link::Connected,
                     report: Some(Box::new(report)),
                 },
             );

@@ -1,7 +1,7 @@
 //! Keeps the Services as the API server stores them, so that a changed spec shows as drift, and the repair is the
 //! operator's own patch.
 
-use operator::actions::SupportObject;
+use operator::actions::Singleton;
 use std::collections::BTreeMap;
 
 use crds::TaskStoreCluster;
@@ -17,11 +17,11 @@ use super::fields::merge;
 /// Services by name, as JSON.
 pub type Services = BTreeMap<String, Value>;
 
-fn rendered(support_object: SupportObject, cluster: &TaskStoreCluster) -> Option<Service> {
-    match support_object {
-        SupportObject::ServiceAccount => None,
-        SupportObject::PeerService => Some(service::peers(cluster)),
-        SupportObject::ClientService => Some(service::clients(cluster)),
+fn rendered(singleton: Singleton, cluster: &TaskStoreCluster) -> Option<Service> {
+    match singleton {
+        Singleton::ServiceAccount => None,
+        Singleton::PeerService => Some(service::peers(cluster)),
+        Singleton::ClientService => Some(service::clients(cluster)),
     }
 }
 
@@ -34,22 +34,14 @@ fn read(stored: &Value) -> Service {
 }
 
 impl World {
-    pub(super) fn create_service(
-        &mut self,
-        support_object: SupportObject,
-        cluster: &TaskStoreCluster,
-    ) {
-        if let Some(service) = rendered(support_object, cluster) {
+    pub(super) fn create_service(&mut self, singleton: Singleton, cluster: &TaskStoreCluster) {
+        if let Some(service) = rendered(singleton, cluster) {
             self.services.insert(name(&service), json!(service));
         }
     }
 
-    pub(super) fn repair_service(
-        &mut self,
-        support_object: SupportObject,
-        cluster: &TaskStoreCluster,
-    ) {
-        if let Some(wanted) = rendered(support_object, cluster) {
+    pub(super) fn repair_service(&mut self, singleton: Singleton, cluster: &TaskStoreCluster) {
+        if let Some(wanted) = rendered(singleton, cluster) {
             let stored = self.services.get_mut(&name(&wanted)).expect("it exists");
             let patch = service::repair(&read(stored).metadata, &wanted);
             merge(stored, patch);
@@ -59,11 +51,11 @@ impl World {
     /// Compares the stored Services with the spec, as the operator does.
     pub(super) fn compare_services(&self, observed: &mut Observed) {
         let Some(cluster) = &self.cluster else { return };
-        for (support_object, object) in [
-            (SupportObject::PeerService, &mut observed.peer_service),
-            (SupportObject::ClientService, &mut observed.client_service),
+        for (singleton, object) in [
+            (Singleton::PeerService, &mut observed.peer_service),
+            (Singleton::ClientService, &mut observed.client_service),
         ] {
-            let wanted = rendered(support_object, cluster).expect("it is a Service");
+            let wanted = rendered(singleton, cluster).expect("it is a Service");
             let stored = self.services.get(&name(&wanted)).map(read);
             if let (Some(object), Some(stored)) = (object, stored) {
                 object.drift = objects::service(&stored, &wanted, cluster).drift;

@@ -3,10 +3,10 @@
 use crds::job::{InPlaceStep, Job, Ordered};
 use crds::restore::RestorePhase;
 
+use super::progress::{current, report_waits, staged_volume};
 use crate::actions::{DeleteReason, VolumeAction};
 use crate::plan::draft::Draft;
 use crate::plan::recover::incarnation;
-use crate::plan::restore::in_place::progress::{current, report_waits, staged_volume};
 use crate::plan::waiting::Waiting;
 use crate::world::VolumeState;
 
@@ -29,7 +29,6 @@ pub fn plan(draft: &mut Draft<'_>) -> bool {
     true
 }
 
-/// Deletes every pod, and waits until those of the old members are gone.
 fn stop(draft: &mut Draft<'_>, job @ Ordered { new, .. }: Ordered) {
     if staged_volume(draft, new).is_none() {
         // The restored volume is gone, so the old members come back and the restore starts over.
@@ -44,7 +43,7 @@ fn stop(draft: &mut Draft<'_>, job @ Ordered { new, .. }: Ordered) {
     }
 }
 
-/// Marks the restored volume as the store's, and retires all others.
+/// Marks the restored volume as formatted, and retires all others.
 fn retire(draft: &mut Draft<'_>, job @ Ordered { new, .. }: Ordered) {
     // A stale operator may have recreated an old pod.
     if !incarnation::stop_old_pods(draft, new, new, DeleteReason::InPlaceRestore) {

@@ -19,10 +19,8 @@ use crds::job::{InPlaceStep, Job, Ordered};
 use crds::restore::RestorePhase;
 
 use crate::plan::draft::Draft;
-use crate::plan::restore::in_place::progress::{
-    current, missing_target_error, set_phase, write_status,
-};
 use crate::world::{InPlaceRestore, cluster_name};
+use progress::{current, missing_target_error, set_phase, write_status};
 
 /// Starts the oldest pending restore if no other operation is running.
 pub fn begin(draft: &mut Draft<'_>) {
@@ -125,7 +123,6 @@ fn validate(draft: &Draft<'_>, restore: &InPlaceRestore) -> Option<String> {
     })
 }
 
-/// Returns why a restore cannot begin yet.
 fn blocker(draft: &Draft<'_>) -> Option<String> {
     if let Some(kind) = draft.job().map(Job::kind) {
         return Some(format!(
@@ -133,13 +130,12 @@ fn blocker(draft: &Draft<'_>) -> Option<String> {
         ));
     }
     let shipping = draft.requests().shipped();
-    let problem = shipping.map(|shipping_status| shipping_status.problem.as_str());
+    let problem = shipping.map(|report| report.problem.as_str());
     let problem = problem.filter(|message| !message.is_empty());
     let backup = draft.plan.backup();
     // An operator that has just started has no shipping status yet.
-    let is_shipped = backup.shipper.is_none()
-        || shipping.is_some_and(|shipping_status| !shipping_status.is_starting);
-    let is_behind = shipping.is_some_and(|shipping_status| !shipping_status.behind.is_zero());
+    let is_shipped = backup.shipper.is_none() || shipping.is_some_and(|report| !report.is_starting);
+    let is_behind = shipping.is_some_and(|report| !report.behind.is_zero());
     let is_unshipped = backup.unshipped_since.is_some() || !is_shipped || is_behind;
     if draft.leader.is_some() && (is_unshipped || problem.is_some()) {
         // A restore now would silently lose the writes that are not in the bucket yet.

@@ -6,18 +6,18 @@ use crds::restore::RestorePhase;
 use crds::status::Restored;
 use crds::{MemberId, TaskStoreRestoreStatus, names};
 
+use super::progress::{
+    current, missing_target_error, report_waits, set_phase, set_status, staged_volume,
+};
 use crate::actions::{BackupAction, DeleteReason, PodAction, VolumeAction};
 use crate::plan::draft::Draft;
 use crate::plan::maintenance::healing;
-use crate::plan::restore::in_place::progress::{
-    current, missing_target_error, report_waits, set_phase, set_status, staged_volume,
-};
 use crate::plan::roster::MemberRole;
 use crate::plan::waiting::Waiting;
 use crate::world::backups::Backup;
 use crate::world::{
     InPlaceRestore, Lifecycle, Phase, PodProblem, Report, RestoreProgress, StartMode, cluster_name,
-    short_id,
+    short,
 };
 
 pub fn prepare(draft: &mut Draft<'_>) {
@@ -79,7 +79,7 @@ fn fill(draft: &mut Draft<'_>, restore: &InPlaceRestore, job @ Ordered { new, ..
         (None, _) if draft.is_overdue() && waits.is_some() => {
             let problem = waits.and_then(|pod| pod.problem.as_ref());
             let message = problem.map_or("the kubelet reports no reason", PodProblem::message);
-            let new = short_id(new);
+            let new = short(new);
             let message = format!("timed out waiting for the pod of {new} to start: {message}");
             set_phase(draft, restore, RestorePhase::Failed, message);
         }
@@ -235,7 +235,7 @@ fn end(draft: &mut Draft<'_>, restore: Option<&InPlaceRestore>, new: MemberId) {
             set_phase(draft, restore, RestorePhase::Completed, String::new())
         }
         Some(restore) => {
-            let message = format!("waiting for {} to start serving", short_id(new));
+            let message = format!("waiting for {} to start serving", short(new));
             set_phase(draft, restore, RestorePhase::Starting, message);
         }
         None => {}
