@@ -1,5 +1,5 @@
-//! Checks that imports inside the operator run one way. In each folder, no part may import another one that imports it
-//! in turn, directly or through others. A part is a file, a whole folder, or the folder's own `mod.rs`.
+//! Checks that imports inside the operator run one way. Within each directory, the parts must not form an import
+//! cycle. A part is a file, a subdirectory, or the directory's own `mod.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -7,7 +7,7 @@ use std::path::Path;
 
 /// The path of a module as names, without `crate`.
 type Module = Vec<String>;
-/// The parts of one folder, each with those that it imports.
+/// The parts of one directory, each with those that it imports.
 type Parts = BTreeMap<String, BTreeSet<String>>;
 
 #[test]
@@ -23,36 +23,31 @@ fn modules_of_the_operator_import_one_way() {
             (module(inside), code(&text))
         })
         .collect();
-    let mut folders = BTreeMap::<Module, Parts>::new();
+    let mut dirs = BTreeMap::<Module, Parts>::new();
     for (from, code) in &modules {
         for to in imports(from, code, &modules) {
             let shared = from.iter().zip(&to).take_while(|(a, b)| a == b).count();
             let part =
                 |module: &Module| module.get(shared).map_or("mod.rs", |name| name).to_owned();
             if part(from) != part(&to) {
-                let parts = folders.entry(from[..shared].to_vec()).or_default();
+                let parts = dirs.entry(from[..shared].to_vec()).or_default();
                 parts.entry(part(from)).or_default().insert(part(&to));
             }
         }
     }
     assert!(
-        folders.len() > 5,
-        "only {} folders have imports",
-        folders.len()
+        dirs.len() > 5,
+        "only {} directories have imports",
+        dirs.len()
     );
-    let circles: Vec<String> = folders
+    let cycles: Vec<String> = dirs
         .iter()
-        .flat_map(|(folder, parts)| {
-            let circles = parts.keys().filter_map(|part| circle(parts, part));
-            circles
-                .map(|circle| format!("operator/src/{}: {}", folder.join("/"), circle.join(" ▶ ")))
+        .flat_map(|(dir, parts)| {
+            let cycles = parts.keys().filter_map(|part| cycle(parts, part));
+            cycles.map(|cycle| format!("operator/src/{}: {}", dir.join("/"), cycle.join(" ▶ ")))
         })
         .collect();
-    assert!(
-        circles.is_empty(),
-        "imports run back:\n{}",
-        circles.join("\n")
-    );
+    assert!(cycles.is_empty(), "import cycles:\n{}", cycles.join("\n"));
 }
 
 fn module(file: &Path) -> Module {
@@ -127,19 +122,19 @@ fn expand(base: &Module, text: &str, paths: &mut Vec<Module>) -> usize {
     }
 }
 
-/// Returns a circle of imports from `first` back to itself. Only circles in which `first` has the lowest name count, so
+/// Returns a cycle of imports from `first` back to itself. Only cycles whose lowest name is `first` are found, so
 /// that each is reported once.
-fn circle(parts: &Parts, first: &String) -> Option<Vec<String>> {
-    let mut ways = vec![vec![first.clone()]];
+fn cycle(parts: &Parts, first: &String) -> Option<Vec<String>> {
+    let mut paths = vec![vec![first.clone()]];
     let mut seen = BTreeSet::new();
-    while let Some(way) = ways.pop() {
-        for next in parts.get(way.last()?).into_iter().flatten() {
-            let longer = [way.clone(), vec![next.clone()]].concat();
+    while let Some(path) = paths.pop() {
+        for next in parts.get(path.last()?).into_iter().flatten() {
+            let longer = [path.clone(), vec![next.clone()]].concat();
             if next == first {
                 return Some(longer);
             }
             if next > first && seen.insert(next) {
-                ways.push(longer);
+                paths.push(longer);
             }
         }
     }

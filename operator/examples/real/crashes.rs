@@ -157,7 +157,8 @@ impl Crashes {
         let played = run.play(case, told, dies_after).await;
         let ended = run.effects.end_operator().await?;
         let log = || tail(&self.binary.log(&run.namespace));
-        let played = played.with_context(|| format!("the operator's last message:\n{}", log()))?;
+        let played =
+            played.with_context(|| format!("the operator's last log lines:\n{}", log()))?;
         ensure!(
             ended.is_none(),
             "the operator has ended by itself:\n{}",

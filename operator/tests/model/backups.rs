@@ -198,7 +198,7 @@ fn a_backup_that_completes_during_pruning_is_kept() {
 
 #[test]
 fn retention_spares_verified_and_possibly_needed_backups() {
-    let spared = r#"prune backups from m2 but {"demo-i1-202611181106"}"#;
+    let spared = r#"prune backups from m2 except {"demo-i1-202611181106"}"#;
     for (what, expected) in [
         ("", vec![spared.to_owned()]),
         ("the last drill failed", vec![]),

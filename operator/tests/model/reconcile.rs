@@ -442,8 +442,7 @@ async fn a_lost_pod_is_recreated_from_the_accepted_spec() {
     assert_eq!(server.get(&format!("{CORE}/pods/demo-1-1")), before);
     let conditions = server.cluster().status.unwrap().conditions;
     let said = get(&conditions, ConditionType::Progressing).unwrap();
-    let words =
-        "spec.scheduling.priorityClassName: no PriorityClass with name hihg was found; until";
+    let words = "spec.scheduling.priorityClassName: no PriorityClass with name hihg was found; the last valid";
     assert!(said.message.starts_with(words), "{}", said.message);
     let spec = &server.cluster().spec;
     assert_eq!(
@@ -471,7 +470,7 @@ async fn a_forbidden_image_is_reported_and_a_lost_pod_keeps_the_previous_one() {
         server.settle(&operator).await;
         assert_eq!(server.names(), all, "{field}");
         let said = server.rejection().expect(field);
-        let words = format!("spec.{field}: a policy allows only our own registry; until");
+        let words = format!("spec.{field}: a policy allows only our own registry; the last valid");
         assert!(said.starts_with(&words), "{said}");
     }
 }
