@@ -1,14 +1,14 @@
-//! The certificate authorities (CAs) of one cluster: one at rest, two while a new one replaces the old one.
+//! The certificate authorities (CAs) of one cluster: normally one, and two during a rotation.
 //!
 //! ```text
-//!            asked or due         all have loaded it        all have loaded it
+//!          requested or due       all have loaded it        all have loaded it
 //!  [a] ──────────────────▶ [a, b] ─────────────────▶ [b, a] ─────────────────▶ [b]
 //!   a signs                 a signs                   b signs, the key of a is gone
 //! ```
 //!
-//! Members in neighbouring states trust each other's certificates; members that are further apart do not. So
-//! the rotation leaves a state only when no member is in the state before it. The first CA of a bundle signs,
-//! so the bundle that a member reports also tells which CA signed the member's own certificate.
+//! Members in adjacent states trust each other's certificates; members further apart do not. So the rotation advances
+//! only when no member is still in the previous state. The first CA of a bundle signs, so a member's reported bundle
+//! also shows which CA signed its certificate.
 //!
 //! When the key of a is lost, b follows in the same way. In the state [a, b], certificates that a has signed
 //! stay in use, and b signs only those that are missing or due.
@@ -19,23 +19,21 @@ use jiff::{SignedDuration, Timestamp};
 use taskstore_api::tls::{ClientTls, sha256_hex};
 use x509_parser::pem::Pem;
 
-use crate::certificates::{self, CertificateError, Pair};
+use crate::certificates::{self, CertPair, CertificateError};
 use crate::world::{Authority, Owner};
 
-/// The CAs, as the cluster's CA Secret stores them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Authorities {
-    /// The CA that signs new certificates.
-    pub signer: Pair,
-    pub other: Option<Other>,
-    /// Value of `spec.tls.rotate` that the newest CA was made for.
+    pub signer: CertPair,
+    pub other: Option<SecondCa>,
+    /// Value of `spec.tls.rotate` when the newest CA was generated.
     pub made_for: Option<String>,
 }
 
-/// The second CA during a rotation. It is trusted but does not sign.
+/// Trusted during a rotation, but does not sign.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Other {
-    Next(Pair),
+pub enum SecondCa {
+    Next(CertPair),
     /// Certificate of the previous CA. Its key is not kept, because nothing needs it any more.
     Previous(String),
     /// Certificates of the CAs whose keys are lost. Not every member trusts the signer yet.
@@ -43,7 +41,7 @@ pub enum Other {
 }
 
 impl Authorities {
-    pub fn one(signer: Pair, made_for: Option<String>) -> Self {
+    pub fn one(signer: CertPair, made_for: Option<String>) -> Self {
         Self {
             signer,
             other: None,
@@ -56,22 +54,21 @@ impl Authorities {
         let signer = &self.signer.certificate_pem;
         match &self.other {
             None => signer.clone(),
-            Some(Other::Next(next)) => format!("{signer}{}", next.certificate_pem),
-            Some(Other::Previous(certificate_pem)) => format!("{signer}{certificate_pem}"),
-            Some(Other::Lost(certificates_pem)) => format!("{certificates_pem}{signer}"),
+            Some(SecondCa::Next(next)) => format!("{signer}{}", next.certificate_pem),
+            Some(SecondCa::Previous(certificate_pem)) => format!("{signer}{certificate_pem}"),
+            Some(SecondCa::Lost(certificates_pem)) => format!("{certificates_pem}{signer}"),
         }
     }
 
-    /// Returns the certificate that the operator shows to members' admin ports, with the CAs that it checks them with. It
-    /// is kept in memory only.
+    /// Issues the operator's client certificate for the members' admin ports. It is kept in memory only.
     pub fn operator_tls(
         &self,
         cluster_id: &str,
         now: Timestamp,
-        life: SignedDuration,
+        lifetime: SignedDuration,
     ) -> Result<ClientTls, CertificateError> {
         let names = vec![names::operator_tls_name(cluster_id)];
-        let leaf = certificates::leaf(&self.signer, names, now, life)?;
+        let leaf = certificates::leaf(&self.signer, names, now, lifetime)?;
         Ok(ClientTls {
             ca_pem: self.bundle_pem(),
             cert_pem: leaf.certificate_pem,
@@ -79,7 +76,7 @@ impl Authorities {
         })
     }
 
-    /// Returns what decisions know of the CAs. `own_expires` is of the certificate that the operator shows to members.
+    /// Converts to the form that the plan reads. `own_expires` is the expiry of the operator's client certificate.
     pub fn facts(
         &self,
         cluster: &TaskStoreCluster,
@@ -101,39 +98,37 @@ impl Authorities {
 
     /// Whether certificates of an earlier CA stay in use while they are valid.
     pub fn keeps_certificates(&self) -> bool {
-        matches!(self.other, Some(Other::Lost(_)))
+        matches!(self.other, Some(SecondCa::Lost(_)))
     }
 
-    /// Returns the SHA-256 of each certificate in the bundle, in the form that members report.
     pub fn bundle_sha256(&self) -> Vec<String> {
         fingerprints(&self.bundle_pem())
     }
 
     pub fn step(&self) -> Option<RotationStep> {
         self.other.as_ref().map(|other| match other {
-            Other::Next(_) | Other::Lost(_) => RotationStep::OldSigns,
-            Other::Previous(_) => RotationStep::NewSigns,
+            SecondCa::Next(_) | SecondCa::Lost(_) => RotationStep::OldSigns,
+            SecondCa::Previous(_) => RotationStep::NewSigns,
         })
     }
 
-    /// Returns the next state of the rotation. `next` makes the new CA, with the `spec.tls.rotate` that it is
-    /// for. It is called only when a rotation begins.
+    /// Returns the next state of the rotation. `next` generates the new CA and is called only when a rotation starts.
     pub fn advanced<E>(
         mut self,
-        next: impl FnOnce() -> Result<(Pair, Option<String>), E>,
+        next: impl FnOnce() -> Result<(CertPair, Option<String>), E>,
     ) -> Result<Self, E> {
         self.other = match self.other {
             None => {
                 let (next, made_for) = next()?;
                 self.made_for = made_for;
-                Some(Other::Next(next))
+                Some(SecondCa::Next(next))
             }
-            Some(Other::Next(next)) => {
+            Some(SecondCa::Next(next)) => {
                 let previous = std::mem::replace(&mut self.signer, next);
-                Some(Other::Previous(previous.certificate_pem))
+                Some(SecondCa::Previous(previous.certificate_pem))
             }
-            Some(Other::Lost(certificates_pem)) => Some(Other::Previous(certificates_pem)),
-            Some(Other::Previous(_)) => None,
+            Some(SecondCa::Lost(certificates_pem)) => Some(SecondCa::Previous(certificates_pem)),
+            Some(SecondCa::Previous(_)) => None,
         };
         Ok(self)
     }
@@ -145,7 +140,7 @@ pub fn fingerprints(bundle_pem: &str) -> Vec<String> {
     certificates.map(|pem| sha256_hex(&pem.contents)).collect()
 }
 
-/// Joins bundles, and leaves out what is no certificate or was there before.
+/// Concatenates bundles, dropping duplicates and anything that is not a certificate.
 pub fn joined<'a>(bundles: impl IntoIterator<Item = &'a String>) -> String {
     const END: &str = "-----END CERTIFICATE-----";
     let mut found: Vec<&str> = Vec::new();
@@ -164,7 +159,7 @@ mod tests {
     use crate::certificates::authority;
 
     #[test]
-    fn neighbouring_states_trust_each_others_signer_and_the_circle_closes() {
+    fn adjacent_rotation_states_trust_each_others_signer() {
         let now = Timestamp::from_second(1_795_000_000).unwrap();
         let mint = || Ok::<_, CertificateError>((authority("uid", now)?, Some("leaked".into())));
         let first = Authorities::one(authority("uid", now).unwrap(), None);
@@ -199,7 +194,7 @@ mod tests {
         assert_eq!(known, lost.certificate_pem);
         let first = Authorities {
             signer: signer.clone(),
-            other: Some(Other::Lost(known)),
+            other: Some(SecondCa::Lost(known)),
             made_for: None,
         };
         let second = first.clone().advanced(unused).unwrap();

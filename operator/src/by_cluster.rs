@@ -1,4 +1,4 @@
-//! The memory of this process, with an entry for each cluster.
+//! Per-cluster in-memory state.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,25 +9,24 @@ use crate::world::Key;
 
 pub struct ByCluster<T> {
     known: Mutex<HashMap<Key, T>>,
-    news: mpsc::Sender<Key>,
+    trigger: mpsc::Sender<Key>,
 }
 
 impl<T: Default> ByCluster<T> {
-    pub fn new(news: mpsc::Sender<Key>) -> Arc<Self> {
+    pub fn new(trigger: mpsc::Sender<Key>) -> Arc<Self> {
         let known = Mutex::default();
-        Arc::new(Self { known, news })
+        Arc::new(Self { known, trigger })
     }
 
-    /// Reads or changes what is known of one cluster.
     pub fn with<R>(&self, key: &Key, read: impl FnOnce(&mut T) -> R) -> R {
         read(self.all().entry(key.clone()).or_default())
     }
 
-    /// Changes what is known of one cluster, and starts a pass over it if `is_news` returns true.
-    pub async fn tell(&self, key: &Key, is_news: impl FnOnce(&mut T) -> bool) {
-        if self.with(key, is_news) {
-            // An error means that the controller has ended, so there is nothing left to wake.
-            let _ = self.news.send(key.clone()).await;
+    /// Updates a cluster's state, and triggers a reconcile if the closure returns true.
+    pub async fn notify(&self, key: &Key, update: impl FnOnce(&mut T) -> bool) {
+        if self.with(key, update) {
+            // This fails only after the controller has stopped.
+            let _ = self.trigger.send(key.clone()).await;
         }
     }
 

@@ -1,9 +1,8 @@
-//! Makes keys and certificates: the cluster's own CA, the members' certificates with synthetic names, and the
-//! certificate of the client port.
+//! Generates keys and certificates: the cluster's CA, member certificates with synthetic names, and the client port's
+//! certificate.
 //!
-//! The peer and admin ports trust this CA only. A user's certificate cannot carry our synthetic names, so the
-//! spec can replace the certificate of the client port alone. Making a key needs randomness; everything else
-//! here is deterministic.
+//! The peer and admin ports trust only this CA. A user's certificate cannot carry the synthetic names, so the spec can
+//! replace only the client port's.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -16,22 +15,20 @@ use rcgen::{
 };
 use x509_parser::extensions::GeneralName;
 
-use crate::world::{AUTHORITY_LIFE, cluster_name, namespace};
+use crate::world::{CA_LIFETIME, cluster_name, namespace};
 
-/// Certificates are valid from this long before they were made, because the clocks of nodes differ.
+/// Certificates are backdated by this much.
 const CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(10);
-/// The names under which an app in a member's pod calls it.
+/// The names that an app uses to reach its sidecar.
 const LOCAL_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
-/// A certificate and its key, in PEM.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Pair {
+pub struct CertPair {
     pub certificate_pem: String,
     pub key_pem: String,
 }
 
-impl Pair {
-    /// Makes a key, and has its certificate signed.
+impl CertPair {
     fn signed(sign: impl FnOnce(&KeyPair) -> Result<Certificate, rcgen::Error>) -> Result<Self> {
         let key = KeyPair::generate()?;
         Ok(Self {
@@ -41,10 +38,10 @@ impl Pair {
     }
 }
 
-impl std::fmt::Debug for Pair {
+impl std::fmt::Debug for CertPair {
     /// Prints no contents, so that keys never reach a log.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Pair")
+        f.write_str("CertPair")
     }
 }
 
@@ -52,23 +49,23 @@ type Result<T, E = CertificateError> = std::result::Result<T, E>;
 
 #[derive(Debug, thiserror::Error)]
 pub enum CertificateError {
-    #[error("certificate not made")]
+    #[error("failed to generate certificate")]
     Make(#[from] rcgen::Error),
-    #[error("certificate not readable: {0}")]
+    #[error("failed to parse certificate: {0}")]
     Read(String),
 }
 
-pub fn authority(cluster_id: &str, now: Timestamp) -> Result<Pair> {
-    let mut params = params(Vec::new(), now, AUTHORITY_LIFE)?;
+pub fn authority(cluster_id: &str, now: Timestamp) -> Result<CertPair> {
+    let mut params = params(Vec::new(), now, CA_LIFETIME)?;
     let name = format!("taskstore {cluster_id}");
     params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    Pair::signed(|key| params.self_signed(key))
+    CertPair::signed(|key| params.self_signed(key))
 }
 
-/// Returns the names that clients use: the Service in all its spellings, each member behind it, localhost for apps in a
-/// member's pod, and those that the spec adds.
+/// Returns the client port's names: every form of the Service name, each member, localhost for sidecar mode, and
+/// `spec.tls.hostNames`.
 pub fn client_names(cluster: &TaskStoreCluster) -> Vec<String> {
     let (name, namespace) = (cluster_name(cluster), namespace(cluster));
     let service = names::client_service(name);
@@ -86,8 +83,7 @@ pub fn client_names(cluster: &TaskStoreCluster) -> Vec<String> {
     ours.into_iter().chain(local).chain(asked).collect()
 }
 
-/// Returns the names that the client port's certificate must have at once. A certificate that lacks one of them is
-/// issued again; others are added at the next renewal.
+/// Returns the names whose absence forces a reissue. Others are added at the next renewal.
 pub fn needed_names(cluster: &TaskStoreCluster) -> BTreeSet<String> {
     // An app in a member's pod may call it by name or by address.
     let local = cluster.spec.template.as_ref().map(|_| LOCAL_NAMES);
@@ -96,13 +92,12 @@ pub fn needed_names(cluster: &TaskStoreCluster) -> BTreeSet<String> {
     local.chain(asked.map(|name| comparable(name))).collect()
 }
 
-/// Returns a name as [`names_of`] returns it.
+/// Normalizes a name the way [`names_of`] does.
 fn comparable(name: &str) -> String {
     let address = name.parse::<IpAddr>();
     address.map_or_else(|_| name.to_lowercase(), |address| address.to_string())
 }
 
-/// Returns the host names and IP addresses that a certificate is valid for.
 pub fn names_of(certificate_pem: &[u8]) -> BTreeSet<String> {
     let names = || {
         let (_, pem) = x509_parser::pem::parse_x509_pem(certificate_pem).ok()?;
@@ -122,7 +117,6 @@ pub fn names_of(certificate_pem: &[u8]) -> BTreeSet<String> {
     names().unwrap_or_default()
 }
 
-/// Returns when a certificate expires.
 pub fn expires(certificate_pem: &[u8]) -> Result<Timestamp> {
     let read = || -> Result<_, Box<dyn std::error::Error>> {
         let (_, pem) = x509_parser::pem::parse_x509_pem(certificate_pem)?;
@@ -132,33 +126,33 @@ pub fn expires(certificate_pem: &[u8]) -> Result<Timestamp> {
     read().map_err(|error| CertificateError::Read(error.to_string()))
 }
 
-/// Issues a certificate for these names, which its holder may show as a server and as a client.
+/// Issues a certificate for both server and client authentication.
 pub fn leaf(
-    authority: &Pair,
+    authority: &CertPair,
     names: Vec<String>,
     now: Timestamp,
-    life: SignedDuration,
-) -> Result<Pair> {
+    ttl: SignedDuration,
+) -> Result<CertPair> {
     let key = KeyPair::from_pem(&authority.key_pem)?;
     let issuer = Issuer::from_ca_cert_pem(&authority.certificate_pem, key)?;
-    let mut params = params(names, now, life)?;
+    let mut params = params(names, now, ttl)?;
     params.use_authority_key_identifier_extension = true;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![
         ExtendedKeyUsagePurpose::ServerAuth,
         ExtendedKeyUsagePurpose::ClientAuth,
     ];
-    Pair::signed(|key| params.signed_by(key, &issuer))
+    CertPair::signed(|key| params.signed_by(key, &issuer))
 }
 
-fn params(names: Vec<String>, now: Timestamp, life: SignedDuration) -> Result<CertificateParams> {
+fn params(names: Vec<String>, now: Timestamp, ttl: SignedDuration) -> Result<CertificateParams> {
     let mut params = CertificateParams::new(names)?;
     let at = |moment: Timestamp| {
         let seconds = u64::try_from(moment.as_second()).unwrap_or(0);
         rcgen::date_time_ymd(1970, 1, 1) + std::time::Duration::from_secs(seconds)
     };
     params.not_before = at(now.checked_sub(CLOCK_SKEW).unwrap_or(now));
-    params.not_after = at(now.checked_add(life).unwrap_or(now));
+    params.not_after = at(now.checked_add(ttl).unwrap_or(now));
     params.distinguished_name = rcgen::DistinguishedName::new();
     Ok(params)
 }
@@ -172,7 +166,7 @@ mod tests {
     const HOUR: SignedDuration = SignedDuration::from_hours(1);
 
     #[test]
-    fn a_member_certificate_carries_its_synthetic_name_and_runs_out_in_time() {
+    fn a_member_certificate_has_its_synthetic_name_and_lifetime() {
         let now = Timestamp::from_second(1_790_000_000).unwrap();
         let ca = authority("uid", now).unwrap();
         let name = names::member_tls_name("uid", crds::MemberId::new(1, 3));
@@ -183,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_may_use_the_names_that_the_spec_adds_and_an_app_its_members_address() {
+    fn the_client_certificate_covers_extra_host_names_and_localhost() {
         let now = Timestamp::from_second(1_790_000_000).unwrap();
         let ca = authority("uid", now).unwrap();
         let cluster = fixtures::cluster(json!({
@@ -213,6 +207,6 @@ mod tests {
     #[test]
     fn a_key_never_shows_in_debug_output() {
         let ca = authority("uid", Timestamp::UNIX_EPOCH + 1000 * HOUR).unwrap();
-        assert_eq!(format!("{ca:?}"), "Pair");
+        assert_eq!(format!("{ca:?}"), "CertPair");
     }
 }

@@ -1,4 +1,4 @@
-//! Publishes Kubernetes Events: one for each real change, worded by its action.
+//! Publishes a Kubernetes Event for each action that changes something.
 
 use crds::status::{BackupStatus, DrillOutcome};
 use crds::{TaskStoreCluster, TaskStoreClusterStatus};
@@ -7,9 +7,9 @@ use kube::runtime::events::{Event, EventType, Recorder, Reporter};
 use tracing::debug;
 
 use crate::actions::Action;
-use crate::world::{clock, recorded};
+use crate::world::{recorded, rfc3339};
 
-/// Length limits of the API server, which refuses Events with longer texts.
+/// The API server rejects Events with longer fields.
 const ACTION_BYTES_MAX: usize = 128;
 const NOTE_BYTES_MAX: usize = 1_024;
 
@@ -25,78 +25,76 @@ impl Events {
     }
 
     pub fn done(&self, to: &impl Resource<DynamicType = ()>, action: &Action) {
-        self.tell(to, event(action));
+        self.publish(to, event(action));
     }
 
-    /// Publishes what a new status reveals. Call it after the status was written.
+    /// Publishes Events for changes in the status. Call it after the status was written.
     pub fn written(&self, cluster: &TaskStoreCluster, status: &TaskStoreClusterStatus) {
-        for event in news(recorded(cluster).backup.as_ref(), status) {
-            self.tell(cluster, event);
+        for event in status_events(recorded(cluster).backup.as_ref(), status) {
+            self.publish(cluster, event);
         }
     }
 
-    /// Publishes an Event in the background, so that it never delays a pass.
-    fn tell(&self, to: &impl Resource<DynamicType = ()>, event: Event) {
+    /// Runs in the background, so that it never delays a reconcile.
+    fn publish(&self, to: &impl Resource<DynamicType = ()>, event: Event) {
         let (recorder, reference) = (self.0.clone(), to.object_ref(&()));
         tokio::spawn(async move {
             if let Err(error) = recorder.publish(&event, &reference).await {
-                debug!(%error, "event not published");
+                debug!(%error, "failed to publish event");
             }
         });
     }
 }
 
-/// Returns the Event of an action. Events that differ only in their note are counted as one and keep the
-/// first note, so the `action` field carries the details as well.
+/// Events that differ only in their note are deduplicated and keep the first note, so the details go into `action` too.
 fn event(action: &Action) -> Event {
-    let row = action.row();
-    let note = format!("{}: {}", row.words, row.is_safe_because);
-    let type_ = match row.warns {
+    let info = action.info();
+    let note = format!("{}: {}", info.message, info.safety);
+    let type_ = match info.warns {
         true => EventType::Warning,
         false => EventType::Normal,
     };
-    built(type_, row.kind, row.words, note)
+    build(type_, info.kind, info.message, note)
 }
 
-fn built(type_: EventType, reason: &str, action: String, note: String) -> Event {
+fn build(type_: EventType, reason: &str, action: String, note: String) -> Event {
     Event {
         type_,
         reason: reason.into(),
-        action: cut(action, ACTION_BYTES_MAX),
-        note: Some(cut(note, NOTE_BYTES_MAX)),
+        action: truncate(action, ACTION_BYTES_MAX),
+        note: Some(truncate(note, NOTE_BYTES_MAX)),
         secondary: None,
     }
 }
 
-/// Returns Events for changes that no action causes and that only status reveals: a failed drill, and a new
-/// gap in the shipped log.
-fn news(before: Option<&BackupStatus>, status: &TaskStoreClusterStatus) -> Vec<Event> {
+/// Returns Events for changes that no action causes: a failed restore test, and a new gap in the shipped log.
+fn status_events(before: Option<&BackupStatus>, status: &TaskStoreClusterStatus) -> Vec<Event> {
     let Some(backup) = &status.backup else {
         return Vec::new();
     };
     let warning =
-        |reason: &str, words: String| built(EventType::Warning, reason, words.clone(), words);
-    let drill = backup.last_drill.as_ref().filter(|drill| {
+        |reason: &str, message: String| build(EventType::Warning, reason, message.clone(), message);
+    let result = backup.last_drill.as_ref().filter(|result| {
         let last = before.and_then(|before| before.last_drill.as_ref());
-        drill.outcome == DrillOutcome::Failed && last != Some(*drill)
+        result.outcome == DrillOutcome::Failed && last != Some(*result)
     });
-    let drill = drill.map(|drill| {
-        let problem = drill.message.as_deref().unwrap_or_default();
-        let words = format!("a drill could not restore what is there: {problem}");
-        warning("FailDrill", words)
+    let result = result.map(|result| {
+        let problem = result.message.as_deref().unwrap_or_default();
+        let message = format!("restore test failed: {problem}");
+        warning("FailDrill", message)
     });
     let is_new = |gap: &&_| before.is_none_or(|before| !before.gaps.contains(gap));
     let gaps = backup.gaps.iter().filter(is_new).map(|gap| {
-        let (from, to) = (clock(gap.from.0), clock(gap.to.0));
-        let words = format!("no restore leads to a moment between {from} and {to}");
-        warning("BreakLog", words)
+        let (from, to) = (rfc3339(gap.from.0), rfc3339(gap.to.0));
+        let message = format!("point-in-time restore is unavailable between {from} and {to}");
+        warning("BreakLog", message)
     });
-    drill.into_iter().chain(gaps).collect()
+    result.into_iter().chain(gaps).collect()
 }
 
-fn cut(mut words: String, bytes_max: usize) -> String {
-    words.truncate(words.floor_char_boundary(bytes_max));
-    words
+fn truncate(mut message: String, bytes_max: usize) -> String {
+    message.truncate(message.floor_char_boundary(bytes_max));
+    message
 }
 
 #[cfg(test)]
@@ -108,11 +106,11 @@ mod tests {
     use crate::actions::{BackupAction, CertificateAction};
 
     #[test]
-    fn two_changes_of_one_kind_are_two_events_however_long_their_words_are() {
+    fn events_are_distinct_per_object_and_truncated() {
         let retired =
             |number| Action::from(CertificateAction::Delete(crds::MemberId::new(1, number)));
         assert_ne!(event(&retired(1)).action, event(&retired(2)).action);
-        let long = event(&Action::from(BackupAction::Note {
+        let long = event(&Action::from(BackupAction::UpdateStatus {
             name: "b".repeat(253),
             version: "7".into(),
             status: Box::new(TaskStoreBackupStatus {
@@ -125,16 +123,17 @@ mod tests {
     }
 
     #[test]
-    fn a_drill_that_failed_and_a_gap_in_the_log_are_told_once() {
+    fn a_failed_restore_test_and_a_log_gap_produce_one_event_each() {
         let backup = |outcome: &str, gaps: &[&str]| -> BackupStatus {
             let gap = |minute| json!({"from": "2026-11-18T11:00:00Z", "to": format!("2026-11-18T11:{minute}:00Z")});
             let gaps: Vec<_> = gaps.iter().map(gap).collect();
-            let drill = json!({"endedAt": "2026-11-18T12:00:00Z", "about": "b", "outcome": outcome,
+            let result = json!({"endedAt": "2026-11-18T12:00:00Z", "about": "b", "outcome": outcome,
                 "message": "a part is torn"});
-            serde_json::from_value(json!({"lastDrill": drill, "gaps": gaps})).expect("a status")
+            serde_json::from_value(json!({"lastDrill": result, "gaps": gaps})).expect("a status")
         };
-        let drill = "FailDrill: a drill could not restore what is there: a part is torn";
-        let gap = "BreakLog: no restore leads to a moment between 2026-11-18T11:00:00Z and 2026-11-18T11:30:00Z";
+        let result = "FailDrill: restore test failed: a part is torn";
+        let gap = "BreakLog: point-in-time restore is unavailable between 2026-11-18T11:00:00Z and \
+            2026-11-18T11:30:00Z";
         let (good, bad) = (backup("Passed", &["10"]), backup("Failed", &["10", "30"]));
         for (before, now, expected) in [
             (None, &bad, 3),
@@ -146,40 +145,40 @@ mod tests {
                 backup: Some(now.clone()),
                 ..TaskStoreClusterStatus::default()
             };
-            let told = news(before, &status);
-            let words = |event: &Event| {
+            let events = status_events(before, &status);
+            let message = |event: &Event| {
                 let note = event.note.as_deref().unwrap_or_default();
                 format!("{}: {note}", event.reason)
             };
-            let told: Vec<String> = told.iter().map(words).collect();
-            assert_eq!(told.len(), expected, "{told:?}");
+            let events: Vec<String> = events.iter().map(message).collect();
+            assert_eq!(events.len(), expected, "{events:?}");
             if expected > 0 {
                 assert!(
-                    told[0] == drill && told.last().is_some_and(|last| last == gap),
-                    "{told:?}"
+                    events[0] == result && events.last().is_some_and(|last| last == gap),
+                    "{events:?}"
                 );
             }
         }
     }
 
     #[test]
-    fn of_a_backup_the_end_is_news_and_of_a_look_nothing() {
-        let is_news = |phase| {
+    fn only_finished_backups_produce_events() {
+        let emits_event = |phase| {
             let status = TaskStoreBackupStatus {
                 phase,
                 ..TaskStoreBackupStatus::default()
             };
             let (name, version) = ("b-1".into(), "7".into());
-            BackupAction::Note {
+            BackupAction::UpdateStatus {
                 name,
                 version,
                 status: Box::new(status),
             }
-            .row()
-            .is_news
+            .info()
+            .emits_event
         };
-        assert!(!is_news(BackupPhase::Running));
-        assert!(is_news(BackupPhase::Completed) && is_news(BackupPhase::Failed));
-        assert!(!CertificateAction::EnsureClient.row().is_news);
+        assert!(!emits_event(BackupPhase::Running));
+        assert!(emits_event(BackupPhase::Completed) && emits_event(BackupPhase::Failed));
+        assert!(!CertificateAction::EnsureClient.info().emits_event);
     }
 }

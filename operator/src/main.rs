@@ -1,4 +1,4 @@
-//! `taskstore-operator`: flags, signals, and the order of start and stop.
+//! The `taskstore-operator` binary: flags, signals, startup and shutdown.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use kube::{Client, Config};
 use operator::clients::api_server;
 use operator::context::Context;
 use operator::leadership::{self, Role, Settings};
-use operator::world::Lives;
+use operator::world::CertLifetimes;
 use operator::{controller, server};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, watch};
@@ -18,11 +18,10 @@ use tokio_util::sync::CancellationToken;
 use tracing::info;
 use tracing_subscriber::EnvFilter;
 
-/// Capacity of the queue of member wake-ups. A full queue makes the status streams wait; no wake-up is
-/// dropped.
-const NEWS: usize = 1_024;
+/// A full queue applies backpressure to the status streams; nothing is dropped.
+const TRIGGER_QUEUE: usize = 1_024;
 
-/// The operator allocates many small, short-lived objects, like the members, which use the same allocator.
+/// The operator allocates many small, short-lived objects.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -30,22 +29,22 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 #[command(
     name = "taskstore-operator",
     version,
-    about = "Runs TaskStoreCluster objects"
+    about = "Kubernetes operator for TaskStore clusters, backups and restores"
 )]
 enum Command {
-    /// Watches clusters and brings them in line with their spec, until SIGTERM.
+    /// Run the controllers until SIGTERM.
     Run(Run),
 }
 
 #[derive(Args)]
 struct Run {
-    /// Namespaces to manage, separated by commas. Default: all.
+    /// Comma-separated namespaces to watch. Default: all.
     #[arg(long, env = "WATCH_NAMESPACES", value_delimiter = ',')]
     watch_namespaces: Vec<String>,
-    /// Address that serves /live, /ready and /metrics.
+    /// Listen address for /metrics and the liveness (/live) and readiness (/ready) probes.
     #[arg(long, env = "METRICS_ADDRESS", default_value = "0.0.0.0:8080")]
     metrics_address: SocketAddr,
-    /// Image for members of clusters that do not set spec.image.
+    /// Member image for clusters that do not set spec.image.
     #[arg(long, env = "DEFAULT_IMAGE")]
     default_image: String,
     /// Name of the Lease for leader election.
@@ -54,20 +53,20 @@ struct Run {
     /// Namespace of the Lease for leader election.
     #[arg(long, env = "POD_NAMESPACE", default_value = "default")]
     pod_namespace: String,
-    /// Name of this operator in the Lease and in Events.
+    /// Identity of this operator in the Lease and in Events.
     #[arg(long, env = "POD_NAME", default_value = "taskstore-operator")]
     pod_name: String,
-    /// Lifetime of the certificates of members, the client port and the operator: 5m to 17520h.
+    /// Lifetime of the member, client port and operator certificates: 5m to 17520h.
     #[arg(long, env = "CERTIFICATE_LIFE", default_value = "8760h", value_parser = duration)]
     certificate_life: SignedDuration,
-    /// How long before it expires a certificate is renewed: at least 2m. Default: a third of its lifetime.
+    /// How long before expiry a certificate is renewed: at least 2m. Default: a third of its lifetime.
     #[arg(long, env = "CERTIFICATE_RENEW_BEFORE", value_parser = duration)]
     certificate_renew_before: Option<SignedDuration>,
-    /// How long clients get to load a changed CA bundle, before the new CA signs and again before the old CA
-    /// is dropped: 2m to 720h.
+    /// Time that clients get to load the CA bundle during a CA rotation, before the new CA signs and again before the
+    /// old CA is removed: 2m to 720h.
     #[arg(long, env = "AUTHORITY_OVERLAP", default_value = "10m", value_parser = duration)]
     authority_overlap: SignedDuration,
-    /// Writes logs as JSON, one object per line.
+    /// Write logs as JSON, one object per line.
     #[arg(long, env = "LOG_JSON")]
     log_json: bool,
 }
@@ -85,42 +84,41 @@ async fn main() -> anyhow::Result<()> {
     start(run).await
 }
 
-fn duration(text: &str) -> Result<SignedDuration, &'static str> {
+fn duration(text: &str) -> anyhow::Result<SignedDuration> {
     let seconds = crds::duration::seconds(text).and_then(|seconds| i64::try_from(seconds).ok());
-    let seconds = seconds.ok_or("must be hours, minutes and seconds like 90s or 1h30m")?;
+    let seconds = seconds.context("must be a duration such as 90s or 1h30m")?;
     Ok(SignedDuration::from_secs(seconds))
 }
 
 async fn start(run: Run) -> anyhow::Result<()> {
-    let lives = Lives {
+    let lifetimes = CertLifetimes {
         leaf: run.certificate_life,
         renew_before: run
             .certificate_renew_before
-            .unwrap_or_else(|| Lives::renewed_before(run.certificate_life)),
+            .unwrap_or_else(|| CertLifetimes::default_renew_before(run.certificate_life)),
         overlap: run.authority_overlap,
     };
-    lives.check().map_err(anyhow::Error::msg)?;
+    lifetimes.check()?;
     let installed = rustls::crypto::ring::default_provider().install_default();
     anyhow::ensure!(
         installed.is_ok(),
-        "another TLS provider is installed already"
+        "another TLS provider is already installed"
     );
     let stop = CancellationToken::new();
     stop_on_signal(stop.clone())?;
 
     let config = Config::infer()
         .await
-        .context("no kubeconfig and not in a cluster")?;
-    let mut config = api_server::bounded(config);
-    // The client must not retry by itself: hidden retries would delay lease renewals and passes unnoticed.
+        .context("no kubeconfig or in-cluster configuration found")?;
+    let mut config = api_server::with_timeouts(config);
+    // Hidden retries would delay lease renewals and reconciles.
     config.default_retry = false;
     let client = Client::try_from(config)?;
     let listener = server::bind(run.metrics_address)
         .await
-        .with_context(|| format!("metrics address {}", run.metrics_address))?;
+        .with_context(|| format!("listen on metrics address {}", run.metrics_address))?;
 
-    // A restarted container keeps its pod's name, so a random suffix tells the two processes apart in the
-    // Lease.
+    // A restarted container keeps its pod's name, so a random suffix tells the two processes apart in the Lease.
     let identity = format!("{}-{:08x}", run.pod_name, fastrand::u32(..));
     let (role, role_seen) = watch::channel(Role::Standby);
     let settings = Settings {
@@ -132,25 +130,27 @@ async fn start(run: Run) -> anyhow::Result<()> {
     let election = leadership::run(client.clone(), settings, role, leader_stop.clone());
     let election = tokio::spawn(election);
 
-    let (wake, news) = mpsc::channel(NEWS);
+    let (trigger, triggers) = mpsc::channel(TRIGGER_QUEUE);
     let (name, image) = (run.pod_name, run.default_image);
-    let ctx = Arc::new(Context::new(client, name, role_seen, wake, image, lives));
+    let ctx = Arc::new(Context::new(
+        client, name, role_seen, trigger, image, lifetimes,
+    ));
     let http = tokio::spawn(server::serve(listener, ctx.clone(), leader_stop.clone()));
     let mut namespaces = run.watch_namespaces;
     namespaces.retain(|namespace| !namespace.is_empty());
     info!(
         version = env!("CARGO_PKG_VERSION"),
         ?namespaces,
-        "operator starts"
+        "operator starting"
     );
-    controller::run(ctx, namespaces, news, stop).await;
+    controller::run(ctx, namespaces, triggers, stop).await;
 
-    // The Lease is released only now, so that no other operator acts while our last passes run.
+    // Release the Lease only now, so that no other operator acts during our last reconciles.
     leader_stop.cancel();
-    election.await.context("election ended badly")?;
+    election.await.context("leader election task failed")?;
     http.await
-        .context("server ended badly")?
-        .context("health and metrics")?;
+        .context("HTTP server task failed")?
+        .context("serve probes and metrics")?;
     info!("operator stopped");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The operator's metrics. No label holds the name of a member.
+//! The operator's Prometheus metrics. No label contains a member name.
 
 mod clusters;
 
@@ -15,9 +15,8 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Metric, Registry, Unit};
 
 use self::clusters::Clusters;
-use crate::clients::orders::Orders;
+use crate::clients::backups::BackupClient;
 
-/// Names and values of labels.
 type Labels<const N: usize> = [(&'static str, &'static str); N];
 
 pub struct Metrics {
@@ -32,15 +31,15 @@ pub struct Metrics {
 impl Default for Metrics {
     fn default() -> Self {
         let mut all = Registry::with_prefix("taskstore_operator");
-        // The buckets reach from 0.5 ms to 16 s.
+        // Buckets range from 0.5 ms to 16 s.
         let seconds = Histogram::new(exponential_buckets(0.0005, 2.0, 16));
-        let (name, help) = ("reconcile_duration", "How long a pass took");
+        let (name, help) = ("reconcile_duration", "Duration of a reconcile");
         all.register_with_unit(name, help, Unit::Seconds, seconds.clone());
-        let passes = "Passes over a cluster, by how they ended";
-        let leads = "1 while this process acts, 0 while it stands by";
+        let passes = "Cluster reconciles, by outcome";
+        let leads = "1 if this operator is the elected leader, 0 if it is a standby";
         Self {
             reconciles: added(&mut all, "reconciles", passes),
-            actions: added(&mut all, "actions", "Effects, by kind and outcome"),
+            actions: added(&mut all, "actions", "Actions applied, by kind and outcome"),
             seconds,
             leads: added(&mut all, "leads", leads),
             status_writes: added(&mut all, "status_writes", "Status updates sent"),
@@ -56,11 +55,11 @@ fn added<M: Metric + Default + Clone>(registry: &mut Registry, name: &str, help:
 }
 
 impl Metrics {
-    /// Measures the clusters in these caches at each scrape.
-    pub fn count(&self, caches: Vec<Store<TaskStoreCluster>>, orders: Arc<Orders>) {
+    /// Registers a collector that reads these caches at each scrape.
+    pub fn count(&self, caches: Vec<Store<TaskStoreCluster>>, backups: Arc<BackupClient>) {
         let registry = self.registry.write();
         let mut registry = registry.unwrap_or_else(PoisonError::into_inner);
-        registry.register_collector(Box::new(Clusters { caches, orders }));
+        registry.register_collector(Box::new(Clusters { caches, backups }));
     }
 
     pub fn reconciled(&self, outcome: &'static str, took: Duration) {
@@ -75,7 +74,6 @@ impl Metrics {
         self.actions.get_or_create(&labels).inc();
     }
 
-    /// Returns the metrics in the text format of a scrape.
     pub fn text(&self) -> String {
         let mut text = String::new();
         let registry = self.registry.read().unwrap_or_else(PoisonError::into_inner);
@@ -107,7 +105,10 @@ mod tests {
             writer.apply_watcher_event(&watcher::Event::Apply(cluster));
         }
         let metrics = Metrics::default();
-        metrics.count(vec![store], Orders::new(tokio::sync::mpsc::channel(1).0));
+        metrics.count(
+            vec![store],
+            BackupClient::new(tokio::sync::mpsc::channel(1).0),
+        );
         metrics.reconciled("settled", Duration::ZERO);
         metrics.action("CreatePod", true);
         metrics.text()
@@ -115,15 +116,15 @@ mod tests {
 
     /// An alert on a metric, a condition or a reason that the operator never reports would never fire.
     #[test]
-    fn the_charts_alerts_ask_for_what_is_told() {
+    fn chart_alerts_and_dashboard_use_existing_metrics() {
         let told = text_of(&[["a", "Quorate", "True", "QuorumAlive"]]);
         let chart = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/taskstore");
         let alerts = std::fs::read_to_string(format!("{chart}/templates/alerts.yaml"));
         let alerts = alerts.expect("the chart has alerts");
         let dashboard = std::fs::read_to_string(format!("{chart}/dashboards/operator.json"));
         let dashboard = dashboard.expect("the chart has a dashboard");
-        let words = dashboard.split(|letter: char| letter != '_' && !letter.is_ascii_lowercase());
-        for name in words.filter(|word| word.starts_with("taskstore_operator_")) {
+        let message = dashboard.split(|letter: char| letter != '_' && !letter.is_ascii_lowercase());
+        for name in message.filter(|word| word.starts_with("taskstore_operator_")) {
             let family = name.trim_end_matches("_total").trim_end_matches("_bucket");
             assert!(told.contains(&format!("# TYPE {family} ")), "{name}");
         }

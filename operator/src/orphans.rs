@@ -1,4 +1,4 @@
-//! Clears up what is left of a cluster that does not exist: its published CA, and backups that wait for it.
+//! Cleans up after a cluster that does not exist: its CA ConfigMap and its pending backups.
 
 use std::time::Duration;
 
@@ -9,14 +9,13 @@ use kube::{Client, ResourceExt};
 
 use crate::clients::objects::Namespace;
 use crate::error::{Error, Result};
-use crate::jobs::backups::scope::{GRACE, failed};
 use crate::observe::Caches;
 use crate::observe::backups::backup;
+use crate::plan::backups::scope::{GRACE_PERIOD, failed};
 use crate::resources::secret::is_published_for;
 use crate::world::Key;
 
-/// Deletes the ConfigMap with the CA of a missing cluster. It has no owner, so garbage collection does not. Copies
-/// that users have made in other namespaces stay.
+/// The ConfigMap has no owner, so garbage collection does not delete it. Copies in other namespaces are kept.
 pub async fn delete_ca(client: &Client, caches: &Caches, key: &Key) -> Result {
     let name = ca_config_map(&key.1);
     let found = caches.config_maps.read(key, &name);
@@ -25,13 +24,13 @@ pub async fn delete_ca(client: &Client, caches: &Caches, key: &Key) -> Result {
     };
     let (uid, version) = (found.uid().unwrap_or_default(), found.resource_version());
     let namespace = Namespace::of(client, &found);
-    let deleted = namespace.delete::<ConfigMap>("CA deleted", &name, &uid, version.as_deref());
+    let deleted =
+        namespace.delete::<ConfigMap>("delete CA ConfigMap", &name, &uid, version.as_deref());
     deleted.await
 }
 
-/// Fails the open backups of a missing cluster whose grace period is over. Returns how long to wait for the
-/// next one, if any is left.
-pub async fn give_up(
+/// Fails the pending backups whose grace period is over. Returns the time until the next one's ends.
+pub async fn fail_backups(
     client: &Client,
     caches: &Caches,
     key: &Key,
@@ -42,17 +41,17 @@ pub async fn give_up(
         let Some(seen) = backup(&object).filter(|seen| seen.is_open()) else {
             continue;
         };
-        let left = (seen.created + GRACE).duration_since(now);
+        let left = (seen.created + GRACE_PERIOD).duration_since(now);
         if left.is_positive() {
             waits.push(left.unsigned_abs());
             continue;
         }
-        let words = format!("there is no TaskStoreCluster {} in this namespace", key.1);
+        let message = format!("TaskStoreCluster {} not found in this namespace", key.1);
         let mut wanted = object.as_ref().clone();
-        wanted.status = Some(failed(&seen, words).told(seen.generation, now));
-        let (namespace, doing) = (Namespace::of(client, &wanted), "status of a backup");
-        match namespace.replace_status(doing, &wanted).await {
-            // A stale write needs no retry here, because the event of the newer version starts another try.
+        wanted.status = Some(failed(&seen, message).told(seen.generation, now));
+        let (namespace, context) = (Namespace::of(client, &wanted), "update backup status");
+        match namespace.replace_status(context, &wanted).await {
+            // The watch event for the newer version triggers a retry.
             Ok(_) | Err(Error::Stale { .. }) => {}
             Err(error) => return Err(error),
         }

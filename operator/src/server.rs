@@ -1,5 +1,4 @@
-//! Serves health and metrics over HTTP. `/live` answers while the runtime works. `/ready` succeeds once the
-//! watch caches have been filled.
+//! Serves `/metrics` and the probes: `/live` while the runtime responds, and `/ready` once the caches have synced.
 
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -34,7 +33,10 @@ pub async fn serve(
 ) -> std::io::Result<()> {
     let ready = async |ctx: State<Arc<Context>>| match ctx.is_ready.load(Ordering::Relaxed) {
         true => (StatusCode::OK, "ready"),
-        false => (StatusCode::SERVICE_UNAVAILABLE, "watches are being filled"),
+        false => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "waiting for caches to sync",
+        ),
     };
     let metrics = async |ctx: State<Arc<Context>>| ctx.metrics.text();
     let router = Router::new()

@@ -1,4 +1,4 @@
-//! Bucket orders to members, and the objects that show their outcome.
+//! Backup requests to members, and updates of the objects that report on them.
 
 use std::collections::BTreeSet;
 
@@ -8,114 +8,119 @@ use crds::restore::RestorePhase;
 use crds::{MemberId, TaskStoreRestoreStatus};
 use jiff::Timestamp;
 
-use super::row::Row;
-use crate::rows::rows;
-use crate::world::backups::Ask;
+use super::info::ActionInfo;
+use crate::described_enum::described_enum;
+use crate::world::backups::Call;
 use crate::world::short;
 
-rows! {
+described_enum! {
     #[derive(Clone, Debug, PartialEq)]
-    BackupAction, row -> Row {
-        /// Orders a member to check whether it can write backups where the spec says.
-        CheckDestination(ask: Ask) => Row::new("CheckDestination",
-            format!("look at the destination from {}", short(ask.member)), "it leaves nothing behind")
-            .no_news().order();
+    BackupAction, info -> ActionInfo {
+        /// Checks that a member can write to the destination.
+        CheckDestination(call: Call) => ActionInfo::new("CheckDestination",
+            format!("check backup destination from {}", short(call.member)), "the check leaves no objects behind")
+            .no_event().tracked_in_memory();
 
-        /// Creates the object for a run of the schedule.
-        Create { name: String } => Row::new("CreateBackup", format!("create backup {name}"),
-            "every operator gives a run that is due the same name, and one backup too many is as good");
+        /// Creates a TaskStoreBackup for a scheduled or safety backup.
+        Create { name: String } => ActionInfo::new("CreateBackup", format!("create backup {name}"),
+            "backup names are deterministic, and an extra backup is harmless");
 
-        /// Orders a member to write a backup, or to find it.
-        Order {
-            ask: Ask,
+        /// Has a member write the backup, unless the bucket already contains it.
+        Write {
+            call: Call,
             name: String,
             /// Name and checksum of the previous backup.
             previous: Option<(String, String)>
-        } => Row::new("OrderBackup", format!("order backup {name} of {}", short(ask.member)),
-            "the same name again finds what is there, and a backup is whole or none").no_news().order();
+        } => ActionInfo::new("OrderBackup", format!("start backup {name} on {}", short(call.member)),
+            "backups are atomic and idempotent by name").no_event().tracked_in_memory();
 
-        Note { name: String, version: String, status: Box<TaskStoreBackupStatus> } => noted_backup(name, status);
+        UpdateStatus { name: String, version: String, status: Box<TaskStoreBackupStatus> } => describe_backup(name, status);
 
-        /// Orders a member to delete backups that need not be kept, but none of these.
-        Prune(ask: Ask, in_use: BTreeSet<String>) => {
-            let but = if in_use.is_empty() { String::new() } else { format!(" but {in_use:?}") };
-            Row::new("PruneBackups", format!("prune backups from {}{but}", short(ask.member)),
-                "the spec was read again, and the newest and those that a restore reads stay").no_news().order()
+        /// Applies the retention policy, sparing `in_use`.
+        Prune(call: Call, in_use: BTreeSet<String>) => {
+            let but = if in_use.is_empty() { String::new() } else { format!(" except {in_use:?}") };
+            ActionInfo::new("PruneBackups", format!("prune backups from {}{but}", short(call.member)),
+                "the spec was rechecked; the newest backup and those in use by a restore are kept").no_event().tracked_in_memory()
         };
 
-        NoteRestore { name: String, version: String, status: Box<TaskStoreRestoreStatus> } => {
+        UpdateRestoreStatus { name: String, version: String, status: Box<TaskStoreRestoreStatus> } => {
             let kind = match status.phase {
                 RestorePhase::Completed => "CompleteRestore",
                 RestorePhase::Failed => "FailRestore",
                 _ => "NoteRestore",
             };
-            let words = format!("note restore {name} {:?}", status.phase);
-            noted(kind, words, &status.message, status.phase.is_final(), status.phase == RestorePhase::Failed)
+            let message = format!("mark restore {name} {:?}", status.phase);
+            describe(kind, message, &status.message, status.phase.is_final(), status.phase == RestorePhase::Failed)
         };
 
         /// Deletes the object of a backup that is no longer in the bucket.
-        Delete { name: String, uid: String } => Row::new("DeleteBackup", format!("delete backup {name}"),
-            "its data is gone, or it never had any; deleted by UID");
+        Delete { name: String, uid: String } => ActionInfo::new("DeleteBackup", format!("delete backup {name}"),
+            "it has no data in the bucket; deleted by UID");
 
-        /// Restores the contents of this folder in a pod of its own.
-        CreateDrill {
-            about: String,
+        CreateRestoreTest {
+            location: String,
             lineage: Lineage,
-            /// The time up to which the log is known to be in the bucket.
+            /// How far the log is known to have been shipped.
             shipped_to: Option<Timestamp>
-        } => Row::new("CreateDrill", "restore the backups in a drill", "it reads the bucket and knows no member");
+        } => ActionInfo::new("CreateDrill", "start restore test", "it only reads the bucket and contacts no member");
 
-        DeleteDrill { uid: String } =>
-            Row::new("DeleteDrill", "delete the pod of the drill", "it keeps nothing; deleted by UID");
+        DeleteRestoreTest { uid: String } =>
+            ActionInfo::new("DeleteDrill", "delete restore test pod", "it keeps no data; deleted by UID");
 
-        /// Orders a member to ship the log, and all others to stop.
+        /// Starts log shipping on one member and stops it on all others.
         Ship {
-            ask: Ask,
-            /// The member that shipped it before, as far as this operator knows.
+            call: Call,
+            /// The previous shipper, if this operator knows it.
             instead_of: Option<MemberId>
         } => {
             let before = instead_of.map_or(String::new(), |before| format!(" instead of {}", short(before)));
-            Row::new("ShipLog", format!("ship log from {}{before}", short(ask.member)),
-                "two that ship the same log leave the same entries behind").order()
+            ActionInfo::new("ShipLog", format!("ship log from {}{before}", short(call.member)),
+                "log shipping is idempotent, even from two members at once").tracked_in_memory()
         };
 
-        StopShipping(ask: Ask) => Row::new("StopShipping",
-            format!("stop shipping log from {}", short(ask.member)), "the spec was read again").order();
+        StopShipping(call: Call) => ActionInfo::new("StopShipping",
+            format!("stop shipping log from {}", short(call.member)), "the spec was rechecked").tracked_in_memory();
     }
 }
 
-fn noted_backup(name: &str, status: &TaskStoreBackupStatus) -> Row {
+fn describe_backup(name: &str, status: &TaskStoreBackupStatus) -> ActionInfo {
     let kind = match status.phase {
         BackupPhase::Completed if status.verified_at.is_some() => "VerifyBackup",
         BackupPhase::Completed => "CompleteBackup",
         BackupPhase::Failed => "FailBackup",
         _ => "NoteBackup",
     };
-    let mut words = format!("note backup {name} {:?}", status.phase);
+    let mut message = format!("mark backup {name} {:?}", status.phase);
     if let Some(percent) = status.progress_percent {
-        words += &format!(" {percent}%");
+        message += &format!(" {percent}%");
     }
     if status.verified_at.is_some() {
-        words += ", restored in a drill";
+        message += ", verified by a restore test";
     }
     let warns = status.phase == BackupPhase::Failed;
-    noted(kind, words, &status.message, status.phase.is_final(), warns)
+    describe(
+        kind,
+        message,
+        &status.message,
+        status.phase.is_final(),
+        warns,
+    )
 }
 
-/// Returns the row of a written status. Only the end is news.
-fn noted(
+/// Describes a status update. Only a final phase produces an Event.
+fn describe(
     kind: &'static str,
-    words: String,
+    message: String,
     why: &Option<String>,
-    is_news: bool,
+    emits_event: bool,
     warns: bool,
-) -> Row {
-    let told = why.iter().map(|message| format!(": {message}"));
-    let words = words + &told.collect::<String>();
-    let safe = "the write tests the resourceVersion it was decided on";
-    Row {
-        is_news,
+) -> ActionInfo {
+    let detail = why.iter().map(|message| format!(": {message}"));
+    let message = message + &detail.collect::<String>();
+    let safe = "the update is conditional on the resourceVersion";
+    ActionInfo {
+        emits_event,
         warns,
-        ..Row::new(kind, words, safe)
+        ..ActionInfo::new(kind, message, safe)
     }
 }

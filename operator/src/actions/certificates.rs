@@ -3,41 +3,42 @@
 use crds::MemberId;
 use crds::status::RotationStep;
 
-use super::row::Row;
-use crate::rows::rows;
+use super::info::ActionInfo;
+use crate::described_enum::described_enum;
 use crate::world::short;
 
-const ENSURED: &str =
-    "a create that exists already is read instead, a replace carries the resourceVersion";
+const IDEMPOTENT: &str =
+    "an existing Secret is reused, and updates are conditional on the resourceVersion";
 
-rows! {
+described_enum! {
     #[derive(Clone, Debug, PartialEq)]
-    CertificateAction, row -> Row {
-        EnsureAuthority => Row::new("EnsureAuthority", "ensure certificate authority", ENSURED).no_news();
+    CertificateAction, info -> ActionInfo {
+        EnsureAuthority => ActionInfo::new("EnsureAuthority", "ensure certificate authority", IDEMPOTENT).no_event();
 
-        /// Takes the next step in the replacement of the authority.
+        /// Advances the CA rotation by one step.
         RotateAuthority {
             /// SHA-256 of each CA that is trusted before this step. The first one signs.
             bundle: Vec<String>,
-            /// The step that this leads to. None if the old CA is no longer trusted after it.
+            /// `None` for the last step, which removes the old CA.
             to: Option<RotationStep>
         } => {
-            let words = match to {
-                Some(RotationStep::OldSigns) => "trust the next certificate authority",
-                Some(RotationStep::NewSigns) => "sign with the next certificate authority",
-                None => "trust the last certificate authority no more",
+            let message = match to {
+                Some(RotationStep::OldSigns) => "add the new CA to the trust bundle",
+                Some(RotationStep::NewSigns) => "start signing with the new CA",
+                None => "remove the old CA from the trust bundle",
             };
-            Row::new("RotateAuthority", words,
-                "everybody trusts who signs before and after it, and it is refused when another operator was first")
+            ActionInfo::new("RotateAuthority", message,
+                "all members trust the signing CA before and after this step, and a concurrent rotation causes a \
+                 conflict")
         };
 
-        EnsureClient => Row::new("EnsureClientCertificate", "ensure client certificate", ENSURED).no_news();
+        EnsureClient => ActionInfo::new("EnsureClientCertificate", "ensure client certificate", IDEMPOTENT).no_event();
 
-        Ensure(member: MemberId) => Row::new("EnsureCertificate",
-            format!("ensure certificate of {}", short(*member)), ENSURED).no_news();
+        Ensure(member: MemberId) => ActionInfo::new("EnsureCertificate",
+            format!("ensure certificate of {}", short(*member)), IDEMPOTENT).no_event();
 
-        Delete(member: MemberId) => Row::new("DeleteCertificate",
+        Delete(member: MemberId) => ActionInfo::new("DeleteCertificate",
             format!("delete certificate of {}", short(*member)),
-            "the member's volume is retired, it never starts again");
+            "the member's volume is retired, so it will not start again");
     }
 }

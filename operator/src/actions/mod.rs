@@ -1,21 +1,22 @@
-//! Everything the operator can do. Each kind of action has a file with its data, its words and why it is safe.
+//! Everything the operator can do, in one file per kind of object. Each action comes with its description and the
+//! reason it is safe.
 
 mod backups;
 mod certificates;
+mod info;
 mod members;
 mod objects;
 mod pods;
-mod row;
 mod volumes;
 
 use std::fmt;
 
 pub use backups::BackupAction;
 pub use certificates::CertificateAction;
+pub use info::{ActionInfo, Recheck};
 pub use members::MemberAction;
-pub use objects::{Fixture, ObjectAction, Owned};
-pub use pods::{Cost, PodAction, PodEnd};
-pub use row::{Recheck, Row};
+pub use objects::{ObjectAction, Owned, Singleton};
+pub use pods::{DeleteReason, Impact, PodAction};
 pub use volumes::VolumeAction;
 
 macro_rules! actions {
@@ -32,9 +33,9 @@ macro_rules! actions {
         })*
 
         impl Action {
-            pub fn row(&self) -> Row {
+            pub fn info(&self) -> ActionInfo {
                 match self {
-                    $(Self::$kind(action) => action.row(),)*
+                    $(Self::$kind(action) => action.info(),)*
                 }
             }
         }
@@ -52,6 +53,6 @@ actions! {
 
 impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.row().words)
+        f.write_str(&self.info().message)
     }
 }

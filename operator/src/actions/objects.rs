@@ -1,20 +1,20 @@
-//! Actions on objects without a state of their own: Services, the account, owners and the disruption budget.
+//! Actions on stateless objects: Services, the ServiceAccount, owner references and the PDB.
 
 use crds::names;
 
-use super::row::Row;
-use crate::rows::rows;
+use super::info::ActionInfo;
+use crate::described_enum::described_enum;
 use crate::world::Owner;
 
-/// An object that is created once.
+/// A stateless object that every cluster has exactly one of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fixture {
+pub enum Singleton {
     ServiceAccount,
     PeerService,
     ClientService,
 }
 
-impl Fixture {
+impl Singleton {
     pub fn name(self, cluster: &str) -> String {
         match self {
             Self::ServiceAccount => names::service_account(cluster),
@@ -24,40 +24,39 @@ impl Fixture {
     }
 }
 
-/// An object whose owner reference may have to change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owned {
     Volume,
     Pod,
-    Fixture(Fixture),
+    Singleton(Singleton),
 }
 
-const CREATED: &str = "a create that exists already changes nothing";
-const PATCHED: &str = "the patch tests the resourceVersion it was decided on";
+const CREATED: &str = "creating an existing object has no effect";
+const PATCHED: &str = "the patch is conditional on the resourceVersion";
 
-rows! {
+described_enum! {
     #[derive(Clone, Debug, PartialEq)]
-    ObjectAction, row -> Row {
-        Create(fixture: Fixture) =>
-            Row::new("CreateFixture", format!("create {fixture:?}"), CREATED).heals().may_wait();
+    ObjectAction, info -> ActionInfo {
+        Create(singleton: Singleton) =>
+            ActionInfo::new("CreateFixture", format!("create {singleton:?}"), CREATED).heals().optional();
 
-        Repair { fixture: Fixture, version: String } =>
-            Row::new("RepairFixture", format!("repair {fixture:?}"), PATCHED).heals().may_wait();
+        Repair { singleton: Singleton, version: String } =>
+            ActionInfo::new("RepairFixture", format!("repair {singleton:?}"), PATCHED).heals().optional();
 
         SetOwner { kind: Owned, name: String, version: String, owner: Owner } => {
             let owner = if *owner == Owner::Ours { "Cluster" } else { "Nobody" };
-            Row::new("SetOwner", format!("set owner of {name} to {owner}"), PATCHED).may_wait()
+            ActionInfo::new("SetOwner", format!("set owner of {name} to {owner}"), PATCHED).optional()
         };
 
         CreateBudget { min_available: u32 } =>
-            Row::new("CreateBudget", format!("create budget min={min_available}"), CREATED);
+            ActionInfo::new("CreateBudget", format!("create PDB minAvailable={min_available}"), CREATED);
 
-        /// The budget changes with every pod, which is no news.
+        /// Happens with every pod change, so it produces no Event.
         SetBudget { min_available: u32, version: String } =>
-            Row::new("SetBudget", format!("set budget min={min_available}"),
-                "the write tests the resourceVersion, and no operation was recorded since it was decided").no_news();
+            ActionInfo::new("SetBudget", format!("set PDB minAvailable={min_available}"),
+                "the update is conditional on the resourceVersion, and no operation has started since it was planned").no_event();
 
-        DeleteBudget { uid: String } => Row::new("DeleteBudget", "delete budget",
+        DeleteBudget { uid: String } => ActionInfo::new("DeleteBudget", "delete PDB",
             "a single voter has no quorum to protect; deleted by UID");
     }
 }

@@ -4,106 +4,102 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crds::MemberId;
 
-use super::row::{Recheck, Row};
-use crate::rows::rows;
-use crate::world::{Seen, Start, short};
+use super::info::{ActionInfo, Recheck};
+use crate::described_enum::described_enum;
+use crate::world::{StartMode, VersionedRef, short};
 
-const UNHARMED: &str = "it neither votes nor serves; deleted by UID";
+const NOT_SERVING: &str = "the member is not voting or serving; deleted by UID";
 
-rows! {
-    /// Why a pod is deleted.
+described_enum! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    PodEnd, is_safe_because -> &'static str {
-        /// The pod has ended and only holds its name.
-        Ended => "it has ended by itself; deleted by UID";
-        /// The whole cluster is put to sleep.
-        Hibernated => "the spec asks for it and was read again; its volume stays; deleted by UID";
-        /// The pod was started to inspect its volume, and has answered.
-        Inspected => UNHARMED;
+    DeleteReason, safety -> &'static str {
+        Ended => "the pod has already terminated; deleted by UID";
+        Hibernated => "spec.hibernated was rechecked and the PVC is kept; deleted by UID";
+        /// The pod was started to inspect its volume and has reported.
+        Inspected => NOT_SERVING;
         /// The volume of the member is retired as well.
-        Retired => "its member left the committed configuration; deleted by UID";
-        MajorityLost => "the user acknowledged it and the survivors were asked again; deleted by UID";
-        /// The pod was started to rewrite its volume, or to fill it, and has done so.
-        Rewritten => UNHARMED;
-        /// The volume is given up before the store begins, or no restore needs the pod to fill it any more.
-        GivenUp => UNHARMED;
-        /// The store goes back to what a bucket holds.
-        GoesBack =>
-            "the user has ordered it, what the store goes back to is ready, and its volume stays; deleted by UID";
+        Retired => "its member was removed from the committed membership; deleted by UID";
+        QuorumLost => "the recovery was acknowledged and the survivors were rechecked; deleted by UID";
+        /// The pod was started to rewrite or restore its volume and has finished.
+        Rewritten => NOT_SERVING;
+        /// Its volume was dropped during bootstrap, or its restore was cancelled.
+        Cancelled => NOT_SERVING;
+        InPlaceRestore =>
+            "an in-place restore was requested, the restored data is ready, and the PVC is kept; deleted by UID";
     }
 }
 
-rows! {
-    /// The cost to the store while a member's pod changes.
+described_enum! {
+    /// The effect of a pod change on the quorum.
     #[derive(Clone, Debug, PartialEq, Eq)]
-    Cost, is_safe_because -> &'static str {
+    Impact, safety -> &'static str {
         /// The member does not run, or it does not vote.
-        Nothing => "nothing that votes stops for it, and the change is refused when the pod has moved";
-        /// The store lacks one vote of these members.
+        Nothing => "no voter goes down, and the change is rejected if the pod has changed";
+        /// One of these voters goes down.
         Vote { of: BTreeSet<MemberId> } =>
-            "all other voters run under a closed budget, and the change is refused when the pod has moved";
+            "all other voters are running, the PDB blocks evictions, and the change is rejected if the pod has \
+             changed";
     }
 }
 
-impl Cost {
-    /// A single voter has no budget, and no other voter could stand in for it.
-    fn recheck(&self, pod: &Seen) -> Option<Recheck> {
+impl Impact {
+    /// A single voter has no PDB and no peers to check.
+    fn recheck(&self, pod: &VersionedRef) -> Option<Recheck> {
         match self {
-            Self::Vote { of } if of.len() > 1 => Some(Recheck::Spared(pod.member, of.clone())),
+            Self::Vote { of } if of.len() > 1 => Some(Recheck::VoterDown(pod.member, of.clone())),
             Self::Vote { .. } | Self::Nothing => None,
         }
     }
 }
 
-rows! {
+described_enum! {
     #[derive(Clone, Debug, PartialEq)]
-    PodAction, row -> Row {
-        Create { member: MemberId, volume_uid: String, start: Start, is_voter: bool } => {
-            let role = if *is_voter { "voter" } else { "not a voter" };
+    PodAction, info -> ActionInfo {
+        Create { member: MemberId, volume_uid: String, start: StartMode, is_voter: bool } => {
+            let role = if *is_voter { "voter" } else { "non-voter" };
             let source = match start {
-                Start::Rewrite { from } => Some(*from),
-                Start::RewriteAny => Some(*member),
-                Start::Serve | Start::Inspect | Start::Restore => None,
+                StartMode::Rewrite { from } => Some(*from),
+                StartMode::RewriteAny => Some(*member),
+                StartMode::Serve | StartMode::Inspect | StartMode::Restore => None,
             };
-            Row::new("CreatePod", format!("create pod of {} ({start:?}, {role})", short(*member)),
-                "its volume was read again: the same UID, not retired").heals().may_wait()
-                .after([Recheck::Volume(*member, volume_uid.clone())])
-                .after(source.map(|source| Recheck::EarlierPodsGone { source, new: *member }))
+            ActionInfo::new("CreatePod", format!("create pod of {} ({start:?}, {role})", short(*member)),
+                "its PVC was rechecked: same UID, not retired").heals().optional()
+                .recheck_first([Recheck::Volume(*member, volume_uid.clone())])
+                .recheck_first(source.map(|source| Recheck::EarlierPodsGone { source, new: *member }))
         };
 
-        MarkVoter(pod: Seen) => Row::new("MarkVoter", format!("mark {} a voter", short(pod.member)),
-            "counting one more pod only closes the budget further");
+        MarkVoter(pod: VersionedRef) => ActionInfo::new("MarkVoter", format!("label {} as voter", short(pod.member)),
+            "counting one more pod only makes the PDB stricter");
 
-        Delete(pod: Seen, why: PodEnd) => Row::new("DeletePod",
-            format!("delete pod of {} ({why:?})", short(pod.member)), why.is_safe_because()).heals();
+        Delete(pod: VersionedRef, why: DeleteReason) => ActionInfo::new("DeletePod",
+            format!("delete pod of {} ({why:?})", short(pod.member)), why.safety()).heals();
 
-        /// Sets another image in the pod. Only the member's container restarts.
+        /// Changes the image in place. Only the member's container restarts.
         SetImage {
-            pod: Seen,
+            pod: VersionedRef,
             image: String,
-            /// Id of the container that has to end.
+            /// ID of the container that will be replaced.
             replaces: Option<String>,
-            cost: Cost
-        } => Row::new("SetImage", format!("set image of {} to {image}", short(pod.member)), cost.is_safe_because())
-            .heals().may_wait().after(cost.recheck(pod));
+            impact: Impact
+        } => ActionInfo::new("SetImage", format!("set image of {} to {image}", short(pod.member)), impact.safety())
+            .heals().optional().recheck_first(impact.recheck(pod));
 
-        /// Sets other images of the containers around a member, which runs on.
+        /// Changes the images of app containers in place. The member keeps running.
         SetAppImages {
-            pod: Seen,
-            /// Images by container.
+            pod: VersionedRef,
             images: BTreeMap<String, String>,
-            /// Ids of the containers that have to end.
+            /// IDs of the containers that will be replaced.
             replaces: Vec<String>
         } => {
             let images = images.iter().map(|(container, image)| format!("{container} to {image}"));
             let images = images.collect::<Vec<_>>().join(", ");
-            Row::new("SetAppImages", format!("set images beside {}: {images}", short(pod.member)),
-                "the member is not touched, and the change is refused when the pod has moved").heals().may_wait()
+            ActionInfo::new("SetAppImages", format!("set app images of {}: {images}", short(pod.member)),
+                "the member keeps running, and the change is rejected if the pod has changed").heals().optional()
         };
 
-        /// Deletes an outdated pod. Another one is created for the same member and volume.
-        Renew(pod: Seen, cost: Cost) => Row::new("RenewPod",
-            format!("delete pod of {} (Outdated)", short(pod.member)), cost.is_safe_because())
-            .heals().may_wait().after(cost.recheck(pod));
+        /// Deletes an outdated pod, which is then recreated for the same member and volume.
+        Renew(pod: VersionedRef, impact: Impact) => ActionInfo::new("RenewPod",
+            format!("delete pod of {} (Outdated)", short(pod.member)), impact.safety())
+            .heals().optional().recheck_first(impact.recheck(pod));
     }
 }

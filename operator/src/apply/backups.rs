@@ -1,5 +1,5 @@
-//! Gives members their orders about backups, and writes the objects that show the outcome. `clients::orders`
-//! follows the orders while passes go on.
+//! Sends backup requests to members, and updates the objects that report on them. `clients::backups` tracks the
+//! requests in the background.
 
 use crds::backup::{TaskStoreBackupSpec, TaskStoreBackupStatus};
 use crds::destination::Lineage;
@@ -14,24 +14,24 @@ use tracing::warn;
 use super::scope::Scope;
 use super::writes::create;
 use crate::actions::BackupAction;
-use crate::clients::orders::Asked;
+use crate::clients::backups::PendingRequest;
 use crate::clients::streams::{Target, target};
 use crate::error::{Error, Result};
 use crate::resources::backup::{CREDENTIALS, ENCRYPTION_KEYS};
 use crate::resources::{self, labels};
-use crate::world::Refused;
-use crate::world::backups::Ask;
+use crate::world::Rejected;
+use crate::world::backups::Call;
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
 
 pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
     let namespace = scope.namespace;
     match action {
-        BackupAction::CheckDestination(ask) => {
-            asked(scope, ask)?.check(destination(policy(scope)?))
+        BackupAction::CheckDestination(call) => {
+            prepare(scope, call)?.check(destination(policy(scope)?))
         }
-        BackupAction::Order {
-            ask,
+        BackupAction::Write {
+            call,
             name,
             previous,
         } => {
@@ -46,9 +46,9 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
                 previous,
                 bytes_per_second_max: bytes_per_second_max(policy),
             };
-            asked(scope, ask)?.back_up(request);
+            prepare(scope, call)?.back_up(request);
         }
-        BackupAction::Prune(ask, in_use) => {
+        BackupAction::Prune(call, in_use) => {
             let policy = policy(scope)?;
             let days = policy.keep.days.and_then(|days| u64::try_from(days).ok());
             let request = v1::PruneBackupsRequest {
@@ -59,23 +59,25 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
                 in_use: in_use.iter().cloned().collect(),
                 now_ms: u64::try_from(Timestamp::now().as_millisecond()).unwrap_or(0),
             };
-            asked(scope, ask)?.prune(request);
+            prepare(scope, call)?.prune(request);
         }
-        BackupAction::Ship { ask, .. } => {
+        BackupAction::Ship { call, .. } => {
             let policy = policy(scope)?;
             let request = v1::ShipLogRequest {
                 destination: Some(destination(policy)),
                 bytes_per_second_max: bytes_per_second_max(policy),
             };
-            asked(scope, ask)?.ship(request, others(scope, ask));
+            prepare(scope, call)?.ship(request, others(scope, call));
         }
-        BackupAction::StopShipping(ask) => asked(scope, ask)?.stop_shipping(others(scope, ask)),
+        BackupAction::StopShipping(call) => {
+            prepare(scope, call)?.stop_shipping(others(scope, call))
+        }
         BackupAction::Create { name } => {
             let mut backup = object(scope, name);
             backup.metadata.labels = Some(labels(scope.cluster));
             create(scope, "create backup", &backup).await?;
         }
-        BackupAction::Note {
+        BackupAction::UpdateStatus {
             name,
             version,
             status,
@@ -83,10 +85,10 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
             let mut backup = object(scope, name);
             backup.metadata.resource_version = Some(version.clone());
             backup.status = Some(TaskStoreBackupStatus::clone(status));
-            let doing = "status of a backup";
-            namespace.replace_status(doing, &backup).await?;
+            let context = "update backup status";
+            namespace.replace_status(context, &backup).await?;
         }
-        BackupAction::NoteRestore {
+        BackupAction::UpdateRestoreStatus {
             name,
             version,
             status,
@@ -96,36 +98,36 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
             restore.metadata.namespace = Some(scope.namespace.name.to_owned());
             restore.metadata.resource_version = Some(version.clone());
             restore.status = Some((**status).clone());
-            let doing = "status of a restore";
-            namespace.replace_status(doing, &restore).await?;
+            let context = "update restore status";
+            namespace.replace_status(context, &restore).await?;
         }
         BackupAction::Delete { name, uid } => {
             let deleted = namespace.delete::<TaskStoreBackup>("delete backup", name, uid, None);
             deleted.await?;
         }
-        BackupAction::CreateDrill {
-            about,
+        BackupAction::CreateRestoreTest {
+            location,
             lineage,
             shipped_to,
-        } => drill(scope, about, lineage, *shipped_to).await?,
-        BackupAction::DeleteDrill { uid } => {
-            let (doing, name) = ("delete drill", names::drill(scope.name()));
-            namespace.delete::<Pod>(doing, &name, uid, None).await?;
+        } => create_restore_test(scope, location, lineage, *shipped_to).await?,
+        BackupAction::DeleteRestoreTest { uid } => {
+            let (context, name) = ("delete restore test pod", names::drill(scope.name()));
+            namespace.delete::<Pod>(context, &name, uid, None).await?;
         }
     }
     Ok(())
 }
 
-/// Returns an order to a member, with the address and the certificate to reach it.
-fn asked(scope: &Scope<'_>, ask: &Ask) -> Result<Asked> {
-    let (member, doing) = (ask.member, "order about backups");
+/// Resolves the member's address and the certificate to connect with.
+fn prepare(scope: &Scope<'_>, call: &Call) -> Result<PendingRequest> {
+    let (member, context) = (call.member, "send backup request");
     let address = scope.observed.pod_of(member).and_then(target);
-    let reach = address.zip(scope.held(|held| held.tls.clone()));
-    let (target, tls) = reach.ok_or(Error::NotConnected { member, doing })?;
-    Ok(Asked {
-        orders: scope.ctx.orders.clone(),
+    let position = address.zip(scope.memory(|memory| memory.tls.clone()));
+    let (target, tls) = position.ok_or(Error::NotConnected { member, context })?;
+    Ok(PendingRequest {
+        client: scope.ctx.backups.clone(),
         key: scope.key(),
-        ask: ask.clone(),
+        call: call.clone(),
         target,
         tls,
     })
@@ -134,39 +136,44 @@ fn asked(scope: &Scope<'_>, ask: &Ask) -> Result<Asked> {
 fn policy<'a>(scope: &Scope<'a>) -> Result<&'a BackupPolicy> {
     let policy = scope.cluster.spec.backup.as_ref();
     policy.ok_or(Error::Stale {
-        doing: "spec.backup",
+        context: "spec.backup",
     })
 }
 
-/// Returns all other running members. Any of them may still ship the log, if an earlier operator ended before
-/// it told them to stop or could not reach them.
-fn others(scope: &Scope<'_>, ask: &Ask) -> Vec<Target> {
+/// Returns all other running members. Any of them may still be shipping, if an earlier operator failed to stop it.
+fn others(scope: &Scope<'_>, call: &Call) -> Vec<Target> {
     let pods = scope.observed.pods.values();
-    let others = pods.filter(|pod| pod.runs() && pod.member != ask.member);
+    let others = pods.filter(|pod| pod.runs() && pod.member != call.member);
     others.filter_map(target).collect()
 }
 
-/// Creates the pod of a drill. A drill that another operator has created counts as well.
-async fn drill(
+/// Succeeds if another operator has already created the pod.
+async fn create_restore_test(
     scope: &Scope<'_>,
-    about: &str,
+    location: &str,
     lineage: &Lineage,
     shipped_to: Option<Timestamp>,
 ) -> Result {
     let from = &policy(scope)?.destination;
     let image = resources::pod::image(scope.cluster, &scope.observed.default_image);
-    let mut pod = resources::drill::build(scope.cluster, from, lineage, about, image);
+    let mut pod = resources::restore_test::build(scope.cluster, from, lineage, location, image);
     if let Some(to) = shipped_to {
         let annotations = pod.metadata.annotations.get_or_insert_default();
         annotations.insert(annotation::SHIPPED_TO.to_owned(), to.to_string());
     }
-    match create(scope, "create drill", &pod).await {
-        // The refusal mostly comes from a quota. It must not stop the other actions of the cluster.
-        Err(error) if error.is_refusal() && !error.says_namespace_ends() => {
-            warn!(%error, "drill not created");
-            let (about, words) = (about.to_owned(), error.to_string());
+    match create(scope, "create restore test pod", &pod).await {
+        // Usually a quota. It must not block the cluster's other actions.
+        Err(error) if error.is_rejection() && !error.is_namespace_terminating() => {
+            warn!(%error, "failed to create the restore test pod");
+            let (subject, message) = (location.to_owned(), error.to_string());
             let at = Timestamp::now();
-            scope.held(|held| held.answers.refused_drill = Some(Refused { about, words, at }));
+            scope.memory(|memory| {
+                memory.responses.rejected_restore_test = Some(Rejected {
+                    subject,
+                    message,
+                    at,
+                })
+            });
             Ok(())
         }
         done => done,
@@ -180,7 +187,6 @@ fn object(scope: &Scope<'_>, name: &str) -> TaskStoreBackup {
     backup
 }
 
-/// Returns the limit for uploads. 0 means no limit.
 fn bytes_per_second_max(policy: &BackupPolicy) -> u64 {
     let bound = policy.bytes_per_second_max.as_ref();
     bound.and_then(quantity::units).unwrap_or(0)

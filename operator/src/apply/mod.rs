@@ -1,27 +1,23 @@
-//! Carries out the actions of a plan in their order, and stops at the first failure. If the API server
-//! refuses an action that may wait, the others still go on, also those of the same kind.
+//! Executes a plan's actions in order and stops at the first failure, except for rejections of optional actions.
+//! Adjacent actions of one kind run concurrently.
 //!
-//! Every effect is guarded: creates tolerate an existing object, patches carry the resourceVersion that they
-//! were decided on, deletes carry a UID, and membership changes carry the last membership log id and the
-//! term. The cluster object is read again, uncached, before each group of actions. So an operator does
-//! nothing more if another one has overtaken it, if it was suspended meanwhile, or if it has missed a pause.
-//! Actions of one kind run concurrently.
+//! Every write has a precondition: creates tolerate an existing object, patches carry the observed resourceVersion,
+//! deletes carry a UID, and membership changes carry the membership's log ID and the term. The cluster object is also
+//! rechecked before each group of actions, so an operator stops if it was superseded, suspended, or has missed a pause.
 //!
-//! Patches are merge patches with a `resourceVersion`. The API server refuses them with a conflict if the
-//! object has changed, like a JSON patch with a test, but without one more dependency.
+//! Patches are merge patches with a `resourceVersion`. That works like a JSON patch with a test, without another
+//! dependency.
 
-pub mod accepted;
 mod access;
 mod backups;
 mod certificates;
 mod members;
 mod objects;
 mod pods;
-pub mod proof;
 mod scope;
 pub mod status;
 mod volumes;
-mod writes;
+pub(crate) mod writes;
 
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
@@ -36,26 +32,26 @@ use crate::world::{Budget, Pod as SeenPod};
 pub use scope::Scope;
 
 pub async fn apply(scope: &Scope<'_>, actions: &[Action]) -> Result {
-    let mut refused = None;
-    for alike in actions.chunk_by(|one, other| one.row().kind == other.row().kind) {
-        let doing = "cluster read again";
-        scope.namespace.recheck(doing, scope.cluster).await?;
+    let mut rejected = None;
+    for alike in actions.chunk_by(|one, other| one.info().kind == other.info().kind) {
+        let context = "recheck cluster";
+        scope.namespace.recheck(context, scope.cluster).await?;
         let done = join_all(alike.iter().map(|action| perform(scope, action)));
         for (action, done) in alike.iter().zip(done.await) {
             match done {
-                Err(error) if error.is_refusal() && action.row().may_wait => {
-                    refused.get_or_insert(error);
+                Err(error) if error.is_rejection() && action.info().is_optional => {
+                    rejected.get_or_insert(error);
                 }
                 done => done?,
             }
         }
     }
-    refused.map_or(Ok(()), Err)
+    rejected.map_or(Ok(()), Err)
 }
 
 async fn perform(scope: &Scope<'_>, action: &Action) -> Result {
-    let row = action.row();
-    for fact in &row.rechecks {
+    let info = action.info();
+    for fact in &info.rechecks {
         recheck(scope, fact).await?;
     }
     let outcome = match action {
@@ -66,8 +62,8 @@ async fn perform(scope: &Scope<'_>, action: &Action) -> Result {
         Action::Member(action) => members::act(scope, action).await,
         Action::Backup(action) => backups::act(scope, action).await,
     };
-    scope.ctx.metrics.action(row.kind, outcome.is_ok());
-    if outcome.is_ok() && row.is_news {
+    scope.ctx.metrics.action(info.kind, outcome.is_ok());
+    if outcome.is_ok() && info.emits_event {
         info!(namespace = scope.namespace.name, cluster = scope.name(), %action, "done");
         scope.ctx.events.done(scope.cluster, action);
     }
@@ -80,43 +76,45 @@ async fn recheck(scope: &Scope<'_>, fact: &Recheck) -> Result {
         Recheck::Voters(voters) => {
             check_budget(scope, |budget, pods| budget.allows(voters, pods)).await
         }
-        Recheck::Spared(member, of) => {
-            check_budget(scope, |budget, pods| budget.spares(*member, of, pods)).await
+        Recheck::VoterDown(member, of) => {
+            check_budget(scope, |budget, pods| budget.allows_down(*member, of, pods)).await
         }
-        // Two incarnations must not run side by side without the user's consent.
+        // Two incarnations must not run at once without the user's consent.
         Recheck::EarlierPodsGone { source, new } => {
-            let doing = "pods listed again";
+            let context = "recheck pods";
             let accepted = &scope.cluster.spec.recovery.accept_unconfirmed;
-            let mut earlier = pods(scope, doing).await?.into_iter().map(|pod| pod.member);
+            let mut earlier = pods(scope, context)
+                .await?
+                .into_iter()
+                .map(|pod| pod.member);
             let is_left = earlier.any(|it| {
                 it.incarnation() < new.incarnation() && (it == *source || !accepted.contains(&it))
             });
-            (!is_left).then_some(()).ok_or(Error::Stale { doing })
+            (!is_left).then_some(()).ok_or(Error::Stale { context })
         }
     }
 }
 
-/// Checks the disruption budget and its pods. Voters may change or go down only while no eviction can be granted. A
-/// budget that is closed in the cache may be open by now, and a pod may have been created again without its voter
-/// label.
+/// Voters may change or go down only while the PDB is closed. The cache cannot be trusted for this: the PDB may have
+/// reopened, or a pod may have been recreated without its voter label.
 async fn check_budget(
     scope: &Scope<'_>,
     allows: impl FnOnce(&Budget, &[SeenPod]) -> bool,
 ) -> Result {
-    let doing = "budget read again";
+    let context = "recheck PodDisruptionBudget";
     let name = crds::names::disruption_budget(scope.name());
-    let budget = scope.namespace.get::<PodDisruptionBudget>(doing, &name);
-    let (budget, pods) = tokio::try_join!(budget, pods(scope, doing))?;
+    let budget = scope.namespace.get::<PodDisruptionBudget>(context, &name);
+    let (budget, pods) = tokio::try_join!(budget, pods(scope, context))?;
     let is_allowed = budget.is_some_and(|found| {
         let is_any_fenced = scope.observed.is_any_fenced();
         allows(&seen::budget(&found, scope.cluster, is_any_fenced), &pods)
     });
-    is_allowed.then_some(()).ok_or(Error::Stale { doing })
+    is_allowed.then_some(()).ok_or(Error::Stale { context })
 }
 
-async fn pods(scope: &Scope<'_>, doing: &'static str) -> Result<Vec<SeenPod>> {
+async fn pods(scope: &Scope<'_>, context: &'static str) -> Result<Vec<SeenPod>> {
     let found = scope.namespace.listed::<Pod>(scope.name()).await;
-    let found = found.map_err(kubernetes(doing))?;
+    let found = found.map_err(kubernetes(context))?;
     let pods = found.iter().filter_map(|pod| seen::pod(pod, ""));
     Ok(pods.collect())
 }

@@ -1,7 +1,7 @@
-//! Writes Services, the account, owner references and the disruption budget.
+//! Writes Services, the ServiceAccount, owner references and the PDB.
 
 use crds::{TaskStoreCluster, names};
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim as Claim, Pod, Service, ServiceAccount};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim as Pvc, Pod, Service, ServiceAccount};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget as Budget;
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::scope::Scope;
 use super::writes::{create, patch, replace};
-use crate::actions::{Fixture, ObjectAction, Owned};
+use crate::actions::{ObjectAction, Owned, Singleton};
 use crate::error::{Error, Result};
 use crate::resources::{self, disruption_budget, service};
 use crate::world::Owner;
@@ -20,22 +20,22 @@ pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result {
         disruption_budget::build(cluster, min_available, scope.observed.is_any_fenced())
     };
     match action {
-        ObjectAction::Create(fixture) => match service_of(cluster, *fixture) {
-            Some(service) => create(scope, "service created", &service).await,
+        ObjectAction::Create(singleton) => match service_of(cluster, *singleton) {
+            Some(service) => create(scope, "create Service", &service).await,
             None => {
                 let account = resources::service_account(cluster);
-                create(scope, "account created", &account).await
+                create(scope, "create ServiceAccount", &account).await
             }
         },
-        ObjectAction::Repair { fixture, version } => {
+        ObjectAction::Repair { singleton, version } => {
             // A service account has no fields that could drift.
-            let Some(wanted) = service_of(cluster, *fixture) else {
+            let Some(wanted) = service_of(cluster, *singleton) else {
                 return Ok(());
             };
-            let (doing, name) = ("service repaired", wanted.name_any());
-            let found = scope.namespace.metadata::<Service>(doing, &name).await?;
-            let change = service::repair(&found.ok_or(Error::Stale { doing })?, &wanted);
-            patch::<Service>(scope, doing, &name, version, change).await
+            let (context, name) = ("repair Service", wanted.name_any());
+            let found = scope.namespace.metadata::<Service>(context, &name).await?;
+            let change = service::repair(&found.ok_or(Error::Stale { context })?, &wanted);
+            patch::<Service>(scope, context, &name, version, change).await
         }
         ObjectAction::SetOwner {
             kind,
@@ -45,43 +45,50 @@ pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result {
         } => {
             let references = (*owner == Owner::Ours).then(|| resources::owner(cluster));
             let change = json!({ "metadata": { "ownerReferences": references.as_slice() } });
-            let doing = "owner set";
+            let context = "set owner reference";
             match kind {
-                Owned::Volume => patch::<Claim>(scope, doing, name, version, change).await,
-                Owned::Pod => patch::<Pod>(scope, doing, name, version, change).await,
-                Owned::Fixture(Fixture::ServiceAccount) => {
-                    patch::<ServiceAccount>(scope, doing, name, version, change).await
+                Owned::Volume => patch::<Pvc>(scope, context, name, version, change).await,
+                Owned::Pod => patch::<Pod>(scope, context, name, version, change).await,
+                Owned::Singleton(Singleton::ServiceAccount) => {
+                    patch::<ServiceAccount>(scope, context, name, version, change).await
                 }
-                Owned::Fixture(_) => patch::<Service>(scope, doing, name, version, change).await,
+                Owned::Singleton(_) => {
+                    patch::<Service>(scope, context, name, version, change).await
+                }
             }
         }
         ObjectAction::CreateBudget { min_available } => {
-            create(scope, "budget created", &budget(*min_available)).await
+            create(scope, "create PodDisruptionBudget", &budget(*min_available)).await
         }
         ObjectAction::SetBudget {
             min_available,
             version,
         } => {
-            // The whole budget is replaced, because a patch would keep a user's `maxUnavailable` or an extra label in
-            // the selector.
+            // Replace the whole PDB, because a patch would keep a user's `maxUnavailable` or extra selector labels.
             let seen = ObjectMeta {
                 resource_version: Some(version.clone()),
                 ..ObjectMeta::default()
             };
-            replace(scope, "budget set", &seen, budget(*min_available)).await
+            replace(
+                scope,
+                "update PodDisruptionBudget",
+                &seen,
+                budget(*min_available),
+            )
+            .await
         }
         ObjectAction::DeleteBudget { uid } => {
             let name = names::disruption_budget(scope.name());
-            let (namespace, doing) = (scope.namespace, "budget deleted");
-            namespace.delete::<Budget>(doing, &name, uid, None).await
+            let (namespace, context) = (scope.namespace, "delete PodDisruptionBudget");
+            namespace.delete::<Budget>(context, &name, uid, None).await
         }
     }
 }
 
-fn service_of(cluster: &TaskStoreCluster, fixture: Fixture) -> Option<Service> {
-    match fixture {
-        Fixture::ServiceAccount => None,
-        Fixture::PeerService => Some(service::peers(cluster)),
-        Fixture::ClientService => Some(service::clients(cluster)),
+fn service_of(cluster: &TaskStoreCluster, singleton: Singleton) -> Option<Service> {
+    match singleton {
+        Singleton::ServiceAccount => None,
+        Singleton::PeerService => Some(service::peers(cluster)),
+        Singleton::ClientService => Some(service::clients(cluster)),
     }
 }

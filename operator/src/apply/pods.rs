@@ -12,11 +12,11 @@ use super::volumes;
 use super::writes::{create, patch};
 use crate::actions::PodAction;
 use crate::error::{Error, Result, outdated};
-use crate::resources::{placement::Place, pod, sidecar};
-use crate::world::{Seen, Start};
+use crate::resources::{placement::Placement, pod, sidecar};
+use crate::world::{StartMode, VersionedRef};
 
 pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
-    let name = |pod: &Seen| names::pod(scope.name(), pod.member);
+    let name = |pod: &VersionedRef| names::pod(scope.name(), pod.member);
     match action {
         PodAction::Create {
             member,
@@ -24,11 +24,11 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
             start,
             is_voter,
         } => {
-            let (doing, volume) = ("pod created", volumes::name(scope, *member));
-            let restore = scope.observed.restore_order(scope.cluster);
-            let restore = restore.filter(|_| *start == Start::Restore);
-            if *start == Start::Restore && restore.is_none() {
-                return Err(Error::Stale { doing });
+            let (context, volume) = ("create pod", volumes::name(scope, *member));
+            let restore = scope.observed.restore_request(scope.cluster);
+            let restore = restore.filter(|_| *start == StartMode::Restore);
+            if *start == StartMode::Restore && restore.is_none() {
+                return Err(Error::Stale { context });
             }
             let identity = pod::Identity {
                 cluster_id: &scope.cluster_id,
@@ -36,15 +36,15 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
                 volume: &volume,
                 volume_uid,
                 restore,
-                place: Place::of(scope.cluster, scope.observed, *member),
+                placement: Placement::of(scope.cluster, scope.observed, *member),
             };
             let image = pod::image(scope.cluster, &scope.observed.default_image);
             let pod = pod::build(scope.cluster, &identity, image, *start, *is_voter);
-            create(scope, doing, &pod).await
+            create(scope, context, &pod).await
         }
         PodAction::MarkVoter(pod) => {
             let change = json!({ "metadata": { "labels": { label::VOTER: label::TRUE } } });
-            patch::<Pod>(scope, "voter label set", &name(pod), &pod.version, change).await
+            patch::<Pod>(scope, "set voter label", &name(pod), &pod.version, change).await
         }
         PodAction::Delete(pod, _) => delete(scope, pod, None).await,
         PodAction::Renew(pod, _) => delete(scope, pod, Some(&pod.version)).await,
@@ -67,15 +67,15 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
                 Some(_) => "initContainers",
             };
             let images = [(list, names::MEMBER_CONTAINER, image.as_str())];
-            set_images(scope, "image set", pod, annotations, images).await
+            set_images(scope, "set image", pod, annotations, images).await
         }
         PodAction::SetAppImages {
             pod,
             images,
             replaces,
         } => {
-            let doing = "images set";
-            let app = sidecar::App::of(scope.cluster).ok_or(Error::Stale { doing })?;
+            let context = "set app images";
+            let app = sidecar::App::of(scope.cluster).ok_or(Error::Stale { context })?;
             let annotations = json!({
                 annotation::APP_IMAGES: sidecar::named(&app.images()),
                 annotation::REPLACED_APP_CONTAINERS: replaces.join(","),
@@ -87,23 +87,23 @@ pub async fn act(scope: &Scope<'_>, action: &PodAction) -> Result {
                 };
                 (list, name.as_str(), image.as_str())
             });
-            set_images(scope, doing, pod, annotations, images).await
+            set_images(scope, context, pod, annotations, images).await
         }
     }
 }
 
-async fn delete(scope: &Scope<'_>, pod: &Seen, version: Option<&str>) -> Result {
+async fn delete(scope: &Scope<'_>, pod: &VersionedRef, version: Option<&str>) -> Result {
     let (namespace, name) = (scope.namespace, names::pod(scope.name(), pod.member));
-    let deleted = namespace.delete::<Pod>("pod deleted", &name, &pod.uid, version);
+    let deleted = namespace.delete::<Pod>("delete pod", &name, &pod.uid, version);
     deleted.await
 }
 
-/// Sets images, given by list and name of their containers. The patch names only what changes, so that what others added
-/// to the pod stays.
+/// `images` holds (list, container, image). The patch contains only what changes, so that anything injected into the
+/// pod is preserved.
 async fn set_images<'a>(
     scope: &Scope<'_>,
-    doing: &'static str,
-    pod: &Seen,
+    context: &'static str,
+    pod: &VersionedRef,
     annotations: Value,
     images: impl IntoIterator<Item = (&'static str, &'a str, &'a str)>,
 ) -> Result {
@@ -118,5 +118,5 @@ async fn set_images<'a>(
     let (name, how) = (names::pod(scope.name(), pod.member), PatchParams::default());
     let pods = scope.namespace.api::<Pod>();
     let patched = pods.patch(&name, &how, &change).await;
-    patched.map(drop).map_err(outdated(doing))
+    patched.map(drop).map_err(outdated(context))
 }

@@ -1,4 +1,4 @@
-//! Writes the status of a cluster, once the version is sure to be the newest.
+//! Writes a cluster's status, conditional on the observed resourceVersion.
 
 use crds::{TaskStoreCluster, TaskStoreClusterStatus};
 
@@ -7,10 +7,10 @@ use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::world::key;
 
-/// Whether our own last status update has replaced this version of the cluster.
-pub fn is_overtaken(ctx: &Context, cluster: &TaskStoreCluster) -> bool {
+/// Whether the cache is behind this process's own last status update.
+pub fn is_cache_stale(ctx: &Context, cluster: &TaskStoreCluster) -> bool {
     let seen = &cluster.metadata.resource_version;
-    seen.is_some() && ctx.held(&key(cluster), |held| held.replaced_version == *seen)
+    seen.is_some() && ctx.memory(&key(cluster), |memory| memory.replaced_version == *seen)
 }
 
 /// Writes the status if it differs, and only onto the version that it was computed from.
@@ -23,18 +23,20 @@ pub async fn write_status(
         return Ok(());
     }
     let replaced = &cluster.metadata.resource_version;
-    if is_overtaken(ctx, cluster) {
-        // This pass has already written a status of its own, for example to record reserved member ids.
-        return Err(Error::Stale { doing: "status" });
+    if is_cache_stale(ctx, cluster) {
+        // This reconcile has already written status, for example to record reserved member IDs.
+        return Err(Error::Stale {
+            context: "update status",
+        });
     }
     let mut wanted = cluster.clone();
     wanted.status = Some(status.clone());
     ctx.metrics.status_writes.inc();
     let namespace = Namespace::of(&ctx.client, cluster);
-    let version = namespace.replace_status("status", &wanted).await?;
+    let version = namespace.replace_status("update status", &wanted).await?;
     ctx.events.written(cluster, &status);
-    ctx.held(&key(cluster), |held| {
-        held.replaced_version = replaced.clone().filter(|_| version != *replaced);
+    ctx.memory(&key(cluster), |memory| {
+        memory.replaced_version = replaced.clone().filter(|_| version != *replaced);
     });
     Ok(())
 }

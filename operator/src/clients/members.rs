@@ -1,13 +1,13 @@
 //! Holds the status streams to members, and makes admin calls over the same connections.
 //!
 //! ```text
-//!  Watching ──dial──▶ stream ──report flips──▶ wake the reconcile of its cluster
-//!     ▲                 │
-//!     └── backoff ◀─────┘ ended, or no sign of life for SILENCE_MAX
+//!  watched ──dial──▶ stream ──report changes──▶ reconcile its cluster
+//!     ▲                │
+//!     └── backoff ◀────┘ closed, or silent for SILENCE_MAX
 //! ```
 //!
-//! Each pass decides which members are watched: the leader alone, or all of them while there is no leader.
-//! When a stream is closed because the leader reports on the member, the member's last own report is kept.
+//! Each reconcile decides which members to watch (`streams.rs`). A member's last report is kept after its stream is
+//! closed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,23 +21,21 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 use tracing::debug;
 
-use super::calls::{DIAL_TIMEOUT, dial, within};
+use super::calls::{DIAL_TIMEOUT, dial, with_timeout};
 use super::streams::Target;
 use crate::backoff::backoff;
 use crate::by_cluster::ByCluster;
 use crate::world::{Key, Link, Member, Report};
 
-/// Silence after which a stream is given up. A member sends a status at least every 5 s, so two may be
-/// missed.
-const SILENCE_MAX: Duration = Duration::from_secs(12);
-/// The first pause is short, because the listeners of a new pod come up while the operator waits for it.
+/// A member sends its status at least every 5 s, so this tolerates two missed messages.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(12);
+/// Short, because the operator is usually waiting for a new pod to start listening.
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(2);
-/// How often a member may report another unknown key. Strangers choose the keys that their tokens name, and must not
+/// Rate limit for reports of unknown signing keys. Unauthenticated callers choose these key IDs and must not be able to
 /// keep the operator busy.
-const KEY_PAUSE: Duration = Duration::from_mins(1);
+const UNKNOWN_KEY_INTERVAL: Duration = Duration::from_mins(1);
 
-/// Everything that this process knows from members.
 pub type Members = ByCluster<Cluster>;
 
 #[derive(Default)]
@@ -46,8 +44,7 @@ pub struct Cluster {
     /// The box saves memory: a map has room for eleven entries at once, and few clusters have more than three.
     watched: BTreeMap<MemberId, Box<Watched>>,
     known: BTreeMap<MemberId, Member>,
-    /// Members with a format order in flight. Formatting reserves disk space for the log, which takes a
-    /// while.
+    /// Members with a format call in flight. It preallocates the log, which takes a while.
     formatting: BTreeSet<MemberId>,
 }
 
@@ -55,7 +52,7 @@ struct Watched {
     target: Target,
     _stream: AbortOnDropHandle<()>,
     client: Option<admin::Client>,
-    /// Whether the member has reported, or could not be reached once. Until then its silence means nothing.
+    /// The member has reported or failed at least once. Until then its silence means nothing.
     is_tried: bool,
 }
 
@@ -64,7 +61,7 @@ impl Members {
         self.with(key, |cluster| cluster.known.clone())
     }
 
-    /// Whether some watched members have neither reported nor failed yet. The cluster is woken when they do.
+    /// Whether some watched member has neither reported nor failed yet. Either will trigger a reconcile.
     pub fn is_opening(&self, key: &Key) -> bool {
         self.with(key, |cluster| {
             let mut watched = cluster.watched.values();
@@ -117,44 +114,43 @@ impl Members {
         });
     }
 
-    /// Runs a format order to a member in the background; the next report shows the outcome. Does nothing
-    /// while another format order to this member is in flight.
-    pub fn format_beside(
+    /// Runs a format call in the background, unless one is already in flight. The next report shows the outcome.
+    pub fn spawn_format(
         self: &Arc<Self>,
         key: &Key,
         member: MemberId,
-        order: impl Future<Output = ()> + Send + 'static,
+        call: impl Future<Output = ()> + Send + 'static,
     ) {
         if !self.with(key, |cluster| cluster.formatting.insert(member)) {
             return;
         }
         let (this, key) = (self.clone(), key.clone());
         tokio::spawn(async move {
-            order.await;
+            call.await;
             this.with(&key, |cluster| cluster.formatting.remove(&member));
-            // The next pass gives the order again if it has failed.
-            this.tell(&key, |_| true).await;
+            // The next reconcile retries the call if it failed.
+            this.notify(&key, |_| true).await;
         });
     }
 
-    /// Stores the state of a member, and wakes its cluster if that has changed.
-    async fn note(&self, key: &Key, member: MemberId, now: Member) {
-        let is_news = |cluster: &mut Cluster| {
+    /// Stores a member's state, and triggers a reconcile if it changed.
+    async fn update(&self, key: &Key, member: MemberId, now: Member) {
+        let has_changed = |cluster: &mut Cluster| {
             let Some(watched) = cluster.watched.get_mut(&member) else {
                 return false;
             };
             let is_first = !std::mem::replace(&mut watched.is_tried, true);
             let before = cluster.known.insert(member, now.clone());
-            let is_news = is_first || before.as_ref() != Some(&now);
-            if is_news {
-                debug!(%member, ?before, ?now, "member news");
+            let has_changed = is_first || before.as_ref() != Some(&now);
+            if has_changed {
+                debug!(%member, ?before, ?now, "member status changed");
             }
-            is_news
+            has_changed
         };
-        self.tell(key, is_news).await;
+        self.notify(key, has_changed).await;
     }
 
-    async fn lost(&self, key: &Key, member: MemberId) {
+    async fn disconnected(&self, key: &Key, member: MemberId) {
         let report = self.with(key, |cluster| {
             if let Some(watched) = cluster.watched.get_mut(&member) {
                 watched.client = None;
@@ -162,30 +158,30 @@ impl Members {
             cluster.known.get(&member)?.report.clone()
         });
         let link = Link::Silent;
-        self.note(key, member, Member { link, report }).await;
+        self.update(key, member, Member { link, report }).await;
     }
 }
 
-/// Connects to a member and follows its status stream, again and again, until the task is aborted.
+/// Follows a member's status stream and reconnects, until the task is aborted.
 async fn follow(members: Arc<Members>, key: Key, member: MemberId, target: Target) {
     let mut failures = 0_u32;
     while let Some(tls) = members.with(&key, |cluster| cluster.tls.clone()) {
         // The box frees the memory of the handshake before the stream opens.
         let ended = match Box::pin(dial(&target, tls)).await {
-            Ok(client) => listen(&members, &key, member, client, &mut failures).await,
+            Ok(client) => read_stream(&members, &key, member, client, &mut failures).await,
             Err(error) => Err(error),
         };
         if let Err(error) = ended {
-            debug!(address = %target.address, %error, "member not heard");
+            debug!(address = %target.address, %error, "member status stream failed");
         }
-        members.lost(&key, member).await;
+        members.disconnected(&key, member).await;
         failures = failures.saturating_add(1);
         tokio::time::sleep(backoff(failures, BACKOFF_MIN, BACKOFF_MAX)).await;
     }
 }
 
-/// Follows one status stream to its end, and forgets earlier failures once the member has sent anything.
-async fn listen(
+/// Reads one stream to its end. Any message resets the backoff.
+async fn read_stream(
     members: &Members,
     key: &Key,
     member: MemberId,
@@ -193,25 +189,25 @@ async fn listen(
     failures: &mut u32,
 ) -> Result<(), Status> {
     let opened = client.watch_status(v1::WatchStatusRequest {});
-    let mut stream = within(DIAL_TIMEOUT, opened).await?.into_inner();
+    let mut stream = with_timeout(DIAL_TIMEOUT, opened).await?.into_inner();
     members.with(key, |cluster| {
         if let Some(watched) = cluster.watched.get_mut(&member) {
             watched.client = Some(client);
         }
     });
     let (mut unknown_key, mut key_since) = (String::new(), None::<Instant>);
-    while let Some(status) = within(SILENCE_MAX, stream.message()).await? {
+    while let Some(status) = with_timeout(IDLE_TIMEOUT, stream.message()).await? {
         *failures = 0;
         let mut report = Box::new(Report::read(&status));
         if report.unknown_key != unknown_key
-            && key_since.is_none_or(|since| since.elapsed() >= KEY_PAUSE)
+            && key_since.is_none_or(|since| since.elapsed() >= UNKNOWN_KEY_INTERVAL)
         {
             unknown_key.clone_from(&report.unknown_key);
             key_since = Some(Instant::now());
         }
         report.unknown_key.clone_from(&unknown_key);
         let (link, report) = (Link::Connected, Some(report));
-        members.note(key, member, Member { link, report }).await;
+        members.update(key, member, Member { link, report }).await;
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Reads and writes the objects of one namespace, uncached. `doing` names each request in its error.
+//! Uncached reads and writes in one namespace. `context` describes the request in errors.
 
 use crds::names::label;
 use k8s_openapi::NamespaceResourceScope;
@@ -9,7 +9,6 @@ use serde::de::DeserializeOwned;
 
 use crate::error::{Error, Result, kubernetes, outdated};
 
-/// A kind of object in a namespace.
 pub trait Namespaced:
     Resource<DynamicType = (), Scope = NamespaceResourceScope>
     + Clone
@@ -27,7 +26,6 @@ impl<K> Namespaced for K where
 {
 }
 
-/// Returns an API client for the objects of one namespace, or of all.
 pub fn within<K: Namespaced>(client: &Client, scope: Option<&str>) -> Api<K> {
     match scope {
         Some(namespace) => Api::namespaced(client.clone(), namespace),
@@ -42,7 +40,6 @@ pub struct Namespace<'a> {
 }
 
 impl<'a> Namespace<'a> {
-    /// Returns the namespace of an object.
     pub fn of(client: &'a Client, object: &'a impl Resource) -> Self {
         let name = object.meta().namespace.as_deref().unwrap_or_default();
         Self { client, name }
@@ -52,20 +49,19 @@ impl<'a> Namespace<'a> {
         Api::namespaced(self.client.clone(), self.name)
     }
 
-    pub async fn get<K: Namespaced>(self, doing: &'static str, name: &str) -> Result<Option<K>> {
-        self.api().get_opt(name).await.map_err(kubernetes(doing))
+    pub async fn get<K: Namespaced>(self, context: &'static str, name: &str) -> Result<Option<K>> {
+        self.api().get_opt(name).await.map_err(kubernetes(context))
     }
 
     pub async fn metadata<K: Namespaced>(
         self,
-        doing: &'static str,
+        context: &'static str,
         name: &str,
     ) -> Result<Option<ObjectMeta>> {
         let found = self.api::<K>().get_metadata_opt(name).await;
-        Ok(found.map_err(kubernetes(doing))?.map(|it| it.metadata))
+        Ok(found.map_err(kubernetes(context))?.map(|it| it.metadata))
     }
 
-    /// Lists the objects that are labelled for a cluster.
     pub async fn listed<K: Namespaced>(self, cluster: &str) -> kube::Result<Vec<K>> {
         let ours = ListParams::default().labels(&format!("{}={cluster}", label::CLUSTER));
         Ok(self.api().list(&ours).await?.items)
@@ -75,19 +71,18 @@ impl<'a> Namespace<'a> {
     /// changed or is gone.
     pub async fn replace_status<K: Namespaced>(
         self,
-        doing: &'static str,
+        context: &'static str,
         object: &K,
     ) -> Result<Option<String>> {
         let (name, how) = (object.name_any(), PostParams::default());
         let replaced = self.api().replace_status(&name, &how, object).await;
-        Ok(replaced.map_err(outdated(doing))?.resource_version())
+        Ok(replaced.map_err(outdated(context))?.resource_version())
     }
 
-    /// Deletes the object with this UID, and with a `version` only if it has not changed since. Another object of
-    /// the same name stays.
+    /// Deletes the object only if it has this UID and, if given, this resourceVersion.
     pub async fn delete<K: Namespaced>(
         self,
-        doing: &'static str,
+        context: &'static str,
         name: &str,
         uid: &str,
         version: Option<&str>,
@@ -98,18 +93,18 @@ impl<'a> Namespace<'a> {
         });
         match self.api::<K>().delete(name, &how).await {
             Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),
-            deleted => deleted.map(drop).map_err(kubernetes(doing)),
+            deleted => deleted.map(drop).map_err(kubernetes(context)),
         }
     }
 
     /// Returns an error unless this version of the object is still the newest.
-    pub async fn recheck<K: Namespaced>(self, doing: &'static str, object: &K) -> Result {
+    pub async fn recheck<K: Namespaced>(self, context: &'static str, object: &K) -> Result {
         let (found, seen) = (
-            self.metadata::<K>(doing, &object.name_any()).await?,
+            self.metadata::<K>(context, &object.name_any()).await?,
             object.meta(),
         );
         let found =
             found.filter(|it| it.resource_version == seen.resource_version && it.uid == seen.uid);
-        found.map(drop).ok_or(Error::Stale { doing })
+        found.map(drop).ok_or(Error::Stale { context })
     }
 }

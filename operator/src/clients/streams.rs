@@ -1,6 +1,6 @@
-//! Chooses the members whose status streams are open: the leader, which reports on all others, and the
-//! members that it cannot report on. During a CA rotation these are all members, because only a member itself
-//! knows which CAs it trusts. All members of a store with rules are watched, too: each meets other tokens.
+//! Selects the members to keep status streams to: the leader, which reports on its peers, and any member that it cannot
+//! report on. All members are watched during a CA rotation and on stores with access rules, because only a member
+//! itself knows its CA bundle and the tokens it has seen.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -10,7 +10,6 @@ use crds::{MemberId, TaskStoreCluster};
 
 use crate::world::{Observed, Pod, PodPhase, identity, recorded};
 
-/// The address of one member, and the name that its certificate must have.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Target {
     /// `ip:port`. A new DNS name would take longer to resolve.
@@ -41,7 +40,6 @@ pub fn wanted(observed: &Observed, cluster: &TaskStoreCluster) -> BTreeMap<Membe
     BTreeMap::from_iter(pods.filter_map(|pod| Some((pod.member, target(pod)?))))
 }
 
-/// Returns how to reach the member of a pod, once the pod has an address.
 pub fn target(pod: &Pod) -> Option<Target> {
     let ip: IpAddr = pod.ip.as_ref()?.parse().ok()?;
     Some(Target {

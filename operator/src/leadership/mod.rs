@@ -1,4 +1,4 @@
-//! Elects the one operator that acts, with a Lease that is replaced by its resourceVersion.
+//! Leader election between operator replicas, using a Lease updated with compare-and-swap on its resourceVersion.
 //!
 //! ```text
 //!            create / take an expired or released Lease
@@ -7,11 +7,11 @@
 //!     └──── renew deadline passed, or another one holds it ──┘
 //! ```
 //!
-//! The term of another holder is measured on our own monotonic clock, from when we first saw its record, so
-//! the clocks of two machines are never compared. A leader steps down before others may take the Lease: its
-//! deadline is shorter, and counts from before the request was sent. The election avoids duplicate work but
-//! is not a fence. Every effect is guarded by itself, so two operators at once do no harm. (kube has no
-//! leader election, and the crates that add one patch the Lease without a resourceVersion.)
+//! Another holder's term is measured on the local monotonic clock, from when its record was first seen, so clocks are
+//! never compared across machines. A leader steps down before others may take over: its deadline is shorter, and starts
+//! before its request was sent. The election avoids duplicate work but does not fence. Every write has its own
+//! precondition, so two active operators do no harm. (kube has no leader election, and the crates that add one patch
+//! the Lease without a resourceVersion.)
 
 mod term;
 
@@ -25,13 +25,13 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use term::{Decision, Seen, decide};
+use crate::error::{Error, kubernetes};
+use term::{Decision, SeenLease, decide};
 
 /// Another operator may take the Lease when it has seen no renewal for this long.
 pub const TERM: Duration = Duration::from_secs(10);
 /// A leader that could not renew for this long steps down; the rest of the term is for requests in flight.
 pub const RENEW_DEADLINE: Duration = Duration::from_secs(7);
-/// Interval between two reads of the Lease.
 pub const RETRY_EVERY: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +40,6 @@ pub enum Role {
     Leading,
 }
 
-/// Namespace and name of the Lease, and this process's identity in it.
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub namespace: String,
@@ -78,7 +77,7 @@ pub async fn run(
 struct Candidate {
     leases: Api<Lease>,
     settings: Settings,
-    seen: Option<Seen>,
+    seen: Option<SeenLease>,
     renewed_at: Option<Instant>,
 }
 
@@ -90,11 +89,14 @@ impl Candidate {
             (at + RENEW_DEADLINE).saturating_duration_since(started)
         });
         let time_left = time_left.max(Duration::from_millis(1));
-        let outcome = tokio::time::timeout(time_left, self.look_and_write(started)).await;
-        let outcome = outcome.map_err(|_| "no answer in time".to_owned());
-        let outcome = outcome.and_then(|done| done.map_err(|error| error.to_string()));
+        let outcome = tokio::time::timeout(time_left, self.try_acquire(started)).await;
+        let context = "update Lease";
+        let outcome = outcome.map(|done| done.map_err(kubernetes(context)));
+        let outcome = outcome.unwrap_or(Err(Error::TimedOut { context }));
         let held = outcome.unwrap_or_else(|error| {
-            warn!(error, "lease not renewed");
+            warn!(%error,
+                "failed to acquire or renew the leader election lease"
+            );
             self.renewed_at
                 .is_some_and(|at| at.elapsed() < RENEW_DEADLINE)
         });
@@ -102,27 +104,27 @@ impl Candidate {
         if now == Role::Standby {
             self.renewed_at = None;
         }
-        if tell(role, now) {
+        if publish_role(role, now) {
             info!(role = ?now, identity = %self.settings.identity, "leadership changed");
         }
         RETRY_EVERY.saturating_sub(started.elapsed())
     }
 
-    async fn look_and_write(&mut self, started: Instant) -> Result<bool, kube::Error> {
+    async fn try_acquire(&mut self, started: Instant) -> Result<bool, kube::Error> {
         let (name, how) = (&self.settings.name, PostParams::default());
         let found = self.leases.get_opt(name).await?;
-        // A holder's term is counted from the answer. Counted from the request, it would end too early.
+        // A holder's term starts at the response. Starting it at the request would end it too early.
         let now = Instant::now();
-        self.seen = found.map(|lease| Seen::then(self.seen.as_ref(), lease, now));
+        self.seen = found.map(|lease| SeenLease::update(self.seen.as_ref(), lease, now));
         let wanted = self.lease();
         let written = match decide(&self.settings.identity, self.seen.as_ref(), started) {
-            Decision::Stand => return Ok(false),
+            Decision::Wait => return Ok(false),
             Decision::Create => self.leases.create(&how, &wanted).await,
             Decision::Take | Decision::Renew => self.leases.replace(name, &how, &wanted).await,
         };
         match written {
             Ok(lease) => {
-                self.seen = Some(Seen::then(None, lease, Instant::now()));
+                self.seen = Some(SeenLease::update(None, lease, Instant::now()));
                 self.renewed_at = Some(started);
                 Ok(true)
             }
@@ -134,7 +136,6 @@ impl Candidate {
         }
     }
 
-    /// Returns the Lease that this process holds from now on.
     fn lease(&self) -> Lease {
         let now = MicroTime(k8s_openapi::jiff::Timestamp::now());
         let current = self.seen.as_ref().map(|seen| seen.lease.clone());
@@ -170,15 +171,15 @@ impl Candidate {
         let written = self.leases.replace(name, &how, &released);
         match tokio::time::timeout(RETRY_EVERY, written).await {
             Ok(Ok(_)) => info!("lease released"),
-            Ok(Err(error)) => warn!(%error, "lease not released, it runs out by itself"),
-            Err(_) => warn!("lease not released in time, it runs out by itself"),
+            Ok(Err(error)) => warn!(%error, "failed to release the lease; it will expire"),
+            Err(_) => warn!("timed out releasing the lease; it will expire"),
         }
     }
 }
 
-/// Publishes the role if it has changed, and returns whether it has. A renewal must wake nobody, because
-/// every change of role makes the controller queue all clusters.
-fn tell(role: &watch::Sender<Role>, now: Role) -> bool {
+/// Publishes the role if it changed, and returns whether it did. A renewal must not notify anyone, because every
+/// notification queues all clusters.
+fn publish_role(role: &watch::Sender<Role>, now: Role) -> bool {
     role.send_if_modified(|known| std::mem::replace(known, now) != now)
 }
 
@@ -187,11 +188,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_renewed_lease_wakes_nobody() {
+    fn a_renewal_notifies_nobody() {
         let (role, mut seen) = watch::channel(Role::Standby);
-        assert!(tell(&role, Role::Leading));
+        assert!(publish_role(&role, Role::Leading));
         assert_eq!(*seen.borrow_and_update(), Role::Leading);
-        assert!(!tell(&role, Role::Leading));
+        assert!(!publish_role(&role, Role::Leading));
         assert!(!seen.has_changed().expect("the sender is there"));
     }
 }

@@ -1,5 +1,5 @@
-//! Measures clusters at each scrape. Their number has no bound, so they are counted by what their conditions say, and
-//! only the hundred worst are named.
+//! Per-cluster metrics, computed at each scrape. To limit cardinality, clusters are aggregated by condition and only
+//! the worst hundred get their own series.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,18 +20,16 @@ use prometheus_client::registry::Unit;
 use tokio::time::Instant;
 
 use super::Labels;
-use crate::clients::orders::Orders;
+use crate::clients::backups::BackupClient;
 use crate::world::{Key, key, recorded};
 
-/// Clusters that one metric names.
 const NAMED_MAX: usize = 100;
 
-/// The type, status and reason of a condition.
-type Said = (ConditionType, &'static str, Reason);
+type ConditionKey = (ConditionType, &'static str, Reason);
 
 pub struct Clusters {
     pub caches: Vec<Store<TaskStoreCluster>>,
-    pub orders: Arc<Orders>,
+    pub backups: Arc<BackupClient>,
 }
 
 impl fmt::Debug for Clusters {
@@ -46,7 +44,7 @@ impl Collector for Clusters {
         conditions(&mut encoder, &clusters)?;
         let now = (Timestamp::now(), Instant::now());
         let windows = clusters.iter().filter_map(|cluster| {
-            let unshipped = self.orders.unshipped(&key(cluster), now.1);
+            let unshipped = self.backups.unshipped(&key(cluster), now.1);
             let known = backup_age(cluster, now.0).into_iter();
             let known = known.chain(unshipped.map(|age| (true, age)));
             let (is_shipped, window) = known.max_by_key(|(_, window)| *window)?;
@@ -57,25 +55,24 @@ impl Collector for Clusters {
 }
 
 fn conditions(encoder: &mut DescriptorEncoder<'_>, all: &[Arc<TaskStoreCluster>]) -> fmt::Result {
-    let mut counts = BTreeMap::<Said, i64>::new();
-    // The list of condition types begins with those that matter most, so the worst clusters come first.
-    let mut troubles = BTreeSet::new();
+    let mut counts = BTreeMap::<ConditionKey, i64>::new();
+    // Condition types are ordered by severity, so the worst clusters come first.
+    let mut unhealthy = BTreeSet::new();
     for cluster in all {
-        said(cluster).for_each(|said| *counts.entry(said).or_default() += 1);
-        let theirs = BTreeSet::from_iter(said(cluster).filter(is_trouble));
+        condition_keys(cluster).for_each(|key| *counts.entry(key).or_default() += 1);
+        let theirs = BTreeSet::from_iter(condition_keys(cluster).filter(needs_attention));
         if !theirs.is_empty() {
-            troubles.insert((theirs, key(cluster)));
+            unhealthy.insert((theirs, key(cluster)));
         }
     }
     let counts = counts.into_iter().map(|(it, count)| (labels(it), count));
-    let help = "Clusters by what their conditions say";
+    let help = "Clusters, by condition, status and reason";
     gauges(encoder, ("clusters", help, None), counts)?;
 
-    let worst = troubles.iter().take(NAMED_MAX);
+    let worst = unhealthy.iter().take(NAMED_MAX);
     let worst =
         worst.flat_map(|(all, key)| all.iter().map(|it| ((named(key), labels(*it)), 1_i64)));
-    let help =
-        "1 for each condition of a cluster that a person should know of; 100 clusters at most";
+    let help = "1 for each cluster condition that needs attention; limited to 100 clusters";
     gauges(encoder, ("cluster_trouble", help, None), worst)
 }
 
@@ -89,18 +86,18 @@ fn loss_windows(encoder: &mut DescriptorEncoder<'_>, windows: BTreeSet<Window>) 
         (shipping(is_shipped), seconds)
     });
     let unit = Some(&Unit::Seconds);
-    let help = "Age of the newest state that a restore could reach, for the cluster where it is oldest, with \
-                and without log shipping";
+    let help = "Largest data loss window (RPO) of any cluster, with and without log shipping: the age of its newest \
+        restorable state";
     gauges(encoder, ("data_loss_window", help, unit), longest)?;
 
     let oldest = windows.iter().take(NAMED_MAX);
     let oldest = oldest
         .map(|(age, key, is_shipped)| ((named(key), shipping(*is_shipped)), age.0.as_secs_f64()));
-    let help = "Age of the newest state of a cluster that a restore could reach; the 100 oldest";
+    let help = "Data loss window (RPO) of a cluster: the age of its newest restorable state; limited to the 100 \
+        largest";
     gauges(encoder, ("cluster_data_loss_window", help, unit), oldest)
 }
 
-/// Encodes a metric with one value for each set of labels.
 fn gauges(
     encoder: &mut DescriptorEncoder<'_>,
     (name, help, unit): (&str, &str, Option<&Unit>),
@@ -113,8 +110,7 @@ fn gauges(
     Ok(())
 }
 
-/// Returns the labels that name a cluster. They are those of the members' metrics, where the chart's PodMonitor adds
-/// them.
+/// Uses the same labels that the chart's PodMonitor adds to the members' metrics.
 fn named((namespace, name): &Key) -> [(&str, &str); 2] {
     [
         ("namespace", namespace.as_str()),
@@ -126,7 +122,7 @@ fn shipping(is_shipped: bool) -> Labels<1> {
     [("log_shipping", if is_shipped { "true" } else { "false" })]
 }
 
-fn labels((condition, status, reason): Said) -> Labels<3> {
+fn labels((condition, status, reason): ConditionKey) -> Labels<3> {
     [
         ("condition", condition.as_str()),
         ("status", status),
@@ -134,9 +130,8 @@ fn labels((condition, status, reason): Said) -> Labels<3> {
     ]
 }
 
-/// Returns a cluster's conditions, as far as their types, statuses and reasons are ours. Conditions that
-/// others write must not create new series.
-fn said(cluster: &TaskStoreCluster) -> impl Iterator<Item = Said> {
+/// Returns only known conditions: those written by others must not create new series.
+fn condition_keys(cluster: &TaskStoreCluster) -> impl Iterator<Item = ConditionKey> {
     recorded(cluster).conditions.iter().filter_map(|known| {
         let mut statuses = ["True", "False", "Unknown"].into_iter();
         let status = statuses.find(|word| *word == known.status)?;
@@ -145,8 +140,8 @@ fn said(cluster: &TaskStoreCluster) -> impl Iterator<Item = Said> {
     })
 }
 
-/// Whether a person should know of what a condition says.
-fn is_trouble((condition, status, reason): &Said) -> bool {
+/// Whether a condition needs attention.
+fn needs_attention((condition, status, reason): &ConditionKey) -> bool {
     use ConditionType::{Degraded, Paused, Progressing, Reconciling, Stalled};
     match condition {
         Degraded | Paused => *status == "True",
@@ -156,10 +151,9 @@ fn is_trouble((condition, status, reason): &Said) -> bool {
     }
 }
 
-/// Returns how old a cluster's newest recoverable state is, and whether its log should be shipped. With log
-/// shipping, `recoverableTo` in status lags behind the bucket, so the age counts from `unshippedSince`, and
-/// there is none while shipping works. Returns none for a cluster that is hibernated or whose backups are
-/// suspended.
+/// Returns how old a cluster's newest recoverable state is, and whether its log should be shipped. With log shipping,
+/// `recoverableTo` in status lags behind the bucket, so the age counts from `unshippedSince`, and there is none while
+/// shipping works. Returns none for a cluster that is hibernated or whose backups are suspended.
 fn backup_age(cluster: &TaskStoreCluster, now: Timestamp) -> Option<(bool, Duration)> {
     let policy = cluster.spec.backup.as_ref()?;
     if policy.suspend || cluster.spec.hibernated {
@@ -183,7 +177,7 @@ mod tests {
     use crate::metrics::tests::text_of;
 
     #[test]
-    fn without_its_log_shipped_a_cluster_would_lose_what_came_after_its_newest_backup() {
+    fn without_log_shipping_the_loss_window_starts_at_the_newest_backup() {
         let at = |text: &str| text.parse::<Timestamp>().expect("a time");
         let now = at("2026-01-02T03:00:10Z");
         // Each row expects two ages: with a newest state that is 10 s old, and with nothing in the bucket
@@ -220,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn clusters_are_counted_by_what_their_conditions_say() {
+    fn clusters_are_aggregated_by_condition() {
         let text = text_of(&[
             ["a", "Quorate", "True", "QuorumAlive"],
             ["b", "Quorate", "False", "QuorumLost"],
@@ -237,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn only_clusters_in_trouble_are_named() {
+    fn only_unhealthy_clusters_get_their_own_series() {
         let text = text_of(&[
             ["fine", "Quorate", "True", "QuorumAlive"],
             ["dead", "Quorate", "False", "QuorumLost"],

@@ -1,4 +1,4 @@
-//! Reads the user's containers in a member's pod, and tells the member's readiness from theirs.
+//! Reads the app containers of a pod in sidecar mode, and separates the member's readiness from theirs.
 
 use crds::names::{MEMBER_CONTAINER, annotation};
 use k8s_openapi::api::core::v1::{ContainerStatus, PodCondition, PodSpec, PodStatus};
@@ -6,10 +6,9 @@ use k8s_openapi::api::core::v1::{ContainerStatus, PodCondition, PodSpec, PodStat
 use crate::resources::sidecar::{is_sidecar, token_audience};
 use crate::world::App;
 
-/// Reasons of a pod that is not Ready because of its containers or its readiness gates. A pod whose node does
-/// not answer is not Ready either, but its condition has no reason.
+/// Reasons for a pod that is unready because of its containers or readiness gates. On an unreachable node the condition
+/// has no reason.
 const OF_CONTAINERS: [&str; 2] = ["ContainersNotReady", "ReadinessGatesNotReady"];
-/// Reasons why a container waits while it starts normally.
 const STARTING: [&str; 2] = ["ContainerCreating", "PodInitializing"];
 
 /// Returns the kubelet's status of one container, whether it is an init container or not.
@@ -19,21 +18,20 @@ pub fn status_of<'a>(status: &'a PodStatus, container: &str) -> Option<&'a Conta
         .find(|known| known.name == container)
 }
 
-/// Whether the member shares its pod with containers of the user.
-pub fn is_beside(spec: &PodSpec) -> bool {
+pub fn is_sidecar_mode(spec: &PodSpec) -> bool {
     let mut init = spec.init_containers.iter().flatten();
     init.any(|container| container.name == MEMBER_CONTAINER)
 }
 
-/// Whether the member is Ready, even if other containers of its pod are not. If the pod is not Ready for
-/// another reason than its containers, its node does not answer, and the member does not count as Ready.
+/// Whether the member is Ready, regardless of the app containers. If the pod is unready for any other reason, its node
+/// is unreachable and the container status is stale.
 pub fn is_member_ready(member: Option<&ContainerStatus>, pod: Option<&PodCondition>) -> bool {
     let is_ready = member.is_some_and(|member| member.ready);
-    let is_heard = pod.is_some_and(|pod| {
+    let is_node_reachable = pod.is_some_and(|pod| {
         let reason = pod.reason.as_deref().unwrap_or_default();
         pod.status == "True" || OF_CONTAINERS.contains(&reason)
     });
-    is_ready && is_heard
+    is_ready && is_node_reachable
 }
 
 /// Returns the kubelet's reason and message for a container that does not start.
@@ -46,14 +44,14 @@ pub fn waits_for(container: &ContainerStatus) -> Option<(&str, Option<&str>)> {
 pub fn app(
     spec: &PodSpec,
     status: &PodStatus,
-    noted: impl Fn(&str) -> Option<String>,
+    annotation_value: impl Fn(&str) -> Option<String>,
 ) -> Option<App> {
-    if !is_beside(spec) {
+    if !is_sidecar_mode(spec) {
         return None;
     }
-    let images = noted(annotation::APP_IMAGES);
+    let images = annotation_value(annotation::APP_IMAGES);
     let images = images.and_then(|images| serde_json::from_str(&images).ok());
-    let replaced = noted(annotation::REPLACED_APP_CONTAINERS);
+    let replaced = annotation_value(annotation::REPLACED_APP_CONTAINERS);
     let is_replaced = |id: &str| {
         let mut replaced = replaced.iter().flat_map(|ids| ids.split(','));
         replaced.any(|replaced| replaced == id)
@@ -71,20 +69,19 @@ pub fn app(
         if let Some(id) = id {
             app.containers.insert(container.name.clone(), id.to_owned());
         }
-        let trouble = trouble(known, id.is_some_and(is_replaced));
-        let trouble = trouble.map(|words| format!("{} {words}", container.name));
-        app.trouble = app.trouble.or(trouble);
+        let problem = problem(known, id.is_some_and(is_replaced));
+        let problem = problem.map(|message| format!("{} {message}", container.name));
+        app.problem = app.problem.or(problem);
     }
     Some(app)
 }
 
-fn trouble(container: Option<&ContainerStatus>, is_replaced: bool) -> Option<String> {
+fn problem(container: Option<&ContainerStatus>, is_replaced: bool) -> Option<String> {
     match container {
-        None => Some("was not started".into()),
+        None => Some("has not started".into()),
         Some(_) if is_replaced => Some("still runs the previous image".into()),
         Some(known) if known.ready => None,
-        // The message is left out, because it counts the seconds of a back-off and would change status all
-        // the time.
+        // Omit the kubelet's message: it contains the back-off time and would keep changing the status.
         Some(known) => Some(match waits_for(known) {
             Some((reason, _)) => format!("is not Ready: {reason}"),
             None => "is not Ready".into(),
@@ -95,7 +92,7 @@ fn trouble(container: Option<&ContainerStatus>, is_replaced: bool) -> Option<Str
 #[cfg(test)]
 mod tests {
     use crate::observe::objects;
-    use crate::world::{Pod, PodPhase, Trouble};
+    use crate::world::{Pod, PodPhase, PodProblem};
     use serde_json::{Value, json};
 
     /// Returns a pod with a member and an app that have the given statuses.
@@ -147,8 +144,8 @@ mod tests {
     }
 
     #[test]
-    fn an_app_that_does_not_run_says_nothing_about_its_member() {
-        for (phase, app, words) in [
+    fn a_failing_app_does_not_affect_its_member() {
+        for (phase, app, message) in [
             (
                 "Running",
                 waiting("CrashLoopBackOff"),
@@ -164,48 +161,48 @@ mod tests {
         ] {
             let app = container("app", false, "a", app);
             let pod = seen(phase, running("taskstore", "m"), app, unready());
-            assert!(pod.ready && pod.runs(), "{words}");
+            assert!(pod.ready && pod.runs(), "{message}");
             assert_eq!(pod.container.as_deref(), Some("m"));
-            assert_eq!(pod.trouble, None);
+            assert_eq!(pod.problem, None);
             let app = pod.app.unwrap();
-            assert_eq!(app.trouble.as_deref(), Some(words));
+            assert_eq!(app.problem.as_deref(), Some(message));
             assert_eq!(app.images["app"], "app:1");
             assert_eq!(app.containers["app"], "a");
         }
     }
 
     #[test]
-    fn a_member_that_does_not_run_is_in_trouble_whatever_the_app_says() {
+    fn a_failing_member_is_reported_even_if_the_app_is_ready() {
         let app = || running("app", "a");
         let broken = container("taskstore", false, "m", waiting("CrashLoopBackOff"));
         let pod = seen("Running", broken, app(), unready());
-        let words = Trouble::Container("CrashLoopBackOff: back-off 10s".into());
+        let message = PodProblem::Container("CrashLoopBackOff: back-off 10s".into());
         assert_eq!(
-            (pod.ready, pod.runs(), pod.trouble),
-            (false, false, Some(words))
+            (pod.ready, pod.runs(), pod.problem),
+            (false, false, Some(message))
         );
         let starting = container("taskstore", false, "", waiting("PodInitializing"));
         let pod = seen("Pending", starting, app(), unready());
-        assert_eq!((pod.phase, pod.trouble), (PodPhase::Pending, None));
+        assert_eq!((pod.phase, pod.problem), (PodPhase::Pending, None));
     }
 
     #[test]
-    fn a_node_that_does_not_answer_takes_the_members_word_back() {
+    fn a_member_on_an_unreachable_node_is_not_ready() {
         let (member, app) = (running("taskstore", "m"), running("app", "a"));
         let lost = json!({"type": "Ready", "status": "False"});
         assert!(!seen("Running", member.clone(), app.clone(), lost).ready);
         let well = json!({"type": "Ready", "status": "True"});
         let pod = seen("Running", member, app, well);
         assert!(pod.ready);
-        assert_eq!(pod.app.unwrap().trouble, None);
+        assert_eq!(pod.app.unwrap().problem, None);
     }
 
     #[test]
-    fn an_app_container_that_is_to_go_is_not_taken_for_the_new_one() {
+    fn an_app_container_awaiting_its_new_image_is_not_ready() {
         let well = json!({"type": "Ready", "status": "True"});
         let (member, old) = (running("taskstore", "m"), running("app", "old"));
         let app = seen("Running", member, old, well).app.unwrap();
-        let words = "app still runs the previous image";
-        assert_eq!(app.trouble.as_deref(), Some(words));
+        let message = "app still runs the previous image";
+        assert_eq!(app.problem.as_deref(), Some(message));
     }
 }

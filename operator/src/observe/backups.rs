@@ -1,16 +1,15 @@
-//! Reads the TaskStoreBackups of a cluster, and what restores read of them.
+//! Reads a cluster's TaskStoreBackups, and which of them are in use by restores.
 
 use std::sync::Arc;
 
 use crds::{TaskStoreBackup, TaskStoreCluster, TaskStoreRestore};
 use kube::ResourceExt;
 
-use super::objects::life;
-use crate::world::backups::{Backup, Backups, Orders};
+use super::objects::lifecycle;
+use crate::world::backups::{Backup, Backups, Requests};
 
 impl Backups {
-    /// Collects a cluster's backups, and what restores read of them. `restores`
-    /// are from all namespaces, because a clone is often made in another one.
+    /// `restores` come from all namespaces, because clones are often created in another one.
     pub fn of(
         cluster: &TaskStoreCluster,
         backups: &[Arc<TaskStoreBackup>],
@@ -22,7 +21,7 @@ impl Backups {
             objects: objects.map(|one| (one.name.clone(), one)).collect(),
             is_any_in_use: in_use.contains(&None),
             in_use: in_use.into_iter().flatten().collect(),
-            orders: Orders::default(),
+            requests: Requests::default(),
         }
     }
 }
@@ -35,12 +34,12 @@ pub fn backup(object: &TaskStoreBackup) -> Option<Backup> {
         version: meta.resource_version.clone()?,
         created: meta.creation_timestamp.as_ref()?.0,
         generation: meta.generation,
-        life: life(meta),
+        lifecycle: lifecycle(meta),
         status: object.status.clone().unwrap_or_default(),
     })
 }
 
-/// Returns the backup of this cluster that a restore in flight reads. `Some(None)` stands for any backup.
+/// Returns the backup of this cluster that a running restore reads. `Some(None)` means that it may read any.
 fn reads(restore: &TaskStoreRestore, cluster: &TaskStoreCluster) -> Option<Option<String>> {
     let status = restore.status.clone().unwrap_or_default();
     if status.phase.is_final() {
@@ -62,7 +61,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_restore_in_flight_keeps_what_it_reads_wherever_it_is() {
+    fn a_running_restore_in_any_namespace_protects_its_backup() {
         let cluster: TaskStoreCluster = serde_json::from_value(json!({
             "apiVersion": "taskstore.dev/v1alpha1",
             "kind": "TaskStoreCluster",

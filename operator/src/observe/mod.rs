@@ -1,22 +1,22 @@
-//! Reads Kubernetes: watches fill caches, and each pass reads one cluster's objects from them.
+//! Reads Kubernetes: watches fill caches, and each reconcile builds one cluster's `Observed` from them.
 //!
 //! ```text
 //!  watches ──▶ cache.rs ──▶ snapshot.rs ──▶ world::Observed
-//!                             └ objects.rs, app.rs, backups.rs, drill.rs, in_place.rs, secrets.rs: one kind each
+//!                             └ objects, app, backups, restore_test, in_place, secrets: one kind each
 //! ```
 
 mod app;
 pub mod backups;
 mod cache;
-mod drill;
 mod in_place;
 mod kinds;
 mod nodes;
 pub mod objects;
+mod restore_test;
 mod secrets;
 mod snapshot;
 
 pub use cache::Cache;
-pub use kinds::{OfCluster, Packed};
+pub use kinds::{ClusterObject, Packed};
 pub use nodes::Nodes;
 pub use snapshot::{Caches, observe};

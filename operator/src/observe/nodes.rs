@@ -1,5 +1,5 @@
-//! Caches what the operator reads of nodes, where it may watch them: which ones are about to be emptied, which
-//! would accept a member's pod, whether they have zones, and their version of Kubernetes.
+//! The node cache, used if the operator may watch nodes: which are draining, which could take a member, their zones and
+//! their Kubernetes version.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
@@ -15,12 +15,12 @@ use crate::resources::placement::ZONE;
 
 /// Prefix of Kubernetes' own taints. They mark a node as unhealthy or closed, so they rule it out even if a
 /// pod tolerates them.
-const OF_KUBERNETES: &str = "node.kubernetes.io/";
-/// Taints of nodes that are about to be emptied or have failed for good, by the start of their keys. Autoscalers and
-/// the tools of clouds set them instead of cordoning the node, or before they do.
+const SYSTEM_TAINT_PREFIX: &str = "node.kubernetes.io/";
+/// Key prefixes of taints that mark a node for removal. Autoscalers and cloud tools set them instead of cordoning the
+/// node, or before.
 const REMOVAL: [&str; 7] = [
     "ToBeDeletedByClusterAutoscaler",
-    // Karpenter's name for it changed with its version 1.
+    // Karpenter renamed the taint in version 1.
     "karpenter.sh/disrupted",
     "karpenter.sh/disruption",
     "node.kubernetes.io/out-of-service",
@@ -31,45 +31,43 @@ const REMOVAL: [&str; 7] = [
 
 #[derive(Clone, Default)]
 pub struct Nodes {
-    known: Arc<RwLock<Known>>,
-    /// Minor version of the API server, once it was asked.
+    known: Arc<RwLock<Index>>,
+    /// Minor version of the API server, fetched on first use.
     server_minor: Arc<OnceCell<Option<u32>>>,
 }
 
 #[derive(Default)]
-struct Known {
-    nodes: BTreeMap<String, Kept>,
-    /// Nodes of a list that is still being read.
-    listed: BTreeMap<String, Kept>,
+struct Index {
+    nodes: BTreeMap<String, NodeInfo>,
+    /// Buffer for a list that is still being read.
+    listed: BTreeMap<String, NodeInfo>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-struct Kept {
+struct NodeInfo {
     labels: BTreeMap<String, String>,
     taints: Vec<Taint>,
-    /// Whether the node is cordoned or has a taint for its removal.
     is_leaving: bool,
-    /// Minor version of its kubelet, like 31.
     minor: Option<u32>,
 }
 
 impl Nodes {
-    /// Applies a watch event, and returns whether anything that matters to members has changed. Most updates
-    /// of a node, such as its heartbeats, do not matter.
-    pub fn note(&self, event: Event<Node>) -> bool {
+    /// Applies a watch event and returns whether anything relevant changed. Most updates, such as heartbeats, are
+    /// irrelevant.
+    pub fn apply(&self, event: Event<Node>) -> bool {
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
         match event {
             Event::Apply(node) => {
-                let (name, kept) = keep(node);
-                known.nodes.insert(name, kept.clone()) != Some(kept)
+                let (name, info) = summarize(node);
+                known.nodes.insert(name, info.clone()) != Some(info)
             }
-            Event::Delete(node) => known.nodes.remove(&keep(node).0).is_some(),
+            Event::Delete(node) => known.nodes.remove(&summarize(node).0).is_some(),
             Event::Init => {
                 known.listed.clear();
                 false
             }
             Event::InitApply(node) => {
-                known.listed.extend([keep(node)]);
+                known.listed.extend([summarize(node)]);
                 false
             }
             Event::InitDone => {
@@ -81,17 +79,16 @@ impl Nodes {
         }
     }
 
-    fn known(&self) -> RwLockReadGuard<'_, Known> {
+    fn known(&self) -> RwLockReadGuard<'_, Index> {
         self.known.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether a node is about to be emptied, as far as anybody has told.
     pub fn is_leaving(&self, node: &str) -> bool {
         self.known().nodes.get(node).is_some_and(|it| it.is_leaving)
     }
 
-    /// Returns the minor version of a node's Kubernetes, like 31. Where nodes cannot be read, the API server's
-    /// version stands for it, which no node exceeds.
+    /// Returns a node's minor version, like 31. If nodes cannot be read, falls back to the API server's version, which
+    /// no node exceeds.
     pub async fn minor(&self, node: &str, client: &Client) -> Option<u32> {
         if let Some(minor) = self.kubelet_minor(node) {
             return Some(minor);
@@ -107,67 +104,70 @@ impl Nodes {
         self.known().nodes.get(node)?.minor
     }
 
-    /// Whether all nodes that are meant for a pod have a zone label. Nodes that are closed for now count as well.
+    /// Whether all eligible nodes have a zone label, including those that are temporarily unschedulable.
     pub fn have_zones(&self, pod: &PodSpec) -> bool {
         let known = self.known();
-        let meant = known.nodes.iter().filter(|(name, it)| it.suits(name, pod));
-        let has_zone = meant.map(|(_, kept)| kept.labels.contains_key(ZONE));
+        let meant = known
+            .nodes
+            .iter()
+            .filter(|(name, it)| it.is_eligible(name, pod));
+        let has_zone = meant.map(|(_, info)| info.labels.contains_key(ZONE));
         has_zone.min().unwrap_or(false)
     }
 
-    /// Returns a node that has none of a cluster's pods and would accept one, if two of the pods share a
-    /// node. Only the scheduler knows whether that node has room. `used` holds the node of each pod.
+    /// If two pods share a node, returns an eligible node that has none. Only the scheduler knows whether it has room.
+    /// `used` holds the node of each pod.
     pub fn free(&self, used: &[&str], pod: impl FnOnce() -> PodSpec) -> Option<String> {
         if BTreeSet::from_iter(used).len() == used.len() {
             return None;
         }
         let (pod, known) = (pod(), self.known());
         let mut others = known.nodes.iter().filter(|it| !used.contains(&&**it.0));
-        let found = others.find(|(name, kept)| kept.takes(name, &pod));
+        let found = others.find(|(name, info)| info.accepts(name, &pod));
         found.map(|(name, _)| name.clone())
     }
 }
 
-fn keep(node: Node) -> (String, Kept) {
+fn summarize(node: Node) -> (String, NodeInfo) {
     let spec = node.spec.unwrap_or_default();
     let taints = spec.taints.unwrap_or_default().into_iter();
     let keeps_away = taints.filter(|taint| taint.effect != "PreferNoSchedule");
     let mut taints: Vec<Taint> = keeps_away.collect();
     taints.iter_mut().for_each(|taint| taint.time_added = None);
     let is_for_removal = |taint: &Taint| REMOVAL.iter().any(|start| taint.key.starts_with(start));
-    let info = node.status.and_then(|status| status.node_info);
-    let kept = Kept {
+    let system = node.status.and_then(|status| status.node_info);
+    let info = NodeInfo {
         labels: node.metadata.labels.unwrap_or_default(),
         is_leaving: spec.unschedulable == Some(true) || taints.iter().any(is_for_removal),
         taints,
-        minor: info.and_then(|info| minor(&info.kubelet_version)),
+        minor: system.and_then(|it| minor(&it.kubelet_version)),
     };
-    (node.metadata.name.unwrap_or_default(), kept)
+    (node.metadata.name.unwrap_or_default(), info)
 }
 
-/// Reads the minor version from one like `v1.31.4+k3s1`.
 fn minor(version: &str) -> Option<u32> {
     leading_number(version.split('.').nth(1)?)
 }
 
-/// Clouds put a plus sign behind the minor version.
+/// Managed Kubernetes services append a plus sign to the minor version.
 fn leading_number(text: &str) -> Option<u32> {
     let end = text.find(|c: char| !c.is_ascii_digit());
     text[..end.unwrap_or(text.len())].parse().ok()
 }
 
-impl Kept {
+impl NodeInfo {
     /// Whether the node would accept the pod now, if it has room.
-    fn takes(&self, name: &str, pod: &PodSpec) -> bool {
-        let is_closed = |taint: &Taint| taint.key.starts_with(OF_KUBERNETES);
-        !self.is_leaving && !self.taints.iter().any(is_closed) && self.suits(name, pod)
+    fn accepts(&self, name: &str, pod: &PodSpec) -> bool {
+        let is_closed = |taint: &Taint| taint.key.starts_with(SYSTEM_TAINT_PREFIX);
+        !self.is_leaving && !self.taints.iter().any(is_closed) && self.is_eligible(name, pod)
     }
 
-    /// Whether the pod may run on the node, apart from what Kubernetes says about the node's state.
-    fn suits(&self, name: &str, pod: &PodSpec) -> bool {
+    /// Whether the pod's selectors and tolerations match, ignoring the node's health.
+    fn is_eligible(&self, name: &str, pod: &PodSpec) -> bool {
         let tolerations = || pod.tolerations.iter().flatten();
         let is_tolerated = |taint: &Taint| {
-            taint.key.starts_with(OF_KUBERNETES) || tolerations().any(|it| tolerates(it, taint))
+            taint.key.starts_with(SYSTEM_TAINT_PREFIX)
+                || tolerations().any(|it| tolerates(it, taint))
         };
         let mut labels = pod.node_selector.iter().flatten();
         let affinity = pod.affinity.as_ref();
@@ -185,7 +185,7 @@ impl Kept {
     fn meets(&self, name: &str, term: &NodeSelectorTerm) -> bool {
         let of_labels = term.match_expressions.iter().flatten();
         let of_labels = of_labels.map(|it| (it, self.labels.get(&it.key).map(String::as_str)));
-        // Kubernetes knows only one field here: the name of the node.
+        // The only supported field is the node's name.
         let of_fields = term.match_fields.iter().flatten();
         let of_fields = of_fields.map(|it| (it, Some(name)));
         let mut all = of_labels.chain(of_fields).peekable();
@@ -238,22 +238,22 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_news_when_it_takes_other_pods_than_before() {
+    fn only_scheduling_changes_trigger_a_reconcile() {
         let nodes = Nodes::default();
-        assert!(!nodes.note(Event::Init));
-        assert!(!nodes.note(Event::InitApply(node("a", json!({})))));
-        assert!(!nodes.note(Event::InitApply(node("b", json!({"unschedulable": true})))));
+        assert!(!nodes.apply(Event::Init));
+        assert!(!nodes.apply(Event::InitApply(node("a", json!({})))));
+        assert!(!nodes.apply(Event::InitApply(node("b", json!({"unschedulable": true})))));
         assert!(!nodes.is_leaving("b"), "the list is not complete");
-        assert!(nodes.note(Event::InitDone));
+        assert!(nodes.apply(Event::InitDone));
         assert!(nodes.is_leaving("b") && !nodes.is_leaving("a"));
-        assert!(!nodes.note(Event::Apply(node("a", json!({"podCIDR": "10.0.0.0/24"})))));
-        assert!(nodes.note(Event::Apply(node("a", json!({"unschedulable": true})))));
-        assert!(nodes.note(Event::Delete(node("a", json!({})))));
-        assert!(!nodes.note(Event::Delete(node("a", json!({})))));
+        assert!(!nodes.apply(Event::Apply(node("a", json!({"podCIDR": "10.0.0.0/24"})))));
+        assert!(nodes.apply(Event::Apply(node("a", json!({"unschedulable": true})))));
+        assert!(nodes.apply(Event::Delete(node("a", json!({})))));
+        assert!(!nodes.apply(Event::Delete(node("a", json!({})))));
         // The watch was interrupted, and nothing has changed meanwhile.
-        nodes.note(Event::Init);
-        nodes.note(Event::InitApply(node("b", json!({"unschedulable": true}))));
-        assert!(!nodes.note(Event::InitDone));
+        nodes.apply(Event::Init);
+        nodes.apply(Event::InitApply(node("b", json!({"unschedulable": true}))));
+        assert!(!nodes.apply(Event::InitDone));
     }
 
     #[test]
@@ -271,7 +271,7 @@ mod tests {
             let (key, effect) = taint.rsplit_once(':').unwrap();
             let nodes = Nodes::default();
             let spec = json!({"taints": [{"key": key, "effect": effect}]});
-            nodes.note(Event::Apply(node("a", spec)));
+            nodes.apply(Event::Apply(node("a", spec)));
             assert_eq!(nodes.is_leaving("a"), is_leaving, "{taint}");
             let tolerant = json!({"containers": [], "tolerations": [{"operator": "Exists"}]});
             let free = nodes.free(&["b", "b"], || serde_json::from_value(tolerant).unwrap());
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_have_zones_when_all_that_members_may_use_have_one() {
+    fn zones_are_used_if_every_eligible_node_has_one() {
         let label = |name: &str, zone: Option<&str>, spec: Value| {
             let mut node = node(name, spec);
             let labels = node.metadata.labels.as_mut().unwrap();
@@ -290,19 +290,19 @@ mod tests {
         let pod: PodSpec = serde_json::from_value(json!({"containers": []})).unwrap();
         let nodes = Nodes::default();
         assert!(!nodes.have_zones(&pod), "no node is known");
-        nodes.note(label("a", Some("a"), json!({})));
+        nodes.apply(label("a", Some("a"), json!({})));
         assert!(nodes.have_zones(&pod));
         let control = json!({"taints": [{"key": "control", "effect": "NoSchedule"}]});
-        nodes.note(label("control", None, control));
+        nodes.apply(label("control", None, control));
         assert!(nodes.have_zones(&pod), "members never run there");
-        nodes.note(label("b", None, json!({"unschedulable": true})));
+        nodes.apply(label("b", None, json!({"unschedulable": true})));
         assert!(!nodes.have_zones(&pod), "it may be opened again");
-        nodes.note(label("b", Some("b"), json!({})));
+        nodes.apply(label("b", Some("b"), json!({})));
         assert!(nodes.have_zones(&pod));
     }
 
     #[test]
-    fn a_kubelet_says_its_version() {
+    fn the_kubelet_version_is_parsed() {
         for (version, known) in [
             ("v1.31.4", Some(31)),
             ("v1.29.0+k3s1", Some(29)),
@@ -319,15 +319,15 @@ mod tests {
         }});
         old.status = serde_json::from_value(info).unwrap();
         let nodes = Nodes::default();
-        nodes.note(Event::Apply(old));
+        nodes.apply(Event::Apply(old));
         assert_eq!(nodes.kubelet_minor("a"), Some(31));
         assert_eq!(nodes.kubelet_minor("b"), None);
     }
 
     /// Whether a node with this spec takes a pod with this one.
-    fn takes(node_spec: Value, pod: Value) -> bool {
+    fn accepts(node_spec: Value, pod: Value) -> bool {
         let nodes = Nodes::default();
-        nodes.note(Event::Apply(node("a", node_spec)));
+        nodes.apply(Event::Apply(node("a", node_spec)));
         let mut pod = pod;
         pod["containers"] = json!([]);
         let pod: PodSpec = serde_json::from_value(pod).unwrap();
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_goes_where_it_tolerates_the_taints() {
+    fn a_free_node_must_have_its_taints_tolerated() {
         let none = json!({"key": "other"});
         let exists = json!({"operator": "Exists"});
         let (no, hardly, dead) = ("NoSchedule", "PreferNoSchedule", "node.kubernetes.io/dead");
@@ -353,13 +353,17 @@ mod tests {
         ] {
             let taint = json!({"taints": [{"key": key, "value": "v", "effect": effect}]});
             let pod = json!({"tolerations": [toleration]});
-            assert_eq!(takes(taint.clone(), pod.clone()), expected, "{taint} {pod}");
+            assert_eq!(
+                accepts(taint.clone(), pod.clone()),
+                expected,
+                "{taint} {pod}"
+            );
         }
-        assert!(!takes(json!({"unschedulable": true}), json!({})));
+        assert!(!accepts(json!({"unschedulable": true}), json!({})));
     }
 
     #[test]
-    fn a_pod_goes_where_selector_and_affinity_let_it() {
+    fn a_free_node_must_match_selector_and_affinity() {
         let affinity = |term: Value| {
             let terms = json!({"nodeSelectorTerms": [term]});
             let terms = json!({"requiredDuringSchedulingIgnoredDuringExecution": terms});
@@ -384,7 +388,7 @@ mod tests {
             (affinity(json!({"matchFields": [name]})), true),
             (affinity(json!({})), false),
         ] {
-            assert_eq!(takes(json!({}), pod.clone()), expected, "{pod}");
+            assert_eq!(accepts(json!({}), pod.clone()), expected, "{pod}");
         }
     }
 }

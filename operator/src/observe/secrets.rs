@@ -1,24 +1,38 @@
-//! Checks the Secrets that a spec names. They are never listed or watched, so each is read by its name.
+//! Validates the user-provided Secrets in the spec. Secrets are never listed or watched, so each is read by name.
 
 use crds::TaskStoreCluster;
 use k8s_openapi::api::core::v1::Secret;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
-use taskstore_api::tls::client_config;
+use taskstore_api::tls::{ConnectError, client_config};
 
-use crate::certificates;
+use crate::certificates::{self, CertificateError};
 use crate::clients::objects::Namespace;
 use crate::resources::secret::{CA_CERTIFICATE, CLIENT_CERTIFICATE, CLIENT_KEY};
-use crate::world::{ClientSecret, Credentials};
+use crate::world::{Credentials, SecretState};
 
-/// Members take no shorter token.
+/// Members reject shorter tokens.
 const TOKEN_CHARS_MIN: usize = 32;
 
-/// Says why members cannot use what a Secret holds, if they cannot.
-type Check = fn(&Secret) -> Result<(), String>;
+/// Why members cannot use a Secret.
+#[derive(Debug, thiserror::Error)]
+enum InvalidSecret {
+    #[error("missing key {0}")]
+    MissingKey(&'static str),
+    #[error("{CLIENT_CERTIFICATE}: {0}")]
+    Certificate(#[from] CertificateError),
+    #[error("{CLIENT_KEY} contains no private key")]
+    PrivateKey,
+    #[error("{CA_CERTIFICATE}: {0}")]
+    CaBundle(#[from] ConnectError),
+    #[error("token {0} is shorter than {TOKEN_CHARS_MIN} characters")]
+    ShortToken(String),
+}
 
-/// Reads and checks these Secrets. A good one is read again only if `is_due`, because the user may have deleted it since.
-pub async fn look(
+type Check = fn(&Secret) -> Result<(), InvalidSecret>;
+
+/// A valid Secret is re-read only if `is_due`.
+pub async fn validate(
     namespace: Namespace<'_>,
     cluster: &TaskStoreCluster,
     known: &mut Credentials,
@@ -36,12 +50,12 @@ pub async fn look(
             *known = None;
             continue;
         };
-        if is_due || *known != Some((name.clone(), ClientSecret::Good)) {
+        if is_due || *known != Some((name.clone(), SecretState::Valid)) {
             let found = namespace.api().get_opt(name).await?;
             let state = match found.as_ref().map(check) {
-                None => ClientSecret::Missing,
-                Some(Ok(())) => ClientSecret::Good,
-                Some(Err(why)) => ClientSecret::Invalid(why),
+                None => SecretState::Missing,
+                Some(Ok(())) => SecretState::Valid,
+                Some(Err(error)) => SecretState::Invalid(error.to_string()),
             };
             *known = Some((name.clone(), state));
         }
@@ -49,40 +63,32 @@ pub async fn look(
     Ok(())
 }
 
-/// Checks a Secret with the certificate and the key of the client port.
-pub fn client_certificate(found: &Secret) -> Result<(), String> {
+fn client_certificate(found: &Secret) -> Result<(), InvalidSecret> {
     let (certificate, key) = (entry(found, CLIENT_CERTIFICATE)?, entry(found, CLIENT_KEY)?);
-    let expires = certificates::expires(certificate);
-    expires.map_err(|error| format!("{CLIENT_CERTIFICATE}: {error}"))?;
-    let key = PrivateKeyDer::from_pem_slice(key);
-    key.map_err(|_| format!("{CLIENT_KEY} holds no private key"))?;
+    certificates::expires(certificate)?;
+    PrivateKeyDer::from_pem_slice(key).map_err(|_| InvalidSecret::PrivateKey)?;
     Ok(())
 }
 
-/// Checks a Secret with the CAs of client certificates.
-pub fn clients_ca(found: &Secret) -> Result<(), String> {
-    // Reads the bundle as a client does, which is as strict as a member.
+fn clients_ca(found: &Secret) -> Result<(), InvalidSecret> {
+    // The client's parser is as strict as a member's.
     let bundle = String::from_utf8_lossy(entry(found, CA_CERTIFICATE)?);
-    let read = client_config(&bundle, None, rustls::ALL_VERSIONS);
-    read.map_err(|error| format!("{CA_CERTIFICATE}: {error}"))?;
+    client_config(&bundle, None, rustls::ALL_VERSIONS)?;
     Ok(())
 }
 
-/// Checks a Secret with the tokens of callers.
-pub fn tokens(found: &Secret) -> Result<(), String> {
+fn tokens(found: &Secret) -> Result<(), InvalidSecret> {
     for (name, token) in found.data.iter().flatten() {
         if String::from_utf8_lossy(&token.0).trim().chars().count() < TOKEN_CHARS_MIN {
-            let words = format!("the token {name} has less than {TOKEN_CHARS_MIN} characters");
-            return Err(words);
+            return Err(InvalidSecret::ShortToken(name.clone()));
         }
     }
     Ok(())
 }
 
-fn entry<'a>(found: &'a Secret, key: &str) -> Result<&'a [u8], String> {
+fn entry<'a>(found: &'a Secret, key: &'static str) -> Result<&'a [u8], InvalidSecret> {
     let value = found.data.as_ref().and_then(|data| data.get(key));
-    let value = value.map(|value| value.0.as_slice());
-    value.ok_or_else(|| format!("it has no {key}"))
+    Ok(&value.ok_or(InvalidSecret::MissingKey(key))?.0)
 }
 
 #[cfg(test)]
@@ -92,12 +98,12 @@ mod tests {
     use k8s_openapi::ByteString;
 
     #[test]
-    fn a_users_secret_needs_certificates_and_a_key_that_can_be_read() {
+    fn tls_secrets_need_a_parsable_certificate_and_key() {
         let now = Timestamp::from_second(1_795_000_000).unwrap();
         let pair = certificates::authority("uid", now).unwrap();
         let (certificate, key) = (pair.certificate_pem.as_str(), pair.key_pem.as_str());
         let half = format!("{certificate}{}", certificate.replace("MII", "MIX"));
-        let (no_key, no_bundle) = (Err("it has no tls.key"), Err("it has no ca.crt"));
+        let (no_key, no_bundle) = (Err("missing key tls.key"), Err("missing key ca.crt"));
         for (check, entries, expected) in [
             (
                 client_certificate as Check,
@@ -113,7 +119,7 @@ mod tests {
             (
                 client_certificate,
                 vec![("tls.crt", certificate), ("tls.key", "none")],
-                Err("tls.key holds no"),
+                Err("tls.key contains no"),
             ),
             (clients_ca, vec![("ca.crt", certificate)], Ok(())),
             (clients_ca, vec![("tls.crt", certificate)], no_bundle),
@@ -126,10 +132,12 @@ mod tests {
                 data: Some(data.collect()),
                 ..Default::default()
             };
-            match (check(&secret), expected) {
+            match (check(&secret).map_err(|error| error.to_string()), expected) {
                 (Ok(()), Ok(())) => {}
-                (Err(said), Err(words)) => assert!(said.starts_with(words), "{said}"),
-                (said, _) => panic!("{said:?} instead of {expected:?}"),
+                (Err(reported), Err(message)) => {
+                    assert!(reported.starts_with(message), "{reported}")
+                }
+                (reported, _) => panic!("{reported:?} instead of {expected:?}"),
             }
         }
     }

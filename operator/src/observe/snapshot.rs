@@ -13,7 +13,6 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::{Client, ResourceExt};
 
 use super::cache::Cache;
-use super::drill::drill;
 use super::in_place::in_place;
 use super::kinds::Packed;
 use super::nodes::Nodes;
@@ -21,10 +20,9 @@ use super::{objects, secrets};
 use crate::clients::objects::Namespace;
 use crate::resources;
 use crate::world::{
-    Backups, Observed, Pod, PodPhase, Reading, Restore, cluster_name, identity, job, key, uid,
+    Backups, Observed, Pod, PodPhase, Restore, SecretPoll, cluster_name, identity, job, key, uid,
 };
 
-/// The watch caches of one namespace, or of all.
 #[derive(Clone, Default)]
 pub struct Caches {
     pub pods: Cache<Packed<core::Pod>>,
@@ -43,10 +41,10 @@ pub struct Caches {
     pub nodes: Nodes,
 }
 
-/// Builds the view of one cluster from the caches, with three exceptions that ask the API server. The first
-/// is a cluster without a recorded identity: an incomplete cache must not make an existing cluster look like
-/// a new one. The others are a user's Secret that a pod may be waiting for, and the TaskStoreRestore that a
-/// new cluster begins with. The other fields come from `known`, which holds what this process remembers.
+/// Builds the observed state from the caches and from `known`, which holds what this process remembers.
+///
+/// Three things come from the API server instead: the pods and PVCs of a cluster without a recorded identity, because a
+/// stale cache must not make it look new; user-provided Secrets; and the TaskStoreRestore of a new cluster.
 pub async fn observe(
     client: &Client,
     caches: &Caches,
@@ -60,25 +58,25 @@ pub async fn observe(
         None => tokio::try_join!(namespace.listed(name), namespace.listed(name))?,
     };
     let volumes = claims.iter().filter_map(|it| objects::volume(it, uid));
-    let drill_name = names::drill(name);
-    let mut drills = pods.iter().filter(|pod| pod.name_any() == drill_name);
-    let drill = drills.find_map(|pod| drill(pod, uid));
+    let test_name = names::drill(name);
+    let mut tests = pods.iter().filter(|pod| pod.name_any() == test_name);
+    let restore_test = tests.find_map(|pod| super::restore_test::read(pod, uid));
     let pods = pods.iter().filter_map(|pod| objects::pod(pod, uid));
     let pods: BTreeMap<String, Pod> = pods.map(|pod| (pod.name.clone(), pod)).collect();
-    let published = caches.config_maps.is_filled().then(|| {
+    let published = caches.config_maps.is_synced().then(|| {
         let found = caches.config_maps.read(&own, &names::ca_config_map(name));
         found.map_or_else(Vec::new, |found| objects::published(&found, cluster))
     });
-    let seen = Reading::of(cluster, pods.values(), published.as_ref(), Timestamp::now());
+    let seen = SecretPoll::of(cluster, pods.values(), published.as_ref(), Timestamp::now());
     let credentials = &mut known.credentials;
     let read = credentials.read.as_ref();
     credentials.is_stale = read.is_none_or(|read| read.is_outdated(&seen));
     let is_due = credentials.is_stale || pods.values().any(|pod| pod.phase == PodPhase::Pending);
-    secrets::look(namespace, cluster, credentials, is_due).await?;
+    secrets::validate(namespace, cluster, credentials, is_due).await?;
     let nodes = pods.values().filter_map(|pod| pod.node.as_deref());
     let nodes: Vec<&str> = nodes.collect();
     let leaving = nodes.iter().filter(|node| caches.nodes.is_leaving(node));
-    let leaving_nodes = leaving.map(|node| (*node).to_owned()).collect();
+    let draining_nodes = leaving.map(|node| (*node).to_owned()).collect();
     let old_nodes = old_nodes(client, &caches.nodes, &nodes, cluster).await;
     let common = || resources::pod::common(cluster);
     let is_spread = cluster.spec.scheduling.spread == Spread::Required;
@@ -88,9 +86,9 @@ pub async fn observe(
     let all_restores = elsewhere.chain([&caches.restores]);
     let all_restores: Vec<_> = all_restores.flat_map(|cache| cache.all()).collect();
     let mut backups = Backups::of(cluster, &caches.backups.of(&own), &all_restores);
-    // Restores in a namespace that cannot be watched are unknown, and may read any backup. So this cluster's
-    // backups are not deleted until the namespace can be watched. Nothing else waits for that.
-    backups.is_any_in_use |= !caches.restores_elsewhere.iter().all(Cache::is_filled);
+    // An unknown restore in a namespace that cannot be watched may be reading any backup, so pruning waits until that
+    // cache has synced.
+    backups.is_any_in_use |= !caches.restores_elsewhere.iter().all(Cache::is_synced);
     let service = |wanted: core::Service| {
         let found = caches.services.read(&own, &wanted.name_any())?;
         Some(objects::service(&found, &wanted, cluster))
@@ -107,20 +105,20 @@ pub async fn observe(
         account: account.map(|it| objects::object(&it, &wanted, cluster)),
         published,
         budget: budget.map(|it| objects::budget(&it, cluster, known.is_any_fenced())),
-        leaving_nodes,
+        draining_nodes,
         old_nodes,
         has_zones,
         free_node,
         backups,
         restore: restore(namespace, cluster).await?,
         in_place: in_place(cluster, &caches.restores.of(&own)),
-        drill,
+        restore_test,
         ..known
     })
 }
 
-/// Returns those of the nodes that run a Kubernetes older than 1.32, if the spec has something that needs it. Before
-/// that version a kubelet ignores another image of a sidecar, and leaves many ReadWriteOncePod volumes to root.
+/// Returns the nodes older than Kubernetes 1.32, if that affects this spec. Their kubelets ignore sidecar image
+/// changes, and leave many ReadWriteOncePod volumes owned by root.
 async fn old_nodes(
     client: &Client,
     nodes: &Nodes,
@@ -139,8 +137,7 @@ async fn old_nodes(
     old
 }
 
-/// Reads the TaskStoreRestore that the cluster begins with. Returns none for other clusters, and after the
-/// restore.
+/// Reads the TaskStoreRestore in `spec.restoredBy`, until the restore has finished.
 async fn restore(
     namespace: Namespace<'_>,
     cluster: &TaskStoreCluster,

@@ -1,23 +1,21 @@
-//! Implements `kubectl taskstore`, which answers questions about one cluster with the rights of the user who
-//! runs it.
+//! `kubectl taskstore`: inspects and operates one cluster with the caller's permissions.
 //!
 //! ```text
-//!  status ──────▶ the object ─────────────────────────▶ words
-//!     └─ lag ───▶ reach ──port-forward, mutual TLS──▶ members
-//!  plan ────────▶ look ▶ observe ▶ plan (the operator's own) ▶ words
-//!  switchover ──▶ reach ▶ the leader's TransferLeader
-//!  restart ─────▶ spec.restartedAt of the object
+//!  status ──────▶ the cluster's status
+//!     └─ lag ───▶ admin ──port-forward, mutual TLS──▶ members
+//!  plan ────────▶ snapshot ▶ the operator's own observe and plan
+//!  switchover ──▶ admin ▶ TransferLeader on the leader
+//!  restart ─────▶ spec.restartedAt
 //! ```
 //!
-//! The members' admin port accepts one client only: the operator. `reach` issues itself the operator's
-//! certificate, in memory, with the key from the cluster's CA Secret. So asking members needs the right to
-//! read that Secret, which gives full control over the store's members, and the right to forward ports of
-//! pods. Only `switchover` and `restart` change anything.
+//! The members' admin port accepts only the operator, so `admin` issues an operator certificate in memory, using the
+//! key in the CA Secret. That needs permission to read the Secret, which gives full control over the members, and to
+//! port-forward. Only `switchover` and `restart` change anything.
 
-pub mod look;
+pub mod admin;
 pub mod plan;
-pub mod reach;
 pub mod restart;
+pub mod snapshot;
 pub mod status;
 pub mod switchover;
 
@@ -28,19 +26,18 @@ use kube::{Api, Client};
 use crate::clients::objects::Namespaced;
 use crate::world::{cluster_name, namespace};
 
-/// The queried cluster, as it was when the command started.
-pub struct Place {
+pub struct Session {
     pub client: Client,
     pub cluster: TaskStoreCluster,
 }
 
-impl Place {
+impl Session {
     pub async fn open(client: Client, namespace: &str, name: &str) -> Result<Self> {
         let clusters: Api<TaskStoreCluster> = Api::namespaced(client.clone(), namespace);
         let cluster = clusters
             .get(name)
             .await
-            .with_context(|| format!("read the TaskStoreCluster {name} in {namespace}"))?;
+            .with_context(|| format!("get TaskStoreCluster {name} in namespace {namespace}"))?;
         Ok(Self { client, cluster })
     }
 
@@ -52,18 +49,15 @@ impl Place {
         namespace(&self.cluster)
     }
 
-    /// Returns `namespace/name`.
     pub fn full_name(&self) -> String {
         format!("{}/{}", self.namespace(), self.name())
     }
 
-    /// Returns an API client for objects in the cluster's namespace.
     pub fn api<K: Namespaced>(&self) -> Api<K> {
         Api::namespaced(self.client.clone(), self.namespace())
     }
 }
 
-/// Formats rows as a table. Each column is as wide as its widest cell.
 fn table<const N: usize>(header: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
     let rows = Vec::from_iter([header.map(str::to_owned)].into_iter().chain(rows));
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();

@@ -7,42 +7,40 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{Patch, PatchParams};
 use serde_json::json;
 
-use super::Place;
+use super::Session;
 
-/// The owner of the field in `metadata.managedFields`. Flux takes back what an owner has set whose name begins
-/// with `kubectl`.
+/// Flux reverts fields whose manager's name starts with `kubectl`.
 const FIELD_MANAGER: &str = "taskstore-restart";
 
-pub async fn run(place: &Place, now: Timestamp) -> Result<String> {
-    let spec = &place.cluster.spec;
+pub async fn run(session: &Session, now: Timestamp) -> Result<String> {
+    let spec = &session.cluster.spec;
     let at = next(spec.restarted_at.as_ref(), now);
     let change = Patch::Merge(json!({ "spec": { "restartedAt": at } }));
     let how = PatchParams {
         field_manager: Some(FIELD_MANAGER.to_owned()),
         ..PatchParams::default()
     };
-    let clusters = place.api::<TaskStoreCluster>();
-    let patched = clusters.patch(place.name(), &how, &change).await;
-    patched.with_context(|| format!("set spec.restartedAt of {}", place.full_name()))?;
-    Ok(words(place))
+    let clusters = session.api::<TaskStoreCluster>();
+    let patched = clusters.patch(session.name(), &how, &change).await;
+    patched.with_context(|| format!("set spec.restartedAt of {}", session.full_name()))?;
+    Ok(render(session))
 }
 
-/// Returns now, or the second after the last restart if that was ordered by a clock that is ahead. An earlier
-/// time would restart nobody.
+/// Returns a time later than the last restart, even if that was set by a clock that is ahead. An earlier time would
+/// restart nothing.
 fn next(last: Option<&Time>, now: Timestamp) -> Time {
     let after = last.and_then(|last| last.0.checked_add(SignedDuration::from_secs(1)).ok());
     Time(after.map_or(now, |after| after.max(now)))
 }
 
-fn words(place: &Place) -> String {
-    let name = place.full_name();
-    if place.cluster.spec.paused {
+fn render(session: &Session) -> String {
+    let name = session.full_name();
+    if session.cluster.spec.paused {
         return format!("{name} is paused: its members restart once spec.paused is false.\n");
     }
-    let (namespace, cluster) = (place.namespace(), place.name());
+    let (namespace, cluster) = (session.namespace(), session.name());
     format!(
-        "The members of {name} restart one at a time, the leader last. To wait for the end:\n  \
-         kubectl wait taskstorecluster/{cluster} --namespace {namespace} --for=condition=Progressing=False \
-         --timeout=10m\n"
+        "Rolling restart of {name} requested, leader last. To wait for it:\n  kubectl wait taskstorecluster/{cluster} \
+         --namespace {namespace} --for=condition=Progressing=False --timeout=10m\n"
     )
 }

@@ -1,45 +1,43 @@
-//! Implements `kubectl taskstore status`: shows the object's status, and how far each member is behind if the
-//! members can be asked.
+//! Implements `kubectl taskstore status`: shows the cluster's status and, if the members are reachable, their
+//! replication lag.
 
 use anyhow::Result;
 use crds::status::{MemberStatus, TaskStoreClusterStatus};
 use crds::{MemberId, TaskStoreCluster};
 use taskstore_api::v1;
 
-use super::reach::{Reach, leader};
-use super::{Place, plan, table};
-use crate::world::{clock, recorded, short};
+use super::admin::{AdminConnector, leader};
+use super::{Session, plan, table};
+use crate::world::{recorded, rfc3339, short};
 
-pub async fn run(place: &Place) -> Result<String> {
-    let live = live(place).await;
-    Ok(words(&place.cluster, &place.full_name(), &live))
+pub async fn run(session: &Session) -> Result<String> {
+    let live = live(session).await;
+    Ok(render(&session.cluster, &session.full_name(), &live))
 }
 
-/// Asks the members for their status, and returns the leader's, which alone knows how far the others are
-/// behind.
-async fn live(place: &Place) -> Result<(MemberId, v1::RaftStatus)> {
-    let reach = Reach::open(place).await?;
-    let members = recorded(&place.cluster).members.iter();
-    let told = reach.ask(members.map(|member| member.id)).await;
-    if let Some((member, raft)) = leader(&told) {
+/// Returns the leader's Raft status, which includes the lag of its peers.
+async fn live(session: &Session) -> Result<(MemberId, v1::RaftStatus)> {
+    let admin = AdminConnector::open(session).await?;
+    let members = recorded(&session.cluster).members.iter();
+    let statuses = admin.statuses(members.map(|member| member.id)).await;
+    if let Some((member, raft)) = leader(&statuses) {
         return Ok((member, raft.clone()));
     }
-    let silent = told.into_iter().find_map(|(member, told)| {
-        let error = told.err()?;
-        Some(error.context(format!("no leader answers; {}", short(member))))
+    let silent = statuses.into_iter().find_map(|(member, statuses)| {
+        let error = statuses.err()?;
+        Some(error.context(format!("no leader is reachable; {}", short(member))))
     });
-    Err(silent.unwrap_or_else(|| anyhow::anyhow!("no member leads")))
+    Err(silent.unwrap_or_else(|| anyhow::anyhow!("there is no leader")))
 }
 
-/// Formats the object's status, and the leader's answer or why there is none.
-pub fn words(
+pub fn render(
     cluster: &TaskStoreCluster,
     name: &str,
     live: &Result<(MemberId, v1::RaftStatus)>,
 ) -> String {
     let status = recorded(cluster);
     let mut text = format!(
-        "{name}: {} of {} voters Ready, {} wanted\n",
+        "{name}: {} of {} voters Ready, {} desired\n",
         status.ready_replicas, status.replicas, cluster.spec.replicas
     );
     if let Some(known) = &status.identity {
@@ -47,24 +45,24 @@ pub fn words(
         text += &format!("cluster {id}, incarnation {incarnation}\n");
     }
     if status.observed_generation != cluster.metadata.generation {
-        text.push_str("The operator has not seen this spec yet.\n");
+        text.push_str("The operator has not reconciled this spec yet.\n");
     }
     text.push('\n');
     text.push_str(&members(status, live.as_ref().ok()));
     match live {
         Ok((leader, raft)) => text.push_str(&format!(
-            "{} leads in term {}; its log ends at {}, committed are {}, state {}\n",
+            "Leader {}, term {}, last index {}, commit index {}, state hash {}\n",
             short(*leader),
             raft.term,
             raft.last_log_index,
             raft.committed_index,
             raft.state_hash
         )),
-        Err(error) => text += &format!("How far members are behind is not known: {error:#}\n"),
+        Err(error) => text += &format!("Replication lag is unknown: {error:#}\n"),
     }
     text.push_str(&match &status.operation {
         Some(operation) => format!("\nOperation: {}\n", plan::operation(operation)),
-        None => "\nNo operation is in flight.\n".to_owned(),
+        None => "\nNo operation in progress.\n".to_owned(),
     });
     text.push('\n');
     let conditions = status.conditions.iter().cloned();
@@ -74,13 +72,13 @@ pub fn words(
 
 fn members(status: &TaskStoreClusterStatus, live: Option<&(MemberId, v1::RaftStatus)>) -> String {
     let header = [
-        "MEMBER", "POD", "ROLE", "HEALTH", "SINCE", "NODE", "ZONE", "VERSION", "BEHIND",
+        "MEMBER", "POD", "ROLE", "HEALTH", "SINCE", "NODE", "ZONE", "VERSION", "LAG",
     ];
     let rows = status.members.iter().map(|member| {
         let or_none = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
-        let since = member.since.as_ref().map(|since| clock(since.0));
+        let since = member.since.as_ref().map(|since| rfc3339(since.0));
         let role = match status.leader.as_ref() == Some(&member.pod) {
-            true => format!("{:?}, leads", member.role),
+            true => format!("{:?}, leader", member.role),
             false => format!("{:?}", member.role),
         };
         [
@@ -92,14 +90,14 @@ fn members(status: &TaskStoreClusterStatus, live: Option<&(MemberId, v1::RaftSta
             or_none(&member.node),
             or_none(&member.zone),
             or_none(&member.version),
-            behind(member, live),
+            lag(member, live),
         ]
     });
     table(header, rows)
 }
 
 /// Returns how many log entries a member is behind. The leader rounds the number up to a power of two.
-fn behind(member: &MemberStatus, live: Option<&(MemberId, v1::RaftStatus)>) -> String {
+fn lag(member: &MemberStatus, live: Option<&(MemberId, v1::RaftStatus)>) -> String {
     let Some((leader, raft)) = live else {
         return "?".to_owned();
     };

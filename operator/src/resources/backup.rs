@@ -1,6 +1,5 @@
-//! Gives a pod access to the place of backups. The Secrets for that are mounted in a folder each, and so is
-//! the volume, if the place is on one. A member starts without the Secrets as well: backups and restores then
-//! fail, and say why.
+//! Gives a pod access to a backup destination by mounting its Secrets and, for a file destination, its PVC. The Secrets
+//! are optional: without them the member starts, and backups and restores fail with a clear error.
 
 use std::collections::BTreeMap;
 
@@ -12,22 +11,22 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use serde_json::json;
 
-use super::mounts::{SECRET_MODE, claimed, mount};
+use super::mounts::{SECRET_MODE, from_pvc, mount};
 use super::{label_of, manifest};
-use crate::world::Access;
+use crate::world::BackupAccess;
 
 const CREDENTIALS_DIR: &str = "/credentials";
-/// Folders below `CREDENTIALS_DIR`: one for the credentials, and one for the keys that encrypt backups.
+/// Subdirectories of `CREDENTIALS_DIR`.
 pub const CREDENTIALS: &str = "backup";
 pub const ENCRYPTION_KEYS: &str = "keys";
-/// Azure's Kubernetes service gives the identity of a service account only to pods with this label.
+/// AKS injects workload identity only into pods with this label.
 const AZURE_IDENTITY: &str = "azure.workload.identity/use";
 
-impl Access {
-    pub fn of(destination: &Destination) -> Access {
+impl BackupAccess {
+    pub fn of(destination: &Destination) -> BackupAccess {
         let name = |secret: &Option<SecretName>| secret.as_ref().map(|secret| secret.name.clone());
         let claim = destination.volume_claim.as_ref();
-        Access {
+        BackupAccess {
             azure_identity: destination.url.starts_with("azure://")
                 && destination.credentials.is_none(),
             credentials: name(&destination.credentials),
@@ -36,15 +35,14 @@ impl Access {
         }
     }
 
-    /// Reads the access that an existing pod has.
-    pub fn given(metadata: &ObjectMeta, spec: &PodSpec) -> Access {
+    pub fn of_pod(metadata: &ObjectMeta, spec: &PodSpec) -> BackupAccess {
         let of = |name: &str| {
             let mut volumes = spec.volumes.iter().flatten();
             volumes.find(|volume| volume.name == name)
         };
         let secret = |name: &str| of(name)?.secret.as_ref()?.secret_name.clone();
         let claim = of(BACKUP_FOLDER_VOLUME).and_then(|it| it.persistent_volume_claim.as_ref());
-        Access {
+        BackupAccess {
             azure_identity: label_of(metadata, AZURE_IDENTITY).is_some(),
             credentials: secret(BACKUP_VOLUME),
             encryption_keys: secret(BACKUP_KEYS_VOLUME),
@@ -52,24 +50,21 @@ impl Access {
         }
     }
 
-    /// Whether a pod with this access needs no other access for `wanted`. It may have Azure's identity in
-    /// addition, because the app beside a member can ask for that as well.
-    pub fn suffices(&self, wanted: &Access) -> bool {
+    /// Whether this access covers `wanted`. An extra Azure identity is fine, because the app may have requested it.
+    pub fn suffices(&self, wanted: &BackupAccess) -> bool {
         let mut needed = self.clone();
         needed.azure_identity &= wanted.azure_identity;
         needed == *wanted
     }
 
-    /// Returns the labels that the pod needs.
     pub fn labels(&self) -> BTreeMap<String, String> {
         let identity = (AZURE_IDENTITY.to_owned(), label::TRUE.to_owned());
         let labels = self.azure_identity.then_some(identity);
         labels.into_iter().collect()
     }
 
-    /// Mounts the Secrets and the volume in the first container, and tells it the folder with the Secrets.
-    /// The pod waits for the volume but not for the Secrets: a member that runs can report which Secret is
-    /// missing, and a pod that waits cannot.
+    /// Mounts the Secrets and the PVC in the first container. The Secrets are optional, because a running member can
+    /// report which one is missing and a pending pod cannot.
     pub fn mount(self, spec: &mut PodSpec) {
         if let Some(container) = spec.containers.first_mut()
             && (self.credentials.is_some() || self.encryption_keys.is_some())
@@ -77,7 +72,7 @@ impl Access {
             let arguments = container.args.get_or_insert_default();
             arguments.push(format!("--backup-credentials-dir={CREDENTIALS_DIR}"));
         }
-        for (secret, name, folder) in [
+        for (secret, name, dir) in [
             (self.credentials, BACKUP_VOLUME, CREDENTIALS),
             (self.encryption_keys, BACKUP_KEYS_VOLUME, ENCRYPTION_KEYS),
         ] {
@@ -85,10 +80,10 @@ impl Access {
             let secret =
                 json!({"secretName": secret, "defaultMode": SECRET_MODE, "optional": true});
             let volume = manifest(json!({"name": name, "secret": secret}));
-            mount(spec, volume, &format!("{CREDENTIALS_DIR}/{folder}"));
+            mount(spec, volume, &format!("{CREDENTIALS_DIR}/{dir}"));
         }
         if let Some(claim) = &self.volume_claim {
-            mount(spec, claimed(BACKUP_FOLDER_VOLUME, claim), VOLUME_DIR);
+            mount(spec, from_pvc(BACKUP_FOLDER_VOLUME, claim), VOLUME_DIR);
         }
     }
 }
@@ -100,11 +95,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_identity_that_the_app_asks_for_is_in_nobodys_way() {
-        let of = |azure_identity, credentials: Option<&str>| Access {
+    fn an_extra_azure_identity_is_allowed() {
+        let of = |azure_identity, credentials: Option<&str>| BackupAccess {
             azure_identity,
             credentials: credentials.map(str::to_owned),
-            ..Access::default()
+            ..BackupAccess::default()
         };
         assert!(of(true, Some("s3")).suffices(&of(false, Some("s3"))));
         assert!(of(true, None).suffices(&of(true, None)));
@@ -113,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_finds_what_it_needs_and_starts_without_secrets() {
+    fn secrets_are_mounted_as_optional() {
         let bare = PodSpec {
             containers: vec![Container::default()],
             ..PodSpec::default()
@@ -127,10 +122,10 @@ mod tests {
             (["", "", "nfs"], vec!["/backups"]),
             (["", "locks", "nfs"], vec![keys, "/backups"]),
         ];
-        for (names, folders) in rows {
+        for (names, dirs) in rows {
             let [credentials, encryption_keys, volume_claim] =
                 names.map(|name| Some(name.to_owned()).filter(|name| !name.is_empty()));
-            let access = Access {
+            let access = BackupAccess {
                 azure_identity: false,
                 credentials,
                 encryption_keys,
@@ -138,19 +133,19 @@ mod tests {
             };
             let mut spec = bare.clone();
             access.clone().mount(&mut spec);
-            assert_eq!(Access::given(&ObjectMeta::default(), &spec), access);
+            assert_eq!(BackupAccess::of_pod(&ObjectMeta::default(), &spec), access);
             let volumes = spec.volumes.iter().flatten();
             let mut secrets = volumes.filter_map(|volume| volume.secret.as_ref());
             assert!(secrets.all(|secret| secret.optional == Some(true)));
             let container = &spec.containers[0];
             let told = container.args.iter().flatten().map(String::as_str);
             let told: Vec<&str> = told.collect();
-            let has_secret = folders.iter().any(|folder| *folder != "/backups");
+            let has_secret = dirs.iter().any(|dir| *dir != "/backups");
             let dir = "--backup-credentials-dir=/credentials";
             assert_eq!(told, vec![dir; usize::from(has_secret)]);
             let mounts = container.volume_mounts.iter().flatten();
             let paths: Vec<&str> = mounts.map(|mount| mount.mount_path.as_str()).collect();
-            assert_eq!(paths, folders);
+            assert_eq!(paths, dirs);
         }
     }
 }

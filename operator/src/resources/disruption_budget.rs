@@ -1,5 +1,4 @@
-//! Builds the disruption budget of the voters. Its `minAvailable` is a number that the plan computes, never a
-//! percentage.
+//! Builds the voters' PodDisruptionBudget. `minAvailable` is an absolute number from the plan, never a percentage.
 
 use crds::TaskStoreCluster;
 use crds::names::{self, label};
@@ -10,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use super::{member_selector, metadata};
 use crate::world::cluster_name;
 
-/// Builds the budget. `is_any_fenced` says whether a member still reports that it is fenced, even if the spec
+/// `is_any_fenced` says whether a member still reports that it is fenced, even if the spec
 /// has changed.
 pub fn build(
     cluster: &TaskStoreCluster,

@@ -1,24 +1,24 @@
 //! Builds the Kubernetes objects: one pure builder per kind. Names and labels come from `crds`.
 //!
-//! Every member has its own pod and volume. There is no StatefulSet, because its ordinals force the wrong
-//! member out and reuse ids on empty disks.
+//! Every member has its own pod and PVC. There is no StatefulSet, because its ordinals dictate which member is removed
+//! and reuse IDs on empty disks.
 
 pub mod backup;
-pub mod blame;
 pub mod disruption_budget;
-pub mod drill;
-pub mod inputs;
 mod mounts;
 pub mod placement;
 pub mod pod;
+pub mod pvc;
 pub mod quota;
+pub mod rejected_field;
 pub mod restore;
+pub mod restore_test;
 pub mod revisions;
 pub mod secret;
 pub mod service;
 pub mod sidecar;
+pub mod spec_hash;
 mod template;
-pub mod volume_claim;
 
 use std::collections::BTreeMap;
 
@@ -35,7 +35,6 @@ use serde_json::{Value, json};
 
 use crate::world::{cluster_name, uid};
 
-/// Returns the owner reference that deletes an object together with its cluster.
 pub fn owner(cluster: &TaskStoreCluster) -> OwnerReference {
     OwnerReference {
         api_version: TaskStoreCluster::api_version(&()).into_owned(),
@@ -48,7 +47,7 @@ pub fn owner(cluster: &TaskStoreCluster) -> OwnerReference {
     }
 }
 
-/// Returns the owner of an object that stays with retained volumes.
+/// Returns the owner of an object that is retained together with the PVCs.
 fn owner_of_data(cluster: &TaskStoreCluster) -> Option<Vec<OwnerReference>> {
     match cluster.spec.storage.when_deleted {
         VolumePolicy::Delete => Some(vec![owner(cluster)]),
@@ -56,7 +55,7 @@ fn owner_of_data(cluster: &TaskStoreCluster) -> Option<Vec<OwnerReference>> {
     }
 }
 
-/// Reads a part of an object that is written as in a manifest. Tests fail on a field that Kubernetes does not know.
+/// Deserializes an inline manifest. Debug builds panic on a field that Kubernetes does not know.
 fn manifest<T: DeserializeOwned + Serialize>(fields: Value) -> T {
     let read = T::deserialize(&fields).expect("our own manifests have the right types");
     debug_assert!(covers(&json!(read), &fields), "an unknown field: {fields}");
@@ -71,17 +70,15 @@ pub fn annotation_of<'a>(meta: &'a ObjectMeta, key: &str) -> Option<&'a str> {
     Some(meta.annotations.as_ref()?.get(key)?)
 }
 
-/// Copies labels or annotations.
-fn texts<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {
+fn string_map<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {
     let copied = pairs.map(|(key, value)| (key.to_owned(), value.to_owned()));
     copied.into()
 }
 
-/// Returns the labels of everything that we make for a cluster. `app.kubernetes.io/instance` is not among
-/// them: Argo CD takes all objects with it for its own, and deletes those that no manifest names, like
-/// retained volumes.
+/// Returns the labels of all objects of a cluster. `app.kubernetes.io/instance` is omitted on purpose: Argo CD treats
+/// objects with it as its own and prunes those not in Git, such as retained PVCs.
 pub fn labels(cluster: &TaskStoreCluster) -> BTreeMap<String, String> {
-    texts([
+    string_map([
         (label::APP_NAME, label::APP_NAME_VALUE),
         (label::MANAGED_BY, label::MANAGED_BY_VALUE),
         (label::CLUSTER, cluster_name(cluster)),
@@ -95,7 +92,7 @@ pub fn member_labels(
     member: MemberId,
 ) -> BTreeMap<String, String> {
     let mut labels = labels(cluster);
-    labels.extend(texts([
+    labels.extend(string_map([
         (label::APP_COMPONENT, label::COMPONENT_MEMBER),
         (label::CLUSTER_ID, cluster_id),
         (label::INCARNATION, &member.incarnation().to_string()),
@@ -104,9 +101,8 @@ pub fn member_labels(
     labels
 }
 
-/// Returns the selector of Services: every member's pod of the cluster.
 pub fn member_selector(cluster: &TaskStoreCluster) -> BTreeMap<String, String> {
-    texts([
+    string_map([
         (label::APP_COMPONENT, label::COMPONENT_MEMBER),
         (label::CLUSTER, cluster_name(cluster)),
     ])
@@ -122,7 +118,7 @@ pub fn metadata(cluster: &TaskStoreCluster, name: String) -> ObjectMeta {
     }
 }
 
-/// Adds labels and annotations of the user. Those that are already set stay as they are.
+/// Adds the user's labels and annotations without overwriting existing ones.
 pub fn add_metadata(metadata: &mut ObjectMeta, more: &TemplateMetadata) {
     let add = |known: &mut Option<BTreeMap<String, String>>, more: &BTreeMap<String, String>| {
         for (key, value) in more {
@@ -134,7 +130,7 @@ pub fn add_metadata(metadata: &mut ObjectMeta, more: &TemplateMetadata) {
     add(&mut metadata.annotations, &more.annotations);
 }
 
-/// Builds the members' service account. It has no rights, and its token is not mounted.
+/// Builds the members' ServiceAccount. It has no permissions, and its token is not mounted.
 pub fn service_account(cluster: &TaskStoreCluster) -> ServiceAccount {
     ServiceAccount {
         metadata: metadata(cluster, crds::names::service_account(cluster_name(cluster))),
@@ -143,8 +139,7 @@ pub fn service_account(cluster: &TaskStoreCluster) -> ServiceAccount {
     }
 }
 
-/// Whether `actual` has everything that `wanted` sets. Fields that the API server adds by default do not
-/// count.
+/// Whether `actual` has everything that `wanted` sets, ignoring fields that the API server defaults.
 pub fn covers(actual: &Value, wanted: &Value) -> bool {
     match (actual, wanted) {
         (Value::Object(_), Value::Object(wanted)) => wanted

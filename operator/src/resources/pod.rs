@@ -1,11 +1,9 @@
 //! Renders the pod of one member from the spec and the member's identity.
 //!
-//! `template` has the parts that all members share. If the spec has a template, `sidecar` puts the user's containers
-//! around the member.
+//! `template` has the parts that all members share. In sidecar mode, `sidecar` adds the app containers.
 //!
-//! To change what is rendered, change it here: running pods stay as they are, and get the new rendering when the user
-//! next changes a field that pods are made from (`inputs`). Only the pods of the first release have a hash of the
-//! result, so `revisions` undoes the change for them.
+//! Changing the rendering restarts nothing: pods pick it up when the user next changes a hashed field (`spec_hash`).
+//! Pods of revision 1 carry a hash of the rendered result, so `revisions` must undo the change for them.
 
 use crds::cluster::UserIds;
 use crds::names::{
@@ -17,41 +15,40 @@ use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, Volume};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
 
-use super::inputs::{self, RENDERER_REVISION};
-use super::mounts::{claimed, entries, mount, projected};
-use super::placement::{self, Place};
+use super::mounts::{entries, from_pvc, mount, projected};
+use super::placement::{self, Placement};
 use super::secret::{CA_CERTIFICATE, CLIENT_CERTIFICATE, CLIENT_KEY, PEER_CERTIFICATE, PEER_KEY};
+use super::spec_hash::{self, RENDERER_REVISION};
 use super::template::{SHUTDOWN_DELAY_MS, template};
-use super::{add_metadata, member_labels, metadata, restore, sidecar, texts};
-use crate::world::{Access, RestoreOrder, Start, cluster_name, namespace};
+use super::{add_metadata, member_labels, metadata, restore, sidecar, string_map};
+use crate::world::{BackupAccess, RestoreRequest, StartMode, cluster_name, namespace};
 
 const DATA_DIR: &str = "/data";
 const TLS_DIR: &str = "/tls";
 const CLIENTS_CA_DIR: &str = "/clients-ca";
 const TOKENS_DIR: &str = "/tokens";
 
-/// The identity of a member, as its pod needs it.
 #[derive(Clone, Debug)]
 pub struct Identity<'a> {
     pub cluster_id: &'a str,
     pub member: MemberId,
-    /// Name of the volume claim.
+    /// Name of the PVC.
     pub volume: &'a str,
     pub volume_uid: &'a str,
-    /// The order of a member that is started to fill its disk.
-    pub restore: Option<&'a RestoreOrder>,
-    pub place: Place,
+    /// Set for `StartMode::Restore`.
+    pub restore: Option<&'a RestoreRequest>,
+    pub placement: Placement,
 }
 
 impl Identity<'_> {
-    /// The identity of a member that can never exist, because incarnations begin with 1.
-    pub const NOBODY: Identity<'static> = Identity {
+    /// A placeholder that matches no real member, because incarnations start at 1.
+    pub const PLACEHOLDER: Identity<'static> = Identity {
         cluster_id: "",
         member: MemberId(0),
         volume: "",
         volume_uid: "",
         restore: None,
-        place: Place {
+        placement: Placement {
             replaces: None,
             has_zones: false,
         },
@@ -62,21 +59,24 @@ pub fn build(
     cluster: &TaskStoreCluster,
     identity: &Identity<'_>,
     image: &str,
-    start: Start,
+    start: StartMode,
     is_voter: bool,
 ) -> Pod {
     let mut labels = member_labels(cluster, identity.cluster_id, identity.member);
     if is_voter {
         labels.insert(label::VOTER.into(), label::TRUE.into());
     }
-    if let Some(replaced) = identity.place.replaces {
+    if let Some(replaced) = identity.placement.replaces {
         labels.insert(label::REPLACES.into(), replaced.to_string());
     }
     if let Some(access) = access(cluster, identity, start) {
         labels.extend(access.labels());
     }
-    let (hash, revision) = (inputs::hash(&cluster.spec), RENDERER_REVISION.to_string());
-    let mut annotations = texts([
+    let (hash, revision) = (
+        spec_hash::hash(&cluster.spec),
+        RENDERER_REVISION.to_string(),
+    );
+    let mut annotations = string_map([
         (annotation::TEMPLATE_HASH, &hash),
         (annotation::RENDERER_REVISION, &revision),
     ]);
@@ -96,7 +96,7 @@ pub fn build(
         app.mark(&mut metadata);
     }
     add_metadata(&mut metadata, &cluster.spec.pod_metadata);
-    // The disruption budget protects the voters, so an autoscaler may evict one. A user may have forbidden it.
+    // The PDB protects the quorum, so an autoscaler may evict a member unless the user says otherwise.
     let annotations = metadata.annotations.get_or_insert_default();
     let safe_to_evict = annotations.entry(annotation::SAFE_TO_EVICT.into());
     safe_to_evict.or_insert(label::TRUE.into());
@@ -107,43 +107,47 @@ pub fn build(
     }
 }
 
-/// Returns what to do if the API server refuses a pod for its user ids, to be appended to its message.
-pub fn advice(cluster: &TaskStoreCluster, refusal: &str) -> &'static str {
+/// Returns a hint to append if the API server rejects a pod because of its user IDs.
+pub fn advice(cluster: &TaskStoreCluster, rejection: &str) -> &'static str {
     match cluster.spec.user_ids {
-        UserIds::Fixed if refusal.contains("security context constraint") => {
-            "; set spec.userIds to Assigned, because this namespace assigns user ids"
+        UserIds::Fixed if rejection.contains("security context constraint") => {
+            "; set spec.userIds to Assigned, because this namespace assigns user IDs"
         }
         _ => "",
     }
 }
 
-/// Returns the image that the spec names, or the operator's default.
 pub fn image<'a>(cluster: &'a TaskStoreCluster, default: &'a str) -> &'a str {
     cluster.spec.image.as_deref().unwrap_or(default)
 }
 
-/// Renders the pod for no member in particular, as an example of every member's pod.
+/// Renders a representative member pod.
 pub fn common(cluster: &TaskStoreCluster) -> PodSpec {
-    spec(cluster, &Identity::NOBODY, "", Start::Serve)
+    spec(cluster, &Identity::PLACEHOLDER, "", StartMode::Serve)
 }
 
-fn spec(cluster: &TaskStoreCluster, identity: &Identity<'_>, image: &str, start: Start) -> PodSpec {
-    let alone = alone(cluster, identity, image, start);
-    let mut spec = match (sidecar::App::of(cluster), start) {
-        (None, _) => alone,
-        (Some(app), Start::Serve) => app.around(cluster, alone),
-        (Some(app), _) => app.around_nothing(cluster, alone),
-    };
-    placement::keep_apart(cluster, identity.member, identity.place, &mut spec);
-    spec
-}
-
-/// Renders a member without containers of the user, and without rules for its place.
-pub(super) fn alone(
+fn spec(
     cluster: &TaskStoreCluster,
     identity: &Identity<'_>,
     image: &str,
-    start: Start,
+    start: StartMode,
+) -> PodSpec {
+    let standalone = standalone(cluster, identity, image, start);
+    let mut spec = match (sidecar::App::of(cluster), start) {
+        (None, _) => standalone,
+        (Some(app), StartMode::Serve) => app.with_member(cluster, standalone),
+        (Some(app), _) => app.member_only(cluster, standalone),
+    };
+    placement::add_spread_rules(cluster, identity.member, identity.placement, &mut spec);
+    spec
+}
+
+/// Renders a member without app containers and placement rules.
+pub(super) fn standalone(
+    cluster: &TaskStoreCluster,
+    identity: &Identity<'_>,
+    image: &str,
+    start: StartMode,
 ) -> PodSpec {
     let mut spec = template(cluster);
     spec.hostname = Some(names::pod(cluster_name(cluster), identity.member));
@@ -151,7 +155,7 @@ pub(super) fn alone(
         container.image = Some(image.to_owned());
         container.args = Some(arguments(cluster, identity, start));
     }
-    mount(&mut spec, claimed(DATA_VOLUME, identity.volume), DATA_DIR);
+    mount(&mut spec, from_pvc(DATA_VOLUME, identity.volume), DATA_DIR);
     mount(&mut spec, tls_volume(cluster, identity.member), TLS_DIR);
     if let Some(secret) = &cluster.spec.tls.client_ca_secret_name {
         let bundle = entries(secret, &[(CA_CERTIFICATE, CA_CERTIFICATE)]);
@@ -159,7 +163,7 @@ pub(super) fn alone(
         mount(&mut spec, volume, CLIENTS_CA_DIR);
     }
     if let Some(secret) = tokens_secret(cluster) {
-        // A member starts without the Secret, too.
+        // Optional, so that the member starts without it.
         let tokens = json!({"name": secret, "optional": true});
         mount(&mut spec, projected(TOKENS_VOLUME, &[tokens]), TOKENS_DIR);
     }
@@ -169,13 +173,17 @@ pub(super) fn alone(
     spec
 }
 
-/// Returns the access that a pod needs to the backups that it restores, or to those that it makes.
-fn access(cluster: &TaskStoreCluster, identity: &Identity<'_>, start: Start) -> Option<Access> {
-    let restored = identity.restore.map(|order| &order.source.destination);
+/// Returns the bucket access for a restore source, or else for the cluster's own backups.
+fn access(
+    cluster: &TaskStoreCluster,
+    identity: &Identity<'_>,
+    start: StartMode,
+) -> Option<BackupAccess> {
+    let restored = identity.restore.map(|request| &request.source.destination);
     let policy = cluster.spec.backup.as_ref();
-    let own = policy.filter(|_| start == Start::Serve);
+    let own = policy.filter(|_| start == StartMode::Serve);
     let destination = restored.or(own.map(|policy| &policy.destination))?;
-    Some(Access::of(destination))
+    Some(BackupAccess::of(destination))
 }
 
 /// Returns the member's container, which is the only one in its pod or the first of the init containers.
@@ -185,7 +193,7 @@ pub fn member_container(spec: &PodSpec) -> Option<&Container> {
         .find(|container| container.name == MEMBER_CONTAINER)
 }
 
-fn arguments(cluster: &TaskStoreCluster, identity: &Identity<'_>, start: Start) -> Vec<String> {
+fn arguments(cluster: &TaskStoreCluster, identity: &Identity<'_>, start: StartMode) -> Vec<String> {
     let host = names::member_host(cluster_name(cluster), namespace(cluster), identity.member);
     let mut arguments = vec![
         "member".to_owned(),
@@ -208,16 +216,16 @@ fn arguments(cluster: &TaskStoreCluster, identity: &Identity<'_>, start: Start) 
         arguments.push(format!("--log-budget-bytes={bytes}"));
     }
     match start {
-        Start::Serve => arguments.push(format!("--shutdown-delay-ms={SHUTDOWN_DELAY_MS}")),
-        Start::Inspect => arguments.push("--inspect".to_owned()),
-        Start::Rewrite { from } => arguments.push(format!("--rewrite-from={from}")),
-        Start::RewriteAny => arguments.push("--rewrite-any".to_owned()),
-        Start::Restore => {
-            if let Some(RestoreOrder { source, upto }) = identity.restore {
+        StartMode::Serve => arguments.push(format!("--shutdown-delay-ms={SHUTDOWN_DELAY_MS}")),
+        StartMode::Inspect => arguments.push("--inspect".to_owned()),
+        StartMode::Rewrite { from } => arguments.push(format!("--rewrite-from={from}")),
+        StartMode::RewriteAny => arguments.push("--rewrite-any".to_owned()),
+        StartMode::Restore => {
+            if let Some(RestoreRequest { source, upto }) = identity.restore {
                 let (from, lineage) = (&source.destination, &source.lineage);
-                let order = restore::order(from, lineage, source.backup.as_deref(), upto);
-                arguments.push(format!("--restore={order}"));
-                // The rules follow once the store has a leader. Until then it lets nobody in.
+                let request = restore::argument(from, lineage, source.backup.as_deref(), upto);
+                arguments.push(format!("--restore={request}"));
+                // The access rules are sent once there is a leader. Until then the store denies everything.
                 if cluster.spec.access.is_some() {
                     arguments.push("--restore-closed".to_owned());
                 }
@@ -227,8 +235,8 @@ fn arguments(cluster: &TaskStoreCluster, identity: &Identity<'_>, start: Start) 
     arguments
 }
 
-/// Returns the volume with the member's own certificate and that of the client port, side by side in one
-/// directory. The second one may come from a user's Secret.
+/// Projects the member's certificate and the client port's into one directory. The latter may come from a user-provided
+/// Secret.
 fn tls_volume(cluster: &TaskStoreCluster, member: MemberId) -> Volume {
     let name = cluster_name(cluster);
     let own = [CA_CERTIFICATE, PEER_CERTIFICATE, PEER_KEY].map(|key| (key, key));
@@ -242,7 +250,6 @@ fn tls_volume(cluster: &TaskStoreCluster, member: MemberId) -> Volume {
     projected(TLS_VOLUME, &[own, entries(&client, &pair)])
 }
 
-/// Returns the Secret with the tokens of callers, if the spec names one.
 fn tokens_secret(cluster: &TaskStoreCluster) -> Option<&String> {
     cluster.spec.access.as_ref()?.tokens_secret_name.as_ref()
 }
@@ -258,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_has_the_users_labels_and_annotations_beside_its_own() {
+    fn user_labels_and_annotations_are_merged() {
         let asked =
             json!({"labels": {"team": "blue", "tier": "db"}, "annotations": {"note": "pods"}});
         let template = json!({
@@ -266,15 +273,15 @@ mod tests {
             "spec": {"containers": [{"name": "app", "image": "app:1"}]},
         });
         let successor = Identity {
-            place: Place {
+            placement: Placement {
                 replaces: Some(MemberId::new(1, 2)),
                 has_zones: false,
             },
-            ..Identity::NOBODY
+            ..Identity::PLACEHOLDER
         };
         for (template, team) in [(Value::Null, "blue"), (template, "mail")] {
             let cluster = fixtures::cluster(json!({"podMetadata": asked, "template": template}));
-            let metadata = build(&cluster, &successor, "", Start::Serve, true).metadata;
+            let metadata = build(&cluster, &successor, "", StartMode::Serve, true).metadata;
             let (labels, annotations) = (metadata.labels.unwrap(), metadata.annotations.unwrap());
             assert_eq!((&*labels["team"], &*labels["tier"]), (team, "db"));
             assert_eq!(annotations["note"], "pods");
@@ -284,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_starts_without_the_secret_of_its_callers() {
+    fn the_tokens_secret_is_optional() {
         let access = json!({"access": {"tokensSecretName": "tokens"}});
         let spec = pod(access).spec.unwrap();
         let mut volumes = spec.volumes.iter().flatten();
@@ -308,20 +315,20 @@ mod tests {
         assert_eq!(says(json!({"podMetadata": forbidden})), "false");
     }
 
-    /// The words are those of an API server of OpenShift.
+    /// The message is from an OpenShift API server.
     #[test]
-    fn a_refusal_of_our_user_id_says_what_to_set() {
-        let refusal = "pods \"demo-1-1\" is forbidden: unable to validate against any security context constraint: \
+    fn a_rejected_user_id_gets_a_hint() {
+        let rejection = "pods \"demo-1-1\" is forbidden: unable to validate against any security context constraint: \
                        [provider restricted-v2: .spec.securityContext.fsGroup: Invalid value: [65532]]";
         let mut cluster = fixtures::cluster(json!({}));
-        assert!(advice(&cluster, refusal).contains("spec.userIds to Assigned"));
+        assert!(advice(&cluster, rejection).contains("spec.userIds to Assigned"));
         assert_eq!(advice(&cluster, "exceeded quota"), "");
         cluster.spec.user_ids = UserIds::Assigned;
-        assert_eq!(advice(&cluster, refusal), "");
+        assert_eq!(advice(&cluster, rejection), "");
     }
 
     #[test]
-    fn a_pod_names_no_user_where_the_namespace_assigns_one() {
+    fn assigned_user_ids_leave_the_user_unset() {
         let ids = |spec: Value| {
             let spec = pod(spec).spec.unwrap();
             let member = member_container(&spec).unwrap().security_context.as_ref();

@@ -1,14 +1,13 @@
-//! Finds out whether new pods fit into a quota in place of the running ones.
+//! Checks whether updated pods fit into a ResourceQuota once they replace the running ones.
 //!
-//! The operator may not read quotas, but a refusal tells their numbers. So a dry run asks for the room of all members
-//! in one pod, and what the running pods will give back is taken off the answer.
+//! The operator may not read quotas, but a rejection includes their numbers. So a dry run requests the resources of all
+//! members in one pod, and the usage of the running pods is subtracted from the result.
 
 use crds::quantity::nano;
 use k8s_openapi::api::core::v1::{Container, Pod};
 
 use super::sidecar::is_sidecar;
 
-/// Part of the message when a quota is full.
 pub const EXCEEDED: &str = "exceeded quota";
 
 /// Returns a pod that takes as much of a quota as `count` of this one.
@@ -25,11 +24,11 @@ pub fn times(mut pod: Pod, count: usize) -> Pod {
     pod
 }
 
-/// Whether what a quota has refused is too much even after these pods are gone. The refusal reads like `exceeded quota:
-/// team, requested: requests.memory=9Gi, used: requests.memory=3Gi, limited: requests.memory=4Gi`.
-pub fn is_too_much(refusal: &str, replaced: &[Pod]) -> bool {
+/// Whether the rejected request exceeds the quota even after these pods are gone. The message looks like `exceeded
+/// quota: team, requested: requests.memory=9Gi, used: requests.memory=3Gi, limited: requests.memory=4Gi`.
+pub fn is_too_much(rejection: &str, replaced: &[Pod]) -> bool {
     let amounts = |title: &str| {
-        let mut parts = refusal.split(", ");
+        let mut parts = rejection.split(", ");
         let list = parts.find_map(|part| part.strip_prefix(title));
         let list = list.unwrap_or_default().split(',');
         list.filter_map(|one| one.split_once('='))
@@ -55,12 +54,11 @@ fn taken(pod: &Pod, resource: &str) -> i128 {
         };
         nano(&amounts.as_ref()?.get(name)?.0)
     };
-    // An init container that ends runs before the others, so only the larger need counts.
+    // Regular init containers run before the others, so the larger of the two applies.
     let together = running(pod).filter_map(of).sum();
     init(pod).filter_map(of).fold(together, i128::max)
 }
 
-/// Returns the containers that run as long as their pod.
 fn running(pod: &Pod) -> impl Iterator<Item = &Container> {
     let plain = pod.spec.iter().flat_map(|spec| &spec.containers);
     plain.chain(init(pod).filter(|container| is_sidecar(container)))
@@ -79,7 +77,7 @@ mod tests {
     use crate::fixtures::{cluster, pod};
 
     #[test]
-    fn a_refusal_counts_only_for_what_the_running_pods_do_not_give_back() {
+    fn the_usage_of_replaced_pods_is_subtracted() {
         let resources = json!({"requests": {"cpu": "500m"}, "limits": {"memory": "1Gi"}});
         let app =
             json!({"name": "app", "image": "app:1", "resources": {"requests": {"cpu": "100m"}}});
@@ -87,7 +85,7 @@ mod tests {
         let one = pod(&cluster(spec));
         assert_eq!(taken(&times(one.clone(), 3), "cpu"), nano("1800m").unwrap());
         let running = vec![one; 3];
-        for (requested, used, limited, is_refused) in [
+        for (requested, used, limited, is_rejected) in [
             (
                 "requests.cpu=2",
                 "requests.cpu=1800m",
@@ -105,10 +103,10 @@ mod tests {
                 true,
             ),
         ] {
-            let words = format!(
+            let message = format!(
                 "exceeded quota: team, requested: {requested}, used: {used}, limited: {limited}"
             );
-            assert_eq!(is_too_much(&words, &running), is_refused, "{words}");
+            assert_eq!(is_too_much(&message, &running), is_rejected, "{message}");
         }
     }
 }

@@ -1,5 +1,4 @@
-//! Renders the order that tells a member or a drill what to restore from a bucket. `taskstore` reads it as
-//! its `Order`.
+//! Renders the JSON argument that tells a member or a restore test what to restore.
 
 use crds::destination::{Destination, Lineage};
 use crds::restore::RestoreUpto;
@@ -7,15 +6,15 @@ use serde_json::json;
 
 use super::backup::{CREDENTIALS, ENCRYPTION_KEYS};
 
-/// Returns the order as JSON. It names the folders of the credentials and keys, but holds no secret.
-pub fn order(
+/// Refers to credentials and keys by directory, so it contains no secrets.
+pub fn argument(
     from: &Destination,
     lineage: &Lineage,
     backup: Option<&str>,
     upto: &RestoreUpto,
 ) -> String {
     let time = upto.time.as_ref();
-    let mut order = json!({
+    let mut fields = json!({
         "url": from.url,
         "endpoint": from.endpoint,
         "region": from.region,
@@ -30,10 +29,10 @@ pub fn order(
         "uptoIndex": upto.index,
         "uptoTimeMs": time.map(|time| time.0.as_millisecond()),
     });
-    if let Some(fields) = order.as_object_mut() {
+    if let Some(fields) = fields.as_object_mut() {
         fields.retain(|_, value| !value.is_null());
     }
-    order.to_string()
+    fields.to_string()
 }
 
 #[cfg(test)]
@@ -44,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_order_names_the_bucket_and_no_secret_is_in_it() {
+    fn the_argument_names_the_bucket_and_contains_no_secret() {
         let lineage = Lineage {
             cluster_id: "lost".into(),
             incarnation: 4,
@@ -59,14 +58,14 @@ mod tests {
             time: Some(Time("2026-01-31T12:00:00Z".parse().expect("a time"))),
         };
         assert_eq!(
-            order(&from, &lineage, None, &upto),
+            argument(&from, &lineage, None, &upto),
             "{\"clusterId\":\"lost\",\"incarnation\":4,\"pathStyle\":true,\
              \"uptoTimeMs\":1769860800000,\"url\":\"s3://bucket/team\"}"
         );
         let secret = |name: &str| Some(SecretName { name: name.into() });
         from.credentials = secret("bucket");
         from.encryption_keys = secret("locks");
-        let with_secrets = order(&from, &lineage, Some("b"), &RestoreUpto::default());
+        let with_secrets = argument(&from, &lineage, Some("b"), &RestoreUpto::default());
         for told in [
             "\"credentials\":\"backup\"",
             "\"encryptionKeys\":\"keys\"",

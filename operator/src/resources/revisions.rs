@@ -1,8 +1,7 @@
-//! Returns the hash that a pod of a spec has, for each revision of the renderer.
+//! Computes the expected pod hash for each renderer revision.
 //!
-//! Pods of revision 1 have a hash of the rendered pod. So it is rendered again as the first renderer did: like today,
-//! except for what has changed since, which is undone here. The test has hashes of the first release. This can be deleted
-//! once no supported upgrade begins with pods of revision 1.
+//! Revision 1 hashed the rendered pod, so this reproduces that rendering by undoing every later change. It can be
+//! deleted once no supported upgrade starts from revision 1.
 
 use crds::TaskStoreCluster;
 use crds::cluster::Spread;
@@ -10,14 +9,14 @@ use crds::names;
 use k8s_openapi::api::core::v1::PodSpec;
 use serde_json::{Value, json};
 
-use super::inputs::{self, RENDERER_REVISION};
 use super::placement::{HOSTNAME, ZONE, all_members, apart, require, spread};
 use super::pod::{self, Identity};
 use super::sidecar;
-use crate::world::{Start, cluster_name};
+use super::spec_hash::{self, RENDERER_REVISION};
+use crate::world::{StartMode, cluster_name};
 
-/// The parts of a spec that the first renderer knew. Its pods are outdated once the spec has any other.
-const KNOWN_TO_THE_FIRST: &[&str] = &[
+/// The spec fields that revision 1 knew. Setting any other outdates its pods.
+const REVISION_1_FIELDS: &[&str] = &[
     "/backup/destination/credentials",
     "/backup/destination/encryptionKeys",
     "/backup/destination/volumeClaim",
@@ -33,32 +32,31 @@ const KNOWN_TO_THE_FIRST: &[&str] = &[
     "logBytes",
 ];
 
-/// Returns the hash that a pod of this spec has if its hash is of the given revision. It does not depend on
-/// the member. Returns none for the revision of a newer operator.
+/// The hash is the same for all members. Returns `None` for the revision of a newer operator.
 pub fn template_hash(cluster: &TaskStoreCluster, revision: u32) -> Option<String> {
-    let fields = inputs::inputs(&cluster.spec);
-    let is_known = |field: &String| KNOWN_TO_THE_FIRST.contains(&field.as_str());
+    let fields = spec_hash::inputs(&cluster.spec);
+    let is_known = |field: &String| REVISION_1_FIELDS.contains(&field.as_str());
     match revision {
-        1 if fields.keys().all(is_known) => Some(of_the_first(cluster)),
+        1 if fields.keys().all(is_known) => Some(revision_1_hash(cluster)),
         // No pod of the first renderer has this hash, so all of them are outdated.
-        1 | RENDERER_REVISION => Some(inputs::hash(&cluster.spec)),
+        1 | RENDERER_REVISION => Some(spec_hash::hash(&cluster.spec)),
         _ => None,
     }
 }
 
-fn of_the_first(cluster: &TaskStoreCluster) -> String {
-    let nobody = Identity {
-        volume: &names::volume_claim(cluster_name(cluster), Identity::NOBODY.member),
-        ..Identity::NOBODY
+fn revision_1_hash(cluster: &TaskStoreCluster) -> String {
+    let placeholder = Identity {
+        volume: &names::volume_claim(cluster_name(cluster), Identity::PLACEHOLDER.member),
+        ..Identity::PLACEHOLDER
     };
-    let mut alone = pod::alone(cluster, &nobody, "", Start::Serve);
-    keep_apart(cluster, &mut alone);
+    let mut standalone = pod::standalone(cluster, &placeholder, "", StartMode::Serve);
+    add_spread_rules(cluster, &mut standalone);
     let template = cluster.spec.template.as_ref();
     let rendered = match template.zip(sidecar::App::of(cluster)) {
-        None => serde_json::to_vec(&sorted(&alone)),
+        None => serde_json::to_vec(&sorted(&standalone)),
         Some((template, app)) => {
-            let mut pod = app.around(cluster, alone);
-            // Images that can change in a running pod did not count.
+            let mut pod = app.with_member(cluster, standalone);
+            // Images that can change in place were not hashed.
             let init = pod.init_containers.iter_mut().flatten();
             let sidecars = init.filter(|container| sidecar::is_sidecar(container));
             for container in sidecars.chain(&mut pod.containers) {
@@ -68,14 +66,14 @@ fn of_the_first(cluster: &TaskStoreCluster) -> String {
         }
     };
     let mut rendered = rendered.expect("a value is always valid JSON");
-    if inputs::inputs(&cluster.spec).contains_key("azureIdentity") {
+    if spec_hash::inputs(&cluster.spec).contains_key("azureIdentity") {
         rendered.extend(b"azure.workload.identity/use");
     }
     blake3::hash(&rendered).to_hex()[..16].to_owned()
 }
 
-/// The first renderer spread members over zones whether nodes had any or not, and made no exception for a successor.
-fn keep_apart(cluster: &TaskStoreCluster, spec: &mut PodSpec) {
+/// Revision 1 always spread over zones, and made no exception for a replacement.
+fn add_spread_rules(cluster: &TaskStoreCluster, spec: &mut PodSpec) {
     let is_required = cluster.spec.scheduling.spread == Spread::Required;
     let unsatisfiable = match is_required {
         true => "DoNotSchedule",
@@ -88,7 +86,6 @@ fn keep_apart(cluster: &TaskStoreCluster, spec: &mut PodSpec) {
     }
 }
 
-/// Returns a pod with sorted keys, as the first renderer wrote it.
 fn sorted(pod: &PodSpec) -> Value {
     let mut fields = json!(pod);
     fields.sort_all_objects();
@@ -179,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_field_that_the_first_renderer_did_not_know_outdates_its_pods() {
+    fn a_field_unknown_to_revision_1_outdates_its_pods() {
         let assigned = cluster(json!({"userIds": "Assigned"}));
         let today = template_hash(&assigned, RENDERER_REVISION);
         assert_eq!(template_hash(&assigned, 1), today);

@@ -7,13 +7,12 @@ use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::{annotation_of, metadata, owner_of_data, texts};
-use crate::authorities::{Authorities, Other};
-use crate::certificates::{self, Pair};
+use super::{annotation_of, metadata, owner_of_data, string_map};
+use crate::authorities::{Authorities, SecondCa};
+use crate::certificates::{self, CertPair};
 use crate::world::{Credentials, Key, cluster_name, key};
 
 pub const CA_CERTIFICATE: &str = "ca.crt";
-/// Entries with the CA and its key.
 const AUTHORITY: [&str; 2] = [CA_CERTIFICATE, "ca.key"];
 /// Entries during a CA rotation: the CA that will sign next, or the one that signed before.
 const NEXT: [&str; 2] = ["next.crt", "next.key"];
@@ -23,21 +22,19 @@ pub const PEER_KEY: &str = "peer.key";
 /// The keys of Secrets of type kubernetes.io/tls, so that a user's Secret can take the same place.
 pub const CLIENT_CERTIFICATE: &str = "tls.crt";
 pub const CLIENT_KEY: &str = "tls.key";
-/// The entry with the last accepted spec, as JSON.
 pub const SPEC: &str = "spec.json";
 
-/// Builds the Secret with the CAs. It stays with retained volumes, so that a cluster that is created again
-/// takes over both.
+/// Builds the CA Secret. It is retained together with the PVCs, so that a recreated cluster adopts both.
 pub fn authority(cluster: &TaskStoreCluster, cluster_id: &str, known: &Authorities) -> Secret {
     let signer = of(AUTHORITY, &known.signer);
     let entries = match &known.other {
         None => signer.to_vec(),
-        Some(Other::Next(next)) => [signer, of(NEXT, next)].concat(),
-        Some(Other::Previous(certificate_pem)) => {
+        Some(SecondCa::Next(next)) => [signer, of(NEXT, next)].concat(),
+        Some(SecondCa::Previous(certificate_pem)) => {
             [&signer[..], &[(PREVIOUS_CERTIFICATE, certificate_pem)]].concat()
         }
-        // `ca.key` is left out, so that an earlier version of the operator does not take this for a CA that can sign.
-        Some(Other::Lost(certificates_pem)) => {
+        // Omit `ca.key`, so that an older operator does not mistake this for a CA that can sign.
+        Some(SecondCa::Lost(certificates_pem)) => {
             let lost = [(CA_CERTIFICATE, certificates_pem.as_str())];
             [&lost[..], &of(NEXT, &known.signer)].concat()
         }
@@ -45,20 +42,19 @@ pub fn authority(cluster: &TaskStoreCluster, cluster_id: &str, known: &Authoriti
     let name = names::ca_secret(cluster_name(cluster));
     let mut secret = secret(cluster, name, "Opaque", &entries);
     let made_for = known.made_for.as_ref();
-    secret.metadata.annotations = made_for.map(|word| texts([(annotation::ROTATE, word)]));
+    secret.metadata.annotations = made_for.map(|word| string_map([(annotation::ROTATE, word)]));
     let labels = secret.metadata.labels.get_or_insert_default();
     labels.insert(label::CLUSTER_ID.into(), cluster_id.into());
     secret.metadata.owner_references = owner_of_data(cluster);
     secret
 }
 
-/// Reads the CAs from a Secret that [`authority`] has built.
 pub fn authorities(found: &Secret) -> Option<Authorities> {
     let next = pair(found, NEXT);
-    let previous = || entry(found, PREVIOUS_CERTIFICATE).map(Other::Previous);
+    let previous = || entry(found, PREVIOUS_CERTIFICATE).map(SecondCa::Previous);
     let (signer, other) = match pair(found, AUTHORITY) {
-        Some(signer) => (signer, next.map(Other::Next).or_else(previous)),
-        None => (next?, Some(Other::Lost(entry(found, CA_CERTIFICATE)?))),
+        Some(signer) => (signer, next.map(SecondCa::Next).or_else(previous)),
+        None => (next?, Some(SecondCa::Lost(entry(found, CA_CERTIFICATE)?))),
     };
     Some(Authorities {
         signer,
@@ -67,17 +63,16 @@ pub fn authorities(found: &Secret) -> Option<Authorities> {
     })
 }
 
-/// A certificate that the cluster's CA signs. It lies in a Secret of its own.
+/// A certificate signed by the cluster's CA. Each has its own Secret.
 #[derive(Clone, Copy, Debug)]
 pub enum Leaf {
-    /// The certificate that the named member shows to its peers and to the operator.
+    /// Presented to peers and to the operator.
     Member(MemberId),
-    /// The certificate that all members show on the client port.
+    /// Presented by all members on the client port.
     Client,
 }
 
 impl Leaf {
-    /// Returns the name of the Secret.
     pub fn secret(self, cluster: &TaskStoreCluster) -> String {
         match self {
             Self::Member(member) => names::member_secret(cluster_name(cluster), member),
@@ -85,7 +80,6 @@ impl Leaf {
         }
     }
 
-    /// Returns the entries with the certificate and its key.
     fn entries(self) -> [&'static str; 2] {
         match self {
             Self::Member(_) => [PEER_CERTIFICATE, PEER_KEY],
@@ -93,15 +87,13 @@ impl Leaf {
         }
     }
 
-    /// Returns the certificate with its key, and when it expires.
-    pub fn read(self, found: &Secret) -> Option<(Pair, Timestamp)> {
+    pub fn read(self, found: &Secret) -> Option<(CertPair, Timestamp)> {
         let pair = pair(found, self.entries())?;
         let expires = certificates::expires(pair.certificate_pem.as_bytes()).ok()?;
         Some((pair, expires))
     }
 
-    /// Notes that the Secret holds this certificate.
-    pub fn note(self, known: &mut Credentials, pair: &Pair, expires: Timestamp) {
+    pub fn record(self, known: &mut Credentials, pair: &CertPair, expires: Timestamp) {
         match self {
             Self::Client => {
                 known.client_expires = Some(expires);
@@ -114,8 +106,8 @@ impl Leaf {
         }
     }
 
-    /// Builds the Secret: the certificate with its key, beside all CAs that are trusted now.
-    pub fn build(self, cluster: &TaskStoreCluster, ca_pem: &str, pair: &Pair) -> Secret {
+    /// Builds the Secret with the certificate, its key and the current CA bundle.
+    pub fn build(self, cluster: &TaskStoreCluster, ca_pem: &str, pair: &CertPair) -> Secret {
         let kind = match self {
             Self::Member(_) => "Opaque",
             Self::Client => "kubernetes.io/tls",
@@ -132,15 +124,15 @@ pub fn ca_config_map(cluster: &TaskStoreCluster, ca_pem: &str) -> ConfigMap {
     let mut metadata = metadata(cluster, names::ca_config_map(cluster_name(cluster)));
     metadata.owner_references = None;
     let of = published_for(&key(cluster));
-    metadata.annotations = Some(texts([(annotation::CA_OF, &of)]));
+    metadata.annotations = Some(string_map([(annotation::CA_OF, &of)]));
     ConfigMap {
         metadata,
-        data: Some(texts([(CA_CERTIFICATE, ca_pem)])),
+        data: Some(string_map([(CA_CERTIFICATE, ca_pem)])),
         ..Default::default()
     }
 }
 
-/// Builds the Secret with the spec of this cluster.
+/// Builds the Secret that stores the last accepted spec.
 pub fn accepted_spec(cluster: &TaskStoreCluster) -> Secret {
     let name = names::spec_secret(cluster_name(cluster));
     let spec = serde_json::to_string(&cluster.spec).expect("a spec is always valid JSON");
@@ -156,21 +148,18 @@ fn published_for((namespace, cluster): &Key) -> String {
     format!("{namespace}/{cluster}")
 }
 
-/// Returns one entry of a Secret as text.
 pub fn entry(found: &Secret, key: &str) -> Option<String> {
     String::from_utf8(found.data.as_ref()?.get(key)?.0.clone()).ok()
 }
 
-/// Reads a certificate and its key from two entries of a Secret.
-fn pair(found: &Secret, [certificate, key]: [&str; 2]) -> Option<Pair> {
-    Some(Pair {
+fn pair(found: &Secret, [certificate, key]: [&str; 2]) -> Option<CertPair> {
+    Some(CertPair {
         certificate_pem: entry(found, certificate)?,
         key_pem: entry(found, key)?,
     })
 }
 
-/// Returns the two entries with a certificate and its key.
-fn of<'a>([certificate, key]: [&'a str; 2], pair: &'a Pair) -> [(&'a str, &'a str); 2] {
+fn of<'a>([certificate, key]: [&'a str; 2], pair: &'a CertPair) -> [(&'a str, &'a str); 2] {
     [(certificate, &pair.certificate_pem), (key, &pair.key_pem)]
 }
 

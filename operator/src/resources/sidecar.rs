@@ -1,23 +1,21 @@
-//! Renders the pods of a cluster with a template: the user's containers, with the member as a sidecar.
+//! Sidecar mode: renders pods from `spec.template`, with the member next to the app containers.
 //!
 //! The member is a native sidecar, the first of the init containers. It starts before all containers of the
 //! user and restarts by itself, and nothing that happens to the app's containers affects it.
 //!
-//! When such a pod is deleted, the kubelet ends the app's containers first and then the sidecars, the first
-//! one last. Until the app has ended, the member serves it as before, so that the app can settle the tasks
-//! that it holds. Only the leadership moves away at once: the operator transfers it (`jobs/care`), or
-//! SIGTERM does if no operator has. So nothing acknowledged is lost, and no preStop hook is needed.
+//! On deletion, the kubelet stops the app containers first and the sidecars in reverse order. The member keeps serving
+//! until the app has exited, so the app can settle its tasks. Only leadership moves at once: the operator transfers it
+//! (`plan/maintenance`), with SIGTERM as the fallback. No preStop hook is needed.
 //!
-//! All containers share one grace period, so the member gets `MEMBER_GRACE_SECONDS` on top of the app's. An
-//! app that overruns its own time uses up the member's, but the kubelet leaves the member at least 2 s. That
-//! is enough to hand over; if it were not, the cost would be an election, and no data.
+//! All containers share one grace period, so `MEMBER_GRACE_SECONDS` is added to the app's. An app that overruns eats
+//! into it, but the kubelet leaves the member at least 2 s. That is enough to transfer leadership; otherwise the cost
+//! is an election, not data.
 //!
 //! The Service for clients sends requests only to Ready pods, and a pod is Ready only if the app's containers
 //! are. So a member whose app is down gets no clients from outside its pod.
 //!
-//! A pod is Pending until each of the app's containers has started once, and Kubernetes evicts Pending pods
-//! without asking the disruption budget. So drains can take a quorum while the apps of most members have
-//! never started.
+//! A pod is Pending until each app container has started once, and Kubernetes evicts Pending pods regardless of the
+//! PDB. So a drain can break the quorum while the apps of most members have never started.
 
 use std::collections::BTreeMap;
 
@@ -35,30 +33,27 @@ use super::secret::CA_CERTIFICATE;
 use super::{add_metadata, manifest};
 use crate::world::{audiences, cluster_name};
 
-/// Grace period of an app whose template sets none.
 const APP_GRACE_SECONDS: i64 = 30;
-/// Time for the member, on top of the app's grace period. After SIGTERM the member serves for the same delay
-/// as alone in a pod, then hands over leadership and ends within 10 s. The delay is needed here as well: the
-/// app may end at once, while the Service still sends clients from outside the pod.
+/// Added to the app's grace period. After SIGTERM the member keeps serving for the usual shutdown delay, then transfers
+/// leadership and exits within 10 s. The delay is needed here too: the app may exit at once while the Service still
+/// routes clients to the pod.
 const MEMBER_GRACE_SECONDS: i64 = 15;
 const ALWAYS: &str = "Always";
 const CA_DIR: &str = "/var/run/taskstore";
-/// Environment variables with the host:port of the local member. Our own command line reads the second one.
+/// Environment variables with the host:port of the local member. The CLI reads the second one.
 const ADDRESS_VARIABLES: [&str; 2] = ["TASKSTORE_ADDRESS", "TASKSTORE_ENDPOINTS"];
 const CA_FILE_VARIABLE: &str = "TASKSTORE_CA_FILE";
-/// Where our clients look for a token.
+/// The clients' default token location.
 const TOKEN_DIR: &str = "/var/run/secrets/taskstore";
 const TOKEN_FILE: &str = "token";
 
-/// The pod template of a cluster.
 pub struct App<'a> {
     metadata: &'a TemplateMetadata,
     spec: PodSpec,
 }
 
 impl<'a> App<'a> {
-    /// Returns the template, or none if members run alone. `crds::validate` has already refused a template
-    /// that is not a pod's.
+    /// Returns `None` outside sidecar mode. `crds::validate` has already rejected malformed templates.
     pub fn of(cluster: &'a TaskStoreCluster) -> Option<Self> {
         let template = cluster.spec.template.as_ref()?;
         Some(Self {
@@ -71,8 +66,8 @@ impl<'a> App<'a> {
         self.spec.service_account_name
     }
 
-    /// Returns the images that can be changed in place, by container. Init containers that end are left out:
-    /// they have already run, so another image needs another pod.
+    /// Returns the images that can change in place, by container. Regular init containers have already run, so changing
+    /// their image needs a new pod.
     pub fn images(&self) -> BTreeMap<String, String> {
         let sidecars = self.spec.init_containers.iter().flatten();
         let running = sidecars
@@ -83,7 +78,6 @@ impl<'a> App<'a> {
             .collect()
     }
 
-    /// Whether this container is an init container that runs as long as its pod.
     pub fn has_sidecar(&self, name: &str) -> bool {
         let mut sidecars = self.spec.init_containers.iter().flatten();
         sidecars.any(|container| is_sidecar(container) && container.name == name)
@@ -97,12 +91,12 @@ impl<'a> App<'a> {
         annotations.insert(annotation::APP_IMAGES.into(), named(&self.images()));
     }
 
-    /// Adds the app's containers to the pod of a member that would otherwise run alone.
-    pub fn around(self, cluster: &TaskStoreCluster, alone: PodSpec) -> PodSpec {
+    /// Merges the app's pod spec with that of a standalone member.
+    pub fn with_member(self, cluster: &TaskStoreCluster, standalone: PodSpec) -> PodSpec {
         let app = self.spec;
         let wiring = Wiring::of(cluster);
-        let secured = alone.security_context;
-        let members = alone.containers.into_iter();
+        let secured = standalone.security_context;
+        let members = standalone.containers.into_iter();
         let members = members.map(|member| as_sidecar(member, secured.as_ref()));
         let theirs = app.init_containers.into_iter().flatten();
         let theirs = theirs.map(|container| wiring.connect(container));
@@ -114,37 +108,36 @@ impl<'a> App<'a> {
         };
         let grace = app.termination_grace_period_seconds;
         let grace = grace.unwrap_or(APP_GRACE_SECONDS);
-        let volumes = joined(alone.volumes, app.volumes);
+        let volumes = joined(standalone.volumes, app.volumes);
         PodSpec {
             init_containers: Some(members.chain(theirs).collect()),
             containers: containers.map(|one| wiring.connect(one)).collect(),
             volumes: joined(volumes, wiring.volume.map(|ca| vec![ca])),
-            hostname: alone.hostname,
-            subdomain: alone.subdomain,
-            restart_policy: alone.restart_policy,
-            service_account_name: app.service_account_name.or(alone.service_account_name),
+            hostname: standalone.hostname,
+            subdomain: standalone.subdomain,
+            restart_policy: standalone.restart_policy,
+            service_account_name: app.service_account_name.or(standalone.service_account_name),
             automount_service_account_token: token,
-            enable_service_links: app.enable_service_links.or(alone.enable_service_links),
+            enable_service_links: app.enable_service_links.or(standalone.enable_service_links),
             termination_grace_period_seconds: Some(grace.saturating_add(MEMBER_GRACE_SECONDS)),
-            security_context: Some(with_volume_rights(app.security_context, secured)),
-            image_pull_secrets: joined(alone.image_pull_secrets, app.image_pull_secrets),
-            tolerations: joined(alone.tolerations, app.tolerations),
-            node_selector: joined(alone.node_selector, app.node_selector),
-            affinity: alone.affinity.or(app.affinity),
-            priority_class_name: alone.priority_class_name.or(app.priority_class_name),
+            security_context: Some(with_fs_group(app.security_context, secured)),
+            image_pull_secrets: joined(standalone.image_pull_secrets, app.image_pull_secrets),
+            tolerations: joined(standalone.tolerations, app.tolerations),
+            node_selector: joined(standalone.node_selector, app.node_selector),
+            affinity: standalone.affinity.or(app.affinity),
+            priority_class_name: standalone.priority_class_name.or(app.priority_class_name),
             topology_spread_constraints: joined(
-                alone.topology_spread_constraints,
+                standalone.topology_spread_constraints,
                 app.topology_spread_constraints,
             ),
             ..app
         }
     }
 
-    /// Renders the pod of a member that does not serve. It may run on the same nodes as the app's pods, but
-    /// has none of the app's containers.
-    pub fn around_nothing(self, cluster: &TaskStoreCluster, alone: PodSpec) -> PodSpec {
-        let grace = alone.termination_grace_period_seconds;
-        let whole = self.around(cluster, alone);
+    /// Renders the pod of a member that does not serve: with the app's scheduling settings, but without its containers.
+    pub fn member_only(self, cluster: &TaskStoreCluster, standalone: PodSpec) -> PodSpec {
+        let grace = standalone.termination_grace_period_seconds;
+        let whole = self.with_member(cluster, standalone);
         let members = whole.init_containers.into_iter().flatten().take(1);
         let members = members.map(|member| Container {
             restart_policy: None,
@@ -159,17 +152,14 @@ impl<'a> App<'a> {
     }
 }
 
-/// Returns images in the form in which they are recorded on a pod.
 pub fn named(images: &BTreeMap<String, String>) -> String {
     serde_json::to_string(images).expect("a map of strings is always valid JSON")
 }
 
-/// Whether an init container runs as long as its pod.
 pub fn is_sidecar(container: &Container) -> bool {
     container.restart_policy.as_deref() == Some(ALWAYS)
 }
 
-/// Returns the audience of the token that the operator has given to the containers of a pod.
 pub fn token_audience(spec: &PodSpec) -> Option<&String> {
     let volumes = spec.volumes.iter().flatten();
     let ours = volumes.filter(|volume| volume.name == CA_VOLUME);
@@ -198,14 +188,16 @@ fn as_sidecar(mut member: Container, pod: Option<&PodSecurityContext>) -> Contai
 
 /// Returns the app's security context with a group for volumes. The member's volume needs one, and any group
 /// will do. Users and profiles are up to the app.
-fn with_volume_rights(
+fn with_fs_group(
     app: Option<PodSecurityContext>,
-    alone: Option<PodSecurityContext>,
+    standalone: Option<PodSecurityContext>,
 ) -> PodSecurityContext {
-    let (app, alone) = (app.unwrap_or_default(), alone.unwrap_or_default());
+    let (app, standalone) = (app.unwrap_or_default(), standalone.unwrap_or_default());
     PodSecurityContext {
-        fs_group: app.fs_group.or(alone.fs_group),
-        fs_group_change_policy: app.fs_group_change_policy.or(alone.fs_group_change_policy),
+        fs_group: app.fs_group.or(standalone.fs_group),
+        fs_group_change_policy: app
+            .fs_group_change_policy
+            .or(standalone.fs_group_change_policy),
         ..app
     }
 }
@@ -215,7 +207,7 @@ struct Wiring {
     /// Whether the volume has the cluster's own CA. If the certificate comes from a user's Secret, the user has to
     /// distribute the CA.
     has_ca: bool,
-    /// Whether the volume has a token, which a store with rules of access asks for.
+    /// Whether the volume has a projected token for authorization.
     has_token: bool,
     volume: Option<Volume>,
 }

@@ -1,14 +1,13 @@
-//! Handles TaskStoreRestores: creates the cluster that each one asks for, and reports its progress. A restore
-//! in place is carried out and reported by the cluster's own passes (`jobs/restore/in_place`); this module only
-//! resolves its source.
+//! The TaskStoreRestore controller: creates the requested cluster and reports its progress. For an in-place restore it
+//! only resolves the source; the cluster's own reconcile does the rest (`plan/restore/in_place`).
 //!
 //! ```text
 //!  TaskStoreRestore ───────────┐
-//!  clusters made by one ─────▶ ├──▶ next (pure) ─▶ status, or one cluster
+//!  clusters created by one ──▶ ├──▶ next (pure) ─▶ status, or a new cluster
 //!  leadership gained ────────▶ │
 //! ```
 //!
-//! A TaskStoreRestore does not own the cluster that it made: deleting the one does not delete the other.
+//! A TaskStoreRestore does not own the cluster that it creates, so deleting one does not delete the other.
 
 pub mod next;
 
@@ -31,20 +30,18 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::actions::{Action, BackupAction};
-use crate::clients::api_server::watching;
+use crate::clients::api_server::watch_config;
 use crate::clients::objects::{Namespace, within};
 use crate::context::Context;
-use crate::error::{Error, Result, is_refusal, kubernetes};
+use crate::error::{Error, Result, is_rejection, kubernetes};
 
 pub use next::{Found, Next, next};
 
-/// Poll interval for changes that no watch reports.
-const LOOK_AGAIN: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const RETRY: Duration = Duration::from_secs(2);
 
-/// Reconciles the TaskStoreRestores of one namespace, or of all, until `stop`.
 pub async fn run(ctx: Arc<Context>, scope: Option<String>, stop: CancellationToken) {
-    let of_ours = watching().labels(label::RESTORE_UID);
+    let of_ours = watch_config().labels(label::RESTORE_UID);
     let (client, scope) = (&ctx.client, scope.as_deref());
     let (restores, clusters) = (within(client, scope), within(client, scope));
     let role = ctx.role.clone();
@@ -56,7 +53,7 @@ pub async fn run(ctx: Arc<Context>, scope: Option<String>, stop: CancellationTok
         let name = cluster.spec.restored_by.clone()?;
         Some(ObjectRef::new(&name).within(&cluster.namespace()?))
     };
-    Controller::new(restores, watching())
+    Controller::new(restores, watch_config())
         .watches(clusters, of_ours, made)
         .reconcile_all_on(changes)
         .graceful_shutdown_on(stop.cancelled_owned())
@@ -66,7 +63,7 @@ pub async fn run(ctx: Arc<Context>, scope: Option<String>, stop: CancellationTok
 }
 
 fn on_error(restore: Arc<TaskStoreRestore>, error: &Error, _: Arc<Context>) -> Requeue {
-    warn!(restore = %restore.name_any(), %error, "restore pass failed");
+    warn!(restore = %restore.name_any(), %error, "restore reconcile failed");
     Requeue::requeue(RETRY)
 }
 
@@ -80,9 +77,9 @@ pub async fn reconcile(restore: Arc<TaskStoreRestore>, ctx: Arc<Context>) -> Res
     let namespace = Namespace::of(&ctx.client, &*restore);
     let (cluster, backup) = (&restore.spec.cluster.name, &restore.spec.source.backup);
     let found = Found {
-        cluster: namespace.get("cluster read", cluster).await?,
+        cluster: namespace.get("get cluster", cluster).await?,
         backup: match backup {
-            Some(name) => namespace.get("backup read", name).await?,
+            Some(name) => namespace.get("get backup", name).await?,
             None => None,
         },
     };
@@ -90,55 +87,57 @@ pub async fn reconcile(restore: Arc<TaskStoreRestore>, ctx: Arc<Context>) -> Res
     if next.makes_cluster {
         match make_cluster(namespace, &restore).await? {
             None => {}
-            // A user can change a quota, a policy or a right, so the creation is tried again.
-            Some(refusal) if refusal.is_forbidden() => {
-                next.status.message = Some(shortened(refusal.message))
+            // A quota, policy or permission can be changed, so keep retrying.
+            Some(rejection) if rejection.is_forbidden() => {
+                next.status.message = Some(shortened(rejection.message))
             }
-            Some(refusal) => next::fail(&mut next.status, now, refusal.message),
+            Some(rejection) => next::fail(&mut next.status, now, rejection.message),
         }
     }
     next.status = next.status.told(restore.metadata.generation, now);
-    let looks_again = next.looks_again || next.makes_cluster;
+    let polls = next.polls || next.makes_cluster;
     if restore.status.as_ref() != Some(&next.status) {
         let mut wanted = restore.as_ref().clone();
         wanted.status = Some(next.status.clone());
-        namespace.replace_status("restore status", &wanted).await?;
-        let noted = Action::from(BackupAction::NoteRestore {
+        namespace
+            .replace_status("update restore status", &wanted)
+            .await?;
+        let noted = Action::from(BackupAction::UpdateRestoreStatus {
             name: restore.name_any(),
             version: restore.resource_version().unwrap_or_default(),
             status: Box::new(next.status),
         });
-        if noted.row().is_news {
+        if noted.info().emits_event {
             ctx.events.done(restore.as_ref(), &noted);
         }
     }
-    Ok(match looks_again {
-        true => Requeue::requeue(LOOK_AGAIN),
+    Ok(match polls {
+        true => Requeue::requeue(POLL_INTERVAL),
         false => Requeue::await_change(),
     })
 }
 
-/// Creates the cluster. Returns the API server's refusal, if there is one.
-async fn make_cluster(place: Namespace<'_>, restore: &TaskStoreRestore) -> Result<Option<Status>> {
+/// Returns the API server's rejection, if any.
+async fn make_cluster(api: Namespace<'_>, restore: &TaskStoreRestore) -> Result<Option<Status>> {
     let kind = ApiResource::erase::<TaskStoreCluster>(&());
-    let (namespace, wanted) = (place.name, &restore.spec.cluster);
+    let (namespace, wanted) = (api.name, &restore.spec.cluster);
     let mut spec = wanted.spec.clone().unwrap_or_default();
     spec.insert("restoredBy".into(), json!(restore.name_any()));
     let mut cluster = DynamicObject::new(&wanted.name, &kind).within(namespace);
     let uid = restore.uid().unwrap_or_default();
     cluster.labels_mut().insert(label::RESTORE_UID.into(), uid);
     cluster.data = json!({ "spec": spec });
-    // A restore from a stale cache could create a cluster again that was already deleted.
-    place.recheck("restore read again", restore).await?;
-    let clusters: Api<DynamicObject> = Api::namespaced_with(place.client.clone(), namespace, &kind);
+    // A stale cache could otherwise recreate a cluster that was already deleted.
+    api.recheck("recheck restore", restore).await?;
+    let clusters: Api<DynamicObject> = Api::namespaced_with(api.client.clone(), namespace, &kind);
     match clusters.create(&PostParams::default(), &cluster).await {
         Ok(_) => {
-            info!(namespace, cluster = wanted.name, restore = %restore.name_any(), "cluster made");
+            info!(namespace, cluster = wanted.name, restore = %restore.name_any(), "cluster created");
             Ok(None)
         }
-        // The next pass checks whether this restore made the existing cluster.
+        // The next reconcile checks whether this restore created it.
         Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(None),
-        Err(kube::Error::Api(status)) if is_refusal(&status) => Ok(Some(*status)),
-        Err(error) => Err(kubernetes("cluster made")(error)),
+        Err(kube::Error::Api(status)) if is_rejection(&status) => Ok(Some(*status)),
+        Err(error) => Err(kubernetes("create cluster")(error)),
     }
 }

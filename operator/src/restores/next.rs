@@ -1,15 +1,14 @@
-//! Computes the next status and the next step of a TaskStoreRestore from what was found. Pure.
+//! Computes the next status and step of a TaskStoreRestore, as a pure function.
 //!
 //! ```text
-//! Pending ─▶ source recorded ─▶ cluster made ─▶ Restoring ─▶ Starting ─▶ Completed
-//!    └──────────────┴─────────────────┴────────────┴────────────┴──────▶ Failed
+//! Pending ─▶ source recorded ─▶ cluster created ─▶ Restoring ─▶ Starting ─▶ Completed
+//!    └──────────────┴─────────────────┴───────────────┴────────────┴──────▶ Failed
 //! ```
 //!
-//! A restore in place creates nothing. Once the source is recorded, the cluster's own passes do the rest and
-//! report the progress.
+//! An in-place restore creates nothing. Once its source is recorded, the cluster's reconcile takes over.
 //!
-//! The source is recorded before the cluster is created, and the cluster's UID before any progress, so that
-//! another operator can continue after every step. The new cluster restores its data in its own passes.
+//! The source is recorded before the cluster is created, and the cluster's UID before any progress, so that another
+//! operator can resume after any step.
 
 use crds::backup::BackupPhase;
 use crds::conditions::{get, is_true, shortened};
@@ -19,7 +18,7 @@ use crds::status::Restored;
 use crds::validate::restore::violations;
 use crds::{
     ConditionType, Reason, TaskStoreBackup, TaskStoreCluster, TaskStoreRestore,
-    TaskStoreRestoreStatus,
+    TaskStoreRestoreStatus, Violation,
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -27,12 +26,10 @@ use kube::ResourceExt;
 
 use crate::world::recorded;
 
-/// The objects that exist now.
+/// The objects that the restore's spec refers to, if they exist.
 #[derive(Clone, Debug, Default)]
 pub struct Found {
-    /// The cluster with the name that the spec gives.
     pub cluster: Option<TaskStoreCluster>,
-    /// The backup that the spec names, if it names one.
     pub backup: Option<TaskStoreBackup>,
 }
 
@@ -42,45 +39,61 @@ pub struct Next {
     /// Whether the cluster must be created now. `status` does not assume that this succeeds.
     pub makes_cluster: bool,
     /// Whether to poll, because no watch reports the awaited change.
-    pub looks_again: bool,
+    pub polls: bool,
 }
 
 pub fn next(restore: &TaskStoreRestore, found: &Found, now: Timestamp) -> Next {
     let mut next = Next {
         status: restore.status.clone().unwrap_or_default(),
         makes_cluster: false,
-        looks_again: false,
+        polls: false,
     };
     if !next.status.phase.is_final()
-        && let Err(words) = advance(restore, found, now, &mut next)
+        && let Err(error) = advance(restore, found, now, &mut next)
     {
-        fail(&mut next.status, now, words);
+        fail(&mut next.status, now, error.to_string());
     }
     next
 }
 
-/// The error says why the restore has failed for good.
-type Outcome = Result<(), String>;
+/// A permanent failure of a restore.
+#[derive(Debug, thiserror::Error)]
+enum RestoreError {
+    #[error("{}", .0.message)]
+    InvalidSpec(Violation),
+    #[error("TaskStoreCluster {0} already exists")]
+    ClusterExists(String),
+    #[error("TaskStoreCluster {0} not found, so it cannot be restored in place")]
+    ClusterNotFound(String),
+    #[error("TaskStoreCluster {0} was deleted before the restore completed")]
+    ClusterDeleted(String),
+    #[error("TaskStoreBackup {0} failed")]
+    BackupFailed(String),
+    /// The message of the cluster's Progressing condition.
+    #[error("{0}")]
+    Rejected(String),
+}
+
+type Outcome = Result<(), RestoreError>;
 
 fn advance(restore: &TaskStoreRestore, found: &Found, now: Timestamp, next: &mut Next) -> Outcome {
     if let Some(broken) = violations(&restore.spec).into_iter().next() {
-        return Err(broken.message.into_owned());
+        return Err(RestoreError::InvalidSpec(broken));
     }
     if restore.spec.cluster.in_place.is_some() {
         return in_place(restore, found, next);
     }
-    let own = found.cluster.as_ref();
+    let (name, own) = (&restore.spec.cluster.name, found.cluster.as_ref());
     let own = own.filter(|it| is_made_by(restore, it) || was_asked_for(restore, it));
     match (&next.status.source, &next.status.cluster_uid, own) {
         (_, None, None) if found.cluster.is_some() => {
-            let name = &restore.spec.cluster.name;
-            return Err(format!("a TaskStoreCluster {name} is there already"));
+            return Err(RestoreError::ClusterExists(name.clone()));
         }
         (_, Some(uid), Some(cluster)) if cluster.uid().as_ref() == Some(uid) => {
             follow(cluster, now, &mut next.status)?;
         }
-        (_, Some(_), _) => return Err("the cluster was deleted before it served".into()),
-        // An earlier TaskStoreRestore of the same name has done the work. Nothing records when it was complete.
+        (_, Some(_), _) => return Err(RestoreError::ClusterDeleted(name.clone())),
+        // An earlier TaskStoreRestore with this name did the work. Its completion time was not recorded.
         (_, None, Some(it)) if !is_made_by(restore, it) && restored(it).is_some() => {
             next.status.cluster_uid = it.uid();
             follow(it, now, &mut next.status)?;
@@ -100,11 +113,11 @@ fn advance(restore: &TaskStoreRestore, found: &Found, now: Timestamp, next: &mut
 fn in_place(restore: &TaskStoreRestore, found: &Found, next: &mut Next) -> Outcome {
     let name = &restore.spec.cluster.name;
     let known = next.status.cluster_uid.clone();
-    let is_the_one = |cluster: &&TaskStoreCluster| known.is_none() || cluster.uid() == known;
-    let Some(cluster) = found.cluster.as_ref().filter(is_the_one) else {
+    let is_original = |cluster: &&TaskStoreCluster| known.is_none() || cluster.uid() == known;
+    let Some(cluster) = found.cluster.as_ref().filter(is_original) else {
         return Err(match known {
-            None => format!("there is no TaskStoreCluster {name} that could go back"),
-            Some(_) => format!("the TaskStoreCluster {name} was deleted before it had gone back"),
+            None => RestoreError::ClusterNotFound(name.clone()),
+            Some(_) => RestoreError::ClusterDeleted(name.clone()),
         });
     };
     next.status.cluster_uid = cluster.uid();
@@ -112,32 +125,31 @@ fn in_place(restore: &TaskStoreRestore, found: &Found, next: &mut Next) -> Outco
         resolve(restore, found, next)?;
     }
     // No watch reports the deletion of this cluster, so it is polled.
-    next.looks_again = true;
-    // The passes of a cluster that is not observed do not update this restore, so the reason for the wait is reported
-    // here. With a refused spec they go on if an earlier spec was kept, and then Quorate tells of the members.
-    let is_refused = |kind| {
-        let said = get(&recorded(cluster).conditions, kind);
-        said.map(|said| said.reason == Reason::InvalidSpec.as_str())
+    next.polls = true;
+    // A paused or invalid cluster does not update this restore, so report the wait here. An invalid cluster with an
+    // accepted spec to fall back on is still reconciled, which shows in its Quorate condition.
+    let is_rejected = |kind| {
+        let reported = get(&recorded(cluster).conditions, kind);
+        reported.map(|reported| reported.reason == Reason::InvalidSpec.as_str())
     };
-    let is_invalid = is_refused(ConditionType::Progressing) == Some(true)
-        && is_refused(ConditionType::Quorate) != Some(false);
+    let is_invalid = is_rejected(ConditionType::Progressing) == Some(true)
+        && is_rejected(ConditionType::Quorate) != Some(false);
     let field = match (cluster.spec.paused, is_invalid) {
-        (true, _) => "spec.paused of the cluster is taken back",
-        (false, true) => "the spec of the cluster is put right",
+        (true, _) => "the cluster is unpaused (spec.paused)",
+        (false, true) => "the cluster's spec is fixed",
         (false, false) => return Ok(()),
     };
-    next.status.message = Some(format!("waits until {field}"));
+    next.status.message = Some(format!("waiting until {field}"));
     Ok(())
 }
 
-/// Whether this restore made the cluster. The UID tells it from another restore of the same name.
+/// Compares UIDs, to distinguish this restore from an earlier one with the same name.
 fn is_made_by(restore: &TaskStoreRestore, cluster: &TaskStoreCluster) -> bool {
     let maker = cluster.labels().get(label::RESTORE_UID);
     maker.is_some() && maker == restore.metadata.uid.as_ref()
 }
 
-/// Whether an earlier TaskStoreRestore of this name made the cluster, for the same data as far as that is
-/// known.
+/// Whether an earlier TaskStoreRestore with this name created the cluster, for the same data as far as is known.
 fn was_asked_for(restore: &TaskStoreRestore, cluster: &TaskStoreCluster) -> bool {
     cluster.labels().contains_key(label::RESTORE_UID)
         && cluster.spec.restored_by == restore.metadata.name
@@ -166,12 +178,12 @@ fn resolve(restore: &TaskStoreRestore, found: &Found, next: &mut Next) -> Outcom
             });
             next.status.message = None;
         }
-        (BackupPhase::Failed, ..) => return Err(format!("the TaskStoreBackup {name} has failed")),
+        (BackupPhase::Failed, ..) => return Err(RestoreError::BackupFailed(name)),
         _ => {
-            let what = found.backup.as_ref().map_or("there", |_| "complete");
-            let words = format!("waiting for the TaskStoreBackup {name} to be {what}");
-            next.status.message = Some(words);
-            next.looks_again = true;
+            let what = found.backup.as_ref().map_or("be created", |_| "complete");
+            let message = format!("waiting for TaskStoreBackup {name} to {what}");
+            next.status.message = Some(message);
+            next.polls = true;
         }
     }
     Ok(())
@@ -191,7 +203,7 @@ fn follow(
     let message = progress.map_or("", |condition| &condition.message);
     let is = |reason: Reason| progress.is_some_and(|condition| condition.reason == reason.as_str());
     if status.restored.is_none() && is(Reason::RestoreRefused) {
-        return Err(message.to_owned());
+        return Err(RestoreError::Rejected(message.to_owned()));
     }
     status.message = Some(shortened(message.to_owned())).filter(|message| !message.is_empty());
     let is_ready = is_true(&theirs.conditions, ConditionType::Ready);
@@ -208,9 +220,9 @@ fn follow(
     Ok(())
 }
 
-/// Marks the restore as failed. This is final: another try needs a new TaskStoreRestore.
-pub fn fail(status: &mut TaskStoreRestoreStatus, now: Timestamp, words: String) {
+/// Failure is final: retrying needs a new TaskStoreRestore.
+pub fn fail(status: &mut TaskStoreRestoreStatus, now: Timestamp, message: String) {
     status.phase = RestorePhase::Failed;
-    status.message = Some(shortened(words));
+    status.message = Some(shortened(message));
     status.completed_at = Some(Time(now));
 }

@@ -7,16 +7,16 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::gaps;
-use crate::jobs::Plan;
-use crate::jobs::backups::scope::Scope;
-use crate::jobs::reports::{Readiness, Said, Standing, no, unknown, yes};
-use crate::world::backups::Order;
+use crate::plan::Plan;
+use crate::plan::backups::scope::BackupScope;
+use crate::plan::reports::{BackupReadiness, Condition, Validation, no, unknown, yes};
+use crate::world::backups::Request;
 use crate::world::{Observed, recorded};
 
 pub fn next(cluster: &TaskStoreCluster, observed: &Observed, plan: &Plan) -> Option<BackupStatus> {
     let progress = plan.backup();
     let Some(policy) = &cluster.spec.backup else {
-        // A member still ships the log. It stays recorded until it has been told to stop.
+        // The shipper stays in status until it has been stopped.
         let shipper = progress.shipper?;
         return Some(BackupStatus {
             shipper: Some(shipper),
@@ -27,35 +27,35 @@ pub fn next(cluster: &TaskStoreCluster, observed: &Observed, plan: &Plan) -> Opt
     // Gaps are kept when the destination changes. The first backup at the new destination is newer than all
     // of them, which removes them.
     let known = old.as_ref().map_or(Vec::new(), |old| old.gaps.clone());
-    // Facts about another destination do not count.
+    // Drop what was recorded for another destination.
     let accepted = progress.accepted.as_ref();
     let old = old.filter(|old| accepted.is_none() || old.accepted.as_ref() == accepted);
     let old = old.unwrap_or_default();
     let identity = plan.progress.identity.as_ref();
-    let scope = identity.and_then(|identity| Scope::of(cluster, identity));
-    let here = scope.iter().flat_map(|scope| scope.here(observed));
+    let scope = identity.and_then(|identity| BackupScope::of(cluster, identity));
+    let here = scope.iter().flat_map(|scope| scope.completed(observed));
     let completed: Vec<_> = here.map(|backup| &backup.status).collect();
     let taken = completed.iter().filter_map(|one| one.taken_at.clone());
-    // A log that is still shipped to another destination does not count.
-    let shipping = observed.backups.orders.shipping.as_ref();
-    let shipping = shipping.filter(|order| accepted.is_none_or(|here| order.is_to(here)));
-    let shipping = shipping.and_then(Order::news);
-    let shipped = shipping.and_then(|news| news.to).map(Time);
-    // Log shipping makes a backup by itself if there is no TaskStoreBackup, and the log begins behind that one.
-    let shipped_from = shipping.and_then(|news| news.from).map(Time);
+    // Ignore shipping to a previous destination.
+    let shipping = observed.backups.requests.shipping.as_ref();
+    let shipping = shipping.filter(|request| accepted.is_none_or(|here| request.is_to(here)));
+    let shipping = shipping.and_then(Request::reported);
+    let shipped = shipping.and_then(|report| report.to).map(Time);
+    // Without a TaskStoreBackup, log shipping writes its own base backup, and the log starts there.
+    let shipped_from = shipping.and_then(|report| report.from).map(Time);
     let recoverable_from = taken.clone().min();
     let recoverable_from = recoverable_from.or(old.recoverable_from).or(shipped_from);
-    let told = shipping.and_then(|news| news.gap);
-    let drilled = || {
-        let drill = progress.last_drill.as_ref();
-        let drill = drill.filter(|drill| policy.log_shipping && drill.gap.is_some())?;
-        let restored = drill.restorable.as_ref()?;
+    let reported = shipping.and_then(|report| report.gap);
+    let found_by_test = || {
+        let result = progress.last_drill.as_ref();
+        let result = result.filter(|result| policy.log_shipping && result.gap.is_some())?;
+        let restored = result.restorable.as_ref()?;
         let newest = &observed.backups.objects.get(&restored.backup)?.status;
         // If there is no log behind the newest backup either, the log is only late.
         let is_late = restored.log_id <= newest.log_id?;
-        untold_gap(newest, &completed, &known).filter(|_| !is_late)
+        unreported_gap(newest, &completed, &known).filter(|_| !is_late)
     };
-    let gap = told.or_else(drilled);
+    let gap = reported.or_else(found_by_test);
     let success = completed.iter().filter_map(|one| one.completed_at.clone());
     Some(BackupStatus {
         last_success: success.max().or(old.last_success),
@@ -66,11 +66,10 @@ pub fn next(cluster: &TaskStoreCluster, observed: &Observed, plan: &Plan) -> Opt
     })
 }
 
-/// Returns the time between the newest backup and the one before it, unless a known gap covers a part of it.
-/// This is for a drill that found no log from the one to the other although the log is shipped and nobody has
-/// reported a gap. Then an object is missing in the bucket, or the member that shipped the log ended before
-/// it could report the gap.
-fn untold_gap(
+/// Returns the period between the two newest backups, unless a known gap overlaps it. This is for a restore test that
+/// found the log between them incomplete although no gap was reported: an object is missing from the bucket, or the
+/// shipper died before it could report the gap.
+fn unreported_gap(
     newest: &TaskStoreBackupStatus,
     completed: &[&TaskStoreBackupStatus],
     known: &[LogGap],
@@ -82,26 +81,29 @@ fn untold_gap(
     (!is_known).then_some((from.0, to.0))
 }
 
-pub fn ready(policy: &BackupPolicy, readiness: &Readiness, gaps: &str) -> Said {
-    if let Some(words) = &readiness.invalid {
-        return no(Reason::InvalidSpec, words);
+pub fn ready(policy: &BackupPolicy, readiness: &BackupReadiness, gaps: &str) -> Condition {
+    if let Some(message) = &readiness.invalid {
+        return no(Reason::InvalidSpec, message);
     }
-    match (&readiness.standing, &readiness.unshipped) {
-        (Standing::Accepted, Some(words)) => no(Reason::LogNotShipped, words),
-        (Standing::Accepted, None) => {
+    match (&readiness.validation, &readiness.unshipped) {
+        (Validation::Accepted, Some(message)) => no(Reason::LogNotShipped, message),
+        (Validation::Accepted, None) => {
             let what = match policy.log_shipping {
                 true => "backups and the log",
                 false => "backups",
             };
-            let put_off = match readiness.is_pruning_put_off {
-                true => "; nothing there is deleted while a restore may read it",
+            let postpone = match readiness.is_pruning_postponed {
+                true => "; pruning is postponed while a restore may be reading the bucket",
                 false => "",
             };
-            let words = format!("{what} go to {}{gaps}{put_off}", policy.destination.url);
-            yes(Reason::DestinationAccepted, words)
+            let message = format!(
+                "{what} are written to {}{gaps}{postpone}",
+                policy.destination.url
+            );
+            yes(Reason::DestinationAccepted, message)
         }
-        (Standing::Unchecked(words), _) => unknown(Reason::DestinationUnchecked, words),
-        (Standing::Unavailable(words), _) => no(Reason::DestinationUnavailable, words),
-        (Standing::Refused { words, .. }, _) => no(Reason::DestinationRefused, words),
+        (Validation::Unchecked(message), _) => unknown(Reason::DestinationUnchecked, message),
+        (Validation::Unavailable(message), _) => no(Reason::DestinationUnavailable, message),
+        (Validation::Rejected { message, .. }, _) => no(Reason::DestinationRefused, message),
     }
 }

@@ -1,63 +1,62 @@
-//! Finds what a person should know of members that are in trouble, the worst first.
+//! Computes the Degraded condition, which reports the most severe problem.
 
 use crds::status::{Health, MemberStatus, Role, TaskStoreClusterStatus};
 use crds::{MemberId, Reason};
 
-use super::view::{View, asleep, not_initialized};
-use crate::jobs::reports::{Said, no, yes};
-use crate::jobs::{Waiting, spread_paused_until};
-use crate::world::{Trouble, clock, list, short};
+use super::view::{View, hibernated, not_initialized};
+use crate::plan::reports::{Condition, no, yes};
+use crate::plan::{Waiting, spread_paused_until};
+use crate::world::{PodProblem, list, rfc3339, short};
 
-pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
+pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     let (observed, plan) = (view.observed, view.plan);
-    // Returns the voters of which something is true, if there are any.
-    let those = |is: &dyn Fn(&MemberStatus) -> bool| {
+    let voters_where = |is: &dyn Fn(&MemberStatus) -> bool| {
         let voters = voters(status).filter(|member| is(member));
         let voters: Vec<MemberId> = voters.map(|member| member.id).collect();
         (!voters.is_empty()).then_some(voters)
     };
-    if let Some(told) = plan
+    if let Some(info) = plan
         .waiting
         .iter()
-        .map(Waiting::told)
+        .map(Waiting::info)
         .find(|it| it.degrades)
     {
-        return told.said;
+        return info.condition;
     }
-    if let Some(damaged) = those(&|member| member.health == Health::Damaged) {
+    if let Some(damaged) = voters_where(&|member| member.health == Health::Damaged) {
         let report = observed.report_of(damaged[0]);
         let what = report.map_or(String::new(), |report| report.damage.clone());
-        return Waiting::Damaged(damaged[0], what).told().said;
+        return Waiting::Damaged(damaged[0], what).info().condition;
     }
-    if let Some(going) = those(&|member| observed.is_volume_going(member.id)) {
-        return Waiting::VolumesGoing(going).told().said;
+    if let Some(terminating) = voters_where(&|member| observed.is_volume_terminating(member.id)) {
+        return Waiting::VolumesTerminating(terminating).info().condition;
     }
     if !view.is_initialized() {
         return not_initialized();
     }
-    if view.is_asleep() {
-        return asleep();
+    if view.is_hibernated() {
+        return hibernated();
     }
-    if let Some(words) = drain(view, status) {
-        return yes(Reason::DrainWaiting, words);
+    if let Some(message) = drain(view, status) {
+        return yes(Reason::DrainWaiting, message);
     }
     for pod in voters(status).filter_map(|member| observed.pod_of(member.id)) {
-        if let Some(Trouble::Unschedulable(words)) = &pod.trouble {
-            let words = format!("{} cannot be scheduled: {words}", short(pod.member));
-            return yes(Reason::MemberUnschedulable, words);
+        if let Some(PodProblem::Unschedulable(message)) = &pod.problem {
+            let message = format!("{} cannot be scheduled: {message}", short(pod.member));
+            return yes(Reason::MemberUnschedulable, message);
         }
     }
     let missing = plan.progress.recovery.as_ref().map(|offer| &offer.missing);
     if let Some(missing) = missing.filter(|missing| !missing.is_empty()) {
-        let words = format!("members do not answer: {}", list(missing));
-        return yes(Reason::MemberDown, words);
+        let message = format!("members are unreachable: {}", list(missing));
+        return yes(Reason::MemberDown, message);
     }
     let is_alive = |id: MemberId| view.leader.is_none_or(|leader| leader.is_alive(id));
     let is_down =
         |member: &MemberStatus| !is_alive(member.id) || observed.pod_of(member.id).is_none();
-    if let Some(down) = those(&is_down) {
-        let words = format!("voters do not answer: {}", list(&down));
-        return yes(Reason::MemberDown, words);
+    if let Some(down) = voters_where(&is_down) {
+        let message = format!("voters are unreachable: {}", list(&down));
+        return yes(Reason::MemberDown, message);
     }
     let is_full = |member: &&MemberId| {
         let report = observed.report_of(**member);
@@ -65,27 +64,29 @@ pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Said {
     };
     if let Some(member) = observed.members.keys().find(is_full) {
         let member = short(*member);
-        let words = format!("the disk of {member} is nearly full; creates are refused");
-        return yes(Reason::DiskHighWater, words);
+        let message = format!("the disk of {member} is nearly full; creates are rejected");
+        return yes(Reason::DiskHighWater, message);
     }
-    if let Some(fenced) = those(&|member| observed.was_fenced(member.id)) {
+    if let Some(fenced) = voters_where(&|member| observed.was_fenced(member.id)) {
         let members = list(&fenced);
-        let words = format!("{members} answer no client and lead nothing: spec.fenced");
-        return yes(Reason::MemberFenced, words);
+        let message = format!(
+            "fenced by spec.fenced, so not serving clients or eligible as leader: {members}"
+        );
+        return yes(Reason::MemberFenced, message);
     }
-    if let Some(lagging) = those(&|member| member.health == Health::Lagging) {
-        let words = format!("voters are behind: {}", list(&lagging));
-        return yes(Reason::MemberLagging, words);
+    if let Some(lagging) = voters_where(&|member| member.health == Health::Lagging) {
+        let message = format!("voters are lagging: {}", list(&lagging));
+        return yes(Reason::MemberLagging, message);
     }
-    if let Some(words) = shared_node(status) {
-        let words = format!("{words}; {}", outlook(view));
-        return yes(Reason::VotersShareNode, words);
+    if let Some(message) = shared_node(status) {
+        let message = format!("{message}; {}", rebalance_note(view));
+        return yes(Reason::VotersShareNode, message);
     }
     if status.replicas == 1 {
-        let words = "one replica survives no failure and has no disruption budget";
-        return yes(Reason::SingleReplica, words);
+        let message = "a single replica is not highly available and has no PodDisruptionBudget";
+        return yes(Reason::SingleReplica, message);
     }
-    no(Reason::AllMembersHealthy, "all voters are alive")
+    no(Reason::AllMembersHealthy, "all voters are healthy")
 }
 
 fn voters(status: &TaskStoreClusterStatus) -> impl Iterator<Item = &MemberStatus> + Clone {
@@ -93,18 +94,17 @@ fn voters(status: &TaskStoreClusterStatus) -> impl Iterator<Item = &MemberStatus
     members.filter(|member| member.role == Role::Voter)
 }
 
-/// Describes a drain that waits: one voter was evicted and needs the same node again, because its volume is
-/// there. Another voter on that node cannot be evicted until the first one is back or the node is usable
-/// again.
+/// Detects a blocked drain: an evicted voter is pinned to the node by its volume, and another voter on that node cannot
+/// be evicted until the first is back.
 fn drain(view: &View<'_>, status: &TaskStoreClusterStatus) -> Option<String> {
     let observed = view.observed;
-    let waiting = voters(status).find(|member| observed.is_without_node(member.id))?;
+    let waiting = voters(status).find(|member| observed.is_unschedulable(member.id))?;
     let node = waiting.node.as_ref()?;
     let mut others = voters(status).filter(|member| member.id != waiting.id);
     let there = others.find(|member| observed.node_of(member.id) == Some(node))?;
     Some(format!(
-        "{} was evicted from node {node} and its volume is there; the eviction of {} from the same node waits \
-         until it is back",
+        "{} was evicted from node {node}, where its volume is; eviction of {} from the same node is blocked until it \
+         is back",
         short(waiting.id),
         short(there.id)
     ))
@@ -122,16 +122,17 @@ fn shared_node(status: &TaskStoreClusterStatus) -> Option<String> {
     None
 }
 
-/// Describes what happens next to voters that share a node.
-fn outlook(view: &View<'_>) -> String {
+fn rebalance_note(view: &View<'_>) -> String {
     let paused_until = spread_paused_until(&view.plan.progress);
     let paused_until = paused_until.filter(|until| *until > view.now);
     match (&view.observed.free_node, paused_until) {
-        (None, _) => "no other node is known that would take one of them".to_owned(),
+        (None, _) => "no other eligible node is known".to_owned(),
         (Some(_), Some(until)) => {
-            let at = clock(until);
-            format!("a new member found no better place, which is tried again at {at}")
+            let at = rfc3339(until);
+            format!("the last attempt to move one found no better node; retrying at {at}")
         }
-        (Some(_), None) => "one of them gives its place to a new member elsewhere".to_owned(),
+        (Some(_), None) => {
+            "one of them will be replaced by a new member on another node".to_owned()
+        }
     }
 }

@@ -1,22 +1,21 @@
-//! Keeps the gaps in the shipped log. Only the member that ships the log when a gap occurs can report it, and
-//! only while it ships. So a gap stays in status until no restore can go back that far.
+//! Tracks gaps in the shipped log. Only the current shipper can report one, so a gap stays in status until it is older
+//! than the oldest restorable time.
 
 use crds::status::LogGap;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use crate::world::clock;
+use crate::world::rfc3339;
 
 const GAPS_MAX: usize = 10;
 
-/// Returns the known gaps, oldest first, together with the one that is reported now. That one may be known
-/// already.
+/// Merges the newly reported gap, which may already be known, into the list. Oldest first.
 pub fn next(
     mut gaps: Vec<LogGap>,
-    told: Option<(Timestamp, Timestamp)>,
+    reported: Option<(Timestamp, Timestamp)>,
     recoverable_from: Option<&Time>,
 ) -> Vec<LogGap> {
-    if let Some((mut from, mut to)) = told {
+    if let Some((mut from, mut to)) = reported {
         gaps.retain(|known| {
             let is_apart = known.to.0 < from || to < known.from.0;
             if !is_apart {
@@ -29,22 +28,22 @@ pub fn next(
         gaps.insert(at, LogGap { from, to });
     }
     gaps.retain(|gap| recoverable_from.is_none_or(|from| *from < gap.to));
-    // Joins the two oldest gaps, although a restore could reach the time between them: status may promise too
-    // little, but never too much.
+    // Merge the two oldest gaps: status may understate what is restorable, but never overstate it.
     while gaps.len() > GAPS_MAX {
         gaps[0].to = gaps.remove(1).to;
     }
     gaps
 }
 
-/// Returns the text that is added to the message of the condition BackupReady. Empty without gaps.
-pub fn words(gaps: &[LogGap]) -> String {
-    let between = |gap: &LogGap| format!("between {} and {}", clock(gap.from.0), clock(gap.to.0));
+/// Returns the suffix for the BackupReady message. Empty without gaps.
+pub fn message(gaps: &[LogGap]) -> String {
+    let between =
+        |gap: &LogGap| format!("between {} and {}", rfc3339(gap.from.0), rfc3339(gap.to.0));
     let all: Vec<String> = gaps.iter().map(between).collect();
     match all.is_empty() {
         true => String::new(),
         false => format!(
-            "; no restore leads to a moment {}: the shipped log broke off there and went on behind a newer backup",
+            "; point-in-time restore is unavailable {}: log shipping was interrupted and resumed from a newer backup",
             all.join(" or ")
         ),
     }
@@ -67,9 +66,9 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_is_known_once_and_as_long_as_a_restore_could_go_there() {
+    fn gaps_are_merged_and_expire_with_the_recovery_window() {
         let both = [(10, 20), (30, 40)];
-        for (known, told, recoverable_from, expected) in [
+        for (known, reported, recoverable_from, expected) in [
             (&both[..1], None, None, &both[..1]),
             (&both[..1], Some((10, 20)), None, &both[..1]),
             (&both[..1], Some((30, 40)), Some(5), &both[..]),
@@ -79,15 +78,15 @@ mod tests {
             (&both[..], Some((10, 20)), Some(20), &both[1..]),
             (&both[..], None, Some(40), &[][..]),
         ] {
-            let told = told.map(|(from, to)| (at(from), at(to)));
+            let reported = reported.map(|(from, to)| (at(from), at(to)));
             let recoverable_from = recoverable_from.map(|second| Time(at(second)));
-            let next = next(gaps(known), told, recoverable_from.as_ref());
-            assert_eq!(next, gaps(expected), "{known:?} {told:?}");
+            let next = next(gaps(known), reported, recoverable_from.as_ref());
+            assert_eq!(next, gaps(expected), "{known:?} {reported:?}");
         }
     }
 
     #[test]
-    fn of_too_many_gaps_the_oldest_become_one() {
+    fn the_oldest_gaps_are_merged_at_the_limit() {
         let mut known = Vec::new();
         for second in (0..).step_by(10).take(GAPS_MAX + 2) {
             known = next(known, Some((at(second), at(second + 5))), None);

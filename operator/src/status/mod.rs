@@ -1,5 +1,4 @@
-//! Computes the status that a pass writes: a pure function of the cluster, of what was observed and of the
-//! plan.
+//! Computes a cluster's status as a pure function of the cluster, the observed state and the plan.
 //!
 //! Status holds only values that rarely change, and a transition time changes only with its condition. So an
 //! unchanged cluster gives an unchanged status, and nothing is written.
@@ -17,9 +16,9 @@ use crds::{ConditionType, Reason, TaskStoreCluster, TaskStoreClusterStatus, Viol
 use jiff::Timestamp;
 
 use crate::error::Error;
-use crate::jobs::Plan;
-use crate::jobs::reports::{no, unknown};
-use crate::world::{Observed, Start, cluster_name, recorded};
+use crate::plan::Plan;
+use crate::plan::reports::{no, unknown};
+use crate::world::{Observed, StartMode, cluster_name, recorded};
 use view::View;
 
 pub fn next(
@@ -70,31 +69,34 @@ pub fn next(
     status
 }
 
-/// Returns the status of a cluster whose spec is refused, and which no earlier spec is known of. It is not observed
-/// until the spec is corrected, so what was true may soon be wrong.
+/// Returns the status of a cluster with an invalid spec and no accepted one to fall back on. It is not observed, so its
+/// conditions become Unknown.
 pub fn invalid(
     cluster: &TaskStoreCluster,
     violations: &[Violation],
     now: Timestamp,
 ) -> TaskStoreClusterStatus {
     let mut status = recorded(cluster).clone();
-    let words = "the cluster is not observed while its spec breaks a rule";
+    let message = "the cluster is not observed while its spec is invalid";
     let known = ConditionType::ALL.iter().copied();
     let known = known.filter(|kind| get(&status.conditions, *kind).is_some());
     let of_store = known.filter(|kind| conditions::is_of_store(*kind));
-    let mut told: Vec<_> = of_store
-        .map(|kind| (kind, unknown(Reason::InvalidSpec, words)))
+    let mut updates: Vec<_> = of_store
+        .map(|kind| (kind, unknown(Reason::InvalidSpec, message)))
         .collect();
-    let refusal = no(Reason::InvalidSpec, conditions::refusal(violations));
-    told.push((ConditionType::Progressing, refusal));
-    conditions::write(&mut status, cluster, told, now);
+    let rejection = no(
+        Reason::InvalidSpec,
+        conditions::format_violations(violations),
+    );
+    updates.push((ConditionType::Progressing, rejection));
+    conditions::write(&mut status, cluster, updates, now);
     status.observed_generation = cluster.metadata.generation;
     status
 }
 
 fn template(observed: &Observed) -> Option<Template> {
     let mut pods = observed.pods.values();
-    let first = pods.find(|pod| pod.start == Start::Serve)?;
+    let first = pods.find(|pod| pod.start == StartMode::Serve)?;
     Some(Template {
         renderer_revision: first.renderer_revision,
         hash: first.template_hash.clone(),

@@ -1,11 +1,11 @@
-//! The inputs of the status of a pass, and the sentences that several conditions share.
+//! The inputs of the status computation, and messages that several conditions share.
 
 use crds::{Reason, TaskStoreCluster};
 use jiff::Timestamp;
 
 use crate::error::Error;
-use crate::jobs::reports::{Said, no};
-use crate::jobs::{self, Plan, Waiting};
+use crate::plan::reports::{Condition, no};
+use crate::plan::{self, Plan, Waiting};
 use crate::world::{Leader, Observed};
 
 pub struct View<'a> {
@@ -13,7 +13,7 @@ pub struct View<'a> {
     pub observed: &'a Observed,
     pub plan: &'a Plan,
     pub leader: Option<Leader<'a>>,
-    /// Why the actions of the pass were not all carried out.
+    /// The error that stopped `apply`.
     pub failure: Option<&'a Error>,
     pub now: Timestamp,
 }
@@ -24,19 +24,19 @@ impl View<'_> {
         identity.is_some_and(|identity| identity.initialized)
     }
 
-    /// Whether the cluster is hibernated. It is kept awake if its volumes would be deleted together with its pods.
-    pub fn is_asleep(&self) -> bool {
-        let is_kept = |waiting: &Waiting| matches!(waiting, Waiting::KeptAwake(..));
-        let is_asleep = jobs::is_asleep(self.cluster, &self.plan.progress);
-        is_asleep && !self.plan.waiting.iter().any(is_kept)
+    /// Hibernation is blocked while deleting the pods would also delete their volumes.
+    pub fn is_hibernated(&self) -> bool {
+        let is_kept = |waiting: &Waiting| matches!(waiting, Waiting::HibernationBlocked(..));
+        let is_hibernated = plan::is_hibernated(self.cluster, &self.plan.progress);
+        is_hibernated && !self.plan.waiting.iter().any(is_kept)
     }
 }
 
-pub fn asleep() -> Said {
-    let words = "spec.hibernated is set: no member runs, every volume is kept";
-    no(Reason::Hibernated, words)
+pub fn hibernated() -> Condition {
+    let message = "spec.hibernated is set: all members are stopped and their PVCs are kept";
+    no(Reason::Hibernated, message)
 }
 
-pub fn not_initialized() -> Said {
-    no(Reason::NotInitialized, "the store was not initialized yet")
+pub fn not_initialized() -> Condition {
+    no(Reason::NotInitialized, "the store is not initialized yet")
 }

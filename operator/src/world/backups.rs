@@ -1,4 +1,4 @@
-//! The backups of a cluster, the members' answers to bucket orders, and restore drills.
+//! A cluster's backups, the backup requests sent to its members, and restore tests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,17 +9,16 @@ use crds::backup_policy::Keep;
 use crds::status::{Drill, DrillOutcome, whole_seconds};
 use jiff::Timestamp;
 
-use super::object::Life;
+use super::object::Lifecycle;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Backups {
-    /// The TaskStoreBackups of this cluster, by name.
     pub objects: BTreeMap<String, Backup>,
-    /// Names of backups that a restore reads.
+    /// Backups that a running restore reads.
     pub in_use: BTreeSet<String>,
-    /// Whether a restore reads a backup without naming it. That may be any backup, so none may be deleted.
+    /// A restore is reading the bucket without naming a backup, so none may be deleted.
     pub is_any_in_use: bool,
-    pub orders: Orders,
+    pub requests: Requests,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -29,138 +28,136 @@ pub struct Backup {
     pub version: String,
     pub created: Timestamp,
     pub generation: Option<i64>,
-    pub life: Life,
+    pub lifecycle: Lifecycle,
     pub status: TaskStoreBackupStatus,
 }
 
-/// The bucket orders of this process, at most one of each kind. If they are lost, they are given again.
+/// The latest request of each kind. Kept in memory only: a new operator sends them again.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Orders {
-    pub check: Option<Order<Verdict>>,
-    pub backup: Option<Order<Writing>>,
-    pub prune: Option<Order<Pruned>>,
-    pub shipping: Option<Order<Shipped>>,
+pub struct Requests {
+    pub check: Option<Request<DestinationCheck>>,
+    pub backup: Option<Request<BackupProgress>>,
+    pub prune: Option<Request<PruneResult>>,
+    pub shipping: Option<Request<Shipping>>,
 }
 
-/// An order to one member, and its outcome so far.
+/// A request to one member, and its outcome so far.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Order<T> {
-    pub ask: Ask,
-    pub given: Timestamp,
-    pub heard: Heard<T>,
+pub struct Request<T> {
+    pub call: Call,
+    pub sent_at: Timestamp,
+    pub reply: Reply<T>,
 }
 
-/// The subject of an order, the member that gets it, and its earlier tries.
+/// What a request is for, which member gets it, and its earlier attempts.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Ask {
-    /// The outcome of an order says nothing about any other one.
-    pub about: About,
+pub struct Call {
+    /// An outcome is valid only for this subject.
+    pub subject: Subject,
     pub member: MemberId,
-    pub tries: Tries,
+    pub attempts: Attempts,
 }
 
-/// The outcome of the same order before. The default stands for an order that was never given.
+/// Earlier attempts of the same request. The default means that this is the first.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Tries {
-    /// Number of failures in a row.
+pub struct Attempts {
+    /// Consecutive failures.
     pub failures: u32,
-    /// Members that have refused the same order for good, or could not carry it out, in the order of their answers.
-    pub refused: Vec<MemberId>,
+    /// Members that failed the request permanently, oldest first.
+    pub rejected: Vec<MemberId>,
 }
 
-/// The subject of an order. A place stands for a destination and the folder of the cluster there.
+/// What a request is for. `location` is a hash of the destination and the cluster's prefix in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum About {
-    /// Whether members can write backups to this place.
-    Rights(String),
-    /// Which incarnations the bucket knows of, after one loss of a majority.
-    Incarnations { place: String, nonce: String },
-    /// The TaskStoreBackup with this UID.
-    Backup { place: String, uid: String },
-    /// Backups that need not be kept. `known` are the UIDs of all that were complete.
+pub enum Subject {
+    /// Whether members can write backups to this location.
+    Permissions(String),
+    /// Which incarnations the bucket contains. `nonce` identifies one quorum loss.
+    Incarnations {
+        location: String,
+        nonce: String,
+    },
+    Backup {
+        location: String,
+        uid: String,
+    },
+    /// Applies the retention policy. `known` holds the UIDs of the backups that were complete at the time.
     Prune {
-        place: String,
+        location: String,
         keep: Keep,
         known: BTreeSet<String>,
     },
-    /// The log, and the speed limit of the backup that it follows.
+    /// Ships the log. The rate limit applies to its base backup.
     Log {
-        place: String,
+        location: String,
         bytes_per_second_max: Option<String>,
     },
-    /// No log is shipped any more.
+    /// Stops log shipping.
     NoLog,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum Heard<T> {
-    Nothing,
-    News(T),
-    /// The order has ended without an answer.
+pub enum Reply<T> {
+    Pending,
+    Received(T),
     Failed(Failure),
 }
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Failure {
-    pub words: String,
-    /// Whether a retry is pointless as long as the destination stays as it is.
+    pub message: String,
+    /// Retrying cannot help until the destination changes.
     pub is_final: bool,
     pub at: Timestamp,
 }
 
-/// The result of a member's check of a destination.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Verdict {
-    /// The missing right, and the object store's message. None if the destination is good.
-    pub lacks: Option<(String, String)>,
-    /// Highest incarnation that the bucket has of this cluster or of a cluster restored from it. 0 if it has
-    /// none.
+pub struct DestinationCheck {
+    /// The missing permission and the object store's error. `None` if the check passed.
+    pub missing_permission: Option<(String, String)>,
+    /// Highest incarnation in the bucket, of this cluster or of one restored from it. 0 if there is none.
     pub incarnation_max: u16,
     pub at: Timestamp,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum Writing {
+pub enum BackupProgress {
     /// `Running` or `Verifying`.
-    UnderWay {
+    InProgress {
         phase: BackupPhase,
         /// Progress in steps of ten percent.
         percent: u8,
     },
-    /// The status holds the facts of the backup's manifest, and nothing else.
+    /// Only the fields that come from the backup's manifest are set.
     Done(Box<TaskStoreBackupStatus>),
-    /// The bucket already has a backup of this name, which an earlier object ordered.
+    /// An earlier TaskStoreBackup with this name already created the backup.
     Found(Box<TaskStoreBackupStatus>),
-    /// The name is taken in the bucket, but not by a backup of this store.
-    Taken(String),
+    /// The name is in use in the bucket, but not by a backup of this store.
+    NameTaken(String),
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Pruned {
+pub struct PruneResult {
     pub deleted: BTreeSet<String>,
-    /// All backups that are still in the bucket.
     pub kept: BTreeSet<String>,
-    /// Whether more backups may be deleted after a restore that is reading from the bucket.
-    pub is_put_off: bool,
+    /// Pruning was postponed because a restore is reading the bucket.
+    pub is_postponed: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Shipped {
-    /// The store's time at the last log entry in the bucket. It is updated at most once a minute.
+pub struct Shipping {
+    /// Store time of the last log entry in the bucket. Updated at most once a minute.
     pub to: Option<Timestamp>,
-    /// Whether shipping is still starting: no waiting entry is in the bucket yet, and a full backup may have
-    /// to be written first.
+    /// No pending entry has been uploaded yet. A base backup may have to be written first.
     pub is_starting: bool,
-    /// Why nothing is shipped now. Empty if shipping works or is starting.
+    /// Empty while shipping works or is starting.
     pub problem: String,
-    /// When shipping last changed between starting, working and having a problem.
+    /// Time of the last transition between starting, working and failing.
     pub since: Timestamp,
-    /// Period for which the log is missing in the bucket.
     pub gap: Option<(Timestamp, Timestamp)>,
-    /// How far the bucket was behind the store when the last entries arrived there. Zero if it was less than
-    /// a minute.
+    /// Shipping lag at the last upload. Zero if under a minute.
     pub behind: Duration,
-    /// The time at which the log in the bucket begins, if this member began it.
+    /// Start of the log in the bucket, if this member started it.
     pub from: Option<Timestamp>,
 }
 
@@ -173,89 +170,87 @@ impl Backups {
     }
 }
 
-impl Orders {
-    /// Returns the last news of the member that was told to ship the log.
-    pub fn shipped(&self) -> Option<&Shipped> {
-        self.shipping.as_ref()?.news()
+impl Requests {
+    pub fn shipped(&self) -> Option<&Shipping> {
+        self.shipping.as_ref()?.reported()
     }
 }
 
 impl Backup {
     pub fn is_open(&self) -> bool {
-        self.life == Life::Present && !self.status.phase.is_final()
+        self.lifecycle == Lifecycle::Present && !self.status.phase.is_final()
     }
 }
 
-impl Ask {
-    /// Returns an order that was not given before.
-    pub fn first(about: About, member: MemberId) -> Self {
+impl Call {
+    pub fn first(subject: Subject, member: MemberId) -> Self {
         Self {
-            about,
+            subject,
             member,
-            tries: Tries::default(),
+            attempts: Attempts::default(),
         }
     }
 }
 
-impl Order<Shipped> {
-    /// Whether the log goes to this place.
+impl Request<Shipping> {
     pub fn is_to(&self, here: &str) -> bool {
-        matches!(&self.ask.about, About::Log { place, .. } if place == here)
+        matches!(&self.call.subject, Subject::Log { location, .. } if location == here)
     }
 }
 
-/// Returns the last order of a kind, if it has this subject.
-pub fn given<'a, T>(last: &'a Option<Order<T>>, about: &About) -> Option<&'a Order<T>> {
-    last.as_ref().filter(|order| order.ask.about == *about)
+/// Returns the latest request of a kind if it has this subject.
+pub fn latest<'a, T>(last: &'a Option<Request<T>>, subject: &Subject) -> Option<&'a Request<T>> {
+    last.as_ref()
+        .filter(|request| request.call.subject == *subject)
 }
 
-impl<T> Order<T> {
-    /// Returns the tries of an order that its member has refused for good.
-    pub fn refused(&self) -> Tries {
-        let mut refused = self.ask.tries.refused.clone();
-        refused.retain(|member| *member != self.ask.member);
-        refused.push(self.ask.member);
-        Tries {
+impl<T> Request<T> {
+    /// Returns the attempts to carry over after this member failed the request permanently.
+    pub fn rejected(&self) -> Attempts {
+        let mut rejected = self.call.attempts.rejected.clone();
+        rejected.retain(|member| *member != self.call.member);
+        rejected.push(self.call.member);
+        Attempts {
             failures: 0,
-            refused,
+            rejected,
         }
     }
 
-    pub fn news(&self) -> Option<&T> {
-        match &self.heard {
-            Heard::News(news) => Some(news),
-            Heard::Nothing | Heard::Failed(_) => None,
+    pub fn reported(&self) -> Option<&T> {
+        match &self.reply {
+            Reply::Received(value) => Some(value),
+            Reply::Pending | Reply::Failed(_) => None,
         }
     }
 
     pub fn failure(&self) -> Option<&Failure> {
-        match &self.heard {
-            Heard::Failed(failure) => Some(failure),
-            Heard::Nothing | Heard::News(_) => None,
+        match &self.reply {
+            Reply::Failed(failure) => Some(failure),
+            Reply::Pending | Reply::Received(_) => None,
         }
     }
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct DrillPod {
+pub struct RestoreTestPod {
     pub uid: String,
     pub created: Timestamp,
-    pub life: Life,
-    /// Identifies what the drill reads; see `Drill::about`.
-    pub about: String,
-    /// The time up to which the log was in the bucket when the drill was created.
+    pub lifecycle: Lifecycle,
+    /// The location that the test reads; see `Drill::about`.
+    pub location: String,
+    /// How far the log had been shipped when the test was created.
     pub shipped_to: Option<Timestamp>,
-    /// Why the drill has not started. Absent once it has.
+    /// Why the pod has not started yet.
     pub pending: Option<String>,
-    /// How the drill has ended. Absent while it runs.
+    /// `None` while the test runs.
     pub end: Option<Drill>,
 }
 
-/// Returns the result of a drill that has shown nothing.
-pub fn interrupted(at: Timestamp, about: &str, message: Option<String>) -> Drill {
+/// Returns the result of an inconclusive restore test.
+pub fn interrupted(at: Timestamp, location: &str, message: Option<String>) -> Drill {
     Drill {
         ended_at: whole_seconds(at.as_millisecond()),
-        about: about.to_owned(),
+        about: location.to_owned(),
         outcome: DrillOutcome::Interrupted,
         message,
         restorable: None,

@@ -1,4 +1,4 @@
-//! Reads the name and the status of a cluster object.
+//! Accessors for the metadata and status of a TaskStoreCluster.
 
 use std::sync::LazyLock;
 
@@ -6,7 +6,6 @@ use crds::job::Job;
 use crds::status::Identity;
 use crds::{TaskStoreCluster, TaskStoreClusterStatus};
 
-/// Namespace and name of a cluster object.
 pub type Key = (String, String);
 
 pub fn key(cluster: &TaskStoreCluster) -> Key {
@@ -27,22 +26,20 @@ pub fn uid(cluster: &TaskStoreCluster) -> &str {
 }
 
 /// Whether the operator may change anything: the cluster is neither paused nor being deleted.
-pub fn is_looked_after(cluster: &TaskStoreCluster) -> bool {
+pub fn is_managed(cluster: &TaskStoreCluster) -> bool {
     !cluster.spec.paused && cluster.metadata.deletion_timestamp.is_none()
 }
 
-/// Returns the status of a cluster, or an empty one.
 pub fn recorded(cluster: &TaskStoreCluster) -> &TaskStoreClusterStatus {
     static EMPTY: LazyLock<TaskStoreClusterStatus> = LazyLock::new(Default::default);
     cluster.status.as_ref().unwrap_or(&EMPTY)
 }
 
-/// Returns the recorded identity of the cluster's store.
 pub fn identity(cluster: &TaskStoreCluster) -> Option<&Identity> {
     recorded(cluster).identity.as_ref()
 }
 
-/// Returns the recorded job in flight.
+/// Returns the operation in progress.
 pub fn job(cluster: &TaskStoreCluster) -> Option<&Job> {
     Some(&recorded(cluster).operation.as_ref()?.job)
 }

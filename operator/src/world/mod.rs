@@ -1,22 +1,22 @@
-//! The state of one cluster as a pass sees it: plain data, which imports nothing but `crds`.
+//! The observed state of one cluster: plain data that depends only on `crds`.
 //!
-//! This data is always slightly stale. Where acting on stale data would do harm, `apply` checks again, uncached, right
-//! before it acts.
+//! It comes from caches and is always slightly stale. Where that could do harm, `apply` rechecks against the API server
+//! right before it acts.
 
+mod access;
 pub mod backups;
 mod budget;
+mod cert_lifetimes;
 mod cluster;
 mod credentials;
-mod lives;
+mod format;
 mod member;
 mod object;
 mod pod;
 pub mod quorum;
-mod reading;
 mod restore;
-mod rules;
+mod secret_poll;
 mod volume;
-mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,91 +24,81 @@ use crds::job::{Job, Ordered};
 use crds::status::{Identity, LogId};
 use crds::{MemberId, TaskStoreCluster, TaskStoreClusterStatus, Violation};
 
-pub use backups::{Backups, DrillPod};
+pub use access::{AppliedRules, Issuer, IssuerState, audiences, unknown_keys};
+pub use backups::{Backups, RestoreTestPod};
 pub use budget::Budget;
-pub use cluster::{
-    Key, cluster_name, identity, is_looked_after, job, key, namespace, recorded, uid,
-};
-pub use credentials::{Authority, ClientSecret, Credentials};
-pub use lives::{AUTHORITY_LIFE, Lives};
-pub use member::{Filled, Link, Member, Phase, Raft, Reach, Report};
-pub use object::{Drift, Life, Object, Owner, Refused, Seen};
-pub use pod::{Access, App, Pod, PodPhase, Start, Trouble};
+pub use cert_lifetimes::{CA_LIFETIME, CertLifetimes, LifetimeError};
+pub use cluster::{Key, cluster_name, identity, is_managed, job, key, namespace, recorded, uid};
+pub use credentials::{Authority, Credentials, SecretState};
+pub use format::{digest, list, rfc3339, short};
+pub use member::{Link, LogPosition, Member, Phase, Raft, Report, RestoreProgress};
+pub use object::{Drift, Lifecycle, Object, Owner, Rejected, VersionedRef};
+pub use pod::{App, BackupAccess, Pod, PodPhase, PodProblem, StartMode};
 pub use quorum::{Guard, Leader};
-pub use reading::Reading;
-pub use restore::{InPlace, Restore, RestoreOrder};
-pub use rules::{Issuer, Signer, Told, audiences, unknown_keys};
+pub use restore::{InPlaceRestore, Restore, RestoreRequest};
+pub use secret_poll::SecretPoll;
 pub use volume::{Volume, VolumeState};
-pub use words::{clock, digest, list, short};
 
-/// Everything known of one cluster at one moment.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Observed {
     /// Id of the cluster's store, once it is recorded in status.
     pub cluster_id: Option<String>,
-    /// Every volume labelled for this cluster's name, by claim name.
+    /// PVCs labelled with this cluster's name, by PVC name.
     pub volumes: BTreeMap<String, Volume>,
-    /// Every pod labelled for this cluster's name, by pod name.
+    /// Pods labelled with this cluster's name, by pod name.
     pub pods: BTreeMap<String, Pod>,
     pub client_service: Option<Object>,
     pub peer_service: Option<Object>,
     pub account: Option<Object>,
     pub budget: Option<Budget>,
-    /// Why the spec is refused. While this is not empty, the cluster is looked after as the last accepted spec asked.
-    pub refused_spec: Vec<Violation>,
+    /// Why admission rejected the spec. While this is not empty, the last accepted spec is reconciled instead.
+    pub spec_violations: Vec<Violation>,
     /// SHA-256 of each CA in the ConfigMap for clients. Empty if the ConfigMap is missing or must be written again,
     /// and none if it cannot be watched.
     pub published: Option<Vec<String>>,
     pub credentials: Credentials,
-    pub signer: Signer,
-    pub answers: Answers,
+    pub issuer: IssuerState,
+    pub responses: Responses,
     pub members: BTreeMap<MemberId, Member>,
-    /// Nodes that have pods of this cluster and are about to be emptied: they are cordoned, or tainted for their
-    /// removal. Empty where the operator may not watch nodes.
-    pub leaving_nodes: BTreeSet<String>,
-    /// Nodes that have pods of this cluster and run a Kubernetes older than 1.32. Only set if the spec uses something
-    /// that works only partly there.
+    /// Nodes with pods of this cluster that are cordoned or tainted for removal. Empty if the operator may not watch
+    /// nodes.
+    pub draining_nodes: BTreeSet<String>,
+    /// Nodes with pods of this cluster that run Kubernetes older than 1.32. Set only if the spec is affected by that.
     pub old_nodes: BTreeSet<String>,
     /// Whether all nodes for members have a zone label. Only set if the spec requires members to be spread.
     pub has_zones: bool,
-    /// A node that has none of the cluster's pods and would accept one. Set only while two of the pods share
-    /// a node, and only where the operator may watch nodes.
+    /// An eligible node without a pod of this cluster. Set only while two pods share a node, and only if the operator
+    /// may watch nodes.
     pub free_node: Option<String>,
-    /// State of the TaskStoreRestore that the cluster begins with. None for other clusters, and after the
-    /// restore.
+    /// The TaskStoreRestore that provides the cluster's initial data, until that restore has finished.
     pub restore: Option<Restore>,
-    /// Open TaskStoreRestores that ask for a restore in place, oldest first.
-    pub in_place: Vec<InPlace>,
-    /// The pod of a restore drill.
-    pub drill: Option<DrillPod>,
-    /// Image for a spec that names none.
+    /// Unfinished in-place restores, oldest first.
+    pub in_place: Vec<InPlaceRestore>,
+    pub restore_test: Option<RestoreTestPod>,
     pub default_image: String,
-    /// Lifetimes of certificates.
-    pub lives: Lives,
+    pub lifetimes: CertLifetimes,
     pub backups: Backups,
 }
 
-/// Answers to this process, which no watch reports. If one is lost, its request is sent once more.
+/// Responses that no watch reports. Kept in memory only: a new operator repeats the requests.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Answers {
-    /// Volumes that the API server has refused to enlarge, with the size in bytes.
-    pub refused_growth: BTreeMap<MemberId, Refused<u64>>,
-    /// The last drill pod that the API server has refused, with its `Drill::about`.
-    pub refused_drill: Option<Refused<String>>,
-    /// The rules of access that the store was last told.
-    pub told_rules: Option<Told>,
+pub struct Responses {
+    /// Rejected PVC expansions, with the requested size in bytes.
+    pub rejected_expansion: BTreeMap<MemberId, Rejected<u64>>,
+    /// The last rejected restore test pod, with its location.
+    pub rejected_restore_test: Option<Rejected<String>>,
+    pub applied_rules: Option<AppliedRules>,
 }
 
 impl Observed {
-    /// Whether the member's claim was deleted while a pod still uses it. The volume is deleted as soon as
-    /// that pod ends.
-    pub fn is_volume_going(&self, member: MemberId) -> bool {
+    /// Whether the member's PVC was deleted and is only kept alive by its pod.
+    pub fn is_volume_terminating(&self, member: MemberId) -> bool {
         let volume = self.volume_of(member);
-        volume.is_some_and(|volume| volume.life == Life::Deleting) && self.pod_of(member).is_some()
+        volume.is_some_and(|volume| volume.lifecycle == Lifecycle::Deleting)
+            && self.pod_of(member).is_some()
     }
 
-    /// Returns the member's volume. Volumes of another store do not count: an earlier cluster of this name
-    /// may have left one with the same member id.
+    /// Ignores volumes of other stores: a previous cluster with this name may have left one with the same member ID.
     pub fn volume_of(&self, member: MemberId) -> Option<&Volume> {
         let is_ours = |volume: &&Volume| {
             let known = self.cluster_id.as_ref();
@@ -118,8 +108,8 @@ impl Observed {
         ours.min_by_key(|volume| volume.state == VolumeState::Retired)
     }
 
-    /// Returns the volumes that were set aside when the store began, because they held something else.
-    pub fn set_aside(&self, identity: &Identity) -> impl Iterator<Item = &Volume> {
+    /// Returns the volumes that bootstrap skipped because they contained other data.
+    pub fn skipped_volumes(&self, identity: &Identity) -> impl Iterator<Item = &Volume> {
         self.volumes.values().filter(|volume| {
             volume.state == VolumeState::Retired
                 && volume.is_kept
@@ -133,59 +123,61 @@ impl Observed {
         self.pods.values().find(|pod| pod.member == member)
     }
 
-    /// Returns the member's pod, unless it is being deleted.
     pub fn present_pod(&self, member: MemberId) -> Option<&Pod> {
-        self.pod_of(member).filter(|pod| pod.life == Life::Present)
+        self.pod_of(member)
+            .filter(|pod| pod.lifecycle == Lifecycle::Present)
     }
 
-    /// Returns the pods that are not being deleted.
     pub fn present_pods(&self) -> impl Iterator<Item = &Pod> {
-        self.pods.values().filter(|pod| pod.life == Life::Present)
+        self.pods
+            .values()
+            .filter(|pod| pod.lifecycle == Lifecycle::Present)
     }
 
     pub fn node_of(&self, member: MemberId) -> Option<&String> {
         self.pod_of(member)?.node.as_ref()
     }
 
-    /// Whether the member's pod runs, is Ready and stays.
+    /// Whether the member's pod is running, Ready and not terminating.
     pub fn is_ready(&self, member: MemberId) -> bool {
         let pod = self.pod_of(member);
         pod.is_some_and(|pod| pod.is_up() && pod.ready)
     }
 
     /// Whether the scheduler finds no node for the member's pod, for example after an eviction.
-    pub fn is_without_node(&self, member: MemberId) -> bool {
+    pub fn is_unschedulable(&self, member: MemberId) -> bool {
         self.pod_of(member).is_some_and(|pod| {
-            pod.node.is_none() && matches!(pod.trouble, Some(Trouble::Unschedulable(_)))
+            pod.node.is_none() && matches!(pod.problem, Some(PodProblem::Unschedulable(_)))
         })
     }
 
-    /// Whether the node of a member is about to be emptied.
-    pub fn must_move(&self, member: MemberId) -> bool {
+    /// Whether the member's node is being drained.
+    pub fn is_node_draining(&self, member: MemberId) -> bool {
         let node = self.node_of(member);
-        node.is_some_and(|node| self.leaving_nodes.contains(node))
+        node.is_some_and(|node| self.draining_nodes.contains(node))
     }
 
-    /// Returns what the first member of a restored store fills its volume with.
-    pub fn restore_order(&self, cluster: &TaskStoreCluster) -> Option<&RestoreOrder> {
+    /// Returns what the first member of a restored store has to restore.
+    pub fn restore_request(&self, cluster: &TaskStoreCluster) -> Option<&RestoreRequest> {
         match (&self.restore, job(cluster)) {
-            (Some(Restore::Ordered(order)), _) => Some(order),
-            (_, Some(Job::RestoreInPlace(step))) => self.order_of(step.ordered())?.order.as_ref(),
+            (Some(Restore::Resolved(request)), _) => Some(request),
+            (_, Some(Job::RestoreInPlace(step))) => {
+                self.in_place_of(step.ordered())?.request.as_ref()
+            }
             _ => None,
         }
     }
 
-    /// Returns the restore in place that a job carries out, unless its object is deleted or has ended.
-    pub fn order_of(&self, job: &Ordered) -> Option<&InPlace> {
+    /// Returns the in-place restore of an operation, unless it was deleted or has finished.
+    pub fn in_place_of(&self, job: &Ordered) -> Option<&InPlaceRestore> {
         self.in_place.iter().find(|it| it.uid == job.restore_uid)
     }
 
-    /// Returns the number of pods with the voter label, by which the disruption budget selects its pods.
-    pub fn pods_counted(&self) -> usize {
+    /// Returns the number of pods with the voter label, which is what the PDB selects.
+    pub fn voter_pod_count(&self) -> usize {
         self.pods.values().filter(|pod| pod.is_voter).count()
     }
 
-    /// Whether the member was fenced when it last reported.
     pub fn was_fenced(&self, member: MemberId) -> bool {
         let known = self.members.get(&member);
         known.is_some_and(|known| known.report.as_ref().is_some_and(|last| last.is_fenced))
@@ -195,7 +187,6 @@ impl Observed {
         self.members.keys().any(|member| self.was_fenced(*member))
     }
 
-    /// Whether a CA rotation is running.
     pub fn is_rotating(&self) -> bool {
         let authority = self.credentials.authority.as_ref();
         authority.is_some_and(|known| known.step.is_some())
@@ -214,9 +205,8 @@ impl Observed {
         Some(self.report_of(member)?.phase)
     }
 
-    /// Returns the leader: of all members that claim to lead, the one with the highest term. It counts only
-    /// if it reaches a quorum, and if its configuration is committed and not older than the recorded one.
-    /// Leaders of an older incarnation do not count.
+    /// Returns the self-declared leader with the highest term in the current incarnation, provided that it reaches a
+    /// quorum and its membership is committed and not older than the one in status.
     pub fn leader(&self, status: &TaskStoreClusterStatus) -> Option<Leader<'_>> {
         let (identity, recorded) = (status.identity.as_ref(), status.membership.as_ref());
         let recorded = recorded.map_or(LogId::default(), |known| known.log_id);

@@ -1,36 +1,35 @@
-//! The members' pods, and the containers of users around them.
+//! Member pods, including the app containers in sidecar mode.
 
 use std::collections::BTreeMap;
 
 use crds::MemberId;
 use jiff::Timestamp;
 
-use super::object::{Life, Owner, Seen};
+use super::object::{Lifecycle, Owner, VersionedRef};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PodPhase {
     Pending,
     /// The member's container was started. Other containers of the pod may still be waiting.
     Running,
-    /// The pod has failed, was evicted or has succeeded. It only keeps its name in use.
+    /// Failed, evicted or succeeded. The pod object only blocks its name.
     Ended,
     Unknown,
 }
 
-/// How a pod's member was started.
+/// The mode that a member is started in. Only in `Serve` does it vote and serve clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Start {
+pub enum StartMode {
     Serve,
-    /// The member opens its disk read-only and reports. It neither votes nor serves.
+    /// Opens the disk read-only and reports its contents.
     Inspect,
-    /// The member fills its blank disk from a bucket and reports. It neither votes nor serves.
+    /// Restores a blank disk from a bucket.
     Restore,
-    /// The member takes over the disk of `from` under a new incarnation and reports. It neither votes nor
-    /// serves.
+    /// Takes over the disk of `from` under a new incarnation.
     Rewrite {
         from: MemberId,
     },
-    /// The member takes over the disk of any former member, whatever its cluster and its claim were.
+    /// Takes over the disk of any former member, whatever its cluster and PVC were.
     RewriteAny,
 }
 
@@ -43,12 +42,12 @@ pub struct Pod {
     pub member: MemberId,
     pub created: Timestamp,
     pub phase: PodPhase,
-    /// Whether the member is Ready. A container that is about to be replaced does not count.
+    /// Readiness of the member's container. False for a container that is about to be replaced.
     pub ready: bool,
-    pub life: Life,
+    pub lifecycle: Lifecycle,
     pub owner: Owner,
-    pub start: Start,
-    /// Whether the pod has the voter label, by which the disruption budget selects its pods.
+    pub start: StartMode,
+    /// Whether the pod has the voter label, which the PDB selects.
     pub is_voter: bool,
     pub ip: Option<String>,
     pub node: Option<String>,
@@ -56,89 +55,88 @@ pub struct Pod {
     pub template_hash: String,
     pub renderer_revision: u32,
     pub image: String,
-    /// The image that the spec named for this pod. None if it got the operator's default.
+    /// `spec.image` when the pod was created or updated. `None` if it got the operator's default.
     pub named_image: Option<String>,
-    /// The `spec.restartedAt` that the pod was made for.
+    /// `spec.restartedAt` when the pod was created.
     pub restarted_at: Option<Timestamp>,
     /// Id of the member's current container, running or not.
     pub container: Option<String>,
     /// The image of that container. It differs from `image` until the kubelet has seen a change.
     pub started_image: String,
-    /// Why the member's container or the whole pod does not run.
-    pub trouble: Option<Trouble>,
-    /// The user's containers in this pod, if there are any.
+    /// Why the member's container is not running.
+    pub problem: Option<PodProblem>,
+    /// Set in sidecar mode.
     pub app: Option<App>,
-    /// The Secrets, the volume and the identity that the member has for access to backups.
-    pub backup_access: Access,
+    pub backup_access: BackupAccess,
 }
 
 impl Pod {
-    pub fn seen(&self) -> Seen {
+    pub fn seen(&self) -> VersionedRef {
         let (uid, version) = (self.uid.clone(), self.version.clone());
-        Seen {
+        VersionedRef {
             member: self.member,
             uid,
             version,
         }
     }
 
-    /// Whether the member's container runs, as far as the kubelet has reported. A waiting or unscheduled one
-    /// serves nobody.
+    /// Whether the kubelet reports the member's container as running.
     pub fn runs(&self) -> bool {
-        self.phase == PodPhase::Running && self.trouble.is_none()
+        self.phase == PodPhase::Running && self.problem.is_none()
     }
 
-    /// Whether the member's container runs and is to run on.
+    /// Whether the member's container is running and the pod is not terminating.
     pub fn is_up(&self) -> bool {
-        self.life == Life::Present && self.runs()
+        self.lifecycle == Lifecycle::Present && self.runs()
     }
 }
 
-/// The user's containers in a member's pod. Their state says nothing about the member.
+/// The app containers of a pod in sidecar mode. Their state is independent of the member's.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct App {
-    /// Images that the spec named, by container.
+    /// Images from the spec, by container.
     pub images: BTreeMap<String, String>,
     /// Ids of the current containers, running or not, by name.
     pub containers: BTreeMap<String, String>,
-    /// The audience of the token that the containers show their member. None if they have no token.
+    /// Audience of the projected token that the containers authenticate with, if they have one.
     pub audience: Option<String>,
-    /// Why not every container is Ready with the image that was named last.
-    pub trouble: Option<String>,
+    /// Why some container is not yet Ready with its current image.
+    pub problem: Option<String>,
 }
 
 /// Why a pod does not run, with the message of the scheduler or the kubelet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Trouble {
+pub enum PodProblem {
     Unschedulable(String),
     Container(String),
 }
 
-impl Trouble {
-    pub fn words(&self) -> &str {
+impl PodProblem {
+    pub fn message(&self) -> &str {
         match self {
-            Self::Unschedulable(words) | Self::Container(words) => words,
+            Self::Unschedulable(message) | Self::Container(message) => message,
         }
     }
 
-    /// Whether the pod cannot be scheduled because its volume is bound to a node that takes no pods. The
-    /// scheduler's message tells so; its wording changed in Kubernetes 1.35. A node that is only full does
-    /// not count, because it may have room later.
-    pub fn is_of_volume(&self) -> bool {
-        let words = [
+    /// Whether the pod is unschedulable because its volume is bound to an unavailable node. Only the scheduler's
+    /// message says so, and its wording changed in Kubernetes 1.35. A full node may have room later, so it is excluded.
+    pub fn is_volume_affinity(&self) -> bool {
+        let message = [
             "didn't match PersistentVolume's node affinity",
             "had volume node affinity conflict",
         ];
-        let is_bound = |said: &str| words.iter().any(|words| said.contains(words));
-        let is_full = |said: &str| said.contains("Insufficient") || said.contains("Too many pods");
-        matches!(self, Self::Unschedulable(said) if is_bound(said) && !is_full(said))
+        let is_bound = |reported: &str| message.iter().any(|message| reported.contains(message));
+        let is_full = |reported: &str| {
+            reported.contains("Insufficient") || reported.contains("Too many pods")
+        };
+        matches!(self, Self::Unschedulable(reported) if is_bound(reported) && !is_full(reported))
     }
 }
 
-/// The access of a pod to a place of backups, as the names of Secrets and of a PersistentVolumeClaim.
+/// What a pod needs to reach a backup destination: names of Secrets and of a PVC.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Access {
-    /// Whether the pod asks Azure for the identity of its service account.
+pub struct BackupAccess {
+    /// Whether the pod uses Azure workload identity.
     pub azure_identity: bool,
     pub credentials: Option<String>,
     pub encryption_keys: Option<String>,

@@ -1,4 +1,4 @@
-//! Tests single decisions about backups: what a schedule requests, what is deleted when, and what users read.
+//! Tests individual backup decisions: scheduling, retention, log shipping and the messages that users see.
 
 use std::collections::BTreeSet;
 
@@ -12,8 +12,8 @@ use crds::{ConditionType, MemberId, TaskStoreClusterStatus};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use operator::world::backups::{Failure, Heard, Pruned, Shipped, Writing};
-use operator::world::{DrillPod, Life, PodPhase};
+use operator::world::backups::{BackupProgress, Failure, PruneResult, Reply, Shipping};
+use operator::world::{Lifecycle, PodPhase, RestoreTestPod};
 
 fn at(text: &str) -> Timestamp {
     text.parse().unwrap()
@@ -21,7 +21,7 @@ fn at(text: &str) -> Timestamp {
 
 /// Returns a cluster with an accepted destination, a shipped log and a daily backup at noon.
 fn backed_up() -> World {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.schedule_backups("0 12 * * *");
     world.run();
     world
@@ -29,7 +29,7 @@ fn backed_up() -> World {
 
 fn actions(world: &World) -> Vec<String> {
     let seen = world.look().expect("there is a cluster");
-    let plan = world.think(&seen);
+    let plan = world.plan_for(&seen);
     plan.actions
         .iter()
         .map(|action| action.to_string())
@@ -52,7 +52,7 @@ fn ready(world: &World) -> (String, String, String) {
 }
 
 #[test]
-fn a_run_is_asked_for_once_whatever_was_missed() {
+fn missed_runs_produce_one_backup() {
     let rows = [
         // The columns are: now, what happened before, and the backup that is created.
         ("2026-11-18T11:59:59Z", "", ""),
@@ -89,9 +89,9 @@ fn a_run_is_asked_for_once_whatever_was_missed() {
 }
 
 #[test]
-fn the_next_run_is_when_the_operator_wakes() {
+fn the_operator_requeues_for_the_next_run() {
     let mut world = backed_up();
-    let wake = |world: &World| world.think(&world.look().expect("one")).wake_at;
+    let wake = |world: &World| world.plan_for(&world.look().expect("one")).wake_at;
     assert_eq!(wake(&world), Some(at("2026-11-18T12:00:00Z")));
     world.back_up(|policy| {
         policy.schedule = "0 13 * * *".into();
@@ -106,7 +106,7 @@ fn the_next_run_is_when_the_operator_wakes() {
 }
 
 #[test]
-fn an_object_goes_only_after_its_data_and_only_where_the_order_looked() {
+fn a_backup_object_is_deleted_only_after_its_data_was_pruned() {
     let lineage = |world: &World| Lineage {
         cluster_id: status(world).identity.expect("it began").cluster_id,
         incarnation: 1,
@@ -148,8 +148,8 @@ fn an_object_goes_only_after_its_data_and_only_where_the_order_looked() {
             world.bucket.backups.insert(name.into(), (index, world.now));
         }
         let seen = world.look().expect("there is a cluster");
-        world.pass(&seen, usize::MAX);
-        let order = world.objects.backups.orders.prune.as_mut();
+        world.reconcile_once(&seen, usize::MAX);
+        let order = world.objects.backups.requests.prune.as_mut();
         let names = |names: &[&str]| -> BTreeSet<String> {
             names.iter().map(|name| (*name).to_owned()).collect()
         };
@@ -158,29 +158,29 @@ fn an_object_goes_only_after_its_data_and_only_where_the_order_looked() {
             "nothing is left in the bucket" => &[],
             _ => &["new"],
         };
-        order.expect("it was given").heard = Heard::News(Pruned {
+        order.expect("it was given").reply = Reply::Received(PruneResult {
             deleted: BTreeSet::new(),
             kept: names(kept),
-            is_put_off: false,
+            is_postponed: false,
         });
         let deletes = actions(&world).contains(&"delete backup old".to_owned());
         assert_eq!(deletes, goes, "{what}");
     }
 }
 
-/// Kubernetes stores whole seconds, so a backup that was completed right after the order seems to be older than it.
+/// Kubernetes stores whole seconds, so a backup that was completed right after the request seems to be older than it.
 #[test]
-fn a_backup_that_ends_while_older_ones_are_pruned_stays() {
+fn a_backup_that_completes_during_pruning_is_kept() {
     let mut world = backed_up();
     world.now += SignedDuration::from_millis(500);
     world.back_up(|policy| policy.keep.count = 1);
     let seen = world.look().expect("there is a cluster");
-    world.pass(&seen, usize::MAX);
-    let order = world.objects.backups.orders.prune.as_mut();
+    world.reconcile_once(&seen, usize::MAX);
+    let order = world.objects.backups.requests.prune.as_mut();
     let order = order.expect("it was given");
-    order.heard = Heard::News(Pruned {
+    order.reply = Reply::Received(PruneResult {
         kept: world.bucket.backups.keys().cloned().collect(),
-        ..Pruned::default()
+        ..PruneResult::default()
     });
     let objects = &mut world.objects.backups.objects;
     let mut status = objects.values().next().expect("the first").status.clone();
@@ -197,8 +197,8 @@ fn a_backup_that_ends_while_older_ones_are_pruned_stays() {
 }
 
 #[test]
-fn what_the_last_drill_restored_stays_and_all_do_while_nobody_knows_what_is_good_or_read() {
-    let spared = r#"prune backups from m2 but {"demo-i1-202611181106"}"#;
+fn retention_spares_verified_and_possibly_needed_backups() {
+    let spared = r#"prune backups from m2 except {"demo-i1-202611181106"}"#;
     for (what, expected) in [
         ("", vec![spared.to_owned()]),
         ("the last drill failed", vec![]),
@@ -210,11 +210,11 @@ fn what_the_last_drill_restored_stays_and_all_do_while_nobody_knows_what_is_good
         world.run();
         let status = world.cluster.as_mut().and_then(|one| one.status.as_mut());
         let backup = status.and_then(|status| status.backup.as_mut());
-        let drill = backup.and_then(|backup| backup.last_drill.as_mut());
-        let drill = drill.expect("it is drilled");
+        let restore_test = backup.and_then(|backup| backup.last_drill.as_mut());
+        let restore_test = restore_test.expect("it is drilled");
         match what {
-            "the last drill failed" => drill.outcome = DrillOutcome::Failed,
-            "the last drill was interrupted" => drill.outcome = DrillOutcome::Interrupted,
+            "the last drill failed" => restore_test.outcome = DrillOutcome::Failed,
+            "the last drill was interrupted" => restore_test.outcome = DrillOutcome::Interrupted,
             "a restore reads what it finds" => world.objects.backups.is_any_in_use = true,
             _ => {}
         }
@@ -225,9 +225,9 @@ fn what_the_last_drill_restored_stays_and_all_do_while_nobody_knows_what_is_good
     }
 }
 
-/// An interrupted drill proves nothing. If it cleared an earlier failure, pruning could delete good backups.
+/// An interrupted restore test proves nothing. If it cleared an earlier failure, pruning could delete good backups.
 #[test]
-fn what_a_drill_found_to_be_wrong_stands_until_one_passes() {
+fn a_failed_restore_test_is_reported_until_one_passes() {
     let mut world = backed_up();
     world.bucket.rot = Some("a part is torn".into());
     world.tick(24 * 3_600);
@@ -236,10 +236,10 @@ fn what_a_drill_found_to_be_wrong_stands_until_one_passes() {
     let failed = last(&world).expect("it is drilled");
     assert_eq!(failed.outcome, DrillOutcome::Failed);
     let ended_at = Time(world.now + SignedDuration::from_mins(1));
-    world.objects.drill = Some(DrillPod {
+    world.objects.restore_test = Some(RestoreTestPod {
         uid: "interrupted".into(),
-        life: Life::Present,
-        about: failed.about.clone(),
+        lifecycle: Lifecycle::Present,
+        location: failed.about.clone(),
         created: world.now,
         shipped_to: None,
         pending: None,
@@ -253,11 +253,11 @@ fn what_a_drill_found_to_be_wrong_stands_until_one_passes() {
     world.run();
     let expected = Drill { ended_at, ..failed };
     assert_eq!(last(&world), Some(expected));
-    assert_eq!(world.objects.drill, None);
+    assert_eq!(world.objects.restore_test, None);
 }
 
 #[test]
-fn a_store_that_sleeps_lacks_no_drill() {
+fn a_hibernated_store_has_no_overdue_restore_test() {
     let mut world = backed_up();
     let reasons = |world: &World| {
         let conditions = status(world).conditions;
@@ -274,12 +274,12 @@ fn a_store_that_sleeps_lacks_no_drill() {
 }
 
 #[test]
-fn nobody_trusts_a_drill_for_longer_than_two_turns() {
+fn a_restore_test_is_overdue_after_two_intervals() {
     for (hours, reason) in [(47, "DrillPassed"), (49, "DrillOverdue")] {
         let mut world = backed_up();
         world.now += SignedDuration::from_hours(hours);
         let (cluster, observed) = world.look().expect("there is a cluster");
-        let plan = world.think(&(cluster.clone(), observed.clone()));
+        let plan = world.plan_for(&(cluster.clone(), observed.clone()));
         let next = operator::status::next(&cluster, &observed, &plan, None, world.now);
         let verified = get(&next.conditions, ConditionType::BackupVerified);
         let verified = verified.expect("it is said");
@@ -301,14 +301,14 @@ fn a_new_destination_gets_its_first_backup_at_once() {
             world.create_backup("one");
             world.turn();
             let seen = world.look().expect("there is a cluster");
-            world.pass(&seen, usize::MAX);
+            world.reconcile_once(&seen, usize::MAX);
         }
         world.back_up(|policy| policy.destination.url = "s3://other".into());
         world.run();
         let (_, observed) = world.look().expect("there is a cluster");
         let there = observed.backups.objects.values().filter(|backup| {
             let destination = backup.status.destination.as_ref();
-            destination.is_some_and(|place| place.url == "s3://other")
+            destination.is_some_and(|location| location.url == "s3://other")
         });
         let there: Vec<_> = there.map(|backup| backup.status.phase).collect();
         assert_eq!(there, [BackupPhase::Completed], "{is_moved_in_the_middle}");
@@ -319,9 +319,9 @@ fn a_new_destination_gets_its_first_backup_at_once() {
 /// Backups outlive their cluster. A backup that failed for an earlier cluster of the same name does not count as
 /// an attempt for the new one.
 #[test]
-fn a_cluster_that_is_made_again_gets_its_first_backup_at_once() {
+fn a_recreated_cluster_gets_its_first_backup_at_once() {
     for (born, expected) in [("2026-01-01T00:00:00Z", 0), ("2036-01-01T00:00:00Z", 1)] {
-        let mut world = World::at_rest(3);
+        let mut world = World::settled_with(3);
         world.create_backup("demo-i1-202611181000");
         let failed = TaskStoreBackupStatus {
             phase: BackupPhase::Failed,
@@ -343,7 +343,7 @@ fn a_cluster_that_is_made_again_gets_its_first_backup_at_once() {
 }
 
 #[test]
-fn only_the_newest_failed_runs_are_kept_to_be_read() {
+fn only_the_newest_failed_runs_are_kept() {
     let mut world = backed_up();
     world.create_backup("by-hand");
     world.run();
@@ -361,30 +361,30 @@ fn only_the_newest_failed_runs_are_kept_to_be_read() {
 }
 
 #[test]
-fn people_read_what_is_wrong_with_the_log_and_nothing_of_a_short_break() {
+fn shipping_errors_are_reported_but_short_interruptions_are_not() {
     let mut world = backed_up();
-    let hear = |world: &mut World, heard: Heard<Shipped>| {
-        let order = world.objects.backups.orders.shipping.as_mut();
-        order.expect("it was given").heard = heard;
+    let hear = |world: &mut World, state: Reply<Shipping>| {
+        let order = world.objects.backups.requests.shipping.as_mut();
+        order.expect("it was given").reply = state;
         world.run();
         ready(world)
     };
-    let shipped = Heard::News(Shipped {
+    let shipped = Reply::Received(Shipping {
         to: Some(at("2026-11-18T11:30:00Z")),
-        ..Shipped::default()
+        ..Shipping::default()
     });
     let (state, reason, words) = hear(&mut world, shipped);
     assert_eq!(
         (state.as_str(), reason.as_str()),
         ("True", "DestinationAccepted")
     );
-    assert_eq!(words, "backups and the log go to s3://bucket");
-    let gap = Heard::News(Shipped {
+    assert_eq!(words, "backups and the log are written to s3://bucket");
+    let gap = Reply::Received(Shipping {
         gap: Some((at("2026-11-18T11:31:00Z"), at("2026-11-18T11:45:00Z"))),
-        ..Shipped::default()
+        ..Shipping::default()
     });
     let (state, _, words) = hear(&mut world, gap);
-    let between = "a moment between 2026-11-18T11:31:00Z and 2026-11-18T11:45:00Z";
+    let between = "unavailable between 2026-11-18T11:31:00Z and 2026-11-18T11:45:00Z";
     assert!(state == "True" && words.contains(between), "{words}");
     let to = status(&world)
         .backup
@@ -392,8 +392,8 @@ fn people_read_what_is_wrong_with_the_log_and_nothing_of_a_short_break() {
         .recoverable_to;
     assert_eq!(to, Some(Time(at("2026-11-18T11:30:00Z"))));
 
-    let failed = Heard::Failed(Failure {
-        words: "not reached".into(),
+    let failed = Reply::Failed(Failure {
+        message: "not reached".into(),
         is_final: false,
         at: world.now,
     });
@@ -408,24 +408,24 @@ fn people_read_what_is_wrong_with_the_log_and_nothing_of_a_short_break() {
         (state.as_str(), reason.as_str()),
         ("False", "LogNotShipped")
     );
-    assert_eq!(words, "m2 does not ship the log: no right to write");
+    assert_eq!(words, "log shipping from m2 is failing: no right to write");
 }
 
 /// Before the log can be shipped, a member may have to write a whole backup.
 #[test]
-fn a_log_that_is_not_shipped_yet_keeps_a_store_from_going_back() {
+fn an_in_place_restore_waits_for_the_base_backup() {
     let mut world = backed_up();
-    let order = world.objects.backups.orders.shipping.as_mut();
-    order.expect("it was given").heard = Heard::News(Shipped {
+    let order = world.objects.backups.requests.shipping.as_mut();
+    order.expect("it was given").reply = Reply::Received(Shipping {
         is_starting: true,
         since: world.now,
-        ..Shipped::default()
+        ..Shipping::default()
     });
-    world.go_back("noon", |order| order.safety_backup = false);
+    world.restore_in_place("noon", |order| order.safety_backup = false);
     world.run();
     let waits = world.restores[0].status.message.clone();
     let waits = waits.expect("it says why it waits");
-    assert!(waits.contains("until the log is shipped"), "{waits}");
+    assert!(waits.contains("for log shipping to catch up"), "{waits}");
     assert_eq!(ready(&world).0, "True", "it takes seconds as a rule");
     world.tick(300);
     world.run();
@@ -434,10 +434,10 @@ fn a_log_that_is_not_shipped_yet_keeps_a_store_from_going_back() {
         (state.as_str(), reason.as_str()),
         ("False", "LogNotShipped")
     );
-    assert!(words.contains("writes the backup"), "{words}");
+    assert!(words.contains("writing the base backup"), "{words}");
 }
 
-/// Runs passes for this many minutes. Returns the state of BackupReady and the shipper after each change.
+/// Runs reconciles for this many minutes. Returns the state of BackupReady and the shipper after each change.
 fn shippers(world: &mut World, minutes: i64) -> Vec<(String, MemberId)> {
     let mut seen = Vec::new();
     for _ in 0..minutes * 6 {
@@ -445,7 +445,7 @@ fn shippers(world: &mut World, minutes: i64) -> Vec<(String, MemberId)> {
         for _ in 0..5 {
             world.turn();
             let look = world.look().expect("there is a cluster");
-            world.pass(&look, usize::MAX);
+            world.reconcile_once(&look, usize::MAX);
             let backup = status(world).backup.expect("it stands there");
             let now = (ready(world).0, backup.shipper.expect("one ships"));
             if seen.last() != Some(&now) {
@@ -457,7 +457,7 @@ fn shippers(world: &mut World, minutes: i64) -> Vec<(String, MemberId)> {
 }
 
 #[test]
-fn whoever_cannot_ship_the_log_gives_way_to_a_follower_that_can() {
+fn a_failing_shipper_is_replaced_by_another_follower() {
     let mut world = backed_up();
     let [second, third] = [2, 3].map(|number| MemberId::new(1, number));
     world.bucket.refuses.insert(second);
@@ -471,7 +471,7 @@ fn whoever_cannot_ship_the_log_gives_way_to_a_follower_that_can() {
 
 /// The bucket does not show what it lacks, so the operator must notice that the shipper is behind.
 #[test]
-fn whoever_ships_the_log_and_is_behind_gives_way_to_a_follower_that_is_not() {
+fn a_lagging_shipper_is_replaced_by_another_follower() {
     let mut world = backed_up();
     let [second, third] = [2, 3].map(|number| MemberId::new(1, number));
     let shippers = |world: &mut World, slow: &[MemberId], seconds: i64| {
@@ -492,7 +492,7 @@ fn whoever_ships_the_log_and_is_behind_gives_way_to_a_follower_that_is_not() {
 }
 
 #[test]
-fn whoever_ships_the_log_hears_of_a_new_bound() {
+fn the_shipper_gets_a_changed_rate_limit() {
     let mut world = backed_up();
     world.back_up(|policy| policy.bytes_per_second_max = Some(Quantity("1Mi".into())));
     assert_eq!(actions(&world), ["ship log from m2"]);
@@ -521,7 +521,7 @@ fn the_leader_ships_the_log_where_no_follower_can() {
 
 /// The operator ends after recording the next shipper, but before telling any member.
 #[test]
-fn an_operator_that_ends_while_the_shipper_changes_leaves_one() {
+fn an_operator_crash_during_a_shipper_change_leaves_one_shipper() {
     let mut world = backed_up();
     let [second, third] = [2, 3].map(|number| MemberId::new(1, number));
     world.bucket.refuses.insert(second);
@@ -529,7 +529,7 @@ fn an_operator_that_ends_while_the_shipper_changes_leaves_one() {
         world.tick(10);
         world.turn();
         let seen = world.look().expect("there is a cluster");
-        world.pass(&seen, usize::MAX);
+        world.reconcile_once(&seen, usize::MAX);
     }
     assert_eq!(world.bucket.shippers, BTreeSet::from([second]));
     world.replace_operator();
@@ -539,7 +539,7 @@ fn an_operator_that_ends_while_the_shipper_changes_leaves_one() {
 
 /// The extra member could not be reached when another one took its place.
 #[test]
-fn whoever_ships_the_log_beside_another_is_told_to_stop_within_a_day() {
+fn a_duplicate_shipper_is_stopped_within_a_day() {
     let mut world = backed_up();
     let [second, third] = [2, 3].map(|number| MemberId::new(1, number));
     world.bucket.shippers.insert(third);
@@ -550,12 +550,12 @@ fn whoever_ships_the_log_beside_another_is_told_to_stop_within_a_day() {
     }
 }
 
-/// A restore in place before that would lose data that is not in the bucket yet.
+/// An earlier in-place restore would lose data that is not in the bucket yet.
 #[test]
-fn no_store_goes_back_before_whoever_ships_next_has_proven_that_it_can() {
+fn an_in_place_restore_waits_until_a_new_shipper_works() {
     let mut world = backed_up();
     world.bucket.refuses.insert(MemberId::new(1, 2));
-    world.go_back("noon", |order| order.safety_backup = false);
+    world.restore_in_place("noon", |order| order.safety_backup = false);
     let mut waited = 0;
     while world.restores[0].status.phase == RestorePhase::Pending {
         assert!(waited < 60, "{:?}", world.restores[0].status.message);
@@ -566,10 +566,10 @@ fn no_store_goes_back_before_whoever_ships_next_has_proven_that_it_can() {
     assert!(waited >= 12, "a minute for each of them: {waited}");
 }
 
-/// Members reach the bucket over different routes, and may have different rights.
+/// Members reach the bucket over different routes, and may have different permissions.
 #[test]
-fn a_right_that_one_member_lacks_fails_no_backup() {
-    let mut world = World::at_rest(3);
+fn a_permission_missing_on_one_member_fails_no_backup() {
+    let mut world = World::settled_with(3);
     world.back_up(|policy| policy.log_shipping = false);
     let second = MemberId::new(1, 2);
     world.bucket.refuses.insert(second);
@@ -601,23 +601,26 @@ fn a_bucket_that_is_down_for_all_causes_few_writes() {
 
 /// Neither the next shipper nor the next operator knows about the gap, so status must keep it.
 #[test]
-fn a_gap_in_the_log_stands_until_no_restore_goes_back_that_far() {
+fn a_log_gap_is_reported_until_it_leaves_the_recovery_window() {
     let mut world = backed_up();
     let before = world.now;
     world.tick(600);
-    let order = world.objects.backups.orders.shipping.as_mut();
+    let order = world.objects.backups.requests.shipping.as_mut();
     let order = order.expect("it was given");
-    let shipper = order.ask.member;
-    order.heard = Heard::News(Shipped {
+    let shipper = order.call.member;
+    order.reply = Reply::Received(Shipping {
         gap: Some((before, world.now)),
-        ..Shipped::default()
+        ..Shipping::default()
     });
     world.run();
     let words = |world: &World| ready(world).2;
     let told = words(&world);
-    assert!(told.contains("no restore leads to a moment"), "{told}");
+    assert!(
+        told.contains("point-in-time restore is unavailable"),
+        "{told}"
+    );
 
-    world.pod_mut(shipper).life = Life::Deleting;
+    world.pod_mut(shipper).lifecycle = Lifecycle::Deleting;
     world.run();
     world.replace_operator();
     world.run();
@@ -633,7 +636,10 @@ fn a_gap_in_the_log_stands_until_no_restore_goes_back_that_far() {
         world.tick(24 * 3_600);
         world.run();
     }
-    assert_eq!(words(&world), "backups and the log go to s3://bucket");
+    assert_eq!(
+        words(&world),
+        "backups and the log are written to s3://bucket"
+    );
     assert_eq!(status(&world).backup.expect("it stands there").gaps, []);
 }
 
@@ -644,18 +650,18 @@ fn progress_within_a_step_writes_nothing() {
     world.create_backup("by-hand");
     world.until_under_way();
     let seen = world.look().expect("there is a cluster");
-    world.pass(&seen, usize::MAX);
-    let order = world.objects.backups.orders.backup.clone();
+    world.reconcile_once(&seen, usize::MAX);
+    let order = world.objects.backups.requests.backup.clone();
     assert!(matches!(
-        order.expect("it was given").news(),
-        Some(Writing::UnderWay { .. })
+        order.expect("it was given").reported(),
+        Some(BackupProgress::InProgress { .. })
     ));
     assert_eq!(actions(&world), Vec::<String>::new());
 }
 
 /// GitOps tools create a deleted object again. A user who expects a new backup must read that this one is old.
 #[test]
-fn a_backup_that_is_applied_again_shows_what_is_in_the_bucket() {
+fn a_reapplied_backup_shows_what_is_in_the_bucket() {
     let mut world = backed_up();
     world.create_backup("from-git");
     world.run();
@@ -669,7 +675,7 @@ fn a_backup_that_is_applied_again_shows_what_is_in_the_bucket() {
     let again = &world.objects.backups.objects["from-git"].status;
     let message = again.message.clone().unwrap_or_default();
     assert!(
-        message.contains("an earlier object of this name"),
+        message.contains("an earlier TaskStoreBackup with this name"),
         "{message}"
     );
     let ready = get(&again.conditions, ConditionType::Ready).expect("it is said");
@@ -691,7 +697,7 @@ fn a_backup_that_is_applied_again_shows_what_is_in_the_bucket() {
 
 /// An invalid schedule that an API server has accepted must stop only the scheduled backups.
 #[test]
-fn a_schedule_that_cannot_be_stops_no_care_for_the_cluster() {
+fn an_invalid_schedule_does_not_stop_reconciliation() {
     for (schedule, zone, field) in [
         ("0 25 * * *", "UTC", "spec.backup.schedule"),
         ("0 3 30 2 *", "UTC", "spec.backup.schedule"),
@@ -719,14 +725,14 @@ fn a_schedule_that_cannot_be_stops_no_care_for_the_cluster() {
 
 /// `kubectl wait` must have a reason to show.
 #[test]
-fn a_backup_says_that_its_cluster_sleeps() {
+fn a_backup_reports_that_its_cluster_is_hibernated() {
     let mut world = backed_up();
     world.edit(|cluster| cluster.spec.hibernated = true);
     world.run();
     world.create_backup("by-hand");
     world.run();
     let status = &world.objects.backups.objects["by-hand"].status;
-    let words = "waits until spec.hibernated of the cluster is taken back";
+    let words = "waiting for the cluster to resume from hibernation (spec.hibernated)";
     assert_eq!(status.message.as_deref(), Some(words));
     world.edit(|cluster| cluster.spec.hibernated = false);
     world.run();
@@ -739,7 +745,7 @@ fn a_backup_says_that_its_cluster_sleeps() {
 
 /// In the bucket alone, the previous backup would appear to be the newest.
 #[test]
-fn a_newest_backup_that_is_gone_from_the_bucket_fails_the_drill() {
+fn a_missing_newest_backup_fails_the_restore_test() {
     let mut world = backed_up();
     let first = world.objects.backups.objects.values().next();
     assert!(first.expect("it was made").status.verified_at.is_some());
@@ -749,52 +755,58 @@ fn a_newest_backup_that_is_gone_from_the_bucket_fails_the_drill() {
     world.back_up(|policy| policy.suspend = true);
     world.tick(8 * 24 * 3_600);
     world.run();
-    let drill = status(&world).backup.and_then(|backup| backup.last_drill);
-    let drill = drill.expect("it was drilled");
-    let message = drill.message.unwrap_or_default();
-    assert_eq!(drill.outcome, DrillOutcome::Failed, "{message}");
+    let restore_test = status(&world).backup.and_then(|backup| backup.last_drill);
+    let restore_test = restore_test.expect("it was drilled");
+    let message = restore_test.message.unwrap_or_default();
+    assert_eq!(restore_test.outcome, DrillOutcome::Failed, "{message}");
     assert!(
-        message.starts_with("the backup newest is not in the bucket"),
+        message.starts_with("backup newest is missing from the bucket"),
         "{message}"
     );
 }
 
 /// No log segment names the next one, so only the member that shipped the last segment knows that it existed.
 #[test]
-fn a_log_whose_end_is_gone_from_the_bucket_fails_the_drill() {
+fn a_truncated_log_fails_the_restore_test() {
     let mut world = backed_up();
     world.tick(8 * 24 * 3_600);
     for _ in 0..20 {
-        if world.objects.drill.is_some() {
+        if world.objects.restore_test.is_some() {
             break;
         }
         world.turn();
         let seen = world.look().expect("there is a cluster");
-        world.pass(&seen, usize::MAX);
+        world.reconcile_once(&seen, usize::MAX);
     }
-    let drill = world.objects.drill.as_mut().expect("it runs");
-    drill.shipped_to = Some(world.now + SignedDuration::from_hours(1));
+    let restore_test = world.objects.restore_test.as_mut().expect("it runs");
+    restore_test.shipped_to = Some(world.now + SignedDuration::from_hours(1));
     world.run();
-    let drill = status(&world).backup.and_then(|backup| backup.last_drill);
-    let message = drill.expect("it was drilled").message.unwrap_or_default();
-    assert!(message.ends_with("its last segments are gone"), "{message}");
+    let restore_test = status(&world).backup.and_then(|backup| backup.last_drill);
+    let message = restore_test
+        .expect("it was drilled")
+        .message
+        .unwrap_or_default();
+    assert!(
+        message.ends_with("its last segments are missing"),
+        "{message}"
+    );
 }
 
-/// Nothing else may wait for a drill that finds no room.
+/// A restore test whose pod is rejected must not block anything else.
 #[test]
-fn a_drill_whose_pod_is_refused_is_tried_again_after_an_hour() {
-    let mut world = World::at_rest(3);
+fn a_rejected_restore_test_pod_is_retried_after_an_hour() {
+    let mut world = World::settled_with(3);
     world.bucket.has_no_room_for_drills = true;
     world.schedule_backups("0 12 * * *");
     world.run();
     world.tick(60);
     world.run();
-    let drill = |world: &World| status(world).backup.and_then(|backup| backup.last_drill);
-    let refused = drill(&world).expect("it is noted");
-    assert_eq!(refused.message.as_deref(), Some("exceeded quota"));
+    let restore_test = |world: &World| status(world).backup.and_then(|backup| backup.last_drill);
+    let rejected = restore_test(&world).expect("it is noted");
+    assert_eq!(rejected.message.as_deref(), Some("exceeded quota"));
     world.bucket.has_no_room_for_drills = false;
     world.tick(3_600);
     world.run();
-    let next = drill(&world).expect("it was drilled");
+    let next = restore_test(&world).expect("it was drilled");
     assert_eq!(next.outcome, DrillOutcome::Passed);
 }

@@ -1,27 +1,26 @@
-//! Restores a store in place. At every moment, deletes the order, loses the status, or deletes and recreates the
-//! cluster.
+//! Tests in-place restores, deleting the restore, losing the status or recreating the cluster at every step.
 
 use crate::world::{World, m};
 use crds::MemberId;
 use crds::cluster::VolumePolicy;
 use crds::restore::RestorePhase;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use operator::world::{InPlace, VolumeState};
+use operator::world::{InPlaceRestore, VolumeState};
 
-/// More passes than a restore takes.
-const PASSES: usize = 45;
+/// More reconciles than a restore takes.
+const RECONCILES: usize = 45;
 
-fn going_back(passes: usize) -> World {
+fn restoring_in_place(reconciles: usize) -> World {
     let mut world = World::new();
     world.create(3, VolumePolicy::Retain, VolumePolicy::Delete);
     world.run();
     world.back_up(|policy| policy.log_shipping = false);
     world.run();
-    world.go_back("noon", |_| {});
-    for _ in 0..passes {
+    world.restore_in_place("noon", |_| {});
+    for _ in 0..reconciles {
         world.turn();
         let seen = world.look().expect("there is a cluster");
-        world.pass(&seen, usize::MAX);
+        world.reconcile_once(&seen, usize::MAX);
     }
     world
 }
@@ -54,21 +53,21 @@ fn is_whole(world: &World, at: &str) {
     assert_eq!(status.and_then(|status| status.operation), None, "{at}");
 }
 
-fn has_gone_back(world: &World) -> bool {
+fn is_restored(world: &World) -> bool {
     voters(world).iter().all(|voter| voter.incarnation() == 5)
 }
 
 #[test]
-fn an_order_that_is_deleted_before_anything_stops_leaves_the_store_as_it_was() {
+fn a_restore_deleted_before_the_cutover_leaves_the_store_unchanged() {
     let (mut taken_back, mut seen_through) = (0, 0);
-    for passes in 0..PASSES {
-        let at = format!("after {passes} passes");
-        let mut world = going_back(passes);
+    for reconciles in 0..RECONCILES {
+        let at = format!("after {reconciles} passes");
+        let mut world = restoring_in_place(reconciles);
         let phase = phase(&world);
         world.restores.clear();
         world.run();
         is_whole(&world, &at);
-        if has_gone_back(&world) {
+        if is_restored(&world) {
             assert!(phase >= RestorePhase::Stopping, "{at}: {phase:?}");
             assert_eq!(others(&world), ["demo-1-1", "demo-1-2", "demo-1-3"], "{at}");
             seen_through += 1;
@@ -102,11 +101,11 @@ fn run_asking(world: &mut World) -> bool {
 /// Volumes and pods identify the store. Only between two label changes this is ambiguous, and the operator asks
 /// the user.
 #[test]
-fn a_status_that_is_lost_on_the_way_costs_nothing() {
+fn losing_the_status_during_a_restore_loses_no_data() {
     let mut asked = 0;
-    for passes in 0..PASSES {
-        let at = format!("after {passes} passes");
-        let mut world = going_back(passes);
+    for reconciles in 0..RECONCILES {
+        let at = format!("after {reconciles} passes");
+        let mut world = restoring_in_place(reconciles);
         world.edit(|cluster| cluster.status = None);
         asked += u32::from(run_asking(&mut world));
         is_whole(&world, &at);
@@ -119,11 +118,11 @@ fn a_status_that_is_lost_on_the_way_costs_nothing() {
 /// The volumes are kept, and the next cluster of the same name adopts them, either in the old state or in the
 /// restored one.
 #[test]
-fn a_cluster_that_is_deleted_on_the_way_leaves_a_whole_store_behind() {
+fn a_cluster_deleted_during_a_restore_leaves_a_complete_store() {
     let (mut as_it_was, mut asked) = (0, 0);
-    for passes in 0..PASSES {
-        let at = format!("after {passes} passes");
-        let mut world = going_back(passes);
+    for reconciles in 0..RECONCILES {
+        let at = format!("after {reconciles} passes");
+        let mut world = restoring_in_place(reconciles);
         world.delete_cluster();
         world.restores.clear();
         world.run();
@@ -132,7 +131,7 @@ fn a_cluster_that_is_deleted_on_the_way_leaves_a_whole_store_behind() {
         is_whole(&world, &at);
         as_it_was += u32::from(voters(&world) == [1, 2, 3].map(m));
         assert!(
-            has_gone_back(&world) || voters(&world) == [1, 2, 3].map(m),
+            is_restored(&world) || voters(&world) == [1, 2, 3].map(m),
             "{at}"
         );
     }
@@ -140,14 +139,14 @@ fn a_cluster_that_is_deleted_on_the_way_leaves_a_whole_store_behind() {
 }
 
 #[test]
-fn an_order_that_is_applied_again_at_any_moment_is_carried_out_once() {
-    for passes in 0..PASSES {
-        let at = format!("after {passes} passes");
-        let mut world = going_back(passes);
+fn a_restore_reapplied_at_any_step_runs_once() {
+    for reconciles in 0..RECONCILES {
+        let at = format!("after {reconciles} passes");
+        let mut world = restoring_in_place(reconciles);
         world.apply_restore_again();
         world.run();
         is_whole(&world, &at);
-        assert!(has_gone_back(&world), "{at}");
+        assert!(is_restored(&world), "{at}");
         let status = &world.restores[0].status;
         let message = &status.message;
         assert_eq!(status.phase, RestorePhase::Completed, "{at}: {message:?}");
@@ -156,21 +155,24 @@ fn an_order_that_is_applied_again_at_any_moment_is_carried_out_once() {
 }
 
 #[test]
-fn only_the_same_order_is_shown_as_done_when_it_is_applied_again() {
-    let mut world = going_back(0);
+fn only_an_identical_reapplied_restore_is_reported_as_done() {
+    let mut world = restoring_in_place(0);
     world.run();
     let was = voters(&world);
-    type Change = fn(&mut InPlace);
+    type Change = fn(&mut InPlaceRestore);
     let changes: [(Change, RestorePhase); 4] = [
-        // The backup of the order has been deleted since.
-        (|order| order.order = None, RestorePhase::Completed),
-        (|order| order.name = "evening".into(), RestorePhase::Failed),
+        // The backup of the request has been deleted since.
+        (|request| request.request = None, RestorePhase::Completed),
         (
-            |order| order.spec.upto.index = Some(7),
+            |request| request.name = "evening".into(),
             RestorePhase::Failed,
         ),
         (
-            |order| order.identity.cluster_id = "another".into(),
+            |request| request.spec.upto.index = Some(7),
+            RestorePhase::Failed,
+        ),
+        (
+            |request| request.identity.cluster_id = "another".into(),
             RestorePhase::Failed,
         ),
     ];
@@ -187,14 +189,14 @@ fn only_the_same_order_is_shown_as_done_when_it_is_applied_again() {
 
 /// Without a log after the newest backup, a later target time would silently become the time of that backup.
 #[test]
-fn a_store_that_serves_does_not_go_back_further_than_it_was_told_to() {
-    let mut world = going_back(0);
+fn a_target_time_past_the_end_of_the_bucket_is_rejected_while_serving() {
+    let mut world = restoring_in_place(0);
     world.restores.clear();
     world.bucket.is_end = true;
     let noon = Time(world.now);
-    world.go_back("noon", |order| {
-        let own = order.identity.clone();
-        let wanted = order.order.as_mut().expect("it is known");
+    world.restore_in_place("noon", |request| {
+        let own = request.identity.clone();
+        let wanted = request.request.as_mut().expect("it is known");
         wanted.source.lineage = own;
         wanted.upto.time = Some(noon);
     });
@@ -202,14 +204,14 @@ fn a_store_that_serves_does_not_go_back_further_than_it_was_told_to() {
     is_whole(&world, "noon");
     assert_eq!(phase(&world), RestorePhase::Failed);
     let words = world.restores[0].status.message.clone().unwrap_or_default();
-    assert!(words.contains("holds nothing later than"), "{words}");
+    assert!(words.contains("the bucket ends at"), "{words}");
     assert_eq!(voters(&world), [1, 2, 3].map(m));
 }
 
 #[test]
-fn an_operation_names_its_order_and_one_of_an_earlier_operator_goes_on() {
+fn an_operation_records_its_restore_and_an_older_operators_continues() {
     for is_earlier in [false, true] {
-        let mut world = going_back(3);
+        let mut world = restoring_in_place(3);
         let mut status = serde_json::json!(world.cluster.clone().unwrap().status);
         let (stored, uid) = (&mut status["operation"], world.restores[0].uid.clone());
         let new = crds::MemberId(stored["members"][0].as_u64().expect("it has begun"));

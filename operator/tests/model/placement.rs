@@ -1,5 +1,5 @@
-//! Where members may run: a successor finds a node, other versions of Kubernetes get along, and pods of an earlier
-//! operator stay as they are.
+//! Tests scheduling: replacements find a node, older Kubernetes versions work, and an operator upgrade leaves pods
+//! alone.
 
 use operator::actions::{Action, PodAction};
 use std::collections::BTreeSet;
@@ -9,8 +9,8 @@ use crds::cluster::{AccessMode, Spread, VolumePolicy};
 use crds::conditions::get;
 use crds::{ConditionType, MemberId};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use operator::resources::{inputs, revisions};
-use operator::world::Trouble;
+use operator::resources::{revisions, spec_hash};
+use operator::world::PodProblem;
 
 /// Returns a store with as many nodes as members, which must not share one.
 fn as_many_nodes_as_members() -> World {
@@ -80,7 +80,7 @@ fn status_says_that_a_node_is_missing() {
     assert_eq!(voters(&world), [1, 2, 3].map(m).into());
     let waits = world.waits().join("; ");
     assert!(
-        waits.contains("m4") && waits.contains("spread is Required: add a node"),
+        waits.contains("m4") && waits.contains("needs its own node: add a node"),
         "{waits}"
     );
     world.cordoned.clear();
@@ -89,8 +89,8 @@ fn status_says_that_a_node_is_missing() {
 }
 
 #[test]
-fn before_kubernetes_1_32_another_image_of_a_sidecar_takes_another_pod() {
-    let mut world = World::at_rest(3);
+fn before_kubernetes_1_32_a_sidecar_image_change_recreates_the_pod() {
+    let mut world = World::settled_with(3);
     world.set_template("app:1", "work");
     world.objects.old_nodes = ["n1", "n2", "n3", "n4"].map(String::from).into();
     world.run();
@@ -119,10 +119,12 @@ fn before_kubernetes_1_32_another_image_of_a_sidecar_takes_another_pod() {
 }
 
 #[test]
-fn status_says_what_a_volume_for_one_pod_needs() {
-    let mut world = World::at_rest(3);
+fn status_explains_read_write_once_pod_on_old_nodes() {
+    let mut world = World::settled_with(3);
     world.edit(|cluster| cluster.spec.storage.access_mode = AccessMode::ReadWriteOncePod);
-    world.pod_mut(m(2)).trouble = Some(Trouble::Container("CrashLoopBackOff: back-off 10s".into()));
+    world.pod_mut(m(2)).problem = Some(PodProblem::Container(
+        "CrashLoopBackOff: back-off 10s".into(),
+    ));
     let waits = |world: &World| world.waits().join("; ");
     assert!(!waits(&world).contains("1.32"), "its node is not to blame");
     let node = world.pod_mut(m(2)).node.clone();
@@ -137,7 +139,7 @@ fn status_says_what_a_volume_for_one_pod_needs() {
 /// The pods are as after an upgrade from the first release.
 #[test]
 fn pods_of_the_first_renderer_stay_until_the_user_changes_something() {
-    let mut world = World::at_rest(3);
+    let mut world = World::settled_with(3);
     world.set_template("app:1", "work");
     world.run();
     let cluster = world.cluster.clone().expect("there is a cluster");
@@ -161,5 +163,5 @@ fn pods_of_the_first_renderer_stay_until_the_user_changes_something() {
     world.run();
     assert!(uids(&world).is_disjoint(&before));
     let mut pods = world.objects.pods.values();
-    assert!(pods.all(|pod| pod.renderer_revision == inputs::RENDERER_REVISION));
+    assert!(pods.all(|pod| pod.renderer_revision == spec_hash::RENDERER_REVISION));
 }

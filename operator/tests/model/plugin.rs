@@ -15,15 +15,15 @@ use taskstore_api::v1;
 
 fn planned(world: &World) -> String {
     let (cluster, observed) = world.look().expect("there is a cluster");
-    let plan = world.think(&(cluster.clone(), observed));
-    plugin::plan::words(&cluster, &plan)
+    let plan = world.plan_for(&(cluster.clone(), observed));
+    plugin::plan::render(&cluster, &plan)
 }
 
 #[test]
-fn a_plan_says_what_is_recorded_done_and_waited_for() {
-    let mut world = World::at_rest(3);
+fn plan_shows_status_changes_actions_and_waits() {
+    let mut world = World::settled_with(3);
     let rest = planned(&world);
-    assert!(rest.contains("would do nothing"), "{rest}");
+    assert!(rest.contains("Nothing to do"), "{rest}");
 
     world.edit(|cluster| cluster.spec.replicas = 5);
     let next = planned(&world);
@@ -33,21 +33,21 @@ fn a_plan_says_what_is_recorded_done_and_waited_for() {
         "{next}"
     );
     assert!(
-        act.contains("reserve 2 members at m1\n    safe: the same operation gets the same numbers"),
+        act.contains("reserve 2 members at m1\n    safe: the reservation is idempotent"),
         "{next}"
     );
 
     world.edit(|cluster| cluster.spec.paused = true);
     let paused = planned(&world);
     assert!(
-        paused.starts_with("It waits:\n  PausedBySpec: ") && !paused.contains("safe"),
+        paused.starts_with("Waiting:\n  PausedBySpec: ") && !paused.contains("safe"),
         "{paused}"
     );
 }
 
 #[test]
-fn a_status_shows_who_leads_and_how_far_the_others_are_behind() {
-    let world = World::at_rest(3);
+fn status_shows_the_leader_and_replication_lag() {
+    let world = World::settled_with(3);
     let (cluster, _) = world.look().expect("there is a cluster");
     let raft = v1::RaftStatus {
         term: 4,
@@ -59,7 +59,7 @@ fn a_status_shows_who_leads_and_how_far_the_others_are_behind() {
         ],
         ..v1::RaftStatus::default()
     };
-    let told = plugin::status::words(&cluster, "shop/demo", &Ok((m(1), raft)));
+    let told = plugin::status::render(&cluster, "shop/demo", &Ok((m(1), raft)));
     let line = |start: &str| {
         let found = told.lines().find(|line| line.starts_with(start));
         found
@@ -70,7 +70,7 @@ fn a_status_shows_who_leads_and_how_far_the_others_are_behind() {
             .unwrap_or_default()
     };
     assert!(
-        told.starts_with("shop/demo: 3 of 3 voters Ready, 3 wanted\n"),
+        told.starts_with("shop/demo: 3 of 3 voters Ready, 3 desired\n"),
         "{told}"
     );
     assert_eq!(
@@ -79,26 +79,26 @@ fn a_status_shows_who_leads_and_how_far_the_others_are_behind() {
         "{told}"
     );
     assert!(
-        told.contains("Voter, leads") && told.contains("No operation is in flight."),
+        told.contains("Voter, leader") && told.contains("No operation in progress."),
         "{told}"
     );
     assert!(
-        told.contains("m1 leads in term 4; its log ends at 90, committed are 88"),
+        told.contains("Leader m1, term 4, last index 90, commit index 88"),
         "{told}"
     );
 
-    let unknown = plugin::status::words(&cluster, "shop/demo", &Err(anyhow::anyhow!("forbidden")));
-    assert!(unknown.contains("is not known: forbidden"), "{unknown}");
+    let unknown = plugin::status::render(&cluster, "shop/demo", &Err(anyhow::anyhow!("forbidden")));
+    assert!(unknown.contains("is unknown: forbidden"), "{unknown}");
 }
 
 #[test]
-fn a_status_shows_the_operation_and_what_it_waits_for() {
-    let mut world = World::at_rest(3);
+fn status_shows_the_operation_and_its_waits() {
+    let mut world = World::settled_with(3);
     world.raft.slow.insert(m(4));
     world.edit(|cluster| cluster.spec.replicas = 5);
     world.run();
     let (cluster, _) = world.look().expect("there is a cluster");
-    let told = plugin::status::words(&cluster, "shop/demo", &Err(anyhow::anyhow!("any")));
+    let told = plugin::status::render(&cluster, "shop/demo", &Err(anyhow::anyhow!("any")));
     for words in [
         "\nOperation: ScaleOut, step CatchUp, m4,m5, since ",
         "waiting for new members to catch up: m4",
@@ -108,8 +108,8 @@ fn a_status_shows_the_operation_and_what_it_waits_for() {
 }
 
 #[tokio::test]
-async fn a_restart_sets_a_later_time_under_a_name_that_flux_leaves_alone() {
-    let cluster = World::at_rest(3).cluster.expect("there is a cluster");
+async fn restart_sets_a_later_time_with_a_field_manager_that_flux_ignores() {
+    let cluster = World::settled_with(3).cluster.expect("there is a cluster");
     let patched = Arc::new(Mutex::new(None));
     let (seen, answer) = (patched.clone(), cluster.clone());
     let patch = move |method: Method, query: Query<BTreeMap<String, String>>, body: Json<Value>| {
@@ -118,7 +118,7 @@ async fn a_restart_sets_a_later_time_under_a_name_that_flux_leaves_alone() {
     };
     let config = server::config(Router::new().fallback(patch)).await;
     let client = kube::Client::try_from(config).expect("a client");
-    let mut place = plugin::Place { client, cluster };
+    let mut session = plugin::Session { client, cluster };
     let at = |text: &str| text.parse::<Timestamp>().expect("a time");
     let now = at("2026-03-01T09:00:00.9Z");
     let rows = [
@@ -129,8 +129,8 @@ async fn a_restart_sets_a_later_time_under_a_name_that_flux_leaves_alone() {
         (Some("2026-03-01T09:05:00Z"), "2026-03-01T09:05:01Z"),
     ];
     for (last, wanted) in rows {
-        place.cluster.spec.restarted_at = last.map(|last| Time(at(last)));
-        let told = plugin::restart::run(&place, now).await;
+        session.cluster.spec.restarted_at = last.map(|last| Time(at(last)));
+        let told = plugin::restart::run(&session, now).await;
         let told = told.expect("the object was patched");
         let wait = "kubectl wait taskstorecluster/demo --namespace shop";
         assert!(told.contains(wait), "{told}");
@@ -144,8 +144,8 @@ async fn a_restart_sets_a_later_time_under_a_name_that_flux_leaves_alone() {
         let is_undone = undone.iter().any(|name| manager.starts_with(name));
         assert!(!is_undone, "{manager}");
     }
-    place.cluster.spec.paused = true;
-    let told = plugin::restart::run(&place, now).await;
+    session.cluster.spec.paused = true;
+    let told = plugin::restart::run(&session, now).await;
     let told = told.expect("the object was patched");
     assert!(told.contains("is paused"), "{told}");
 }

@@ -126,21 +126,21 @@ fn words(next: &Next) -> String {
 }
 
 #[test]
-fn a_backup_is_waited_for_and_gives_the_source() {
+fn a_restore_waits_for_its_backup_and_resolves_the_source() {
     let restore = from_backup();
     let missing = ask(&restore, None, None);
     assert_eq!(
         words(&missing),
-        "Pending waiting for the TaskStoreBackup b to be there"
+        "Pending waiting for TaskStoreBackup b to be created"
     );
-    assert!(missing.looks_again && !missing.makes_cluster);
+    assert!(missing.polls && !missing.makes_cluster);
     let running = ask(&restore, None, Some(backup(BackupPhase::Running)));
     assert_eq!(
         words(&running),
-        "Pending waiting for the TaskStoreBackup b to be complete"
+        "Pending waiting for TaskStoreBackup b to complete"
     );
     let failed = ask(&restore, None, Some(backup(BackupPhase::Failed)));
-    assert_eq!(words(&failed), "Failed the TaskStoreBackup b has failed");
+    assert_eq!(words(&failed), "Failed TaskStoreBackup b failed");
     let complete = ask(&restore, None, Some(backup(BackupPhase::Completed)));
     let source = complete.status.source.expect("it is known");
     let expected = BucketSource {
@@ -151,21 +151,21 @@ fn a_backup_is_waited_for_and_gives_the_source() {
 }
 
 #[test]
-fn a_cluster_of_the_name_is_never_touched() {
+fn an_existing_cluster_is_never_touched() {
     let restore = from_bucket();
     let theirs = TaskStoreCluster::new("demo", TaskStoreClusterSpec::default());
-    let refused = ask(&restore, Some(theirs.clone()), None);
+    let rejected = ask(&restore, Some(theirs.clone()), None);
     assert_eq!(
-        words(&refused),
-        "Failed a TaskStoreCluster demo is there already"
+        words(&rejected),
+        "Failed TaskStoreCluster demo already exists"
     );
-    assert!(refused.status.source.is_none(), "nobody begins with it");
+    assert!(rejected.status.source.is_none(), "nobody begins with it");
     let recorded = ask(&restore, None, None);
     let restore = then(restore, recorded);
-    let refused = ask(&restore, Some(theirs), None);
+    let rejected = ask(&restore, Some(theirs), None);
     assert_eq!(
-        words(&refused),
-        "Failed a TaskStoreCluster demo is there already"
+        words(&rejected),
+        "Failed TaskStoreCluster demo already exists"
     );
     let mut of_another = made();
     of_another.metadata.labels = Some([(label::RESTORE_UID.into(), "other".into())].into());
@@ -177,7 +177,7 @@ fn a_cluster_of_the_name_is_never_touched() {
 }
 
 #[test]
-fn it_follows_the_cluster_that_it_made_to_its_end() {
+fn a_restore_tracks_its_cluster_to_completion() {
     let restore = from_bucket();
     let recorded = ask(&restore, None, None);
     let restore = then(restore, recorded);
@@ -189,7 +189,7 @@ fn it_follows_the_cluster_that_it_made_to_its_end() {
     let gone = ask(&restore, None, None);
     assert_eq!(
         words(&gone),
-        "Failed the cluster was deleted before it served"
+        "Failed TaskStoreCluster demo was deleted before the restore completed"
     );
     let mut again = cluster.clone();
     again.metadata.uid = Some("another".into());
@@ -208,14 +208,14 @@ fn it_follows_the_cluster_that_it_made_to_its_end() {
         words(&ask(&restore, Some(cluster.clone()), None)),
         "Restoring words"
     );
-    let mut refused = cluster.clone();
+    let mut rejected = cluster.clone();
     says(
-        &mut refused,
+        &mut rejected,
         ConditionType::Progressing,
         State::True,
         Reason::RestoreRefused,
     );
-    assert_eq!(words(&ask(&restore, Some(refused), None)), "Failed words");
+    assert_eq!(words(&ask(&restore, Some(rejected), None)), "Failed words");
 
     fill(&mut cluster);
     assert_eq!(
@@ -240,7 +240,7 @@ fn it_follows_the_cluster_that_it_made_to_its_end() {
 }
 
 #[test]
-fn a_cluster_that_goes_back_is_given_its_source_and_does_the_rest() {
+fn an_in_place_restore_only_resolves_its_source() {
     let mut restore = from_backup();
     restore.spec.cluster.spec = None;
     let nothing = ask(&restore, Some(made()), None);
@@ -253,15 +253,15 @@ fn a_cluster_that_goes_back_is_given_its_source_and_does_the_rest() {
     restore.spec.cluster.in_place = Some(serde_json::from_value(identity).unwrap());
     assert_eq!(
         words(&ask(&restore, None, None)),
-        "Failed there is no TaskStoreCluster demo that could go back"
+        "Failed TaskStoreCluster demo not found, so it cannot be restored in place"
     );
     let waiting = ask(&restore, Some(made()), Some(backup(BackupPhase::Running)));
     assert_eq!(
         words(&waiting),
-        "Pending waiting for the TaskStoreBackup b to be complete"
+        "Pending waiting for TaskStoreBackup b to complete"
     );
     let given = ask(&restore, Some(made()), Some(backup(BackupPhase::Completed)));
-    assert!(given.status.source.is_some() && !given.makes_cluster && given.looks_again);
+    assert!(given.status.source.is_some() && !given.makes_cluster && given.polls);
     let mut restore = then(restore, given);
 
     // The phase and message that the cluster has set stay, unless the cluster is paused.
@@ -272,14 +272,14 @@ fn a_cluster_that_goes_back_is_given_its_source_and_does_the_rest() {
     paused.spec.paused = true;
     assert_eq!(
         words(&ask(&restore, Some(paused), None)),
-        "Restoring waits until spec.paused of the cluster is taken back"
+        "Restoring waiting until the cluster is unpaused (spec.paused)"
     );
     let mut again = made();
     again.metadata.uid = Some("another".into());
     for cluster in [None, Some(again)] {
         assert_eq!(
             words(&ask(&restore, cluster, None)),
-            "Failed the TaskStoreCluster demo was deleted before it had gone back"
+            "Failed TaskStoreCluster demo was deleted before the restore completed"
         );
     }
 }
@@ -334,7 +334,7 @@ fn run(dies_at: Option<(usize, bool)>) -> (TaskStoreRestore, Option<TaskStoreClu
 }
 
 #[test]
-fn an_operator_that_dies_at_any_effect_leaves_the_rest_to_the_next() {
+fn the_next_operator_resumes_after_a_crash_at_any_effect() {
     let (restore, cluster, effects) = run(None);
     assert!(effects >= 5, "{effects}");
     assert_eq!(
@@ -391,7 +391,7 @@ fn made_before() -> TaskStoreCluster {
 }
 
 #[test]
-fn a_restore_that_is_applied_again_shows_what_was_restored() {
+fn a_reapplied_restore_shows_what_was_restored() {
     let mut cluster = made_before();
     fill(&mut cluster);
     says(
@@ -435,14 +435,14 @@ fn a_restore_that_is_applied_again_shows_what_was_restored() {
     ] {
         assert_eq!(
             words(&ask(&other, Some(cluster.clone()), None)),
-            "Failed a TaskStoreCluster demo is there already",
+            "Failed TaskStoreCluster demo already exists",
             "other data was asked for"
         );
     }
 }
 
 #[test]
-fn a_restore_that_is_applied_again_on_the_way_goes_on_with_the_cluster() {
+fn a_restore_reapplied_midway_continues_with_its_cluster() {
     let cluster = made_before();
     let restore = from_bucket();
     assert_eq!(objects::restore(Some(&restore), &cluster), Restore::Missing);
@@ -453,22 +453,22 @@ fn a_restore_that_is_applied_again_on_the_way_goes_on_with_the_cluster() {
     assert_eq!(taken.status.phase, RestorePhase::Restoring);
     let restore = then(restore, taken);
     let order = objects::restore(Some(&restore), &cluster);
-    assert!(matches!(order, Restore::Ordered(_)), "{order:?}");
+    assert!(matches!(order, Restore::Resolved(_)), "{order:?}");
 }
 
 #[test]
-fn a_restore_in_place_is_left_to_a_cluster_that_follows_its_last_good_spec() {
+fn an_in_place_restore_is_left_to_a_cluster_that_uses_its_accepted_spec() {
     let mut order = from_bucket();
     let cluster =
         json!({"name": "demo", "inPlace": {"identity": {"clusterId": "c", "incarnation": 1}}});
     order.spec.cluster = serde_json::from_value(cluster).unwrap();
-    let world = crate::world::World::at_rest(3);
+    let world = crate::world::World::settled_with(3);
     let (mut cluster, mut observed) = world.look().unwrap();
-    observed.refused_spec = vec![crds::Violation {
+    observed.spec_violations = vec![crds::Violation {
         field: "spec.image".into(),
         message: "it is forbidden".into(),
     }];
-    let plan = operator::jobs::plan(&cluster, &observed, now());
+    let plan = operator::plan::plan(&cluster, &observed, now());
     cluster.status = Some(operator::status::next(
         &cluster,
         &observed,
@@ -478,14 +478,14 @@ fn a_restore_in_place_is_left_to_a_cluster_that_follows_its_last_good_spec() {
     ));
     assert_eq!(words(&ask(&order, Some(cluster.clone()), None)), "Pending ");
 
-    // Without a kept spec, no pass of the cluster writes to the restore.
+    // Without a kept spec, no reconcile of the cluster writes to the restore.
     cluster.status = Some(operator::status::invalid(
         &cluster,
-        &observed.refused_spec,
+        &observed.spec_violations,
         now(),
     ));
     assert_eq!(
         words(&ask(&order, Some(cluster), None)),
-        "Pending waits until the spec of the cluster is put right"
+        "Pending waiting until the cluster's spec is fixed"
     );
 }

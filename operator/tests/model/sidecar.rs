@@ -7,7 +7,7 @@ use crate::world::sidecar::{cluster, mailer};
 use crds::{MemberId, TaskStoreCluster};
 use k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
 use operator::resources;
-use operator::world::Start;
+use operator::world::StartMode;
 use serde_json::{Value, json};
 
 fn pod(cluster: &TaskStoreCluster) -> Pod {
@@ -17,9 +17,9 @@ fn pod(cluster: &TaskStoreCluster) -> Pod {
         volume: "demo-1-1",
         volume_uid: "v",
         restore: None,
-        place: Default::default(),
+        placement: Default::default(),
     };
-    resources::pod::build(cluster, &identity, "taskstore:1", Start::Serve, true)
+    resources::pod::build(cluster, &identity, "taskstore:1", StartMode::Serve, true)
 }
 
 fn spec(template: Value) -> PodSpec {
@@ -27,12 +27,12 @@ fn spec(template: Value) -> PodSpec {
 }
 
 fn hash(template: &Value) -> String {
-    let revision = resources::inputs::RENDERER_REVISION;
+    let revision = resources::spec_hash::RENDERER_REVISION;
     resources::revisions::template_hash(&cluster(template.clone()), revision).unwrap()
 }
 
 #[test]
-fn a_pod_beside_an_app_is_rendered_as_written_down() {
+fn a_sidecar_pod_matches_the_golden_file() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/sidecar_pod.json");
     let rendered = json!(pod(&cluster(mailer())));
     if std::env::var_os("UPDATE").is_some() {
@@ -45,7 +45,7 @@ fn a_pod_beside_an_app_is_rendered_as_written_down() {
 
 /// The app's pod template must not change the member's own container.
 #[test]
-fn a_member_beside_an_app_is_the_member_alone() {
+fn the_template_does_not_change_the_members_container() {
     let mut alone = cluster(mailer());
     alone.spec.template = None;
     let alone = pod(&alone).spec.unwrap();
@@ -73,7 +73,7 @@ fn a_member_beside_an_app_is_the_member_alone() {
 
 /// The member runs where the app's pods may run, and can end without waiting for an app.
 #[test]
-fn a_member_that_serves_nobody_has_no_app_beside_it() {
+fn a_non_serving_member_has_no_app_containers() {
     let cluster = cluster(mailer());
     let identity = resources::pod::Identity {
         cluster_id: "c",
@@ -81,9 +81,9 @@ fn a_member_that_serves_nobody_has_no_app_beside_it() {
         volume: "demo-1-1",
         volume_uid: "v",
         restore: None,
-        place: Default::default(),
+        placement: Default::default(),
     };
-    let pod = resources::pod::build(&cluster, &identity, "taskstore:1", Start::Inspect, true);
+    let pod = resources::pod::build(&cluster, &identity, "taskstore:1", StartMode::Inspect, true);
     let spec = pod.spec.unwrap();
     assert_eq!(spec.init_containers, None);
     let names: Vec<&str> = spec
@@ -147,9 +147,9 @@ fn an_app_gets_the_address_and_the_ca_and_none_of_the_members_volumes() {
 }
 
 #[test]
-fn an_app_gets_a_token_where_clients_look_for_it_unless_it_brings_its_own() {
-    let mut ruled = cluster(mailer());
-    ruled.spec.access = Some(Default::default());
+fn an_app_gets_a_token_unless_it_mounts_its_own() {
+    let mut access_state = cluster(mailer());
+    access_state.spec.access = Some(Default::default());
     let dirs = |cluster: &TaskStoreCluster| -> Vec<Vec<String>> {
         let spec = pod(cluster).spec.unwrap();
         let mounts = |container: &&Container| container.volume_mounts.clone().unwrap_or_default();
@@ -163,16 +163,19 @@ fn an_app_gets_a_token_where_clients_look_for_it_unless_it_brings_its_own() {
     };
     let (ca, token) = ("/var/run/taskstore", "/var/run/secrets/taskstore");
     assert_eq!(
-        dirs(&ruled),
+        dirs(&access_state),
         [vec![ca, token], vec![ca, token], vec![token]]
     );
-    let template = ruled.spec.template.as_mut().unwrap();
+    let template = access_state.spec.template.as_mut().unwrap();
     template.spec["containers"][0]["volumeMounts"][0]["mountPath"] = json!(format!("{token}/"));
-    assert_eq!(dirs(&ruled), [vec![ca, token], vec![ca, token], vec![]]);
-    ruled.spec.tls.secret_name = Some("web".into());
-    assert_eq!(dirs(&ruled), [vec![token], vec![token], vec![]]);
+    assert_eq!(
+        dirs(&access_state),
+        [vec![ca, token], vec![ca, token], vec![]]
+    );
+    access_state.spec.tls.secret_name = Some("web".into());
+    assert_eq!(dirs(&access_state), [vec![token], vec![token], vec![]]);
 
-    let volumes = pod(&ruled).spec.unwrap().volumes.unwrap();
+    let volumes = pod(&access_state).spec.unwrap().volumes.unwrap();
     let ours = volumes.into_iter().find(|it| it.name == "taskstore-ca");
     let token = json!({"audience": "https://demo.shop.svc", "path": "token"});
     assert_eq!(
@@ -182,7 +185,7 @@ fn an_app_gets_a_token_where_clients_look_for_it_unless_it_brings_its_own() {
 }
 
 #[test]
-fn an_app_has_an_account_of_its_own_when_it_names_one() {
+fn an_app_can_use_its_own_service_account() {
     let account = |template: Value| {
         let spec = spec(template);
         (
@@ -199,7 +202,7 @@ fn an_app_has_an_account_of_its_own_when_it_names_one() {
 }
 
 #[test]
-fn the_hash_moves_with_everything_of_a_template_but_images_that_change_in_place() {
+fn the_hash_covers_the_whole_template_except_in_place_images() {
     let before = hash(&mailer());
     let changed = |pointer: &str, value: Value| {
         let mut template = mailer();

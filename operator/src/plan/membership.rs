@@ -1,0 +1,68 @@
+//! Drives membership changes: scaling, and replacing lost voters. New members join as learners and are promoted in one
+//! joint consensus change. A removed member first leaves the membership, then its PVC is retired, then its pod is
+//! deleted.
+//!
+//! The leader's committed membership is the only source of truth; pods never change it. An operation can be rolled back
+//! until its joint change is issued. Scaling takes priority over replacement, because a scale-in removes lost members
+//! first.
+
+use crds::job::Job;
+
+use super::change::{drop_learners, set_voters};
+use super::draft::Draft;
+use super::waiting::Waiting;
+use super::{budget, replace, scale};
+
+/// Starts or completes an operation. Runs before the phases that read the roster, so that they see the one that status
+/// records.
+pub fn plan(draft: &mut Draft<'_>) {
+    let Some(leader) = draft.serving().filter(|it| !it.raft.membership.is_joint()) else {
+        return;
+    };
+    let is_over = match &draft.job().cloned() {
+        Some(Job::ScaleOut(step)) => scale::is_out_over(draft, leader, step),
+        Some(Job::ScaleIn(step)) => scale::is_in_over(draft, leader, step),
+        Some(Job::Replace(old, step)) => replace::is_over(draft, leader, *old, step),
+        Some(_) => false,
+        None if draft.is_changing() => false,
+        None if draft.replicas() == leader.voters().len() => return replace::begin(draft, &leader),
+        None => return scale::begin(draft, &leader),
+    };
+    if is_over {
+        // `retirement` retires the volumes of members that never joined.
+        draft.finish();
+    }
+}
+
+/// Advances the running operation, after `healing` has requested the pods that it needs.
+pub fn change(draft: &mut Draft<'_>) {
+    if !draft.identity.initialized {
+        return;
+    }
+    let Some(leader) = draft.leader else {
+        draft.wait(Waiting::Leader);
+        return replace::explain_alone(draft);
+    };
+    if leader.raft.membership.is_joint() {
+        // The leader or its caller failed between the two phases of a joint change. Requesting the same change again
+        // completes it.
+        draft.wait(Waiting::JointConfiguration);
+        if budget::is_closed(draft) {
+            set_voters(draft, &leader, leader.voters().clone());
+        }
+        return;
+    }
+    match &draft.job().cloned() {
+        Some(Job::ScaleOut(step)) => scale::add(draft, leader, step),
+        Some(Job::ScaleIn(step)) => scale::remove(draft, leader, step),
+        Some(Job::Replace(old, step)) => replace::advance(draft, leader, *old, step),
+        Some(_) => {}
+        None => {
+            // These learners belong to no operation, because the status was lost. A new operation reserves new IDs.
+            if draft.is_changing() {
+                drop_learners(draft, &leader);
+            }
+            replace::explain(draft, &leader);
+        }
+    }
+}

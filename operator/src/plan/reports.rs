@@ -1,0 +1,125 @@
+//! What the plan reports about backups, access rules and CA rotation, as input for conditions.
+
+use crds::conditions::State;
+use crds::status::RotationStep;
+use crds::{MemberId, Reason};
+use jiff::Timestamp;
+
+use crate::described_enum::described_enum;
+use crate::world::{SecretState, list, rfc3339};
+
+pub type Condition = (State, Reason, String);
+
+pub fn yes(reason: Reason, message: impl Into<String>) -> Condition {
+    (State::True, reason, message.into())
+}
+
+pub fn no(reason: Reason, message: impl Into<String>) -> Condition {
+    (State::False, reason, message.into())
+}
+
+pub fn unknown(reason: Reason, message: impl Into<String>) -> Condition {
+    (State::Unknown, reason, message.into())
+}
+
+/// Input for the BackupReady and BackupVerified conditions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BackupReadiness {
+    /// Validation error in `spec.backup`, and which backups it disables.
+    pub invalid: Option<String>,
+    pub validation: Validation,
+    /// Why the log is not shipped although it should be.
+    pub unshipped: Option<String>,
+    /// A restore, possibly in another Kubernetes cluster, may be reading expired backups.
+    pub is_pruning_postponed: bool,
+    pub verified: Condition,
+}
+
+/// Result of validating the backup destination.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Validation {
+    Accepted,
+    Unchecked(String),
+    /// Permanent until the destination or its permissions change.
+    Rejected {
+        message: String,
+        at: Timestamp,
+    },
+    Unavailable(String),
+}
+
+/// A CA rotation in progress, and what it waits for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RotationProgress {
+    pub step: RotationStep,
+    /// Members that do not report which CAs they trust.
+    pub unreported: Vec<MemberId>,
+    /// Members that still use an earlier CA bundle. The kubelet updates their files within two minutes.
+    pub behind: Vec<MemberId>,
+    /// End of the overlap period for clients. `None` once it has passed.
+    pub clients_until: Option<Timestamp>,
+}
+
+impl RotationProgress {
+    pub fn message(&self) -> String {
+        let message = match self.step {
+            RotationStep::OldSigns => "the new CA is trusted and will start signing",
+            RotationStep::NewSigns => "the new CA is signing and the old CA will be removed",
+        };
+        let mut waits = Vec::new();
+        if !self.unreported.is_empty() {
+            waits.push(format!("{} can be reached", list(&self.unreported)));
+        }
+        if !self.behind.is_empty() {
+            waits.push(format!("the bundle is loaded by {}", list(&self.behind)));
+        }
+        if let Some(until) = self.clients_until {
+            waits.push(format!(
+                "the overlap period for clients ends at {}",
+                rfc3339(until)
+            ));
+        }
+        let once = if waits.is_empty() { "" } else { " once " };
+        format!(
+            "CA rotation in progress: {message}{once}{}",
+            waits.join(", and ")
+        )
+    }
+}
+
+described_enum! {
+    /// Input for the AccessReady condition.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    AccessState, condition -> (Reason, String) {
+        Open => (Reason::RulesCount, "authorization is disabled".into());
+
+        Applied => (Reason::RulesCount, "the rules in spec.access are in effect".into());
+
+        TooEarly { level: u32, needed: u32 } => (Reason::RulesTooEarly, format!(
+            "authorization is not enforced yet: access rules need feature level {needed}, and the store stays at \
+             {level} until every member runs a newer image",
+        ));
+
+        Rejected(message: String) => (Reason::RulesRefused, format!(
+            "spec.access: {message}; the last valid rules stay in effect until this is fixed",
+        ));
+
+        WaitForPods(members: Vec<MemberId>) => (Reason::RulesWaitForPods, format!(
+            "spec.access takes effect once the pods of {} are recreated with a token for their app containers",
+            list(members),
+        ));
+
+        Tokens(name: String, state: SecretState) => match state {
+            SecretState::Invalid(what) =>
+                (Reason::SecretInvalid, format!("Secret {name} referenced by spec.access is invalid: {what}")),
+            SecretState::Missing | SecretState::Valid => (Reason::SecretMissing, format!(
+                "Secret {name} referenced by spec.access was not found, so its tokens are rejected",
+            )),
+        };
+
+        KeysUnread(message: String) => (Reason::KeysUnread, format!(
+            "cannot fetch the ServiceAccount token signing keys (JWKS); until this is fixed, new tokens may be \
+             rejected and revoked keys may stay valid: {message}",
+        ));
+    }
+}

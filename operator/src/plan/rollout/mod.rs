@@ -1,0 +1,248 @@
+//! Rolling updates: applies a changed image or pod setting to running members, one at a time.
+//!
+//! Progress is derived from the pods. A pod is outdated if its image differs from the spec, if it predates
+//! `restartedAt`, or if its hash differs from what its own renderer revision gives for the current spec. An operator
+//! upgrade alone therefore restarts nothing. The next member is recorded in status before its pod changes.
+//!
+//! The order is unready members, lagging members, followers, and finally the leader after a leadership transfer. A
+//! serving member goes down only while all other voters are reachable, caught up and Ready, so a bad image stops at the
+//! first one. `pod_update` updates pods that are not running right away.
+//!
+//! Scaling and replacing a lost voter take priority. They start as soon as the current member is back or is itself due
+//! for replacement.
+//!
+//! In sidecar mode, app images are also updated one pod at a time, without restarting the member. The next pod waits
+//! until they are Ready, but only up to the operation's deadline, because the app may be failing for unrelated reasons.
+
+use std::collections::BTreeSet;
+
+use crds::MemberId;
+use crds::job::{Job, RolloutStep};
+use jiff::Timestamp;
+
+use crate::actions::Impact;
+use crate::plan::change::transfer_leader;
+use crate::plan::draft::Draft;
+use crate::plan::maintenance::pod_update::{is_idle, loses_volume, update};
+use crate::plan::pod_diff::{PodChange, outdated};
+use crate::plan::roster::MemberRole;
+use crate::plan::waiting::Waiting;
+use crate::plan::{budget, membership};
+use crate::world::{Lifecycle, Pod, VolumeState, quorum};
+
+/// Starts, continues or completes a rollout.
+pub fn plan(draft: &mut Draft<'_>) {
+    if !draft.identity.initialized {
+        return;
+    }
+    if let Some(member) = current(draft) {
+        return review(draft, member);
+    }
+    // An unfinished membership change takes priority.
+    if draft.operation().is_some() || draft.is_changing() {
+        return;
+    }
+    match next_member(draft) {
+        Next::Of(member) => draft.begin(Job::Rollout(RolloutStep::CloseBudget(member))),
+        Next::Blocked { next, by } if !by.is_empty() => {
+            draft.wait(Waiting::UpdateBlocked { next, by });
+        }
+        Next::Blocked { .. } | Next::Nobody => {}
+    }
+}
+
+/// Returns the member being updated, if a rollout is running.
+fn current(draft: &Draft<'_>) -> Option<MemberId> {
+    match draft.job()? {
+        Job::Rollout(step) => Some(step.member()),
+        _ => None,
+    }
+}
+
+fn review(draft: &mut Draft<'_>, member: MemberId) {
+    if is_due_for_replacement(draft, member) {
+        return draft.finish();
+    }
+    let has_rejoined = has_rejoined(draft, member);
+    if has_rejoined && yields(draft) {
+        return;
+    }
+    let is_settled = has_rejoined && blocking_app_problem(draft, member).is_none();
+    let pod = draft.observed.pod_of(member);
+    let is_due = pod.is_some_and(|pod| draft.desired.restart(pod).is_some());
+    match next_member(draft) {
+        Next::Of(next) if next == member => {}
+        Next::Of(next) => {
+            // Same operation, with a fresh deadline for the next member.
+            draft.step(Job::Rollout(RolloutStep::CloseBudget(next)));
+            draft.renew_deadline();
+        }
+        Next::Blocked { .. } if is_due => {}
+        // The current member is updated, and others may be blocking the next one.
+        Next::Nobody | Next::Blocked { .. } if is_settled => draft.finish(),
+        Next::Nobody | Next::Blocked { .. } => {
+            draft.step(Job::Rollout(RolloutStep::Rejoin(member)))
+        }
+    }
+}
+
+/// Whether the member's pod may be running but the leader has not reached it for too long. A member whose pod cannot
+/// start waits for a fixed spec instead.
+fn is_due_for_replacement(draft: &mut Draft<'_>, member: MemberId) -> bool {
+    let pod = draft.observed.pod_of(member);
+    let may_run = pod.is_some_and(|pod| pod.runs() || pod.lifecycle == Lifecycle::Deleting);
+    let leader = draft.leader.filter(|_| may_run);
+    leader.is_some_and(|leader| draft.is_due_for_replacement(&leader, member))
+}
+
+/// Yields to scaling, because new members get the current spec and removed ones need no update, and to the replacement
+/// of a lost voter, which would block the rollout.
+fn yields(draft: &mut Draft<'_>) -> bool {
+    let rollout = draft.plan.progress.operation.take();
+    membership::plan(draft);
+    let yields = draft.operation().is_some();
+    if !yields {
+        draft.plan.progress.operation = rollout;
+    }
+    yields
+}
+
+/// Whether the member is serving again, or has lost its volume and needs a replacement instead.
+fn has_rejoined(draft: &Draft<'_>, member: MemberId) -> bool {
+    let can_start = draft.own_volume(member).is_some_and(|volume| {
+        volume.state != VolumeState::Retired
+            && (volume.lifecycle == Lifecycle::Present || draft.observed.pod_of(member).is_some())
+    });
+    let is_caught_up = draft.leader.is_some_and(|it| it.is_caught_up(member));
+    !can_start
+        || !draft.voters().contains(&member)
+        || (is_caught_up && draft.observed.is_ready(member))
+}
+
+/// Returns the app problem that delays the next member, and until when.
+fn blocking_app_problem(draft: &Draft<'_>, member: MemberId) -> Option<(String, Timestamp)> {
+    let pod = draft.observed.pod_of(member)?;
+    let problem = pod.app.as_ref()?.problem.clone()?;
+    let until = draft.deadline()?;
+    let is_waited_for = current(draft) == Some(member) && until > draft.now;
+    (is_waited_for && draft.desired.restart(pod).is_none()).then_some((problem, until))
+}
+
+enum Next {
+    Nobody,
+    Of(MemberId),
+    /// The next member, and those that must become healthy first. `by` is empty if the cause is not a member.
+    Blocked {
+        next: MemberId,
+        by: Vec<MemberId>,
+    },
+}
+
+fn next_member(draft: &Draft<'_>) -> Next {
+    let (voters, leader, current) = (draft.voters(), draft.leader, current(draft));
+    let pods = voters.iter().filter_map(|it| draft.observed.pod_of(*it));
+    let mut due: Vec<&Pod> = pods.collect();
+    due.retain(|pod| {
+        draft.desired.restart(pod).is_some() && !is_idle(draft, pod, MemberRole::Voter)
+    });
+    // The sort is stable, so the oldest of equal members comes first.
+    due.sort_by_key(|pod| {
+        let is_caught_up = leader.is_some_and(|leader| leader.is_caught_up(pod.member));
+        let leads = leader.is_some_and(|leader| leader.id == pod.member);
+        let is_next = Some(pod.member) != current;
+        let is_app_healthy = pod.app.as_ref().is_none_or(|app| app.problem.is_none());
+        (pod.ready, is_caught_up, leads, is_next, is_app_healthy)
+    });
+    let mut first = None;
+    for pod in due {
+        let next = pod.member;
+        let Some(by) = blockers(draft, &voters, pod) else {
+            return Next::Of(next);
+        };
+        first.get_or_insert(Next::Blocked { next, by });
+    }
+    first.unwrap_or(Next::Nobody)
+}
+
+/// Returns the members that block this one's restart, or `None` if it may go down.
+fn blockers(draft: &Draft<'_>, voters: &BTreeSet<MemberId>, pod: &Pod) -> Option<Vec<MemberId>> {
+    let observed = draft.observed;
+    let others = voters.iter().copied().filter(|voter| *voter != pod.member);
+    let Some(leader) = draft.leader else {
+        // If all members run but a quorum of them has no leader, the unready pods may be the cause.
+        let is_up = |voter: MemberId| observed.pod_of(voter).is_some_and(Pod::is_up);
+        let by: Vec<MemberId> = others.filter(|other| !is_up(*other)).collect();
+        let leaderless = voters.iter().filter(|voter| is_leaderless(draft, **voter));
+        let is_stuck = quorum::is_reached(leaderless.count(), voters.len());
+        let is_free = by.is_empty() && is_stuck && !pod.ready && is_leaderless(draft, pod.member);
+        return (!is_free).then_some(by);
+    };
+    // A restarted member would not come back while a user-provided Secret is missing or invalid.
+    let secret = observed.credentials.unusable_secret();
+    if leader.raft.membership.is_joint() || secret.is_some() {
+        return Some(Vec::new());
+    }
+    let is_healthy = |member: MemberId| {
+        leader.is_caught_up(member)
+            && observed.is_ready(member)
+            && blocking_app_problem(draft, member).is_none()
+    };
+    let by: Vec<MemberId> = others.filter(|other| !is_healthy(*other)).collect();
+    (!by.is_empty()).then_some(by)
+}
+
+/// Whether the member is running and itself reports that it has no leader.
+fn is_leaderless(draft: &Draft<'_>, member: MemberId) -> bool {
+    let observed = draft.observed;
+    let runs = observed.pod_of(member).is_some_and(Pod::runs);
+    runs && observed.report_of(member).is_some_and(|report| {
+        let raft = report.raft.as_ref();
+        raft.is_none_or(|raft| raft.leader.is_none())
+    })
+}
+
+/// Advances the update of the current member.
+pub fn change(draft: &mut Draft<'_>) {
+    let Some(member) = current(draft) else {
+        return;
+    };
+    match next_member(draft) {
+        Next::Of(next) if next == member => restart(draft, member),
+        Next::Blocked { next, by } if next == member && !by.is_empty() => {
+            draft.wait(Waiting::UpdateBlocked { next, by });
+        }
+        _ if !has_rejoined(draft, member) => draft.wait(Waiting::Rejoin(member)),
+        _ => {
+            if let Some((problem, until)) = blocking_app_problem(draft, member) {
+                draft.wait(Waiting::App(member, problem, until));
+            }
+        }
+    }
+    let mut left = outdated(draft.cluster, draft.observed);
+    left.retain(|other| *other != member);
+    if !left.is_empty() {
+        draft.wait(Waiting::PendingUpdates(left));
+    }
+}
+
+fn restart(draft: &mut Draft<'_>, member: MemberId) {
+    let pod = draft.observed.pod_of(member);
+    let Some((pod, due)) = pod.and_then(|pod| Some((pod, draft.desired.restart(pod)?))) else {
+        return;
+    };
+    if loses_volume(draft, member, due) {
+        return draft.wait(Waiting::VolumesTerminating(vec![member]));
+    }
+    let voters = draft.voters();
+    if voters.len() > 1 && due != PodChange::App {
+        if !budget::is_closed(draft) {
+            return draft.step(Job::Rollout(RolloutStep::CloseBudget(member)));
+        }
+        if let Some(leader) = draft.leader.filter(|leader| leader.id == member) {
+            draft.step(Job::Rollout(RolloutStep::HandOver(member)));
+            return transfer_leader(draft, &leader, &voters);
+        }
+    }
+    draft.step(Job::Rollout(RolloutStep::Restart(member)));
+    draft.act(update(draft, pod, due, Impact::Vote { of: voters }));
+}

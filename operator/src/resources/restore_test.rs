@@ -1,0 +1,129 @@
+//! Builds the pod of a restore test. It has the members' bucket access and resources, but belongs to no Service or PDB,
+//! contacts no member and keeps no data.
+
+use crds::TaskStoreCluster;
+use crds::destination::{Destination, Lineage};
+use crds::names::{self, annotation, label};
+use crds::restore::RestoreUpto;
+use k8s_openapi::api::core::v1::{Container, Pod, PodSpec};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde_json::json;
+
+use super::mounts::mount;
+use super::template::template;
+use super::{add_metadata, labels, manifest, metadata, restore, string_map};
+use crate::world::{BackupAccess, cluster_name};
+
+pub const CONTAINER: &str = "drill";
+const SCRATCH: &str = "scratch";
+const SCRATCH_DIR: &str = "/scratch";
+/// The file whose content the kubelet shows as the termination message of a container.
+const REPORT: &str = "/dev/termination-log";
+/// A restore test that takes longer is killed and reported as interrupted.
+const SECONDS_MAX: i64 = 6 * 3600;
+
+pub fn build(
+    cluster: &TaskStoreCluster,
+    from: &Destination,
+    lineage: &Lineage,
+    location: &str,
+    image: &str,
+) -> Pod {
+    let access = BackupAccess::of(from);
+    let mut labels = labels(cluster);
+    labels.insert(label::APP_COMPONENT.into(), label::COMPONENT_DRILL.into());
+    labels.extend(access.labels());
+    let mut metadata = ObjectMeta {
+        labels: Some(labels),
+        annotations: Some(string_map([(annotation::DRILL_OF, location)])),
+        ..metadata(cluster, names::drill(cluster_name(cluster)))
+    };
+    add_metadata(&mut metadata, &cluster.spec.pod_metadata);
+    let argument = restore::argument(from, lineage, None, &RestoreUpto::default());
+    let arguments = vec![
+        "drill".to_owned(),
+        format!("--order={argument}"),
+        format!("--scratch-dir={SCRATCH_DIR}"),
+        format!("--report={REPORT}"),
+    ];
+    let mut spec = standalone(cluster, image, arguments);
+    access.mount(&mut spec);
+    Pod {
+        metadata,
+        spec: Some(spec),
+        ..Default::default()
+    }
+}
+
+/// Renders a member's pod without ports and probes, and with scratch space for the restored data.
+fn standalone(cluster: &TaskStoreCluster, image: &str, arguments: Vec<String>) -> PodSpec {
+    let template = template(cluster);
+    let containers = template.containers.into_iter().map(|member| Container {
+        name: CONTAINER.into(),
+        image: Some(image.to_owned()),
+        args: Some(arguments.clone()),
+        ports: None,
+        startup_probe: None,
+        liveness_probe: None,
+        readiness_probe: None,
+        ..member
+    });
+    let mut spec = PodSpec {
+        subdomain: None,
+        restart_policy: Some("Never".into()),
+        active_deadline_seconds: Some(SECONDS_MAX),
+        containers: containers.collect(),
+        ..template
+    };
+    let scratch = json!({"name": SCRATCH, "emptyDir": {"sizeLimit": cluster.spec.storage.size}});
+    mount(&mut spec, manifest(scratch), SCRATCH_DIR);
+    spec
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures;
+    use crate::resources::member_selector;
+
+    #[test]
+    fn the_pod_has_bucket_access_but_is_not_a_member() {
+        let from = json!({"url": "s3://bucket", "credentials": {"name": "keys"}});
+        let cluster = fixtures::cluster(json!({
+            "scheduling": {"spread": "Required"}, "backup": {"destination": from},
+        }));
+        let from = &cluster.spec.backup.as_ref().unwrap().destination;
+        let lineage = Lineage {
+            cluster_id: "c".into(),
+            incarnation: 2,
+        };
+        let pod = build(&cluster, from, &lineage, "about", "taskstore:1");
+        let spec = pod.spec.as_ref().unwrap();
+        let args = spec.containers[0].args.as_ref().unwrap();
+        assert_eq!(
+            *args,
+            [
+                "drill",
+                "--order={\"clusterId\":\"c\",\"credentials\":\"backup\",\"incarnation\":2,\"pathStyle\":false,\
+                 \"url\":\"s3://bucket\"}",
+                "--scratch-dir=/scratch",
+                "--report=/dev/termination-log",
+                "--backup-credentials-dir=/credentials",
+            ]
+        );
+        assert_eq!(spec.affinity, None, "it may run where a member does");
+        let labels = pod.metadata.labels.as_ref().unwrap();
+        assert!(!labels.contains_key(label::MEMBER_ID) && !labels.contains_key(label::VOTER));
+        let mut selected = member_selector(&cluster).into_iter();
+        assert!(selected.any(|(key, value)| labels.get(&key) != Some(&value)));
+        let of_pod = |pod: &Pod| BackupAccess::of_pod(&pod.metadata, pod.spec.as_ref().unwrap());
+        assert_eq!(of_pod(&pod), BackupAccess::of(from));
+        let azure = Destination {
+            url: "azure://container".into(),
+            ..Default::default()
+        };
+        let pod = build(&cluster, &azure, &lineage, "b", "i");
+        let by_identity = BackupAccess::of(&azure);
+        assert!(by_identity.azure_identity && of_pod(&pod) == by_identity);
+    }
+}
