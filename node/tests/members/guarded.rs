@@ -21,12 +21,12 @@ use crate::tasks::{claim, claim_one, create};
 
 const EVERYTHING: [&str; 5] = ["Create", "Work", "Read", "Write", "Manage"];
 
-fn token(caller: &str) -> String {
+pub fn token(caller: &str) -> String {
     caller.repeat(32)
 }
 
 /// Starts a store in this folder, with tokens for `owner` and `guest`.
-fn begin(dir: TempDir, rules: &Value) -> Store {
+pub fn begin(dir: TempDir, rules: &Value) -> Store {
     let (ip, tokens) = (own_address().to_string(), dir.path().join("tokens"));
     fs::create_dir(&tokens).unwrap();
     for caller in ["owner", "guest"] {
@@ -65,7 +65,7 @@ fn shared() -> Store {
 }
 
 /// Asks as a caller, in the namespace `n`.
-fn ask(store: &Store, caller: &str, method: &str, path: &str, body: &str) -> (u16, Value) {
+pub fn ask(store: &Store, caller: &str, method: &str, path: &str, body: &str) -> (u16, Value) {
     let shown = format!("authorization: Bearer {}", token(caller));
     let answer = records::ask(store, method, path, &[&shown], body.as_bytes());
     (answer.status, answer.json())

@@ -27,6 +27,7 @@ mod removed;
 mod schedules;
 mod search_proxy;
 mod small_disk;
+mod sqs_access;
 mod stop;
 mod streams;
 mod tasks;

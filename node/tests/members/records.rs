@@ -28,12 +28,18 @@ impl Answer {
 
 /// Sends a request to `/v1/namespaces/n/` and `path`. Each header is a whole line.
 pub fn ask(store: &Store, method: &str, path: &str, headers: &[&str], body: &[u8]) -> Answer {
+    let path = format!("/v1/namespaces/n/{path}");
+    send(store, method, &path, headers, body)
+}
+
+/// Sends a request to an absolute path, with the host `s`.
+pub fn send(store: &Store, method: &str, path: &str, headers: &[&str], body: &[u8]) -> Answer {
     let mut stream = TcpStream::connect(&store.address).unwrap();
     let headers: String = headers.iter().map(|line| format!("{line}\r\n")).collect();
     let bytes = body.len();
     write!(
         stream,
-        "{method} /v1/namespaces/n/{path} HTTP/1.1\r\nhost: s\r\nconnection: close\r\n\
+        "{method} {path} HTTP/1.1\r\nhost: s\r\nconnection: close\r\n\
          content-length: {bytes}\r\n{headers}\r\n"
     )
     .unwrap();

@@ -1,0 +1,249 @@
+//! Tests that a permission on a queue is all an SQS client needs for it, and gives nothing on other queues.
+
+use jiff::Timestamp;
+use ring::hmac::{self, HMAC_SHA256};
+use serde_json::{Value, json};
+use taskstore_api::tls::sha256_hex;
+
+use crate::command_line::Store;
+use crate::guarded::{ask, begin, token};
+use crate::records::send;
+
+const ALL: [&str; 4] = ["Create", "Work", "Read", "Manage"];
+
+fn on_queues(may: &[&str], queues: &str) -> Value {
+    json!({"to": [{"token": "guest"}], "may": may, "queues": [queues], "namespaces": ["n"]})
+}
+
+/// The rule that earlier versions required of every SQS client.
+fn on_sqs_keys() -> Value {
+    json!({"to": [{"token": "guest"}], "may": ["Read", "Write"], "keys": ["sqs/*"], "namespaces": ["n"]})
+}
+
+/// Starts a store in which `owner` has every permission and has created these queues.
+fn start(mut guest_rules: Vec<Value>, queues: &[&str]) -> Store {
+    let may = ["Create", "Work", "Read", "Write", "Manage"];
+    guest_rules.push(json!({"to": [{"token": "owner"}], "may": may, "namespaces": ["n"]}));
+    let store = begin(tempfile::tempdir().unwrap(), &json!(guest_rules));
+    let owner = Client(&store, "owner");
+    for queue in queues {
+        let attributes = json!({"FifoQueue": queue.ends_with(".fifo").to_string()});
+        owner.ok("CreateQueue", queue, json!({"Attributes": attributes}));
+    }
+    store
+}
+
+/// An SQS client in the namespace `n` that signs with the named token.
+struct Client<'a>(&'a Store, &'a str);
+
+impl Client<'_> {
+    fn call(&self, action: &str, queue: &str, mut body: Value) -> (u16, Value) {
+        let Client(store, caller) = self;
+        (body["QueueUrl"], body["QueueName"]) = (queue.into(), queue.into());
+        let body = body.to_string();
+        let date = Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string();
+        let scope = format!("{}/us-east-1/sqs/aws4_request", &date[..8]);
+        let body_hash = sha256_hex(body.as_bytes());
+        let request = format!("POST\n/n\n\nhost:s\n\nhost\n{body_hash}");
+        let hash = sha256_hex(request.as_bytes());
+        let text = format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{hash}");
+        let secret = format!("AWS4{}", token(caller)).into_bytes();
+        let signature = scope.split('/').chain([&*text]).fold(secret, |key, part| {
+            let key = hmac::Key::new(HMAC_SHA256, &key);
+            hmac::sign(&key, part.as_bytes()).as_ref().to_vec()
+        });
+        let signature: String = signature.iter().map(|byte| format!("{byte:02x}")).collect();
+        let headers = [
+            &*format!("x-amz-target: AmazonSQS.{action}"),
+            &*format!("x-amz-date: {date}"),
+            &*format!(
+                "authorization: AWS4-HMAC-SHA256 Credential={caller}/{scope}, SignedHeaders=host, Signature={signature}"
+            ),
+        ];
+        let response = send(store, "POST", "/n", &headers, body.as_bytes());
+        (response.status, response.json())
+    }
+
+    #[track_caller]
+    fn ok(&self, action: &str, queue: &str, body: Value) -> Value {
+        let (status, response) = self.call(action, queue, body);
+        assert_eq!(status, 200, "{action} {queue}: {response}");
+        response
+    }
+
+    /// Asserts that the call is denied for lack of `permission`, such as "Manage on queue mail".
+    #[track_caller]
+    fn denied(&self, action: &str, queue: &str, body: Value, permission: &str) {
+        let (status, response) = self.call(action, queue, body);
+        assert_eq!(status, 403, "{action} {queue}: {response}");
+        let message = response["message"].as_str().unwrap();
+        assert!(message.contains(permission), "{action} {queue}: {message}");
+    }
+}
+
+fn fifo_message() -> Value {
+    json!({"MessageBody": "hello", "MessageGroupId": "g", "MessageDeduplicationId": "d"})
+}
+
+fn redrive_to(queue: &str) -> Value {
+    let arn = format!("arn:aws:sqs:us-east-1:n:{queue}");
+    let policy = json!({"deadLetterTargetArn": arn, "maxReceiveCount": 1});
+    json!({"RedrivePolicy": policy.to_string()})
+}
+
+#[test]
+fn queue_permissions_are_enough_without_a_keys_rule() {
+    let rules = vec![
+        on_queues(&["Create"], "produce.fifo"),
+        on_queues(&["Work"], "consume.fifo"),
+        on_queues(&["Read", "Manage"], "own-*"),
+    ];
+    let store = start(rules, &["produce.fifo", "consume.fifo", "other"]);
+    let (owner, guest) = (Client(&store, "owner"), Client(&store, "guest"));
+
+    guest.ok("GetQueueUrl", "produce.fifo", json!({}));
+    let [first, again] = [(); 2].map(|()| guest.ok("SendMessage", "produce.fifo", fifo_message()));
+    assert_eq!(first["MessageId"], again["MessageId"]);
+    guest.denied("ReceiveMessage", "produce.fifo", json!({}), "Work on");
+
+    owner.ok("SendMessage", "consume.fifo", fifo_message());
+    let received = guest.ok("ReceiveMessage", "consume.fifo", json!({}));
+    let handle = json!({"ReceiptHandle": received["Messages"][0]["ReceiptHandle"]});
+    guest.ok("DeleteMessage", "consume.fifo", handle);
+    guest.denied(
+        "SendMessage",
+        "consume.fifo",
+        fifo_message(),
+        "on queue consume.fifo",
+    );
+
+    let change = json!({"Attributes": {"DelaySeconds": "5"}, "Tags": {"a": "b"}, "TagKeys": ["a"]});
+    guest.ok("CreateQueue", "own-1", json!({}));
+    for action in ["SetQueueAttributes", "TagQueue", "UntagQueue"] {
+        guest.ok(action, "own-1", change.clone());
+        for queue in ["produce.fifo", "consume.fifo"] {
+            guest.denied(action, queue, change.clone(), "Manage on queue");
+        }
+    }
+    guest.ok("DeleteQueue", "own-1", json!({}));
+    let urls = json!(["http://s/n/consume.fifo", "http://s/n/produce.fifo"]);
+    assert_eq!(guest.ok("ListQueues", "", json!({}))["QueueUrls"], urls);
+}
+
+#[test]
+fn a_keys_rule_gives_nothing_on_other_queues() {
+    let rules = vec![on_queues(&ALL, "in-*"), on_sqs_keys()];
+    let store = start(rules, &["in-1", "out-1", "out.fifo"]);
+    let (owner, guest) = (Client(&store, "owner"), Client(&store, "guest"));
+    owner.ok("SendMessage", "out.fifo", fifo_message());
+
+    let body = json!({
+        "Attributes": redrive_to("in-1"), "Tags": {"a": "b"}, "TagKeys": ["a"],
+        "MessageBody": "hello", "ReceiptHandle": "1-a",
+    });
+    for action in [
+        "SetQueueAttributes",
+        "TagQueue",
+        "UntagQueue",
+        "ListQueueTags",
+        "GetQueueAttributes",
+        "GetQueueUrl",
+        "CreateQueue",
+        "PurgeQueue",
+        "DeleteQueue",
+        "SendMessage",
+        "ReceiveMessage",
+        "DeleteMessage",
+        "ChangeMessageVisibility",
+    ] {
+        guest.denied(action, "out-1", body.clone(), "on queue out-1");
+    }
+    let listed = guest.ok("ListQueues", "", json!({}));
+    assert_eq!(listed["QueueUrls"], json!(["http://s/n/in-1"]));
+    let listed = guest.ok("ListQueues", "", json!({"QueueNamePrefix": "out"}));
+    assert_eq!(listed, json!({}));
+
+    for key in ["sqs/queues/out-1", "sqs/sent/out.fifo/1/d"] {
+        let record = format!("records/{key}");
+        let lock = format!("{record}:acquire");
+        let put = json!({"put": {"key": "sqs/mine"}});
+        let condition = json!({"conditions": [{"record": {"key": key}}], "effects": [put]});
+        let add = json!({"effects": [{"add": {"key": key, "by": 1}}]});
+        for (method, path, body) in [
+            ("GET", &*record, String::new()),
+            ("PUT", &record, "{}".into()),
+            ("DELETE", &record, String::new()),
+            ("POST", &lock, json!({"holder": "guest"}).to_string()),
+            ("POST", "records:get", json!({"keys": [key]}).to_string()),
+            ("POST", "records:write", condition.to_string()),
+            ("POST", "records:write", add.to_string()),
+        ] {
+            let (status, response) = ask(&store, "guest", method, path, &body);
+            assert_eq!(status, 403, "{method} {path} {body}: {response}");
+        }
+    }
+    for path in [
+        "records",
+        "records?prefix=sqs/",
+        "records:changes?prefix=sqs/",
+    ] {
+        let [all, own] =
+            ["owner", "guest"].map(|by| ask(&store, by, "GET", path, "").1.to_string());
+        assert!(
+            all.contains("sqs/queues/out-1") && all.contains("sqs/sent/out.fifo"),
+            "{all}"
+        );
+        assert!(
+            own.contains("sqs/queues/in-1") && !own.contains("/out"),
+            "{own}"
+        );
+    }
+}
+
+#[test]
+fn a_redrive_policy_needs_permissions_on_both_queues() {
+    let rules = vec![
+        on_queues(&ALL, "in-*"),
+        on_queues(&["Manage"], "managed"),
+        on_queues(&["Read"], "readable"),
+        on_sqs_keys(),
+    ];
+    let store = start(rules, &["in-1", "in-dead", "managed", "readable"]);
+    let guest = Client(&store, "guest");
+    for (source, target, missing) in [
+        ("managed", "in-1", "Read on queue managed"),
+        ("in-1", "readable", "Create on queue readable"),
+    ] {
+        let attributes = redrive_to(target);
+        guest.denied(
+            "SetQueueAttributes",
+            source,
+            json!({"Attributes": attributes}),
+            missing,
+        );
+        // The SQS API reads a record in either form.
+        let object = json!({"created_ms": 1, "modified": 1, "attributes": attributes});
+        for value in [object, json!([1, 1, attributes])] {
+            let path = format!("records/sqs/queues/{source}");
+            let (status, response) = ask(&store, "guest", "PUT", &path, &value.to_string());
+            assert_eq!(status, 403, "{source} {value}: {response}");
+        }
+    }
+    guest.ok("TagQueue", "managed", json!({"Tags": {"a": "b"}}));
+
+    guest.ok(
+        "SetQueueAttributes",
+        "in-1",
+        json!({"Attributes": redrive_to("in-dead")}),
+    );
+    guest.ok("SendMessage", "in-1", json!({"MessageBody": "poison"}));
+    let receive = |queue| guest.ok("ReceiveMessage", queue, json!({"VisibilityTimeout": 0}));
+    // The second receive that finds the message moves it.
+    let moved = loop {
+        receive("in-1");
+        if let Some(messages) = receive("in-dead").get("Messages") {
+            break messages[0]["Body"].clone();
+        }
+    };
+    assert_eq!(moved, "poison");
+}
