@@ -1,12 +1,11 @@
-//! A disk that cannot be read at the moment is not a damaged one. The process ends, so that it is started
-//! again.
+//! A transient read error is not damage. The process exits so that it is restarted.
 
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::process::{Command, Stdio};
 
 #[test]
-fn a_disk_that_cannot_be_looked_at_ends_the_process() {
+fn a_transient_read_error_exits_the_process() {
     let dir = tempfile::tempdir().unwrap();
     let volume = dir.path().join("store");
     fs::create_dir(&volume).unwrap();

@@ -1,5 +1,5 @@
-//! The fault table of the log, on real files. Whatever happens to them, no acknowledged entry is lost silently,
-//! and each case ends as expected: whole, torn and cut off, or damage.
+//! Fault injection for the log, on real files. No fault loses an acknowledged entry silently, and each has the expected
+//! outcome: intact, torn and truncated, or damaged.
 
 #[path = "support/faults.rs"]
 #[allow(dead_code, reason = "the power cuts of a cluster use the rest")]
@@ -47,7 +47,7 @@ fn seed() -> u64 {
     trials::seed("--test log_faults")
 }
 
-/// The outcomes of the log's trials.
+/// The outcomes of the test cases.
 #[derive(Default)]
 struct Ends(Tally);
 
@@ -119,7 +119,7 @@ async fn reference(rng: &mut fastrand::Rng, quiet: Duration, is_closed: bool) ->
     (read_image(directory.path()), state)
 }
 
-/// The place of a frame in use: segment file, first sector, number of sectors.
+/// The position of a frame in use: segment file, first sector, number of sectors.
 #[derive(Debug, Clone, Copy)]
 struct At {
     slot: usize,
@@ -179,7 +179,7 @@ async fn compare(image: &Image, state: &Model) -> End {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_fault_at_any_frame_loses_an_acknowledged_entry_in_silence() {
+async fn no_fault_at_any_frame_silently_loses_an_acknowledged_entry() {
     let mut rng = fastrand::Rng::with_seed(seed());
     let mut tally = Ends::default();
     let mut stale_seen = 0;
@@ -385,7 +385,7 @@ async fn inside_the_window_of_i5_only_missing_sectors_look_torn() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_power_cut_loses_what_was_acknowledged_or_looks_like_damage() {
+async fn no_power_loss_loses_acknowledged_entries_or_looks_like_damage() {
     let mut rng = fastrand::Rng::with_seed(seed());
     let mut tally = Ends::default();
     for round in 0..trials::count(4, 12) {
@@ -414,8 +414,7 @@ async fn no_power_cut_loses_what_was_acknowledged_or_looks_like_damage() {
                 None
             };
             tally.note("power cut", end, &["whole", "torn"]);
-            // Some logs continue after the power cut and lose power again, and must still hold what was
-            // acknowledged.
+            // Some logs continue after the power loss and lose power again, and must still hold what was acknowledged.
             if let Some(operations) = holds
                 && rng.u32(0..8) == 0
             {
@@ -443,7 +442,7 @@ async fn no_power_cut_loses_what_was_acknowledged_or_looks_like_damage() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_failed_write_or_fsync_ends_the_log_at_once_and_loses_nothing_acknowledged() {
+async fn a_failed_write_or_fsync_stops_the_log_and_loses_nothing_acknowledged() {
     let mut rng = fastrand::Rng::with_seed(seed());
     let mut tally = Ends::default();
     for at in trials::some(&mut rng, 60, 6).map(|at| at as u64) {
@@ -485,8 +484,8 @@ async fn a_failed_write_or_fsync_ends_the_log_at_once_and_loses_nothing_acknowle
     tally.finish("failed calls");
 }
 
-/// After a failed fsync the page cache keeps the unwritten data and marks it clean. A restart that trusted this
-/// data would build on frames that a power cut takes away.
+/// After a failed fsync the page cache keeps the unwritten data and marks it clean. A restart that trusted this data
+/// would build on frames that a power loss takes away.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restart_after_a_failed_fsync_builds_only_on_what_the_disk_holds() {
     let mut rng = fastrand::Rng::with_seed(seed());
@@ -527,7 +526,7 @@ async fn a_restart_after_a_failed_fsync_builds_only_on_what_the_disk_holds() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whichever_sectors_of_a_frame_a_power_cut_takes_it_is_whole_or_torn() {
+async fn a_frame_is_intact_or_torn_whichever_sectors_a_power_loss_takes() {
     let mut tally = Ends::default();
     for sectors in 1..=10usize {
         let directory = scratch();
@@ -570,7 +569,7 @@ async fn whichever_sectors_of_a_frame_a_power_cut_takes_it_is_whole_or_torn() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_writer_that_panics_ends_the_process_and_leaves_nobody_waiting() {
+async fn a_writer_panic_is_fatal_and_fails_all_waiters() {
     let directory = scratch();
     let disk = FaultDisk::new(directory.path(), 0, 0);
     let options = LogOptions::default();
@@ -644,7 +643,7 @@ async fn the_stamp_follows_the_first_frame_and_a_frame_without_it_is_stamped_at_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_log_whose_budget_is_used_up_still_takes_a_vote_and_a_purge() {
+async fn a_full_log_still_accepts_a_vote_and_a_purge() {
     let mut rng = fastrand::Rng::with_seed(seed());
     let directory = scratch();
     let disk = FaultDisk::new(directory.path(), 0, 0);

@@ -100,7 +100,7 @@ fn identity() -> Identity {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn after_a_restart_a_cut_and_an_install_wait_for_no_append() {
+async fn after_a_restart_snapshots_and_installs_do_not_wait_for_an_append() {
     let mut leader = Member::new().await;
     leader.append(blanks(2, 0..40)).await.unwrap();
     leader.apply(blanks(2, 0..40)).await;
@@ -125,7 +125,7 @@ async fn after_a_restart_a_cut_and_an_install_wait_for_no_append() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cut_that_waits_for_its_flush_keeps_no_install_waiting() {
+async fn a_snapshot_waiting_for_its_flush_does_not_block_an_install() {
     let mut leader = Member::new().await;
     leader.append(blanks(2, 0..40)).await.unwrap();
     leader.apply(blanks(2, 0..40)).await;
@@ -161,7 +161,7 @@ async fn a_cut_that_waits_for_its_flush_keeps_no_install_waiting() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_flush_that_never_comes_is_an_error_and_a_truncated_entry_counts_for_none() {
+async fn waiting_for_a_flush_fails_if_the_log_closes_and_ignores_truncated_entries() {
     let mut member = Member::new().await;
     member.append(blanks(1, 0..20)).await.unwrap();
     member.log.truncate_after(Some(log_id(1, 9))).await.unwrap();
@@ -182,7 +182,7 @@ async fn a_flush_that_never_comes_is_an_error_and_a_truncated_entry_counts_for_n
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_log_behind_a_snapshot_is_measured_alike_before_and_after_a_restart() {
+async fn the_log_size_after_a_snapshot_is_the_same_after_a_restart() {
     let mut member = Member::new().await;
     for index in 0..60 {
         member.append(blanks(1, index..index + 1)).await.unwrap();
@@ -204,8 +204,8 @@ async fn the_log_behind_a_snapshot_is_measured_alike_before_and_after_a_restart(
     }
 }
 
-/// Fills the log until it refuses an entry. Every acknowledged entry is saved as committed. The first entry
-/// makes the member a cluster of one.
+/// Fills the log until it rejects an entry. Every acknowledged entry is saved as committed. The first entry makes the
+/// member a cluster of one.
 async fn full() -> (Member, u64) {
     let mut member = Member::new().await;
     let names = BTreeMap::from([(ALONE, MemberName("127.0.0.1".into()))]);
@@ -227,7 +227,7 @@ async fn full() -> (Member, u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_whose_log_was_full_makes_room_at_its_start() {
+async fn a_full_log_is_compacted_at_startup() {
     let (mut member, next) = full().await;
     member.make_room().await;
     assert!(!member.log.disk().unwrap().is_high());
@@ -272,7 +272,7 @@ async fn a_store_of_one_member_whose_log_was_full_leads_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_full_disk_beside_a_full_log_leaves_the_room_behind_the_newest_snapshot() {
+async fn on_a_full_disk_a_full_log_is_still_purged_to_the_newest_snapshot() {
     let mut member = Member::new().await;
     member.append(blanks(1, 0..50)).await.unwrap();
     member.apply(blanks(1, 0..50)).await;
@@ -284,7 +284,7 @@ async fn a_full_disk_beside_a_full_log_leaves_the_room_behind_the_newest_snapsho
         member.log.save_committed(committed).await.unwrap();
     }
     let mut member = member.restarted().await;
-    // This folder takes the name of the temporary file, so the next snapshot fails.
+    // This directory takes the name of the temporary file, so the next snapshot fails.
     std::fs::create_dir(member.store.snapshots().dir().join("cut.tmp")).unwrap();
     member.make_room().await;
     let state = member.log.get_log_state().await.unwrap();
@@ -292,7 +292,7 @@ async fn a_full_disk_beside_a_full_log_leaves_the_room_behind_the_newest_snapsho
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_log_with_room_is_left_as_it_is() {
+async fn a_log_with_free_space_is_not_compacted() {
     let mut member = Member::new().await;
     member.append(blanks(1, 0..50)).await.unwrap();
     member.make_room().await;
@@ -301,7 +301,7 @@ async fn a_log_with_room_is_left_as_it_is() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_use_of_the_log_is_told_by_the_frame_that_changes_it() {
+async fn log_usage_is_published_by_the_frame_that_changes_it() {
     let mut member = Member::new().await;
     let mut used = member.log.watch_used_percent();
     let told = tokio::spawn(async move { used.wait_for(|percent| *percent >= 80).await.is_ok() });

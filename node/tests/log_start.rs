@@ -93,7 +93,7 @@ fn good(term: u64, index: u64) -> Vec<SnapshotFacts> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_first_answer_finds_the_stamp_on_the_disk() {
+async fn the_stamp_is_durable_before_the_first_acknowledgement() {
     let root = TempDir::new().unwrap();
     let home = home(root.path());
     let mut member = started(&home, FoundOnDisk::default()).await;
@@ -132,7 +132,7 @@ async fn a_stamped_volume_with_an_empty_log_or_of_another_member_does_not_start(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restart_finds_committed_as_it_was_noted_but_never_beyond_the_entries() {
+async fn a_restart_finds_the_saved_committed_id_but_never_beyond_the_entries() {
     let root = TempDir::new().unwrap();
     let home = home(root.path());
     let mut member = started(&home, FoundOnDisk::default()).await;
@@ -158,7 +158,7 @@ async fn a_restart_finds_committed_as_it_was_noted_but_never_beyond_the_entries(
 /// Log shipping asks in this way whether an entry still exists. A wrong no costs a whole backup and leaves a
 /// gap.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_reader_without_any_room_gets_one_entry_also_after_a_restart() {
+async fn a_read_with_a_zero_limit_returns_one_entry_also_after_a_restart() {
     let root = TempDir::new().unwrap();
     let home = home(root.path());
     let mut member = started(&home, FoundOnDisk::default()).await;
@@ -172,7 +172,7 @@ async fn a_reader_without_any_room_gets_one_entry_also_after_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_install_that_was_cut_off_is_finished_and_drops_the_older_log() {
+async fn an_interrupted_install_is_finished_and_drops_the_older_log() {
     let root = TempDir::new().unwrap();
     let home = home(root.path());
     let mut member = started(&home, FoundOnDisk::default()).await;
@@ -218,7 +218,7 @@ async fn an_install_that_was_cut_off_is_finished_and_drops_the_older_log() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_purge_point_and_the_time_of_each_flush_are_told() {
+async fn hooks_report_the_purge_point_and_the_duration_of_each_flush() {
     let root = TempDir::new().unwrap();
     let home = home(root.path());
     let told = Arc::new(Mutex::new(Vec::new()));
@@ -264,7 +264,7 @@ async fn the_mark_of_the_last_frame_keeps_its_golden_bytes() {
 /// The cache for recent entries has only 8 KiB, so nearly everything is read from the files. Meanwhile the log
 /// is appended to, truncated and purged, and reuses its segments.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn readers_see_every_entry_once_and_whole_while_the_log_goes_round() {
+async fn readers_see_every_entry_once_and_intact_while_segments_are_recycled() {
     let root = TempDir::new().unwrap();
     let home = home(root.path());
     let mut member = start(&home, &identity(), FoundOnDisk::default(), options(8 << 10))

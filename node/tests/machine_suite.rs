@@ -100,7 +100,7 @@ impl RaftStateMachine<TypeConfig> for ReopeningMachine {
 }
 
 fn fresh() -> TempDir {
-    let directory = TempDir::new().expect("a folder");
+    let directory = TempDir::new().expect("a directory");
     support::format(&directory.path().join("log"));
     directory
 }

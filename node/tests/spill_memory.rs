@@ -8,7 +8,7 @@ use storage::spill::Spill;
 use tempfile::TempDir;
 
 #[test]
-fn what_a_put_replaces_is_freed_with_it() {
+fn a_put_frees_the_memory_that_it_replaces() {
     let dir = TempDir::new().expect("a directory");
     let spill = Spill::create(&dir.path().join("spill")).expect("created");
     let put = |seqs: std::ops::Range<u64>| {

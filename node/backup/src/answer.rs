@@ -1,8 +1,8 @@
-//! Reads an object store's answer from the client's error, and decides what it means for the caller.
+//! Classifies object store errors by the response behind them.
 //!
-//! The client tells few answers apart. A refused listing, a refused bulk deletion and a busy store are one kind of
-//! error to it, and every 409 means that the object exists. But the text of its innermost error has the answer's
-//! status and body, and the body has a code.
+//! The client library distinguishes few responses: a denied listing, a denied bulk delete and a busy server are all one
+//! error kind, and every 409 means that the object exists. But the text of its innermost error contains the response's
+//! status and body, and the body contains an error code.
 
 use std::error::Error as StdError;
 use std::io;
@@ -15,16 +15,15 @@ use super::error::Access;
 use super::http::Redirect;
 use limits::BACKUP_REASON_CHARS_MAX;
 
-/// The meaning of an error for the caller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Meaning {
     /// A retry may succeed.
     Again,
-    /// Another write of the same object was under way. A retry at once succeeds, or finds the object.
+    /// A concurrent write to the same object. An immediate retry succeeds or finds the object.
     Conflict,
-    /// A retry succeeds once the clocks of this machine and of the store agree.
+    /// A retry succeeds once the clock skew between this machine and the object store is fixed.
     Clock,
-    /// The credentials have no right to this, or a rule of the bucket forbids it to everybody.
+    /// The credentials lack the permission, or a bucket policy denies it to everyone.
     Forbidden,
     Missing,
     Taken,
@@ -33,17 +32,18 @@ pub enum Meaning {
     Invalid(&'static str, &'static str),
 }
 
-/// The store does not know the credentials, or they have expired.
+/// The credentials are unknown or expired.
 const CREDENTIALS: Meaning = Meaning::Invalid("credentials", "are not accepted");
 const NO_CREDENTIALS: Meaning = Meaning::Invalid(
     "credentials",
-    "are missing: none were given, and this machine has no identity",
+    "are missing: none were given, and this machine has no cloud identity",
 );
-const REGION: Meaning = Meaning::Invalid("region", "is not the bucket's");
-const ENDPOINT: Meaning = Meaning::Invalid("endpoint", "is not the store's");
-const NO_BUCKET: Meaning = Meaning::Invalid("url", "names a bucket or folder that is not there");
+const REGION: Meaning = Meaning::Invalid("region", "does not match the bucket");
+const ENDPOINT: Meaning = Meaning::Invalid("endpoint", "does not match the object store");
+const NO_BUCKET: Meaning =
+    Meaning::Invalid("url", "names a bucket or directory that does not exist");
 
-/// Codes that say more than their status. Google uses those of S3.
+/// Error codes that are more specific than their status. Google uses the S3 codes.
 const CODES: &[(Meaning, &[&str])] = &[
     (
         Meaning::Again,
@@ -58,7 +58,7 @@ const CODES: &[(Meaning, &[&str])] = &[
         &["ConditionalRequestConflict", "OperationAborted"],
     ),
     (Meaning::Clock, &["RequestTimeTooSkewed"]),
-    // One refused deletion among many has no status.
+    // A denied item of a bulk delete has no status.
     (Meaning::Forbidden, &["AccessDenied"]),
     (
         CREDENTIALS,
@@ -94,17 +94,17 @@ const CODES: &[(Meaning, &[&str])] = &[
     ),
 ];
 
-/// Parts of the URLs at which a machine of a cloud asks for its own identity.
+/// URL fragments of the clouds' instance metadata services.
 const MACHINE_IDENTITY: [&str; 4] = [
     "/latest/api/token",
     "/latest/meta-data/iam/",
     "/computeMetadata/",
     "/metadata/identity/",
 ];
-/// The hosts at which a pod or container of Amazon's asks for its identity.
+/// The address range of the AWS container credentials endpoints.
 const POD_IDENTITY: &str = "://169.254.170.";
 
-/// Returns what the error means, and the reason in one short line.
+/// Returns the error's class and a one-line reason.
 pub fn read(access: Access, error: &Store) -> (Meaning, String) {
     if let Some(redirect) = causes(error).find_map(|cause| cause.downcast_ref::<Redirect>()) {
         let meaning = match redirect {
@@ -119,7 +119,7 @@ pub fn read(access: Access, error: &Store) -> (Meaning, String) {
     let mut answer = Answer::read(&root);
     answer.is_of_identity |= asked.contains(POD_IDENTITY);
     let mut reason = answer.reason();
-    // A machine outside a cloud has no identity service, so silence means the same as a refusal.
+    // Outside a cloud there is no metadata service, so no response means the same as a denial.
     let is_refused = answer.status.is_none_or(|status| status < 429);
     if is_refused && MACHINE_IDENTITY.iter().any(|part| asked.contains(part)) {
         return (NO_CREDENTIALS, reason);
@@ -135,20 +135,20 @@ pub fn read(access: Access, error: &Store) -> (Meaning, String) {
     (meaning.unwrap_or_else(|| of_kind(access, error)), reason)
 }
 
-/// An answer, as far as the client's error tells it.
+/// A response, as far as it can be recovered from the client's error.
 #[derive(Debug, Default)]
 struct Answer<'a> {
     status: Option<u16>,
     code: Option<String>,
     message: Option<String>,
-    /// The whole text, for an answer without a code.
+    /// The whole text, for a response without a code.
     text: &'a str,
     body: &'a str,
-    /// The answer is that of a service that issues credentials.
+    /// The response came from a service that issues credentials.
     is_of_identity: bool,
 }
 
-/// The answer of an identity service that issues no token, after RFC 6749, section 5.2.
+/// An OAuth error response (RFC 6749, section 5.2).
 #[derive(Deserialize)]
 struct NoToken {
     error: String,
@@ -185,7 +185,7 @@ impl<'a> Answer<'a> {
             answer.is_of_identity = true;
             return answer;
         }
-        // Google says who lacks which right in the details. Azure adds lines that differ from answer to answer.
+        // Google names the missing permission in the details. Azure appends lines that differ in every response.
         let message = [element(body, "Message"), element(body, "Details")];
         let mut message: Vec<String> = message.into_iter().flatten().collect();
         for part in &mut message {
@@ -197,8 +197,8 @@ impl<'a> Answer<'a> {
         answer
     }
 
-    /// Returns the reason in one line. If the answer has a code, only that and the message are used: the rest repeats
-    /// the request and its signature.
+    /// The reason in one line. With an error code, only the code and the message are used, because the rest repeats the
+    /// request and its signature.
     fn reason(&self) -> String {
         match (&self.code, &self.message) {
             (Some(code), Some(message)) => shortened(&format!("{code}: {message}")),
@@ -207,7 +207,7 @@ impl<'a> Answer<'a> {
         }
     }
 
-    /// Returns `None` if there was no answer, or if neither its code nor its status tells a meaning.
+    /// Returns `None` if there was no response, or if neither its code nor its status is conclusive.
     fn meaning(&self, access: Access) -> Option<Meaning> {
         let status = self.status.unwrap_or_default();
         if self.is_of_identity {
@@ -222,7 +222,7 @@ impl<'a> Answer<'a> {
             (404, _) => Some(missing(access)),
             (405, _) => Some(Meaning::Unsupported),
             (304 | 409 | 412, Access::Create) => Some(Meaning::Taken),
-            // The object is archived or must not be changed.
+            // The object is archived or immutable.
             (409, _) => Some(Meaning::Forbidden),
             _ => None,
         };
@@ -237,8 +237,8 @@ impl<'a> Answer<'a> {
     }
 }
 
-/// Reads the error of one deletion among many, `… request failed for key <key>: <message> (code: <code>)`. Returns
-/// the message and the code, which is a status for Azure.
+/// Parses the error for one item of a bulk delete, `… request failed for key <key>: <message> (code: <code>)`, into
+/// message and code. Azure's code is an HTTP status.
 fn undeleted(text: &str) -> Option<(&str, &str)> {
     let (_, failed) = text.split_once(" request failed for key ")?;
     let (failed, code) = failed.strip_suffix(')')?.rsplit_once(" (code: ")?;
@@ -246,7 +246,7 @@ fn undeleted(text: &str) -> Option<(&str, &str)> {
     Some((message, code))
 }
 
-/// Returns the meaning of an error by its kind, for errors without a telling answer.
+/// Classifies an error by its kind, if the response is not conclusive.
 fn of_kind(access: Access, error: &Store) -> Meaning {
     use io::ErrorKind::{PermissionDenied, ReadOnlyFilesystem};
     let is_refused = |cause: &(dyn StdError + 'static)| {
@@ -264,8 +264,7 @@ fn of_kind(access: Access, error: &Store) -> Meaning {
     }
 }
 
-/// Returns what "not found" means. Writing and listing need no existing object, so there the bucket or folder is
-/// missing.
+/// Classifies "not found". Writing and listing need no existing object, so for them the bucket or directory is missing.
 fn missing(access: Access) -> Meaning {
     match access {
         Access::Write | Access::Create | Access::List => NO_BUCKET,

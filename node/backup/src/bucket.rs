@@ -1,5 +1,5 @@
-//! One bucket and prefix, with the few operations that backups need. Each operation is bounded in bytes and time,
-//! and its errors have the object's full name.
+//! A bucket and prefix, with the few operations that backups need. Each operation is limited in size and time, and its
+//! errors include the object's full name.
 
 use std::fmt;
 use std::sync::Arc;
@@ -18,9 +18,9 @@ use super::keys::{Key, Keys};
 use limits::BACKUPS_LISTED_MAX;
 use storage::background::blocking;
 
-/// Longest time for one request, or for one page of a listing, with all retries.
+/// Timeout for one request or one page of a listing, including retries.
 const REQUEST_PATIENCE: Duration = Duration::from_secs(300);
-/// How often a create is repeated at once while others write the same object, and the pause before that.
+/// Retries of a create that conflicts with a concurrent write, and the delay between them.
 const CONFLICTS_MAX: usize = 5;
 const CONFLICT_PAUSE: Duration = Duration::from_millis(200);
 
@@ -29,11 +29,10 @@ pub struct Bucket {
     store: Arc<dyn ObjectStore>,
     /// The destination's URL as the user gave it, for messages.
     url: String,
-    /// The keys that encrypt its objects.
     pub(super) keys: Keys,
-    /// Longest time for one request, with all its retries.
+    /// Timeout for one request, including retries.
     pub(super) patience: Duration,
-    /// Whether the store may keep folders without objects, as Azure does for accounts with a hierarchical namespace.
+    /// Whether empty directories can exist, as in Azure accounts with a hierarchical namespace.
     pub(super) keeps_folders: bool,
 }
 
@@ -52,7 +51,6 @@ pub enum Created {
     Before,
 }
 
-/// An object of a listing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Found {
     /// Path within the prefix.
@@ -89,7 +87,7 @@ impl Bucket {
             Err(refused @ Error::Forbidden { .. }) => refused,
             answer => return answer,
         };
-        // Without the right to list, S3 and Google answer "forbidden" for a missing object.
+        // Without permission to list, S3 and Google respond with "forbidden" for a missing object.
         match self.each(path, None, 1, drop).await {
             Err(unlisted @ Error::Forbidden { .. }) => Err(unlisted),
             _ => Err(refused),
@@ -116,9 +114,9 @@ impl Bucket {
             let reason = format!("it has {bytes} bytes, but at most {bytes_max} were expected");
             return Err(Error::damaged(object, reason));
         }
-        // The store announced more or fewer bytes. The connection is at fault, the object is not damaged.
+        // The length differs from the announced one. That is a connection problem, not a damaged object.
         if content.len() as u64 != bytes {
-            let reason = format!("{} of {bytes} bytes came", content.len());
+            let reason = format!("received {} of {bytes} bytes", content.len());
             return Err(Error::unavailable(Access::Read, object, reason));
         }
         Ok(content)
@@ -130,7 +128,7 @@ impl Bucket {
         self.asked(Access::Write, &object, put).await.map(drop)
     }
 
-    /// Writes the object only if there is none. After an error it may have been written or not.
+    /// Writes the object only if it does not exist. After an error, the outcome is unknown.
     pub async fn create(&self, path: &Path, content: Bytes) -> Result<Created, Error> {
         let object = self.name_of(path);
         let put = || {
@@ -160,7 +158,7 @@ impl Bucket {
         self.delete_all(vec![path.clone()]).await
     }
 
-    /// Deletes the objects, many in one request if the store supports that. A missing object counts as deleted.
+    /// Deletes the objects, in bulk where supported. A missing object is not an error.
     pub async fn delete_all(&self, paths: Vec<Path>) -> Result<(), Error> {
         let names: Vec<String> = paths.iter().map(|path| self.name_of(path)).collect();
         let paths = futures::stream::iter(paths).map(Ok).boxed();
@@ -175,8 +173,8 @@ impl Bucket {
         Ok(())
     }
 
-    /// Deletes this folder and those below it, if the store keeps them and they are empty. A folder that stays does no
-    /// harm, so a failure is only logged.
+    /// Deletes this directory and its subdirectories if they are empty. A leftover directory is harmless, so a failure
+    /// is only logged.
     pub async fn delete_folders(&self, below: &Path) {
         if !self.keeps_folders {
             return;
@@ -189,18 +187,18 @@ impl Bucket {
                 all.extend(names.iter().map(|name| folder.clone().join(name.as_str())));
                 looked += 1;
             }
-            // The deepest come last, and a folder can go only after those below it.
+            // Delete the deepest directories first.
             for folder in all.into_iter().rev() {
                 self.delete(&folder).await?;
             }
             Ok::<_, Error>(())
         };
         if let Err(error) = all.await {
-            tracing::debug!(%error, "an empty folder stays");
+            tracing::debug!(%error, "cannot delete an empty directory");
         }
     }
 
-    /// Returns the names of the folders directly below this one, sorted.
+    /// Returns the names of the directories directly below this one, sorted.
     pub async fn folders(&self, below: &Path) -> Result<Vec<String>, Error> {
         let object = self.name_of(below);
         let listed = self.store.list_with_delimiter(Some(below));
@@ -208,14 +206,14 @@ impl Bucket {
         let names = listed.common_prefixes.iter().filter_map(Path::filename);
         let mut names: Vec<String> = names.map(str::to_owned).collect();
         if names.len() > BACKUPS_LISTED_MAX {
-            let reason = format!("it holds more than {BACKUPS_LISTED_MAX} folders");
+            let reason = format!("it contains more than {BACKUPS_LISTED_MAX} directories");
             return Err(Error::unavailable(Access::List, object, reason));
         }
         names.sort();
         Ok(names)
     }
 
-    /// Lists all objects in this folder, at any depth. Stops at a bound far above the number that is ever written.
+    /// Lists all objects under this directory recursively, up to a limit far above what is ever written.
     pub async fn objects(&self, below: &Path) -> Result<Vec<Found>, Error> {
         let mut all = Vec::new();
         let listed = self.each(below, None, BACKUPS_LISTED_MAX, |found| all.push(found));
@@ -223,7 +221,7 @@ impl Bucket {
         Ok(all)
     }
 
-    /// Calls `each` with up to `objects_max` objects in this folder whose names come after `behind`.
+    /// Calls `each` for up to `objects_max` objects under this directory whose names sort after `start_after`.
     pub async fn each(
         &self,
         below: &Path,
@@ -237,7 +235,7 @@ impl Bucket {
             None => self.store.list(Some(below)),
         };
         let mut objects = objects.take(objects_max);
-        // A listing may have thousands of pages, so the time limit applies to each page.
+        // A listing may have thousands of pages, so the timeout applies to each page.
         loop {
             let next = self.asked(Access::List, &object, objects.try_next());
             let Some(meta) = next.await? else {
@@ -260,7 +258,7 @@ impl Bucket {
         match tokio::time::timeout(self.patience, request).await {
             Ok(answer) => answer.map_err(|error| Error::of_store(access, object.into(), &error)),
             Err(_) => {
-                let reason = format!("no answer within {:?}", self.patience);
+                let reason = format!("no response within {:?}", self.patience);
                 Err(Error::unavailable(access, object, reason))
             }
         }

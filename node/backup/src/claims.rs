@@ -1,16 +1,16 @@
-//! Claims to incarnations. A restored store must have a higher incarnation than the store it comes from and than
-//! every other store restored from that, as far as the bucket shows.
+//! Incarnation reservations. A restored store needs a higher incarnation than its source and than every other store
+//! restored from that source, as far as the bucket shows.
 //!
 //! ```text
 //! <prefix>/<cluster id>/<incarnation>/…             data of one incarnation of the store
 //! <prefix>/<cluster id>/claims/<incarnation>.json   the store that was restored from it with this incarnation
-//! <prefix>/<cluster id>/claims/<incarnation>.read   that store has read all it needs
-//! <prefix>/<cluster id>/claims/<any>.reading        somebody reads without claiming an incarnation
+//! <prefix>/<cluster id>/claims/<incarnation>.read   that store has finished reading
+//! <prefix>/<cluster id>/claims/<any>.reading        a reader that reserves no incarnation
 //! ```
 //!
-//! A claim is created before anything is restored, only if there is none, and stays for ever. So two restores of
-//! one store never take the same incarnation. In a read-only bucket nothing can be claimed, and another restore
-//! may take the same incarnation.
+//! A reservation is written with a conditional create before anything is restored, and is never removed, so two
+//! restores of one store never get the same incarnation. A read-only bucket cannot hold reservations and gives no such
+//! guarantee.
 
 use std::collections::BTreeSet;
 
@@ -47,9 +47,9 @@ pub async fn highest(bucket: &Bucket, cluster_id: &str) -> Result<u16, Error> {
     Ok(highest)
 }
 
-/// Claims the incarnation of `heir`, which is restored from the store `cluster_id`. Each retry renews the claim,
-/// so that retention spares what the restore reads. Returns false if there is no such store or the bucket is
-/// read-only. Fails if another store has this incarnation or a higher one.
+/// Reserves the incarnation of `heir`, which is being restored from the store `cluster_id`. Each retry renews the
+/// reservation, so that retention keeps what the restore reads. Returns false if there is no such store or the bucket
+/// is read-only. Fails if another store has this incarnation or a higher one.
 pub async fn claim(bucket: &Bucket, cluster_id: &str, heir: &Lineage) -> Result<bool, Error> {
     let path = path(cluster_id, heir.incarnation);
     let content: Bytes = serde_json::to_vec(heir)
@@ -62,7 +62,7 @@ pub async fn claim(bucket: &Bucket, cluster_id: &str, heir: &Lineage) -> Result<
             bucket.delete(&has_read).await
         };
         return match renewed.await {
-            // The claim exists even if it cannot be renewed: some buckets refuse to overwrite an object.
+            // The reservation holds even if it cannot be renewed: some buckets forbid overwriting.
             Ok(()) | Err(Error::Forbidden { .. } | Error::Unsupported { .. }) => Ok(true),
             Err(error) => Err(error),
         };
@@ -81,7 +81,7 @@ pub async fn claim(bucket: &Bucket, cluster_id: &str, heir: &Lineage) -> Result<
     }
     match bucket.create(&path, content).await {
         Ok(Created::Now) => Ok(true),
-        // This may be our own claim: the answer to an earlier create may have been lost.
+        // This may be our own reservation, if the response to an earlier create was lost.
         Ok(Created::Before) if read(bucket, &path).await?.as_ref() == Some(heir) => Ok(true),
         Ok(Created::Before) => Err(outlived(heir.incarnation)),
         Err(Error::Forbidden { .. } | Error::Unsupported { .. }) => Ok(false),
@@ -89,27 +89,27 @@ pub async fn claim(bucket: &Bucket, cluster_id: &str, heir: &Lineage) -> Result<
     }
 }
 
-/// Records that `heir` has read all it needs.
+/// Records that `heir` has finished reading.
 pub async fn has_read(bucket: &Bucket, cluster_id: &str, heir: &Lineage) -> Result<(), Error> {
     let path = read_path(cluster_id, heir.incarnation);
     bucket.create(&path, Bytes::new()).await.map(drop)
 }
 
-/// Makes retention wait while somebody reads without claiming an incarnation. Returns `None` if that cannot be
-/// written to the bucket; the reader then goes on without this protection.
+/// Suspends retention for a reader that reserves no incarnation. Returns `None` if the marker cannot be written; the
+/// reader then continues unprotected.
 pub async fn begin_reading(bucket: &Bucket, cluster_id: &str) -> Option<Path> {
     let name = format!("{}{READING}", Uuid::new_v4().simple());
     let path = folder(cluster_id).join(name);
     match bucket.put(&path, Bytes::new()).await {
         Ok(()) => Some(path),
         Err(error) => {
-            tracing::warn!(%error, "retention cannot be told that the backups are being read");
+            tracing::warn!(%error, "cannot suspend retention while the backups are being read");
             None
         }
     }
 }
 
-/// Returns when the last reader of this store that may still be reading began, by the bucket's clock.
+/// The start time, by the bucket's clock, of the latest reader that may still be active.
 pub async fn reading_since_ms(bucket: &Bucket, cluster_id: &str) -> Result<Option<u64>, Error> {
     let found = bucket.objects(&folder(cluster_id)).await?;
     let has_read = |incarnation| {
@@ -135,12 +135,12 @@ fn read_path(cluster_id: &str, incarnation: u16) -> Path {
     folder(cluster_id).join(format!("{incarnation:05}.read"))
 }
 
-/// Returns the incarnation that a claim's file name states.
+/// Parses the incarnation from a reservation's file name.
 fn claimed(name: &str) -> Option<u16> {
     name.strip_suffix(".json")?.parse().ok()
 }
 
-/// Returns the claimed incarnations, each with the store that claimed it, if that can be read.
+/// Returns the reserved incarnations, each with its owner if that is readable.
 async fn claims(bucket: &Bucket, cluster_id: &str) -> Result<Vec<(u16, Option<Lineage>)>, Error> {
     let found = bucket.objects(&folder(cluster_id)).await?;
     let claimed = found

@@ -20,17 +20,17 @@ use super::keys::Keys;
 use super::profile;
 use limits::BACKUP_RETRIES_MAX;
 
-/// How long one request is retried. After that the error is reported, and the caller may repeat the order.
+/// How long one request is retried before the error goes to the caller.
 const RETRY_PATIENCE: Duration = Duration::from_secs(30);
 
-/// Variables with the address of a store, the most specific one first.
+/// Endpoint variables, the most specific first.
 const S3_ENDPOINTS: [&str; 3] = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
 const AZURE_ENDPOINTS: [&str; 2] = ["AZURE_STORAGE_ENDPOINT", "AZURE_ENDPOINT"];
 
 type Store = Arc<dyn ObjectStore>;
 
 impl Destination {
-    /// Creates the client. Sends no request to the store yet.
+    /// Creates the client without sending a request.
     pub async fn connect(&self, credentials: &Credentials) -> Result<Bucket, Error> {
         let (place, prefix) = self.parse()?;
         let store = match &place {
@@ -49,7 +49,7 @@ impl Destination {
             Place::Folder(folder) => {
                 let opened = LocalFileSystem::new_with_prefix(folder);
                 let opened = opened.map_err(|error| unusable("url", &error))?;
-                // Without the cleanup, the empty folders of deleted backups would be listed for ever.
+                // Without the cleanup, the empty directories of deleted backups would be listed forever.
                 Arc::new(opened.with_fsync(true).with_automatic_cleanup(true))
             }
         };
@@ -60,7 +60,7 @@ impl Destination {
     }
 
     async fn s3(&self, bucket: &str, given: &Variables) -> Result<Store, Error> {
-        // A bucket with a default retention takes only objects with a checksum. A variable may choose another one.
+        // A bucket with default retention accepts only objects with a checksum. A variable may override the algorithm.
         let mut builder = AmazonS3Builder::new().with_checksum_algorithm(Checksum::SHA256);
         for (key, value) in given.options::<AmazonS3ConfigKey>() {
             builder = builder.with_config(key, value);
@@ -68,7 +68,7 @@ impl Destination {
         if let Some(region) = &self.region {
             builder = builder.with_region(region);
         }
-        // AWS_ENDPOINT_URL is the address of every service, also of the one that issues credentials.
+        // AWS_ENDPOINT_URL applies to every service, including STS.
         let of_all = given.get("AWS_ENDPOINT_URL");
         if let Some(address) = of_all.filter(|_| given.get("AWS_ENDPOINT_URL_STS").is_none()) {
             builder = builder.with_config(AmazonS3ConfigKey::StsEndpoint, address);
@@ -82,7 +82,7 @@ impl Destination {
                 set.map_err(|error| Error::invalid("endpoint", error.to_string()))?;
             }
             let is_plain = endpoint.scheme() == "http";
-            // `with_endpoint` would give way to the variable AWS_ENDPOINT_URL_S3.
+            // `with_endpoint` would be overridden by AWS_ENDPOINT_URL_S3.
             builder = builder
                 .with_config(AmazonS3ConfigKey::S3Endpoint, address(&endpoint))
                 .with_allow_http(is_plain);
@@ -134,7 +134,7 @@ impl Destination {
         for (key, value) in given.options::<AzureConfigKey>() {
             builder = builder.with_config(key, value);
         }
-        // Azure's command line has names of its own for these two.
+        // The Azure CLI has its own names for these two.
         if let Some(key) = given.get("AZURE_STORAGE_KEY") {
             builder = builder.with_access_key(key);
         }
@@ -142,11 +142,11 @@ impl Destination {
             let named = given.get("AZURE_STORAGE_ACCOUNT");
             named.or_else(|| given.get("AZURE_STORAGE_ACCOUNT_NAME"))
         });
-        let required = "is required for azure://, or the variable AZURE_STORAGE_ACCOUNT";
+        let required = "is required for azure:// unless AZURE_STORAGE_ACCOUNT is set";
         let account = account.ok_or_else(|| Error::invalid("account", required))?;
         let endpoint = self.endpoint_or(&given, &AZURE_ENDPOINTS)?;
         if let Some(mut endpoint) = endpoint {
-            // Below an IP address the account cannot be a host name, so it goes into the path.
+            // With an IP address the account cannot be a subdomain, so it goes into the path.
             let is_address = !matches!(endpoint.host(), Some(Host::Domain(_)));
             if endpoint.path() == "/" && (self.path_style || is_address) {
                 endpoint.set_path(account);
@@ -166,7 +166,7 @@ impl Destination {
         Ok(Arc::new(azure))
     }
 
-    /// Returns the endpoint that the destination or else the first of these variables names.
+    /// The destination's endpoint, or else the first of these variables that is set.
     fn endpoint_or(&self, given: &Variables, names: &[&'static str]) -> Result<Option<Url>, Error> {
         if let Some(endpoint) = self.endpoint_url()? {
             return Ok(Some(endpoint));
@@ -195,7 +195,7 @@ fn address(endpoint: &Url) -> &str {
     endpoint.as_str().trim_end_matches('/')
 }
 
-/// Returns whether the bucket must stand in the path, because it has no host of its own.
+/// Whether the bucket needs path-style addressing because it has no host name of its own.
 async fn stands_in_path(bucket: &str, endpoint: Option<&Url>) -> bool {
     if !may_be_host(bucket, endpoint) {
         return true;
@@ -210,8 +210,8 @@ async fn stands_in_path(bucket: &str, endpoint: Option<&Url>) -> bool {
     !is_known(format!("{bucket}.{host}")).await && is_known(host.to_owned()).await
 }
 
-/// Returns whether `<bucket>.<endpoint>` can be a host. An IP address has no hosts below it, and a certificate for all
-/// buckets holds for one more label only.
+/// Whether `<bucket>.<endpoint>` can be a host name. An IP address has no subdomains, and a wildcard certificate covers
+/// only one label.
 fn may_be_host(bucket: &str, endpoint: Option<&Url>) -> bool {
     let is_plain = endpoint.is_some_and(|endpoint| endpoint.scheme() == "http");
     let is_fit = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
@@ -219,8 +219,8 @@ fn may_be_host(bucket: &str, endpoint: Option<&Url>) -> bool {
     has_name && bucket.chars().all(|c| is_fit(c) || c == '.' && is_plain)
 }
 
-/// Returns the variables that say the same as a connection string of Azure's, which looks like
-/// `AccountName=acme;AccountKey=…;EndpointSuffix=core.windows.net`.
+/// Converts an Azure connection string, such as `AccountName=acme;AccountKey=…;EndpointSuffix=core.windows.net`, to the
+/// equivalent variables.
 fn connected(text: &str) -> Variables {
     let parts = text.split(';').map(str::trim);
     let parts: Variables = parts.filter_map(|part| part.split_once('=')).collect();
@@ -251,7 +251,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bucket_stands_in_the_path_where_it_can_have_no_host() {
+    fn a_bucket_that_cannot_be_a_subdomain_uses_path_style() {
         let rows = [
             ("bucket", None, true),
             ("team.bucket", None, false),
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_string_says_what_its_parts_say() {
+    fn a_connection_string_is_equivalent_to_its_variables() {
         let whole = "DefaultEndpointsProtocol=https;AccountName=acme;AccountKey=a2V5==;\
                      EndpointSuffix=core.chinacloudapi.cn";
         let told = connected(whole);

@@ -10,12 +10,12 @@ use std::str::FromStr;
 use super::error::Error;
 use limits::{BACKUP_CREDENTIAL_BYTES_MAX, NAME_CHARS_MAX};
 
-/// A provider's usual variables. A Secret has a file for each, and the environment has them as they are.
+/// A provider's standard variables, from the environment or as the files of a Secret.
 #[derive(Debug)]
 pub struct Provider {
     /// The prefixes of the names. Other variables are never read.
     begins: &'static [&'static str],
-    /// The names that messages suggest.
+    /// The names that error messages suggest.
     usual: &'static [&'static str],
 }
 
@@ -28,7 +28,7 @@ pub const GOOGLE: Provider = Provider {
     usual: &["GOOGLE_SERVICE_ACCOUNT_KEY"],
 };
 pub const AZURE: Provider = Provider {
-    // An app of Azure's finds its own identity at the IDENTITY_ENDPOINT.
+    // Azure apps get their managed identity from IDENTITY_ENDPOINT.
     begins: &["AZURE_", "IDENTITY_ENDPOINT"],
     usual: &[
         "AZURE_STORAGE_ACCOUNT_KEY",
@@ -37,23 +37,22 @@ pub const AZURE: Provider = Provider {
     ],
 };
 
-/// The source of credentials.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Credentials {
     /// The environment and the pod's identity, found as the provider's own tools find them.
     Environment,
-    /// A folder with one file per key.
+    /// A directory with one file per key.
     Folder(PathBuf),
 }
 
 impl Credentials {
-    /// Returns the credentials of this name. An empty name means the environment and the pod's identity.
+    /// Returns the named credentials. An empty name selects the environment and the pod's identity.
     pub fn referred(dir: Option<&Path>, reference: &str) -> Result<Credentials, Error> {
         let folder = referred(dir, "credentials", reference)?;
         Ok(folder.map_or(Credentials::Environment, Credentials::Folder))
     }
 
-    /// Reads the provider's variables. A Secret must have one at least.
+    /// Reads the provider's variables. A Secret must contain at least one.
     pub async fn variables(&self, provider: &Provider) -> Result<Variables, Error> {
         let is_known = |name: &str| provider.begins.iter().any(|begin| name.starts_with(begin));
         let Credentials::Folder(folder) = self else {
@@ -72,7 +71,7 @@ impl Credentials {
             }
         }
         if found.is_empty() {
-            let reason = format!("holds none of the files {}", provider.usual.join(", "));
+            let reason = format!("contains none of the files {}", provider.usual.join(", "));
             return Err(Error::invalid("credentials", reason));
         }
         Ok(found.into_iter().collect())
@@ -90,7 +89,7 @@ impl fmt::Debug for Variables {
     }
 }
 
-/// An empty value counts as none, as for the providers' tools.
+/// An empty value is treated as unset, as in the providers' tools.
 impl<N: AsRef<str>, V: Into<String>> FromIterator<(N, V)> for Variables {
     fn from_iter<I: IntoIterator<Item = (N, V)>>(all: I) -> Variables {
         let all = all.into_iter();
@@ -125,7 +124,7 @@ impl Variables {
     }
 }
 
-/// Returns the folder of this name below `dir`, the member's folder of credentials; `None` if the name is empty.
+/// Returns the named subdirectory of the member's credentials directory `dir`, or `None` if the name is empty.
 pub fn referred(
     dir: Option<&Path>,
     field: &'static str,
@@ -145,7 +144,7 @@ pub fn referred(
     Ok(Some(dir.join(reference)))
 }
 
-/// Returns the names of the files in a folder; none if there is no folder.
+/// Returns the names of the files in a directory; none if there is no directory.
 async fn names(folder: &Path) -> Result<Vec<String>, Error> {
     let unreadable = |error: io::Error| Error::invalid("credentials", error.to_string());
     let mut files = match tokio::fs::read_dir(folder).await {
@@ -182,8 +181,8 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_reference_stays_in_its_folder_and_a_secret_is_never_shown() {
-        let dir = tempfile::tempdir().expect("a folder");
+    async fn a_reference_cannot_escape_its_directory_and_secrets_are_redacted() {
+        let dir = tempfile::tempdir().expect("a directory");
         for bad in ["..", "a/b", "/etc", "A"] {
             assert!(
                 Credentials::referred(Some(dir.path()), bad).is_err(),
@@ -210,7 +209,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_environment_is_read_by_the_names_that_a_provider_has() {
+    async fn only_the_variables_of_the_provider_are_read_from_the_environment() {
         // Cargo sets this variable for its tests.
         let cargo = Provider {
             begins: &["CARGO_PKG_"],

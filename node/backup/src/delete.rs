@@ -1,7 +1,8 @@
-//! Deletes a backup: the manifest first, then everything else under its name.
+//! Deletes backups, by name or by retention policy.
 //!
-//! An interrupted deletion then leaves only parts, which are not listed as a backup. In the reverse order it would
-//! leave a manifest without parts, and only a restore would notice. Deleting again completes the work.
+//! The manifest is deleted first, so an interrupted delete leaves only parts, which are not listed as a backup. The
+//! reverse order would leave a manifest without parts, which only a restore would notice. Deleting again finishes the
+//! job.
 
 use super::claims::reading_since_ms;
 use super::error::Error;
@@ -13,11 +14,12 @@ use super::retention::{Held, Keep, expendable, expendable_segments};
 use super::verify::read_manifest;
 use limits::{BACKUP_SEGMENTS_DELETED_MAX, BACKUP_SEGMENTS_KNOWN_MAX, RESTORE_MS_MAX};
 
-/// Deletes everything under this name, even if the backup is damaged or unfinished. The name of a complete one is kept.
+/// Deletes everything under this name, even if the backup is damaged or unfinished. A complete backup leaves a
+/// tombstone.
 pub async fn delete(archive: &Archive, name: &BackupName) -> Result<(), Error> {
     match read_manifest(archive, name).await {
         Ok(manifest) => gone::keep(archive, &manifest).await?,
-        // Without a readable manifest, the name of the backup is not kept.
+        // Without a readable manifest there is no tombstone.
         Err(error) if error.is_final() || matches!(error, Error::Forbidden { .. }) => {}
         Err(error) => return Err(error),
     }
@@ -34,13 +36,13 @@ pub async fn delete(archive: &Archive, name: &BackupName) -> Result<(), Error> {
 pub struct Pruned {
     pub deleted: Vec<BackupName>,
     pub kept: Vec<BackupName>,
-    /// True if some deletions must wait because a restore may be reading.
+    /// Some deletes were deferred because a restore may be reading.
     pub is_put_off: bool,
 }
 
-/// Deletes the backups that a lineage need not keep, oldest first, then the log segments that no backup needs any
-/// more. Deletes nothing while a restore may be reading. Only the bucket shows that, because the restore may run
-/// in another Kubernetes cluster.
+/// Deletes the backups that retention does not keep, oldest first, then the log segments that no backup needs. Deletes
+/// nothing while a restore may be reading. Only the bucket can show that, because the restore may run in another
+/// Kubernetes cluster.
 pub async fn prune(archive: &Archive, keep: &Keep, now_ms: u64) -> Result<Pruned, Error> {
     let listed = backups(archive).await?;
     delete_left_folders(archive, &listed).await?;
@@ -69,7 +71,7 @@ pub async fn prune(archive: &Archive, keep: &Keep, now_ms: u64) -> Result<Pruned
     })
 }
 
-/// Deletes the folders of backups that earlier versions have deleted, where the store keeps empty folders.
+/// Deletes the empty directories that earlier versions left when they deleted a backup.
 async fn delete_left_folders(archive: &Archive, listed: &[Listed]) -> Result<(), Error> {
     if !archive.bucket.keeps_folders {
         return Ok(());
@@ -88,9 +90,9 @@ async fn may_be_read(archive: &Archive, now_ms: u64) -> Result<bool, Error> {
     Ok(reading.is_some_and(|began_ms| now_ms < began_ms.saturating_add(RESTORE_MS_MAX)))
 }
 
-/// Returns the backups that may be deleted. Where the log has a gap, only the backup right after the gap leads on
-/// to later moments. That backup stays as long as an older one does: otherwise nothing between it and the next
-/// backup could be restored. An unreadable backup counts as the oldest.
+/// Returns the backups that may be deleted. After a gap in the log, only the backup at the start of the new chain
+/// reaches the points in time up to the next backup, so it is kept as long as any older backup is. An unreadable backup
+/// is treated as the oldest.
 async fn needless<'a>(
     archive: &Archive,
     listed: &[Listed],
@@ -117,8 +119,8 @@ async fn needless<'a>(
     Ok(needless)
 }
 
-/// Returns whether the log begins anew with this segment. An unreadable segment counts as a beginning, so that the
-/// backup before it is kept.
+/// Whether a chain starts at this segment. Assumed true if the segment is unreadable, so that the backup before it is
+/// kept.
 async fn begins_anew(archive: &Archive, first_index: u64) -> Result<bool, Error> {
     match ship::read(archive, first_index).await {
         Ok(segment) => Ok(segment.begins_anew()),
@@ -129,8 +131,8 @@ async fn begins_anew(archive: &Archive, first_index: u64) -> Result<bool, Error>
     }
 }
 
-/// Deletes the log segments that no backup needs. Keeps all of them if there is no backup, or if one is
-/// unreadable, because nobody knows what it needs.
+/// Deletes the log segments that no backup needs. Keeps them all if there is no backup, or if one is unreadable and its
+/// needs are unknown.
 async fn prune_log(archive: &Archive, kept: impl Iterator<Item = &Listed>) -> Result<(), Error> {
     let mut oldest = u64::MAX;
     for listed in kept {
@@ -143,7 +145,7 @@ async fn prune_log(archive: &Archive, kept: impl Iterator<Item = &Listed>) -> Re
     if oldest == u64::MAX {
         return Ok(());
     }
-    // Segments beyond this bound are deleted the next time.
+    // Segments beyond this limit are deleted on the next run.
     let first_indexes = ship::first_indexes(archive, 0, BACKUP_SEGMENTS_KNOWN_MAX).await?;
     for some in expendable_segments(&first_indexes, oldest).chunks(BACKUP_SEGMENTS_DELETED_MAX) {
         let paths = some.iter().map(|index| archive.segment(*index));

@@ -1,4 +1,4 @@
-//! A backup destination as users write it, and its checks.
+//! Parses and validates a backup destination.
 
 use std::path::PathBuf;
 
@@ -8,28 +8,27 @@ use url::Url;
 use super::error::Error;
 use limits::{BACKUP_CA_BYTES_MAX, BACKUP_URL_CHARS_MAX};
 
-/// A destination as the user gave it, not yet checked.
+/// A destination as the user gave it, not yet validated.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Destination {
-    /// `s3://bucket/prefix`, `gs://bucket/prefix`, `azure://container/prefix` or `file:///folder`.
+    /// `s3://bucket/prefix`, `gs://bucket/prefix`, `azure://container/prefix` or `file:///directory`.
     pub url: String,
-    /// Replaces the provider's own endpoint and that of the environment or the Secret. With `http://` the connection
-    /// is not encrypted.
+    /// Overrides the provider's default endpoint and any from the environment or the Secret. `http://` disables TLS.
     pub endpoint: Option<String>,
     /// The bucket's region; S3 only.
     pub region: Option<String>,
-    /// Puts the bucket (S3) or the account (Azure) into the path instead of the host's name. An endpoint that has no
-    /// hosts for buckets needs no flag for that.
+    /// Puts the bucket (S3) or the account (Azure) in the path instead of the host name. Detected automatically for
+    /// endpoints without per-bucket host names.
     pub path_style: bool,
     /// The storage account; Azure only. `None` means that the environment or the Secret names it.
     pub account: Option<String>,
     /// Certificate authorities in PEM, trusted in addition to the public ones.
     pub ca_pem: Option<String>,
-    /// A folder with the keys that encrypt backups. `None` means that they are not encrypted.
+    /// A directory with the keys that encrypt backups. `None` means that they are not encrypted.
     pub encryption_keys: Option<PathBuf>,
 }
 
-/// The kind of store, with the name of the bucket, container or folder.
+/// The kind of store, with the name of the bucket, container or directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Place {
     S3 { bucket: String },
@@ -39,19 +38,20 @@ pub enum Place {
 }
 
 impl Destination {
-    /// Returns the place and the prefix in it. An error names the first invalid field.
+    /// Returns the location and the prefix within it. An error names the first invalid field.
     pub fn parse(&self) -> Result<(Place, Path), Error> {
         let refused = |reason: &str| Error::invalid("url", reason);
         if self.url.len() > BACKUP_URL_CHARS_MAX {
             let bound = format!("must be at most {BACKUP_URL_CHARS_MAX} characters");
             return Err(Error::invalid("url", bound));
         }
-        let url = Url::parse(&self.url).map_err(|error| refused(&format!("is no URL: {error}")))?;
+        let url = Url::parse(&self.url)
+            .map_err(|error| refused(&format!("is not a valid URL: {error}")))?;
         if !url.username().is_empty() || url.password().is_some() {
-            return Err(refused("must not hold credentials"));
+            return Err(refused("must not contain credentials"));
         }
         if url.query().is_some() || url.fragment().is_some() {
-            return Err(refused("must end with the prefix"));
+            return Err(refused("must not have a query or fragment"));
         }
         let host = || match url.host_str() {
             Some(host) if !host.is_empty() && url.port().is_none() => Ok(host.to_owned()),
@@ -63,7 +63,7 @@ impl Destination {
             "azure" => Place::Azure { container: host()? },
             "file" => {
                 let folder = url.to_file_path();
-                Place::Folder(folder.map_err(|()| refused("must name a folder of this machine"))?)
+                Place::Folder(folder.map_err(|()| refused("must name a local directory"))?)
             }
             _ => {
                 let bound = "must start with s3://, gs://, azure:// or file:///";
@@ -74,7 +74,7 @@ impl Destination {
         let prefix = match place {
             Place::Folder(_) => Path::default(),
             _ => Path::from_url_path(url.path())
-                .map_err(|error| refused(&format!("has a bad prefix: {error}")))?,
+                .map_err(|error| refused(&format!("has an invalid prefix: {error}")))?,
         };
         Ok((place, prefix))
     }
@@ -82,17 +82,17 @@ impl Destination {
     fn check_options(&self, place: &Place) -> Result<(), Error> {
         let is_s3 = matches!(place, Place::S3 { .. });
         if self.region.is_some() && !is_s3 {
-            return Err(Error::invalid("region", "is for s3:// only"));
+            return Err(Error::invalid("region", "applies only to s3://"));
         }
         if self.path_style && !is_s3 && !matches!(place, Place::Azure { .. }) {
-            let bound = "is for s3:// and azure:// only";
+            let bound = "applies only to s3:// and azure://";
             return Err(Error::invalid("path_style", bound));
         }
         if self.account.is_some() && !matches!(place, Place::Azure { .. }) {
-            return Err(Error::invalid("account", "is for azure:// only"));
+            return Err(Error::invalid("account", "applies only to azure://"));
         }
         if self.endpoint.is_some() && matches!(place, Place::Folder(_)) {
-            return Err(Error::invalid("endpoint", "is not for file:///"));
+            return Err(Error::invalid("endpoint", "does not apply to file:///"));
         }
         if let Some(pem) = &self.ca_pem
             && pem.len() > BACKUP_CA_BYTES_MAX
@@ -109,14 +109,13 @@ impl Destination {
         };
         let url = endpoint("endpoint", given)?;
         if !matches!(url.path(), "" | "/") {
-            let bound = "must end with the host or the port";
+            let bound = "must not have a path";
             return Err(Error::invalid("endpoint", bound));
         }
         Ok(Some(url))
     }
 
-    /// Creates the folder of a `file://` destination if it is missing. Only for callers that are about to write: a
-    /// reader must get an error if the folder is missing.
+    /// Creates the directory of a `file://` destination. Only for writers: a reader must get an error if it is missing.
     pub async fn make_folder(&self) -> Result<(), Error> {
         let (Place::Folder(folder), _) = self.parse()? else {
             return Ok(());
@@ -126,7 +125,7 @@ impl Destination {
     }
 }
 
-/// Parses the address of a store. Errors name `field` as its source.
+/// Parses an endpoint URL. Errors name `field` as its source.
 pub fn endpoint(field: &'static str, text: &str) -> Result<Url, Error> {
     let url = Url::parse(text).ok().filter(|url| {
         matches!(url.scheme(), "http" | "https")
@@ -139,7 +138,7 @@ pub fn endpoint(field: &'static str, text: &str) -> Result<Url, Error> {
     url.ok_or_else(|| Error::invalid(field, "must be http:// or https://, a host and a port"))
 }
 
-/// Names the field that an error is about. The cause says more than the client's own error.
+/// Attributes an error to a field. Uses its cause, which is more specific than the client's own error.
 pub fn unusable(field: &'static str, error: &dyn std::error::Error) -> Error {
     let cause = error
         .source()
@@ -159,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_destination_names_a_place_and_a_prefix() {
+    fn a_destination_parses_into_a_location_and_a_prefix() {
         let (place, prefix) = at("s3://bucket/team/a/").parse().expect("good");
         let bucket = "bucket".to_owned();
         assert_eq!((place, prefix.as_ref()), (Place::S3 { bucket }, "team/a"));
@@ -174,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_is_refused_by_the_name_of_its_field() {
+    fn an_invalid_destination_is_rejected_with_the_field_name() {
         let s3 = || at("s3://bucket/a");
         let folder = || at("file:///mnt");
         let text = |text: &str| Some(text.to_owned());

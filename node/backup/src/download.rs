@@ -1,5 +1,4 @@
-//! Downloads a backup as the snapshot file that it was made from. The file is verified on its way and again from
-//! the disk.
+//! Downloads a backup as the snapshot file that it was made from, verifying it in transit and again on disk.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter};
@@ -17,9 +16,8 @@ use storage::snapshot::SnapshotHandle;
 
 const BUFFER_BYTES: usize = 256 << 10;
 
-/// Downloads a backup to the file `to`, which appears only once it is complete and fsynced. Never overwrites a
-/// file: it is an error if `to` exists or appears meanwhile, or if a `.partial` file is there, even one that an
-/// earlier download left behind when its process died.
+/// Downloads a backup to `to`, which appears only once it is complete and fsynced. Never overwrites a file: fails if
+/// `to` exists or appears meanwhile, or if a `.partial` file exists, even one left by a crashed download.
 pub async fn download(
     archive: &Archive,
     name: &BackupName,

@@ -1,8 +1,8 @@
-//! A restore drill restores a backup to a volume of its own, as a real restore would, and compares the result. It
-//! proves more than reading a backup back: backup and log together give the store's state.
+//! The restore test: restores a backup to a scratch volume and compares the result. Unlike verification, it proves that
+//! backup and log together reproduce the store's state.
 //!
 //! ```text
-//! previous backup ─▶ + log up to the newest backup ─▶ must have its state hash and its number of tasks
+//! previous backup ─▶ + log up to the newest backup ─▶ must match its state hash and task count
 //! newest backup   ─▶ + log to its end              ─▶ a volume with what a restore would give now
 //! ```
 
@@ -27,20 +27,19 @@ use storage::types::MemberName;
 
 const VOLUME: &str = "volume";
 
-/// The result of a drill.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Drilled {
     /// The state that a restore would give now.
     pub restorable: Facts,
-    /// The previous backup, if the log after it led to the state of the newest one.
+    /// The previous backup, if replaying the log from it reproduced the newest one.
     pub compared: Option<BackupName>,
-    /// The missing segment of the log between the two backups, which therefore could not be compared. This is
-    /// normal if no log is shipped or if a new chain had to start.
+    /// The missing log segment that prevented the comparison. This is normal if the log is not shipped or a new chain
+    /// had to start.
     pub gap: Option<String>,
 }
 
-/// Runs a drill. Needs the memory of a member with this state, and space for a new member's volume in `folder`,
-/// which is left empty. An error names the object that is wrong.
+/// Needs as much memory as a member with this state, and space for a member's volume in `directory`, which is left
+/// empty. An error names the faulty object.
 pub async fn drill(archive: &Archive, folder: &Path, noted: &Noted) -> Result<Drilled, Error> {
     let wanted = |backup, upto| Wanted {
         lineage: archive.lineage.clone(),
@@ -75,7 +74,7 @@ pub async fn drill(archive: &Archive, folder: &Path, noted: &Noted) -> Result<Dr
     Ok(drilled)
 }
 
-/// Returns the owner of the drill's volume: a member that no cluster knows.
+/// The owner of the scratch volume: a member that belongs to no cluster.
 fn nobody(lineage: &Lineage) -> Successor {
     let incarnation = lineage.incarnation.saturating_add(1);
     Successor {
@@ -95,18 +94,18 @@ fn is_segment(object: &str) -> bool {
     object.ends_with(".segment")
 }
 
-/// Checks that the replayed state is that of the backup.
+/// Describes how the replayed state differs from the backup's, if it does.
 pub fn is_same(replayed: &Facts, backup: &Manifest) -> Result<(), String> {
-    let replayed_says = (&replayed.state_hash, replayed.log_id, replayed.tasks);
-    let it_says = (
+    let found = (&replayed.state_hash, replayed.log_id, replayed.tasks);
+    let expected = (
         &backup.snapshot.state_hash,
         backup.log_id,
         backup.counts.tasks,
     );
-    match replayed_says == it_says {
+    match found == expected {
         true => Ok(()),
         false => Err(format!(
-            "the log behind {} leads to another state: {replayed_says:?} instead of {it_says:?}",
+            "replaying the log after {} gives a different state: {found:?} instead of {expected:?}",
             replayed.backup
         )),
     }
@@ -120,9 +119,9 @@ async fn newest_before(archive: &Archive, backup: &Manifest) -> Result<Option<Ma
             State::Complete(earlier) if earlier.log_id.index < backup.log_id.index => {
                 before = Some(*earlier);
             }
-            // An archived backup cannot be read now, but may be good.
+            // An archived backup cannot be read now, but may be intact.
             State::Unreadable(error @ Error::Forbidden { .. }) => {
-                tracing::warn!(%error, "skipping a backup that cannot be read");
+                tracing::warn!(%error, "skipping an unreadable backup");
             }
             State::Unreadable(error) => return Err(error),
             State::Complete(_) | State::Unfinished { .. } => {}

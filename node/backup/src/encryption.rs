@@ -27,7 +27,7 @@ const DATA_KEY_BYTES: usize = NONCE_LEN + KEY_BYTES + MAX_TAG_LEN;
 /// The nonce for the content. It can be constant, because a data key encrypts only one content.
 const ONLY: [u8; NONCE_LEN] = [0; NONCE_LEN];
 
-/// Random values that are used for one object only.
+/// Random values for a single object.
 #[derive(Clone)]
 pub struct Fresh {
     pub data_key: [u8; KEY_BYTES],
@@ -37,7 +37,7 @@ pub struct Fresh {
 impl Fresh {
     pub fn draw() -> std::io::Result<Fresh> {
         let random = SystemRandom::new();
-        let failed = |_| std::io::Error::other("the system gives no random bytes");
+        let failed = |_| std::io::Error::other("the system random number generator failed");
         Ok(Fresh {
             data_key: generate(&random).map_err(failed)?.expose(),
             nonce: generate(&random).map_err(failed)?.expose(),
@@ -89,7 +89,7 @@ fn put_encrypted(
 
 pub fn cipher(key: &[u8; KEY_BYTES]) -> LessSafeKey {
     let key = UnboundKey::new(&AES_256_GCM, key);
-    LessSafeKey::new(key.expect("such a key has 32 bytes"))
+    LessSafeKey::new(key.expect("an AES-256 key has 32 bytes"))
 }
 
 /// Checks the format and the hash of an encrypted object, and decrypts its content with the key that `key_of` returns
@@ -102,7 +102,7 @@ pub fn decrypt(
 ) -> Result<Bytes, Error> {
     let damaged = |reason: &str| Error::damaged(object, reason);
     if bytes.len() < added_bytes("") || !is_encrypted(&bytes) {
-        return Err(damaged("it is no encrypted object"));
+        return Err(damaged("it is not an encrypted object"));
     }
     let hash = bytes.split_off(bytes.len() - HASH_BYTES);
     if blake3::hash(&bytes).as_bytes()[..] != hash[..] {
@@ -114,7 +114,7 @@ pub fn decrypt(
     }
     let head_bytes = HEAD_BYTES + usize::from(bytes[HEAD_BYTES - 1]);
     if bytes.len() < head_bytes + DATA_KEY_BYTES + MAX_TAG_LEN {
-        return Err(damaged("it ends early"));
+        return Err(damaged("it is truncated"));
     }
     let head = bytes.split_to(head_bytes);
     let key = key_of(&String::from_utf8_lossy(&head[HEAD_BYTES..]))?;
@@ -123,7 +123,7 @@ pub fn decrypt(
     let data_key = bytes.split_to(KEY_BYTES + MAX_TAG_LEN);
     let data_key = decrypted(&key.cipher, nonce, &head, data_key);
     let data_key = data_key.and_then(|key| <[u8; KEY_BYTES]>::try_from(&key[..]).ok());
-    let other = "but the key of that name here is a different one";
+    let other = "but the local key with that id is different";
     let data_key = data_key.ok_or_else(|| Error::locked(object, &key.id, other))?;
     decrypted(&cipher(&data_key), ONLY, path.as_ref().as_bytes(), bytes)
         .ok_or_else(|| damaged("it was written under another name"))

@@ -1,4 +1,4 @@
-//! The errors of backups, as callers tell them apart, and how a store's errors map to them.
+//! Backup errors, and how object store errors map to them.
 
 use std::fmt;
 use std::io;
@@ -6,7 +6,7 @@ use std::io;
 use super::answer::{self, Meaning, shortened};
 use storage::identity::Lineage;
 
-/// A kind of access to the store, and the right that it needs.
+/// An operation on the object store, and the permission that it needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 #[display(rename_all = "lowercase")]
 pub enum Access {
@@ -22,20 +22,19 @@ pub enum Error {
     /// A field of the request, the destination or the configuration is wrong.
     #[error("{field} {reason}")]
     Invalid { field: &'static str, reason: String },
-    #[error("no right to {access} {object}: {reason}")]
+    #[error("no permission to {access} {object}: {reason}")]
     Forbidden {
         access: Access,
         object: String,
         reason: String,
     },
-    #[error("{object} is not there")]
+    #[error("{object} does not exist")]
     Missing { object: String },
-    /// Another object has this name.
-    #[error("{object} is taken: {reason}")]
+    #[error("{object} already exists: {reason}")]
     Taken { object: String, reason: String },
     #[error("{object} is damaged: {reason}")]
     Damaged { object: String, reason: String },
-    #[error("{object} has {what} {found}, this version knows {what}s up to {known}")]
+    #[error("{object} has {what} {found}, but this version supports {what}s up to {known}")]
     Newer {
         object: String,
         /// "format", "snapshot format" or "feature level".
@@ -49,10 +48,10 @@ pub enum Error {
         found: String,
         expected: String,
     },
-    /// Another store has this incarnation or a higher one. Tokens must only grow, so the restored store needs a
-    /// higher one.
+    /// Another store has this incarnation or a higher one. Fencing tokens must only increase, so the restored store
+    /// needs a higher incarnation.
     #[error(
-        "{object} has incarnation {highest} already, so no store can be restored from it with incarnation {incarnation}"
+        "{object} already has incarnation {highest}, so it cannot be restored as incarnation {incarnation}"
     )]
     Outlived {
         object: String,
@@ -73,14 +72,14 @@ pub enum Error {
         object: String,
         reason: String,
     },
-    #[error("the store cannot {access} {object}: {reason}")]
+    #[error("the object store cannot {access} {object}: {reason}")]
     Unsupported {
         access: Access,
         object: String,
         reason: String,
     },
     /// The member lacks entries that others have acknowledged.
-    #[error("the member is not as far as the store: {0}")]
+    #[error("the member is behind the store: {0}")]
     Behind(String),
     /// The member's own disk failed.
     #[error("local file: {0}")]
@@ -127,12 +126,12 @@ impl Error {
         }
     }
 
-    /// Returns whether the object's content cannot be read with the keys that are here.
+    /// Whether the object is damaged or cannot be decrypted with the available keys.
     pub fn is_unreadable(&self) -> bool {
         matches!(self, Error::Damaged { .. } | Error::Locked { .. })
     }
 
-    /// Returns whether a retry must fail until somebody changes the bucket's content or the request.
+    /// Whether retries fail until the bucket's content or the request changes.
     pub fn is_final(&self) -> bool {
         match self {
             // The files of a Secret may still arrive or be corrected.
@@ -168,13 +167,13 @@ impl Error {
         }
     }
 
-    /// Converts a store's error. `object` is the object's full name.
+    /// `object` is the object's full name.
     pub fn of_store(access: Access, object: String, error: &object_store::Error) -> Error {
         let (meaning, reason) = answer::read(access, error);
         match meaning {
             Meaning::Again | Meaning::Conflict => Error::unavailable(access, object, reason),
             Meaning::Clock => {
-                let clocks = "the clocks of this machine and of the store differ";
+                let clocks = "the clocks of this machine and the object store differ";
                 Error::unavailable(access, object, format!("{clocks}: {reason}"))
             }
             Meaning::Forbidden => Error::Forbidden {

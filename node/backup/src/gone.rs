@@ -1,8 +1,8 @@
-//! Keeps the names of backups that were deleted. A tool may order a deleted backup again, under its name and with later
-//! data, and nobody would notice that the name stands for another state.
+//! Tombstones for deleted backups. Without them a tool could request a deleted backup again, and its name would
+//! silently refer to a later state.
 //!
-//! Generated names are not kept, because they already tell their state: those of a schedule contain the minute, and
-//! those of chains the log index.
+//! Generated names need no tombstone, because they identify their state: scheduled backups contain the minute, and
+//! chain backups the log index.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -13,14 +13,13 @@ use super::manifest::Manifest;
 
 const BYTES_MAX: u64 = 4 << 10;
 
-/// The note that stays in the bucket for a deleted backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Gone {
-    /// The time of the state that the backup held.
+    /// The time of the state in the backup.
     wall_time_ms: u64,
 }
 
-/// Keeps the name of a backup that is about to be deleted.
+/// Writes the tombstone of a backup that is about to be deleted.
 pub async fn keep(archive: &Archive, manifest: &Manifest) -> Result<(), Error> {
     let name = &manifest.name;
     if name.begins_chain() || name.is_scheduled(&archive.lineage) {
@@ -45,11 +44,11 @@ pub async fn refuse(archive: &Archive, name: &BackupName) -> Result<(), Error> {
     let at = gone.and_then(|gone| i64::try_from(gone.wall_time_ms).ok());
     let at = at.and_then(|at| Timestamp::from_millisecond(at).ok());
     let at = at.map(|at| at.strftime("%Y-%m-%dT%H:%M:%SZ"));
-    let state = at.map_or(String::new(), |at| format!(" with the store as of {at}"));
+    let state = at.map_or(String::new(), |at| format!(" (state as of {at})"));
     Err(Error::Taken {
         object: archive.name_of(&archive.backup(name)),
         reason: format!(
-            "a backup of this name{state} was deleted, and the name stays its own; choose another name for a new backup"
+            "a backup with this name{state} was deleted, and its name cannot be reused; choose another name"
         ),
     })
 }

@@ -1,5 +1,5 @@
-//! The HTTP client for the storage of S3, Google and Azure. TLS uses ring and trusts the public authorities and
-//! those of the destination. Every wait is bounded.
+//! The HTTP client for S3, Google Cloud Storage and Azure. TLS uses ring and trusts the public CAs and those of the
+//! destination. Every wait has a timeout.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,9 +20,9 @@ use rustls::{ClientConfig, RootCertStore};
 use super::error::Error;
 
 const CONNECT_PATIENCE: Duration = Duration::from_secs(5);
-/// Longest silence in the middle of an answer.
+/// Idle timeout while reading a response.
 const READ_PATIENCE: Duration = Duration::from_secs(30);
-/// Longest time for one request, including the transfer of a part.
+/// Timeout for one request, including the transfer of a part.
 const REQUEST_PATIENCE: Duration = Duration::from_secs(120);
 
 #[derive(Debug)]
@@ -31,8 +31,8 @@ pub struct Connector {
 }
 
 impl Connector {
-    /// Trusts the authorities of `ca_pem` in addition to the public ones: the service that issues a pod's
-    /// credentials often has a public certificate.
+    /// Trusts the CAs in `ca_pem` in addition to the public ones, because the service that issues a pod's credentials
+    /// often has a public certificate.
     pub fn new(ca_pem: Option<&str>) -> Result<Connector, Error> {
         let mut roots = RootCertStore::empty();
         roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
@@ -41,10 +41,10 @@ impl Connector {
             let own = CertificateDer::pem_slice_iter(pem.as_bytes())
                 .collect::<Result<Vec<_>, _>>()
                 .map_err(|error| refused(format!("cannot be read: {error}")))?;
-            // Among the many authorities of a system there may be one that rustls does not take.
+            // A system bundle may contain a CA that rustls rejects.
             let (added, _) = roots.add_parsable_certificates(own);
             if added == 0 {
-                return Err(refused("holds no certificate of an authority".into()));
+                return Err(refused("contains no CA certificate".into()));
             }
         }
         let provider = Arc::new(rustls::crypto::ring::default_provider());
@@ -78,7 +78,7 @@ impl HttpConnector for Connector {
     }
 }
 
-/// Sends each request to its own host only, because it is signed for that host and region.
+/// Never follows redirects, because a request is signed for one host and region.
 #[derive(Debug)]
 struct Direct(reqwest::Client);
 
@@ -100,14 +100,14 @@ impl HttpService for Direct {
     }
 }
 
-/// The answer of a store that has the bucket elsewhere.
+/// A response that says the bucket is elsewhere.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Redirect {
     #[error("the bucket is in {0}")]
     Region(String),
-    #[error("the one given sends requests on to {0}")]
+    #[error("it redirects to {0}")]
     Host(String),
-    #[error("the store sends requests on to another one, and does not name it")]
+    #[error("the object store redirects to an unnamed location")]
     Unknown,
 }
 

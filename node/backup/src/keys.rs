@@ -1,9 +1,9 @@
-//! The keys that encrypt objects. Each key is a file of a Secret, named by the key's id, with 32 bytes in Base64.
-//! Files are read each time a key is needed, so that a new key takes effect at once. Keys are never printed.
+//! Encryption keys. Each key is a file in a Secret, named by its id and containing 32 bytes in Base64. Files are read
+//! on every use, so a new key takes effect immediately. Keys are never printed.
 //!
-//! The key whose id sorts last encrypts new objects; all keys can decrypt. Encryption keeps objects from being
-//! read, and encrypted objects from being changed or swapped unnoticed. Unencrypted objects are still accepted, so
-//! whoever may write to the bucket can replace our backups with others.
+//! The key whose id sorts last encrypts new objects; every key can decrypt. Encryption gives confidentiality, and
+//! detects changed or swapped encrypted objects. Unencrypted objects are still accepted, so anyone who can write to the
+//! bucket can replace a backup.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
@@ -22,7 +22,7 @@ use limits::BACKUP_KEY_ID_CHARS_MAX;
 /// How much of a key's file is read. The text of a valid key is shorter.
 const TEXT_BYTES_MAX: u64 = 64;
 
-/// The folder with the keys. `None` means that nothing is encrypted.
+/// The directory with the keys. `None` means that nothing is encrypted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Keys(pub Option<PathBuf>);
 
@@ -47,7 +47,7 @@ impl Key {
     }
 }
 
-/// Looking up a key reads files: do it off the async threads, which carry heartbeats.
+/// Key lookups read files, so run them off the async threads.
 impl Keys {
     /// Returns the key for new objects; `None` if they are not to be encrypted.
     pub fn newest(&self) -> Result<Option<Key>, Error> {
@@ -61,7 +61,7 @@ impl Keys {
             newest = newest.max(id.map(str::to_owned));
         }
         let newest = newest.map(|id| self.read(&id)).transpose()?.flatten();
-        let none = || Error::invalid("encryption_keys", "holds no key");
+        let none = || Error::invalid("encryption_keys", "contains no key");
         newest.map(Some).ok_or_else(none)
     }
 
@@ -100,7 +100,7 @@ impl Keys {
         read.map_err(unreadable)?;
         let secret = BASE64_STANDARD.decode(text.trim_ascii()).ok();
         let secret = secret.and_then(|secret| <[u8; KEY_BYTES]>::try_from(secret).ok());
-        let malformed = || format!("has a file {id} that must be {KEY_BYTES} bytes in Base64");
+        let malformed = || format!("has a file {id} that must contain {KEY_BYTES} bytes in Base64");
         let secret = secret.ok_or_else(|| Error::invalid("encryption_keys", malformed()))?;
         Ok(Some(Key::new(id, &secret)))
     }

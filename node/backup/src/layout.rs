@@ -1,4 +1,4 @@
-//! The paths of the backups and the log of a store in a bucket.
+//! Where a store's backups and log are located in a bucket.
 
 use derive_more::Display;
 use object_store::path::Path;
@@ -9,7 +9,7 @@ use super::error::Error;
 use limits::{BACKUP_CLUSTER_ID_CHARS_MAX, BACKUP_NAME_CHARS_MAX};
 use storage::identity::Lineage;
 
-/// Returns the lineage, after checking that its cluster id and incarnation are fit to name folders.
+/// Validates that the cluster id and incarnation can be used as directory names.
 pub fn lineage(cluster_id: &str, incarnation: u16) -> Result<Lineage, Error> {
     let is_ours = |b: u8| b.is_ascii_alphanumeric() || b == b'-';
     let lengths = 1..=BACKUP_CLUSTER_ID_CHARS_MAX;
@@ -27,7 +27,7 @@ pub fn lineage(cluster_id: &str, incarnation: u16) -> Result<Lineage, Error> {
     })
 }
 
-/// The folder of a lineage in a bucket. Only members of this lineage write there.
+/// The directory of a lineage in a bucket. Only members of this lineage write there.
 #[derive(Debug, Clone)]
 pub struct Archive {
     pub bucket: Bucket,
@@ -45,12 +45,12 @@ impl Archive {
         Path::from_iter([self.lineage.cluster_id.as_str(), &incarnation])
     }
 
-    /// Returns the folder that holds one folder per backup.
+    /// Returns the directory that holds one directory per backup.
     pub fn backups(&self) -> Path {
         self.folder().join("backups")
     }
 
-    /// Returns the folder that holds all objects of one backup.
+    /// Returns the directory that holds all objects of one backup.
     pub fn backup(&self, name: &BackupName) -> Path {
         self.backups().join(name.as_str())
     }
@@ -64,7 +64,7 @@ impl Archive {
             .fold(self.backup(name), |folder, segment| folder.join(segment))
     }
 
-    /// Returns the folder with the segments of the log.
+    /// Returns the directory with the segments of the log.
     pub fn log(&self) -> Path {
         self.folder().join("log")
     }
@@ -79,19 +79,19 @@ impl Archive {
         self.name_of(&self.segment(first_index))
     }
 
-    /// Returns the object that keeps the name of a deleted backup.
+    /// The tombstone of a deleted backup.
     pub fn deleted(&self, name: &BackupName) -> Path {
         self.folder().join("deleted").join(format!("{name}.json"))
     }
 }
 
-/// Returns the name of a part within its backup's folder.
+/// Returns the name of a part within its backup's directory.
 pub fn part_name(snapshot_id: &str, number: usize) -> String {
     format!("{snapshot_id}/{number:05}.part")
 }
 
-/// The name of a backup, unique within its lineage. It follows the rules for names of Kubernetes objects, because
-/// the object that asks for a backup has the same name.
+/// The name of a backup, unique within its lineage. It follows the rules for Kubernetes object names, because the
+/// object that requests a backup has the same name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display)]
 #[serde(try_from = "String")]
 pub struct BackupName(String);
@@ -116,8 +116,7 @@ impl BackupName {
         Ok(BackupName(text.into()))
     }
 
-    /// Returns the name of the backup that a chain of the log starts after. `index` is the backup's last log
-    /// index.
+    /// The name of the backup that starts a chain of the shipped log. `index` is the backup's last log index.
     pub fn of_chain(index: u64) -> BackupName {
         BackupName(format!("{CHAIN}{index}"))
     }
@@ -126,7 +125,7 @@ impl BackupName {
         self.0.starts_with(CHAIN)
     }
 
-    /// Returns whether a schedule made up this name, which ends like `-i2-202611251303`.
+    /// Whether a schedule generated this name. Such names end like `-i2-202611251303`.
     pub fn is_scheduled(&self, lineage: &Lineage) -> bool {
         let mark = format!("-i{}-", lineage.incarnation);
         let minute = self.0.rsplit_once(&mark).map(|(_, minute)| minute);
@@ -156,7 +155,7 @@ mod tests {
     use crate::testing::bucket_over;
 
     #[test]
-    fn a_lineage_and_a_name_never_leave_their_folder() {
+    fn a_lineage_and_a_name_cannot_escape_their_directory() {
         for bad in [
             "",
             ".",

@@ -1,21 +1,21 @@
-//! Backups in object storage. A backup is a snapshot in parts plus a manifest, which is written last, after every
-//! part was read back and checked.
+//! Backups and point-in-time restore, on S3, Google Cloud Storage, Azure or a local directory.
 //!
 //! ```text
-//! <prefix>/<cluster id>/<incarnation>/backups/<name>/<snapshot id>/00000.part, 00001.part, …
-//!                                                   /manifest.json
+//! write:   snapshot ─▶ hashed parts ─▶ read back and verified ─▶ manifest (conditional create)
+//! log:     committed entries ─▶ hash-chained segments, every few seconds
+//! restore: manifest ─▶ parts ─▶ snapshot ─▶ + segments up to the target ─▶ state of a new incarnation
 //!
-//! snapshot ─▶ parts with a hash each ─▶ read back, audited ─▶ manifest (conditional create) ─▶ done
+//! <prefix>/<cluster id>/<incarnation>/backups/<name>/<snapshot id>/00000.part, 00001.part, …
+//!                                    /backups/<name>/manifest.json
+//!                                    /deleted/<name>.json
+//!                                    /log/<first index>.segment
 //! ```
 //!
-//! Only a folder with a manifest is a backup, whatever else lies in the bucket. The manifest is created only if
-//! there is none. So two members that write the same backup end with one, and a crash at any step leaves a whole
-//! backup or none. Parts lie in a folder named by their snapshot's id, so that attempts from different snapshots
-//! never overwrite each other. Each lineage (cluster id and incarnation) has its own folder, whose name comes from
-//! the snapshot itself, and only its own members write there. With encryption `keys`, every part and every log
+//! A directory is a backup only if it has a manifest. That is written last, with a conditional create, so two members
+//! writing the same backup end up with one, and a crash leaves a complete backup or none. Parts are stored under their
+//! snapshot's id, so attempts from different snapshots never overwrite each other. Each lineage (cluster id and
+//! incarnation) has its own directory, which only its members write to. With encryption `keys`, every part and log
 //! segment is encrypted before it leaves the member; the manifest is not.
-//!
-//! `deleted/<name>.json` beside the folder `backups` keeps the name of a backup that was deleted.
 
 mod answer;
 pub mod bucket;

@@ -10,7 +10,7 @@ use super::manifest::Manifest;
 use super::verify::read_manifest;
 use limits::BACKUP_MANIFESTS_IN_FLIGHT;
 
-/// One name in a lineage's folder of backups.
+/// One name in a lineage's directory of backups.
 #[derive(Debug)]
 pub struct Listed {
     pub name: BackupName,
@@ -19,16 +19,15 @@ pub struct Listed {
 
 #[derive(Debug)]
 pub enum State {
-    /// The backup has a valid manifest. Its parts are left out here: those of all backups together take much
-    /// memory.
+    /// The backup has a valid manifest. Its list of parts is omitted here to save memory.
     Complete(Box<Manifest>),
     /// There is no manifest, because it was never written or the deletion was interrupted. This is not a backup.
     Unfinished {
         /// When an object was last written there.
         modified_ms: u64,
     },
-    /// The manifest is damaged or may not be read, for example because it was archived. Such a backup is deleted
-    /// only on request, by its name.
+    /// The manifest is damaged or inaccessible, for example because it was archived. Retention never deletes such a
+    /// backup.
     Unreadable(Error),
 }
 
@@ -41,11 +40,11 @@ pub async fn archives(bucket: &Bucket) -> Result<Vec<Archive>, Error> {
             let incarnation = incarnation.parse().ok();
             let lineage =
                 incarnation.and_then(|incarnation| lineage(&cluster_id, incarnation).ok());
-            // The folder is not one of ours.
+            // The directory is not one of ours.
             let Some(lineage) = lineage else { continue };
             let bucket = bucket.clone();
             let archive = Archive { bucket, lineage };
-            // In a `file://` destination, earlier versions left behind the empty folder of a check.
+            // In a `file://` destination, earlier versions left the empty directory of a check.
             if !archive.bucket.folders(&archive.folder()).await?.is_empty() {
                 found.push(archive);
             }
@@ -55,8 +54,8 @@ pub async fn archives(bucket: &Bucket) -> Result<Vec<Archive>, Error> {
     Ok(found)
 }
 
-/// Returns the backups of a lineage by their log index, oldest first. Unreadable and unfinished ones come last. A
-/// manifest that cannot be reached now is an error, not a missing backup.
+/// Returns a lineage's backups by log index, oldest first, with unreadable and unfinished ones last. A transient
+/// failure to read a manifest is an error, not a missing backup.
 pub async fn backups(archive: &Archive) -> Result<Vec<Listed>, Error> {
     let names = archive.bucket.folders(&archive.backups()).await?;
     let names: Vec<BackupName> = names

@@ -1,11 +1,11 @@
-//! The manifest describes a backup: where it came from and what its parts must be. It is versioned JSON with its
-//! own checksum, and is accepted only with the exact bytes that were written.
+//! The manifest describes a backup: its origin and its parts. It is versioned JSON with its own checksum, and is
+//! accepted only byte for byte as written.
 //!
-//! A reader refuses a `format` above those it knows and trusts no other field of such a file. A later format may
-//! add fields, but never changes what the fields of format 1 mean.
+//! A reader rejects a `format` newer than it supports, and trusts no other field of such a file. A later format may add
+//! fields, but never changes the meaning of those in format 1.
 //!
-//! The manifest is not encrypted, so that backups can be listed and deleted without a key. If the parts are
-//! encrypted, it contains no hash of their plain content.
+//! The manifest is not encrypted, so that backups can be listed and deleted without a key. If the parts are encrypted,
+//! it contains no hash of their plaintext.
 
 use serde::{Deserialize, Serialize};
 
@@ -19,9 +19,9 @@ use storage::identity::Lineage;
 use storage::snapshot::format::FORMAT as SNAPSHOT_FORMAT;
 use storage::snapshot::{Checked, Header, Position};
 
-/// The highest known format. It is used if the manifest says who asked for the backup.
+/// The newest format, used for manifests with `asked_by`.
 pub const FORMAT: u32 = 3;
-/// The format of a manifest with encrypted parts, if it does not say who asked for the backup.
+/// The format of manifests with encrypted parts and no `asked_by`.
 const FORMAT_ENCRYPTED: u32 = 2;
 const FORMAT_PLAIN: u32 = 1;
 
@@ -48,11 +48,11 @@ pub struct Manifest {
     /// Since format 2. `None` if the parts are not encrypted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<Encryption>,
-    /// Since format 3: the UID of the object that asked for the backup. A new object of the same name has another
-    /// UID and asks for another backup.
+    /// Since format 3: the UID of the Kubernetes object that requested the backup. A recreated object of the same name
+    /// has another UID, and so requests a different backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub asked_by: Option<String>,
-    /// The previous backup that was known when this one was ordered.
+    /// The latest backup known when this one was requested.
     pub previous: Option<ManifestRef>,
     /// SHA-256 of this file with an empty string in this field.
     pub checksum: String,
@@ -107,7 +107,7 @@ pub struct Counts {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Part {
-    /// The object's name within the backup's folder.
+    /// The object's name within the backup's directory.
     pub name: String,
     /// Size of this part of the snapshot, before encryption.
     pub bytes: u64,
@@ -159,8 +159,7 @@ impl Manifest {
 
     /// Returns the content of the manifest's file.
     pub fn encode(&self) -> Vec<u8> {
-        let mut bytes = serde_json::to_vec_pretty(self)
-            .expect("a manifest holds nothing that JSON cannot, and a Vec grows");
+        let mut bytes = serde_json::to_vec_pretty(self).expect("a manifest always serializes");
         bytes.push(b'\n');
         bytes
     }
@@ -174,7 +173,7 @@ impl Manifest {
     ) -> Result<Manifest, Error> {
         let damaged = |reason: String| Error::damaged(object, reason);
         let not_a_manifest =
-            |error: serde_json::Error| damaged(format!("it is no manifest: {error}"));
+            |error: serde_json::Error| damaged(format!("it is not a valid manifest: {error}"));
         let Versioned { format } = serde_json::from_slice(bytes).map_err(not_a_manifest)?;
         if format > FORMAT {
             return Err(Error::newer(object, "format", format, FORMAT));
@@ -192,7 +191,7 @@ impl Manifest {
         }
         let (encryption, asked_by) = (manifest.encryption.as_ref(), manifest.asked_by.as_ref());
         if manifest.format != Manifest::format_of(encryption, asked_by) {
-            return Err(damaged(format!("it is not of format {format}")));
+            return Err(damaged(format!("its fields do not match format {format}")));
         }
         let (found, known) = (manifest.snapshot.format, SNAPSHOT_FORMAT);
         if found > known {
@@ -212,7 +211,7 @@ impl Manifest {
 
     fn check_parts(&self) -> Result<(), String> {
         if self.parts.len() > BACKUP_PARTS_MAX {
-            return Err(format!("it names {} parts", self.parts.len()));
+            return Err(format!("it lists {} parts", self.parts.len()));
         }
         let mut bytes = 0u64;
         for (number, part) in self.parts.iter().enumerate() {
@@ -227,13 +226,13 @@ impl Manifest {
         match bytes == self.snapshot.bytes {
             true => Ok(()),
             false => Err(format!(
-                "its parts have {bytes} bytes, its snapshot {}",
+                "its parts have {bytes} bytes, but its snapshot has {}",
                 self.snapshot.bytes
             )),
         }
     }
 
-    /// Checks that the parts, already audited, are the snapshot that this manifest describes.
+    /// Checks that the verified parts are the snapshot that this manifest describes.
     pub fn check_snapshot(&self, checked: &Checked) -> Result<(), String> {
         let lineage = &checked.header.identity;
         if *lineage != self.lineage {
@@ -252,18 +251,20 @@ impl Manifest {
         };
         if of_header != of_manifest {
             return Err(format!(
-                "it describes {of_manifest:?}, its parts are {of_header:?}"
+                "it describes {of_manifest:?}, but its parts are {of_header:?}"
             ));
         }
         let (named, found) = (&self.snapshot.id, &checked.id);
         match (is_encrypted || named == found) && self.snapshot.format == SNAPSHOT_FORMAT {
             true => Ok(()),
-            false => Err(format!("it names snapshot {named}, its parts are {found}")),
+            false => Err(format!(
+                "it names snapshot {named}, but its parts are {found}"
+            )),
         }
     }
 }
 
-/// The facts that a snapshot's header states about its content.
+/// What a snapshot's header says about its content.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Described {
     pub log_id: Position,

@@ -1,4 +1,4 @@
-//! A limit on bytes per second. Every part waits for its turn, so the average over a few parts stays within the
+//! A byte rate limiter. Each part waits until it may be transferred, so the average over a few parts stays within the
 //! limit.
 
 use std::sync::{Mutex, PoisonError};
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn many_parts_take_the_time_that_the_bound_says_and_silence_saves_up_nothing() {
+    fn parts_follow_the_rate_limit_and_idle_time_earns_no_burst() {
         let begun = Instant::now();
         let mut free_at = begun;
         let mut at = begun;

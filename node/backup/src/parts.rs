@@ -1,5 +1,5 @@
-//! Reads a backup's parts as one stream. Fetches a few at a time, checks each against the manifest, and audits the
-//! whole snapshot on a thread of its own.
+//! Reads a backup's parts as one stream. Prefetches a few, checks each against the manifest, and verifies the whole
+//! snapshot on a separate thread.
 
 use std::io::{self, Read, Write};
 
@@ -18,9 +18,8 @@ use raft::transport::tls::sha256_hex;
 use storage::background;
 use storage::snapshot::audit;
 
-/// Reads every part, checks its size and hash, and audits the parts together: they must be a whole snapshot whose
-/// rows match its state hash, and the one that the manifest describes. Writes the bytes to `sink` and returns it.
-/// An error names the object that is wrong.
+/// Reads every part and checks its size and hash. Together they must form the snapshot that the manifest describes,
+/// with rows that match its state hash. Writes the bytes to `sink` and returns it. An error names the faulty object.
 pub async fn prove<W: Write + Send + 'static>(
     archive: &Archive,
     manifest: &Manifest,
@@ -56,7 +55,7 @@ pub async fn prove<W: Write + Send + 'static>(
     }
     let object = archive.name_of(&archive.manifest(&manifest.name));
     checked
-        .map_err(|error| format!("its parts do not form a good snapshot: {error}"))
+        .map_err(|error| format!("its parts do not form a valid snapshot: {error}"))
         .and_then(|checked| manifest.check_snapshot(&checked))
         .map_err(|reason| Error::damaged(object, reason))?;
     Ok(sink)
@@ -82,7 +81,7 @@ async fn fetch(
     let (sha256, name) = (part.sha256.clone(), object.clone());
     let checked = background::run(move || {
         if sha256_hex(&content) != sha256 {
-            let reason = "its hash is not the one in the manifest";
+            let reason = "its hash does not match the manifest";
             return Err(Error::damaged(name, reason));
         }
         match keys {

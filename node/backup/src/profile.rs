@@ -1,5 +1,5 @@
-//! The files of `aws configure`: credentials, region and endpoint of a profile, for a command line that does not have
-//! them in its environment.
+//! Reads AWS profiles from the files of `aws configure`, for CLI users whose credentials, region or endpoint are not in
+//! the environment.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use super::credentials::Variables;
 use super::error::Error;
 
-/// Variables that say where credentials come from. The profile's own credentials then do not count.
+/// Variables that select a credential source. They override the profile's credentials.
 const SOURCES: [&str; 5] = [
     "AWS_ACCESS_KEY_ID",
     "AWS_SECRET_ACCESS_KEY",
@@ -15,9 +15,9 @@ const SOURCES: [&str; 5] = [
     "AWS_CONTAINER_CREDENTIALS_FULL_URI",
     "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
 ];
-/// Settings that describe the place and not the credentials.
+/// Settings that describe the endpoint and not the credentials.
 const PLACE: [&str; 3] = ["AWS_CA_BUNDLE", "AWS_ENDPOINT_URL", "AWS_REGION"];
-/// Settings from which only Amazon's own tools get credentials.
+/// Credential sources that only the AWS tools support.
 const FOREIGN: [&str; 6] = [
     "AWS_CREDENTIAL_PROCESS",
     "AWS_CREDENTIAL_SOURCE",
@@ -34,7 +34,7 @@ pub fn behind(environment: Variables) -> Result<Variables, Error> {
     let name = named.unwrap_or("default");
     let read = |variable: &str, file: &str| match environment.get(variable) {
         Some(path) => content(Path::new(path)),
-        // A member may have a home that it cannot look into.
+        // A member's home directory may be unreadable.
         None => Ok(std::env::var_os("HOME").map_or_else(String::new, |home| {
             let path = PathBuf::from(home).join(".aws").join(file);
             content(&path).unwrap_or_default()
@@ -44,7 +44,9 @@ pub fn behind(environment: Variables) -> Result<Variables, Error> {
     let config = read("AWS_CONFIG_FILE", "config")?;
     let config = section(&config, &format!("profile {name}")).or_else(|| section(&config, name));
     if named.is_some() && credentials.is_none() && config.is_none() {
-        let reason = format!("of the profile {name} are in neither file of `aws configure`");
+        let reason = format!(
+            "for the profile {name} are in neither the AWS credentials file nor the config file"
+        );
         return Err(Error::invalid("credentials", reason));
     }
     let profile = credentials
@@ -58,8 +60,8 @@ pub fn behind(environment: Variables) -> Result<Variables, Error> {
     }
     if !has(&profile, &SOURCES) && has(&profile, &FOREIGN) {
         let reason = format!(
-            "of the profile {name} must be exported first: \
-             eval \"$(aws configure export-credentials --profile {name} --format env)\""
+            "for the profile {name} must be exported first: eval \"$(aws configure export-credentials --profile \
+             {name} --format env)\""
         );
         return Err(Error::invalid("credentials", reason));
     }
@@ -117,7 +119,7 @@ mod tests {
 
     /// Returns the variables of a command line with these files and variables.
     fn given(variables: &[(&str, &str)]) -> Result<Variables, Error> {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("a directory");
         let written = |name: &str, text: &str| {
             let path = dir.path().join(name);
             std::fs::write(&path, text).expect("written");
@@ -137,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_profile_says_what_the_environment_does_not() {
+    fn a_profile_fills_in_what_the_environment_lacks() {
         let id = "AWS_ACCESS_KEY_ID";
         type Row<'a> = (&'a [(&'a str, &'a str)], Option<&'a str>, &'a str);
         let rows: [Row; 4] = [
@@ -162,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_profile_without_credentials_of_its_own_says_how_to_get_them() {
+    fn an_unsupported_credential_source_explains_how_to_export_credentials() {
         let login = given(&[("AWS_PROFILE", "login")]).expect_err("it has none");
         assert!(
             login

@@ -1,9 +1,9 @@
-//! Computes the state that a restored store begins with: a backup and the log after it, as far as asked. Only
-//! reads the bucket.
+//! Computes the initial state of a restored store: a backup, plus the log after it up to the target. Never writes to
+//! the bucket.
 //!
 //! ```text
 //! newest backup up to the target ─▶ snapshot file, verified ─▶ state ─▶ + log after it ─▶ state, last log id
-//!                                   (removed once it is open)           (payloads are read again when needed)
+//!                                   (unlinked once open)                (payloads are re-read when needed)
 //! ```
 
 use std::collections::BTreeMap;
@@ -39,7 +39,7 @@ use storage::version::{bounds, feature_level_known};
 
 const SNAPSHOT: &str = "backup.snapshot";
 
-/// The lineage, the backup and the moment to restore.
+/// The lineage, backup and recovery target to restore.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Wanted {
     pub lineage: Lineage,
@@ -48,7 +48,7 @@ pub struct Wanted {
     pub upto: Upto,
 }
 
-/// Facts about a restored state, for people and for comparisons.
+/// Summary of a restored state, for display and comparison.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Facts {
     pub lineage: Lineage,
@@ -60,7 +60,7 @@ pub struct Facts {
     /// Hash of the state at `log_id`, before it is changed for the new store.
     pub state_hash: String,
     pub tasks: u64,
-    /// True if the requested moment lies after everything that the bucket holds.
+    /// The target time is later than everything in the bucket.
     #[serde(default)]
     pub is_end: bool,
 }
@@ -77,8 +77,8 @@ pub struct Restored {
 }
 
 impl Restored {
-    /// Makes the volume that of the successor. The volume keeps its old content until this returns. Payloads are
-    /// read from the bucket once more.
+    /// Writes the state to the volume, for the successor. The volume keeps its old content until this returns. Payloads
+    /// are re-read from the bucket.
     pub async fn settle(self, volume: &Arc<Volume>, successor: Successor) -> Result<(), Error> {
         let written = rewrite(
             volume,
@@ -94,7 +94,7 @@ impl Restored {
     }
 }
 
-/// Restores a state. The snapshot needs space in `folder` until the result is dropped. An error names the object
+/// Restores a state. The snapshot needs space in `directory` until the result is dropped. An error names the object
 /// that is wrong or missing.
 pub async fn restore(
     bucket: &Bucket,
@@ -117,7 +117,7 @@ pub async fn restore(
     let lineage = wanted.lineage.clone();
     let loaded = blocking(move || {
         let handle = SnapshotHandle::open(&file, &lineage)?;
-        // The open file is enough from now on. Without a name it leaves nothing behind, however the restore ends.
+        // Unlink the open file, so that nothing is left behind however the restore ends.
         fs::remove_file(&file)?;
         let loaded = Replay::begin(Some(&handle), lineage.incarnation, bounds())?;
         io::Result::Ok((handle.header.state_hash, loaded))
@@ -139,7 +139,7 @@ pub async fn restore(
     let reached = replay(&archive, manifest.log_id, wanted.upto, each).await?;
     let is_all = match wanted.upto {
         Upto::Index(_) => true,
-        // A request that names a backup and no moment wants the end of the log after that backup.
+        // Naming a backup without a target means the end of the chain after that backup.
         Upto::Latest => wanted.backup.is_some() || reached.begins_anew.is_none(),
         Upto::WallTimeMs(_) => !reached.is_end,
     };
@@ -148,7 +148,7 @@ pub async fn restore(
     }
     let (mut state, last, payloads) = state.finish(again(archive, segments));
     let last = last.filter(|last| position(*last) == reached.last);
-    let elsewhere = || Error::damaged(&object, "its snapshot ends at another log entry");
+    let elsewhere = || Error::damaged(&object, "its snapshot ends at a different log entry");
     let last = last.ok_or_else(elsewhere)?;
     let facts = Facts {
         lineage: wanted.lineage.clone(),
@@ -173,8 +173,8 @@ pub async fn restore(
     })
 }
 
-/// Returns the manifest of the backup to begin with. An unreadable backup is skipped only if it was written before
-/// the chosen one: a later one may hold what no other backup has.
+/// Selects the base backup. An unreadable backup is skipped only if it is older than the selected one, because a newer
+/// one may hold data that no other backup has.
 async fn choose(archive: &Archive, wanted: &Wanted) -> Result<Manifest, Error> {
     let is_beyond = |manifest: &Manifest| match wanted.upto {
         Upto::Latest => false,
@@ -208,7 +208,7 @@ async fn choose(archive: &Archive, wanted: &Wanted) -> Result<Manifest, Error> {
                 if written_ms(archive, &listed.name).await? > chosen_ms {
                     return Err(error);
                 }
-                tracing::warn!(%error, "skipping an older backup that cannot be read");
+                tracing::warn!(%error, "skipping an older, unreadable backup");
             }
             State::Unfinished { .. } => {}
         }
@@ -222,17 +222,16 @@ async fn choose(archive: &Archive, wanted: &Wanted) -> Result<Manifest, Error> {
     }
 }
 
-/// Returns whether the requested moment lies after everything in the bucket. A backup covers the time up to its
-/// creation, rounded up to a full second.
+/// Whether the target time is later than everything in the bucket. A backup covers the time up to its creation, rounded
+/// up to a whole second.
 fn is_behind(upto: Upto, backup: &Manifest, reached: &Reached) -> bool {
     let known_ms = backup.created_at_ms.max(backup.wall_time_ms);
     let known_ms = known_ms.max(reached.wall_time_ms).div_ceil(1_000) * 1_000;
     matches!(upto, Upto::WallTimeMs(moment_ms) if moment_ms > known_ms)
 }
 
-/// Fails if the bucket shows later entries that its log does not contain, because some of them may be from before
-/// the requested moment. A later backup shows such entries. So does a log that begins anew, even if the backup
-/// before it is missing.
+/// Fails if the bucket proves that there are later entries missing from its log, since some may precede the target
+/// time. A later backup proves that, and so does a later chain, even if its backup is missing.
 async fn nothing_later(
     archive: &Archive,
     from: &Manifest,
@@ -249,12 +248,13 @@ async fn nothing_later(
         return Err(Error::Missing { object });
     };
     if upto == Upto::Latest {
-        let reason = "a later backup has come meanwhile";
+        let reason = "a newer backup has appeared meanwhile";
         let name = later.name.as_str();
         return Err(Error::unavailable(Access::Read, name, reason));
     }
     let reason = format!(
-        "must not be between {} and {} ms since 1970: the log after the backup {} does not reach the next one, {}",
+        "must not be between {} and {} (Unix time in ms): the log after the backup {} does not reach the next \
+         one, {}",
         reached.wall_time_ms.max(from.wall_time_ms),
         later.wall_time_ms,
         from.name,
@@ -265,7 +265,7 @@ async fn nothing_later(
 
 fn at_least(backup: &Manifest) -> String {
     format!(
-        "must be at least where the backup {} ends: index {}, {} ms since 1970",
+        "must not be before the end of the backup {}: index {}, Unix time {} ms",
         backup.name, backup.log_id.index, backup.wall_time_ms
     )
 }

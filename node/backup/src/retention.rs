@@ -1,10 +1,9 @@
-//! Decides which backups a lineage need not keep. Pure functions.
+//! The retention policy, as pure functions.
 //!
-//! A complete backup may be deleted if there are `count` newer ones or if it is older than `age_ms`, whichever
-//! comes first. Backups that only start a chain of the log do not count against the others. The newest complete
-//! backup is never deleted, nor is one that is in use. The newest is the one with the highest log index, whatever
-//! the clocks say. An unfinished backup is deleted only when nobody can still be writing it. Unreadable backups
-//! are not considered here: a person has to look at them.
+//! A complete backup may be deleted once there are `count` newer ones or it is older than `age_ms`. Backups that only
+//! start a log chain do not displace the others. The newest complete backup (by log index, not by clock) and backups in
+//! use are never deleted. An unfinished backup is deleted only once nobody can still be writing it. Unreadable backups
+//! are left for a person to inspect.
 
 use std::collections::BTreeSet;
 
@@ -36,7 +35,7 @@ pub struct Held {
 pub fn expendable<'a>(held: &'a [Held], keep: &Keep, now_ms: u64) -> Vec<&'a Held> {
     let mut newest_first: Vec<&Held> = held.iter().collect();
     newest_first.sort_by_key(|held| std::cmp::Reverse((held.index, held.at_ms, held.name.clone())));
-    // Backups that only start a chain of the log must not push out those that somebody asked for.
+    // Backups that only start a log chain must not displace requested ones.
     let (mut complete_newer, mut chains_newer) = (0, 0);
     let mut expendable = Vec::new();
     for held in newest_first {
@@ -67,9 +66,9 @@ pub fn expendable<'a>(held: &'a [Held], keep: &Keep, now_ms: u64) -> Vec<&'a Hel
     expendable
 }
 
-/// Returns the segments that no restore reads. `first_indexes` are those of all segments, in order. A restore
-/// begins with the newest segment that starts no later than right after its backup. If chains lie side by side, an
-/// earlier segment may end later. So as many earlier ones are kept as a restore tries at the end of a chain.
+/// Returns the segments that no restore reads. `first_indexes` lists all segments in order. A restore starts at the
+/// newest segment that begins no later than right after its backup. With parallel chains an earlier segment may end
+/// later, so as many earlier ones are kept as a restore tries at the end of a chain.
 pub fn expendable_segments(first_indexes: &[u64], oldest_backup_index: u64) -> &[u64] {
     let later = first_indexes.iter().skip(1 + BACKUP_SEGMENTS_BESIDE_MAX);
     let needless = later.take_while(|later| **later <= oldest_backup_index + 1);
@@ -105,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn backups_go_by_count_and_age_and_the_last_one_never() {
+    fn backups_expire_by_count_and_age_but_never_the_last_one() {
         let rows = [
             // held, count, days, in use, deleted
             ("b1 b2 b3", None, None, "", ""),
@@ -153,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_is_the_one_that_holds_most_whatever_the_clocks_said() {
+    fn the_newest_backup_is_decided_by_log_index_and_not_by_clock() {
         let mut all = held("b1 b2 b3");
         all[2].at_ms = NOW_MS + DAY_MS;
         for (count, expected) in [(1, "b3 b2"), (2, "b3")] {
@@ -167,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn segments_go_once_the_oldest_backup_has_all_that_is_in_them() {
+    fn segments_expire_once_the_oldest_backup_covers_them() {
         let segments: Vec<u64> = (0..12).map(|n| 1 + 20 * n).collect();
         let rows = [
             // Of the segments that start by the end of the backup, the newest nine stay.

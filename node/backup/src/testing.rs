@@ -1,4 +1,4 @@
-//! A store of objects in memory that fails as a test plans.
+//! An in-memory object store with fault injection.
 
 use std::fmt;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::keys::Keys;
 
 /// Delay before each object of a slow listing.
 pub const SLOW: Duration = Duration::from_millis(20);
-/// Longest wait for a store that never answers. Real answers come from memory at once.
+/// Timeout for an object store that never responds. Real responses come from memory immediately.
 pub const PATIENCE: Duration = Duration::from_millis(50);
 
 impl Bucket {
@@ -41,7 +41,7 @@ pub fn bucket_over(store: Arc<dyn ObjectStore>) -> Bucket {
     Bucket::new(store, Path::from("team/a"), "s3://bucket/team/a").with_patience(PATIENCE)
 }
 
-/// Returns a function that chooses the fate of each request. On average one in `one_in` fails.
+/// Returns a function that picks the fault for each request. On average one in `one_in` fails.
 pub fn fates(seed: u64, one_in: u8) -> impl FnMut(Access) -> Fate + Send {
     let mut rng = fastrand::Rng::with_seed(seed);
     move |access| {
@@ -59,15 +59,15 @@ pub fn fates(seed: u64, one_in: u8) -> impl FnMut(Access) -> Fate + Send {
     }
 }
 
-/// What happens to one request.
+/// The fault injected into one request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
     Fine,
-    /// The server refuses before it does anything, because it is busy or has an error.
+    /// The server rejects the request without acting, because it is busy or has an error.
     Refused,
-    /// The request is done, but its answer is lost.
+    /// The request succeeds, but its response is lost.
     Unanswered,
-    /// Nothing is done, and no answer ever comes.
+    /// Nothing happens, and no response ever arrives.
     Silent,
     /// A read's body ends early.
     Truncated,
@@ -79,7 +79,7 @@ pub enum Fate {
     Slow,
     /// The bucket does not exist.
     NoBucket,
-    /// The caller has no right to this.
+    /// The caller lacks the permission.
     Forbidden,
     /// The bucket refuses to overwrite and delete objects.
     Immutable,
@@ -89,7 +89,7 @@ pub enum Fate {
 
 type Plan = dyn Fn(Access, &Path) -> Fate + Send + Sync;
 
-/// A store in memory that fails each request as planned.
+/// An in-memory object store that injects the planned fault into each request.
 pub struct Fated {
     pub inner: Arc<InMemory>,
     plan: Box<Plan>,
@@ -140,8 +140,7 @@ pub fn failed(reason: &str) -> object_store::Error {
     }
 }
 
-/// Returns the error that the client of S3 makes of a refusal. It has a kind of its own only for requests about one
-/// object.
+/// The error that the S3 client reports for a denial. It has its own kind only for single-object requests.
 fn refused(fate: Fate, access: Access, path: &Path) -> object_store::Error {
     let (status, code) = match fate {
         Fate::Forbidden => ("403 Forbidden", "AccessDenied"),
@@ -225,7 +224,7 @@ impl ObjectStore for Fated {
         &self,
         locations: BoxStream<'static, Result<Path>>,
     ) -> BoxStream<'static, Result<Path>> {
-        // Each deletion has its own fate. All fates are drawn now, because the stream outlives this borrow.
+        // Each delete has its own fault. They are all drawn now, because the stream outlives this borrow.
         let inner = self.inner.clone();
         let mut locations = locations;
         let mut fates = Vec::new();

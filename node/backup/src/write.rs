@@ -1,8 +1,8 @@
 //! Writes a backup: uploads the parts, reads them back, then creates the manifest. A failure at any step leaves a
-//! whole backup or none.
+//! complete backup or none.
 //!
-//! An order is idempotent. It may be repeated on this member or another one, even while the first attempt still
-//! runs. The manifest is created only if there is none, and the later attempt returns the existing one.
+//! A request is idempotent. It may be repeated on any member, even while the first attempt is running: the manifest is
+//! a conditional create, and the later attempt returns the existing one.
 
 use std::io;
 use std::time::Duration;
@@ -28,17 +28,16 @@ use storage::files::bad;
 use storage::snapshot::SnapshotHandle;
 use storage::snapshot::format::FORMAT as SNAPSHOT_FORMAT;
 
-/// An order to write a backup of a snapshot.
 #[derive(Debug, Clone)]
 pub struct Order {
     pub name: BackupName,
-    /// UID of the object that asks for the backup. A backup of the same name that was made for another UID is
-    /// refused.
+    /// UID of the Kubernetes object that requests the backup. An existing backup with the same name and another UID is
+    /// an error.
     pub asked_by: Option<String>,
     pub previous: Option<ManifestRef>,
     pub created_at_ms: u64,
     pub created_by: Creator,
-    /// Bound for the upload and for reading back. `None` and 0 mean no bound.
+    /// Rate limit for the upload and the read-back. `None` and 0 mean no limit.
     pub bytes_per_second_max: Option<u64>,
 }
 
@@ -53,8 +52,7 @@ pub async fn find(
         Ok(manifest) => match asked_by {
             Some(_) if manifest.asked_by.as_ref() != asked_by => Err(Error::Taken {
                 object: archive.name_of(&archive.backup(name)),
-                reason: "it was not made for the Kubernetes object that asks for it now; choose another name"
-                    .into(),
+                reason: "it was made for a different Kubernetes object; choose another name".into(),
             }),
             _ => Ok(Some(manifest)),
         },
@@ -63,8 +61,8 @@ pub async fn find(
     }
 }
 
-/// Writes the snapshot, which must be one of this lineage. Returns the manifest that is in the bucket: the one of this
-/// attempt, or of an earlier attempt at the same order.
+/// Writes the snapshot, which must belong to this lineage. Returns the manifest in the bucket, which may come from an
+/// earlier attempt at the same request.
 pub async fn write(
     archive: &Archive,
     snapshot: &SnapshotHandle,
@@ -88,7 +86,7 @@ pub async fn write(
     let longest = Duration::from_millis(BACKUP_MS_MAX);
     timeout(longest, written).await.unwrap_or_else(|_| {
         let hours = longest.as_secs() / 3600;
-        let reason = format!("it was not finished within {hours} hours");
+        let reason = format!("it did not finish within {hours} hours");
         let name = order.name.as_str();
         Err(Error::unavailable(Access::Write, name, reason))
     })
@@ -104,7 +102,7 @@ async fn upload(
 ) -> Result<Vec<Part>, Error> {
     let count = usize::try_from(snapshot.bytes.div_ceil(BACKUP_PART_BYTES)).unwrap_or(usize::MAX);
     if count > BACKUP_PARTS_MAX {
-        let bound = format!("would have {count} parts, the bound is {BACKUP_PARTS_MAX}");
+        let bound = format!("would have {count} parts, but the limit is {BACKUP_PARTS_MAX}");
         return Err(Error::invalid("snapshot", bound));
     }
     noted.enter(BackupPhase::Uploading, snapshot.bytes);
@@ -181,8 +179,8 @@ fn describe(
     })
 }
 
-/// Creates the manifest, then returns the one that is in the bucket, whatever the create answered: its answer may
-/// be lost after the write, and another member may have been faster.
+/// Creates the manifest and returns the one in the bucket, whatever the result of the create: its response may have
+/// been lost, or another member may have been faster.
 async fn finish(archive: &Archive, manifest: Manifest) -> Result<Manifest, Error> {
     let path = archive.manifest(&manifest.name);
     let created = archive.bucket.create(&path, manifest.encode().into()).await;
@@ -208,6 +206,6 @@ async fn drop_parts(archive: &Archive, manifest: &Manifest) {
     let parts = manifest.parts.iter();
     let paths = parts.map(|part| archive.part(&manifest.name, &part.name));
     if let Err(error) = archive.bucket.delete_all(paths.collect()).await {
-        tracing::warn!(%error, "parts of a second attempt stay until the backup is deleted");
+        tracing::warn!(%error, "cannot delete the parts of a duplicate attempt; they stay until the backup is deleted");
     }
 }

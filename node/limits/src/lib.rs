@@ -1,135 +1,126 @@
-//! All limits of a member. An error that is caused by a limit names it.
+//! The limits that a member's crates share, as constants. An error caused by a limit names it. Units are in the names:
+//! `_BYTES`, `_CHARS`, `_MS`.
 
-/// The bounds of single fields stand in the `.proto` files.
+/// Limits of single fields, generated from the `.proto` files.
 pub use taskstore_api::v1::bounds::*;
 
-/// Largest payload of one task, in bytes.
 pub const PAYLOAD_BYTES_MAX: usize = NEW_TASK_PAYLOAD_BYTES_MAX;
-/// Longest error text kept for a failed attempt, in bytes.
+/// The error text kept for a failed attempt.
 pub use taskstore_api::ERROR_BYTES_MAX;
-/// Longest task id, in bytes.
 pub const TASK_ID_BYTES_MAX: usize = 128;
-/// Longest namespace or queue, in characters. A prefix may be a whole name.
+/// Applies to namespaces and queues. A prefix may be a whole name.
 pub const NAME_CHARS_MAX: usize = LIST_QUEUES_PREFIX_BYTES_MAX;
-/// Longest key of a record, in bytes. A prefix may be a whole key.
+/// Applies to record keys. A prefix may be a whole key.
 pub const KEY_BYTES_MAX: usize = LIST_RECORDS_PREFIX_BYTES_MAX;
-/// Conditions and effects of one write, taken together, and its bytes. The records that an answer carries are
-/// bound by the same.
+/// Conditions plus effects in one transaction, and its size. The size also limits the records in one response.
 pub const WRITE_PARTS_MAX: usize = 1_000;
 pub const WRITE_BYTES_MAX: usize = 3 << 20;
-/// Records of one store, and the bytes of their keys and values.
+/// Records per store, and the total size of their keys and values.
 pub const RECORDS_MAX: u64 = 2_000_000;
 pub const RECORDS_BYTES_MAX: u64 = 256 << 20;
-/// Marks of removed records, and the memory that they take. `MARK_BYTES_BESIDE` is the size of one without its key.
+/// Tombstones of deleted records, and their memory. `MARK_BYTES_BESIDE` is the overhead of one, excluding its key.
 pub const MARKS_MAX: usize = 1_000_000;
 pub const MARKS_BYTES_MAX: u64 = 64 << 20;
 pub const MARK_BYTES_BESIDE: u64 = 200;
-/// How long a write is remembered, in milliseconds, and the memory that remembered writes take. `WRITE_ROW_BYTES` is
-/// the size of one without its answer.
+/// How long a transaction's result is kept for idempotent retries, and the memory for all of them. `WRITE_ROW_BYTES` is
+/// the overhead of one, excluding its response.
 pub const WRITE_REMEMBERED_MS: u64 = 180_000;
 pub const WRITES_BYTES_MAX: u64 = 256 << 20;
 pub const WRITE_ROW_BYTES: u64 = 104;
-/// Size of a record in an answer, in bytes, without key, value and holder, about.
+/// Approximate overhead of a record in a response, excluding key, value and holder.
 pub const RECORD_BYTES_BESIDE: usize = 128;
-/// Schedules of one store, and the bytes of their names and definitions.
+/// Schedules per store, and the total size of their names and definitions.
 pub const SCHEDULES_MAX: usize = 100_000;
 pub const SCHEDULES_BYTES_MAX: u64 = 64 << 20;
-/// Largest payload that a schedule gives to its tasks, in bytes.
 pub const SCHEDULE_PAYLOAD_BYTES_MAX: usize = 64 << 10;
-/// Shortest time between two ticks of a schedule, in milliseconds.
+/// The shortest schedule interval.
 pub const SCHEDULE_EVERY_MS_MIN: u64 = 1_000;
-/// Time after which a full store tries again to create the task of a tick, in milliseconds.
+/// Retry delay for a scheduled task that a full store could not create.
 pub const SCHEDULE_RETRY_MS: u64 = 10_000;
-/// Namespaces of one store.
 pub const NAMESPACES_MAX: usize = 100_000;
-/// How deep plain JSON may be nested in a request or an answer. A whole answer stays below the 64 levels that
-/// some clients read.
+/// Nesting depth of plain JSON in a request or response. Keeps a whole response below the 64 levels that some clients
+/// accept.
 pub const JSON_DEPTH_MAX: usize = 50;
 /// Items in one batch of creates or settles, and tasks in one claim.
 pub const BATCH_ITEMS_MAX: usize = CREATE_BATCH_TASKS_MAX;
 /// Payload bytes of one batch of creates. One Raft entry (4 MiB) must hold the batch.
 pub const BATCH_BYTES_MAX: usize = 3 << 20;
-/// Bytes of one answer with tasks, for a claim or a page. One task is always returned, whatever its size.
-/// gRPC clients accept 4 MiB by default.
+/// Size of a claim response or a page of tasks. At least one task is always returned. gRPC clients accept 4 MiB by
+/// default.
 pub const ANSWER_BYTES_MAX: usize = (4 << 20) - (64 << 10);
-/// Largest size of a task in an answer, in bytes, without its kind, content type, error, payload and result.
+/// Maximum overhead of a task in a response, excluding its kind, content type, error, payload and result.
 pub const ANSWER_ROW_BYTES: usize = 512;
-/// Longest wait of a request, in milliseconds.
+/// The longest long poll.
 pub const WAIT_MS_MAX: u64 = CLAIM_WAIT_MS_MAX;
-/// Longest duration of a call, in milliseconds, not counting its wait.
+/// Request timeout, excluding any long poll.
 pub const CALL_MS_MAX: u64 = 10_000;
-/// Longest time that a member goes on serving after the order to stop, in milliseconds.
+/// How long a member may keep serving after it is told to stop.
 pub const SHUTDOWN_DELAY_MS_MAX: u64 = 600_000;
-/// Bytes of the headers of one client request.
 pub const REQUEST_HEADER_BYTES_MAX: usize = 16 << 10;
-/// Concurrent requests of one client connection.
+/// Concurrent requests per client connection.
 pub const CONNECTION_REQUESTS_MAX: u32 = 1_024;
-/// Connections of the health port.
 pub const HEALTH_CONNECTIONS_MAX: usize = 64;
-/// Lease of a task that names none, in milliseconds. Apply fills it in, so another value takes a new feature level.
+/// Apply fills this in, so changing it requires a new feature level.
 pub const LEASE_MS_DEFAULT: u64 = 30_000;
-/// Attempts of a task that names none: with the usual back-off they last 28 hours.
+/// With the default backoff, these attempts span 28 hours.
 pub const ATTEMPTS_DEFAULT: u32 = 40;
-/// Attempts of such a task at feature level 1.
+/// The default at feature level 1.
 pub const ATTEMPTS_DEFAULT_FIRST: u32 = 10;
-/// The most attempts that a task may name.
 pub const ATTEMPTS_MAX: u32 = NEW_TASK_ATTEMPTS_MAX as u32;
-/// Leases that may run out before a task is discarded. A task with more attempts has as many leases.
+/// Lease expirations before a task is discarded. A task with more attempts than this gets as many leases as attempts.
 pub const ABANDONMENTS_MAX: u32 = 5;
-/// Farthest `not_before`, in milliseconds from now (ten years).
+/// How far in the future `not_before` may be: ten years.
 pub const NOT_BEFORE_AHEAD_MS_MAX: u64 = RELEASE_DELAY_MS_MAX;
-/// Tasks in one page of a list, and the page size of a list that names none.
+/// Tasks per page of a list.
 pub const PAGE_SIZE_MAX: usize = LIST_PAGE_SIZE_MAX as usize;
 pub const PAGE_SIZE_DEFAULT: usize = 100;
-/// Age at which a finished row may be deleted, in milliseconds, and the finished rows that a queue keeps at
-/// most.
+/// Retention of finished tasks: their age, and their count per queue.
 pub const FINISHED_AGE_MS_MAX: u64 = 24 * 3600 * 1000;
 pub const FINISHED_ROWS_MAX: u64 = QUEUE_RULES_KEEP_TASKS_MAX;
-/// Age at which a discarded task is deleted with its payload, in milliseconds (two weeks). Until then it can be
-/// run again.
+/// Retention of discarded (dead-lettered) tasks with their payloads: two weeks. Until then they can be retried.
 pub const DISCARDED_AGE_MS_MAX: u64 = 14 * 24 * 3600 * 1000;
-/// Age at which a finished row may be deleted once the store is nearly full, in milliseconds. A caller that
-/// got no answer asks again and must still find the result. An even fuller store deletes rows sooner.
+/// Retention of finished tasks once the store is nearly full, long enough for a caller that lost a response to retry
+/// and find the result. An even fuller store deletes them sooner.
 pub const FINISHED_AGE_MS_MIN: u64 = 60_000;
-/// Age at which a create with a caller's UUIDv7 is refused, in milliseconds. The finished row of that id may
-/// be deleted by then, so a retry could run the task twice.
+/// A create with a caller-supplied UUIDv7 older than this is rejected. The finished task with that id may have been
+/// deleted by then, so a retry could run it twice.
 pub const ID_AGE_MS_MAX: u64 = 24 * 3600 * 1000;
-/// Queues of one store, all namespaces together.
 pub const QUEUES_MAX: usize = 100_000;
-/// Queues that have metrics and charts of their own. Each has eleven series.
+/// Queues with their own metrics and charts. Each has eleven series.
 pub const QUEUES_MEASURED_MAX: usize = 200;
-/// Samples of these queues that a member keeps for charts. They cover ten minutes, and take 2 MiB at most.
+/// Samples of those queues kept for charts. They cover ten minutes and take at most 2 MiB.
 pub const QUEUES_SAMPLES_MAX: usize = 40;
-/// Rows of tasks, finished ones included. A full store refuses creates and still accepts settles.
+/// Tasks per store, including finished ones. A full store rejects creates but still accepts settles.
 pub const TASK_ROWS_MAX: u64 = 4_000_000;
 /// Payload bytes of all tasks that are unfinished or discarded. Payloads are stored on disk.
 pub const PAYLOADS_BYTES_MAX: u64 = 4 << 30;
-/// Bytes of results and error texts kept in the rows of tasks.
+/// Total size of the results and error texts in task rows.
 pub const RESULTS_BYTES_MAX: u64 = 256 << 20;
-/// Bytes of error text that a task keeps while it waits for a retry, once half of `RESULTS_BYTES_MAX` is
-/// used. Such tasks cannot be deleted, and with this size `TASK_ROWS_MAX` of them fit.
+/// Error text kept for a task awaiting retry, once half of `RESULTS_BYTES_MAX` is used. Such tasks cannot be deleted,
+/// and at this size `TASK_ROWS_MAX` of them fit.
 pub const ERROR_BYTES_CROWDED: usize = 32;
-/// Bytes of error text that a discarded task keeps then. Such a task stays for long, and people read why.
+/// The same for a discarded task, which stays longer and whose error people read.
 pub const ERROR_BYTES_DISCARDED_CROWDED: usize = 256;
-/// Bytes of the labels and the trace of one task.
+/// Labels and trace of one task.
 pub const DETAILS_BYTES_MAX: usize = 4 << 10;
-/// The memory of all labels, limits of time, traces and progress in a store, and that of one task without its texts.
+/// Memory for all labels, timeouts, expirations, traces and progress in a store, and the overhead per task.
 pub const ALL_DETAILS_BYTES_MAX: u64 = 256 << 20;
 pub const DETAILS_BYTES_BESIDE: u64 = 128;
-/// Bytes of the message of a new task beside payload, labels and carried fields. An entry holds a full batch with them.
+/// Size of a new task's message, excluding payload, labels and carried fields. A Raft entry fits a full batch with this
+/// overhead.
 pub const TASK_MESSAGE_BYTES_BESIDE: usize = 900;
-/// The memory of a label without its text.
+/// Memory overhead of a label, excluding its text.
 pub const LABEL_BYTES_BESIDE: usize = 16;
-/// Errors of one task that are kept with their times, and bytes of the text of each but the current one.
+/// Length of a task's error history, and the size of each text but the latest.
 pub const ERRORS_MAX: usize = 5;
 pub const EARLIER_ERROR_BYTES_MAX: usize = 1 << 10;
-/// The memory that these times and earlier texts take in a store, beside `RESULTS_BYTES_MAX`. Those of the oldest
-/// tasks give way to new ones. `ERROR_BYTES_BESIDE` is about the size of one error without its text.
+/// Memory for all error histories in a store, in addition to `RESULTS_BYTES_MAX`. Those of the oldest tasks are evicted
+/// first. `ERROR_BYTES_BESIDE` is the approximate overhead of one error.
 pub const ERRORS_BYTES_MAX: u64 = 64 << 20;
 pub const ERROR_BYTES_BESIDE: u64 = 112;
-/// Rows one page of a list may look at; a page that finds few matches ends early with a token.
+/// Rows scanned per page of a list. A page with few matches ends early, with a token.
 pub const LIST_SCAN_ROWS_MAX: usize = 20_000;
-/// Operations whose reserved member ids are remembered, and ids in one reservation.
+/// Operations whose reserved member ids are kept, and ids per reservation.
 pub const RESERVATIONS_MAX: usize = 64;
 pub const RESERVATION_MEMBERS_MAX: u32 = 64;
 /// Items of each kind that one tick handles: expired leases, due tasks and finished rows.
@@ -140,45 +131,40 @@ pub const ENTRY_BYTES_MAX: usize = 4 << 20;
 pub const APPEND_BYTES_MAX: usize = 1 << 20;
 /// Bytes of one encoded command. Its entry also holds a header and two clock values.
 pub const COMMAND_BYTES_MAX: usize = ENTRY_BYTES_MAX - 64;
-/// Bytes of one frame between members.
 pub const FRAME_BYTES_MAX: usize = 8 << 20;
-/// Bytes of one chunk of a snapshot on its way to a follower.
+/// Chunk size of a snapshot transfer.
 pub const SNAPSHOT_CHUNK_BYTES: usize = 1 << 20;
-/// Commands gathered into one Raft entry, and their bytes.
+/// Commands batched into one Raft entry, and their size.
 pub const ENTRY_COMMANDS_MAX: usize = 1_024;
 pub const ENTRY_COMMAND_BYTES_MAX: usize = 1 << 20;
-/// Entries that the leader has under way at a time.
+/// Entries that the leader has in flight.
 pub const ENTRIES_IN_FLIGHT_MAX: usize = 3;
-/// Fewest commands of an entry that starts beside others.
+/// Minimum number of commands for an entry to start while others are in flight.
 pub const COMMANDS_BESIDE_MIN: usize = 8;
-/// Commands that wait on the leader for an entry, and their bytes. Further commands are answered
-/// RESOURCE_EXHAUSTED.
+/// Commands queued on the leader, and their size. Further commands get RESOURCE_EXHAUSTED.
 pub const PROPOSALS_WAITING_MAX: usize = 16_384;
 pub const PROPOSALS_WAITING_BYTES_MAX: usize = 64 << 20;
-/// Claims parked on the leader, and as many other requests that wait on one member.
+/// Waiting claims on the leader, and separately other long polls on one member.
 pub const WAITERS_MAX: usize = 16_384;
-/// Bytes of the writes that wait on the leader.
+/// Total size of the transactions waiting on the leader.
 pub const WAITERS_BYTES_MAX: usize = 64 << 20;
-/// Bytes of one client request's body.
 pub const REQUEST_BYTES_MAX: usize = 8 << 20;
-/// Bytes of the bodies of all client requests that one member has not answered yet.
+/// Total body size of the client requests in flight on one member.
 pub const REQUESTS_BYTES_MAX: usize = 256 << 20;
-/// Payload bytes read from disk for answers in preparation. Several of the largest answers fit.
+/// Payload bytes read from disk for responses in flight. Fits several of the largest responses.
 pub const PAYLOADS_READ_BYTES_MAX: usize = 64 << 20;
-/// Bytes of answers that one client connection, and all of them together, have not read yet. Several of the
-/// largest answers fit.
+/// Response bytes that clients have not read yet, per connection and in total. Fits several of the largest responses.
 pub const UNREAD_CONNECTION_BYTES_MAX: usize = 64 << 20;
 pub const UNREAD_BYTES_MAX: usize = 256 << 20;
-/// Client connections of one member.
 pub const CONNECTIONS_MAX: usize = 4_096;
-/// Connections up to which a member tells its clients who leads. They then connect there, too, and the leader has to
-/// have room for the clients of seven members.
+/// A member sends leader hints only while it has at most this many connections. Hinted clients also connect to the
+/// leader, which needs capacity for the clients of seven members.
 pub const CONNECTIONS_PASSED_ON_MAX: usize = CONNECTIONS_MAX / 8;
 /// Requests that one member forwards to the leader at a time.
 pub const FORWARDS_MAX: usize = 16_384;
-/// Bytes of the first frame of a connection between members. It is read before its sender is known.
+/// Size of the first frame on a peer connection, which is read before the sender is authenticated.
 pub const HELLO_BYTES_MAX: usize = 4 << 10;
-/// Connections that one member accepts from other members, and handshakes that it runs at a time.
+/// Inbound peer connections, and concurrent handshakes.
 pub const PEER_CONNECTIONS_MAX: usize = 256;
 pub const PEER_HANDSHAKES_MAX: usize = 64;
 /// Heartbeats, votes and leadership transfers in flight to one peer.
@@ -186,114 +172,106 @@ pub const CONTROL_CALLS_MAX: usize = 256;
 /// Append requests in flight to one follower.
 pub const APPENDS_IN_FLIGHT_MAX: usize = 64;
 
-/// Bytes of recent log entries kept in memory. Entries that wait for their flush may take as much again.
+/// Recent log entries cached in memory. Unflushed entries may take as much again.
 pub const LOG_RING_BYTES_MAX: usize = 64 << 20;
-/// Idle time after which the log writes an empty frame to record `synced_to`, in milliseconds.
+/// Idle time after which the log writes an empty frame to advance `synced_to`.
 pub const LOG_QUIET_MS: u64 = 20;
-/// How often the log notes its last frame in a separate file under load, in milliseconds.
+/// How often the log records its last frame in the mark file under load.
 pub const LOG_MARK_MS: u64 = 1_000;
-/// Disk space reserved for the log by default, in bytes.
+/// Default disk space reserved for the log.
 pub const LOG_BUDGET_BYTES: u64 = 1 << 30;
-/// Size of a log segment, in MiB. A small log budget has small segments, and each segment holds the largest
-/// entry.
+/// Size of a log segment. A small log has small segments, but each fits the largest entry.
 pub const LOG_SEGMENT_MIB_MIN: u64 = 5;
 pub const LOG_SEGMENT_MIB_MAX: u64 = 64;
-/// Used share of the log's budget, in percent, at which the log is nearly full. It then keeps no more than it must.
+/// Above this usage the log is nearly full, and is purged as far as possible.
 pub const LOG_HIGH_WATER_PERCENT: u64 = 80;
-/// Connections of the admin port.
 pub const ADMIN_CONNECTIONS_MAX: usize = 64;
-/// Free bytes of the volume below which a member is nearly full. Space that is reserved for the log, and room
-/// for payloads and snapshots to grow, do not count as free.
+/// A volume with less free space is nearly full. The log's reservation and the headroom for payloads and snapshots are
+/// not counted as free.
 pub const FREE_BYTES_MIN: u64 = 64 << 20;
-/// Smallest log that works, in bytes: eight segments that each hold the largest entry.
+/// The smallest usable log: eight segments that each fit the largest entry.
 pub const LOG_BUDGET_BYTES_MIN: u64 = 64 << 20;
 
-/// Payload bytes in memory at which the oldest payloads leave it, and how many of them leave at a time.
+/// Payload bytes in memory at which the oldest are spilled to disk, and the size of one spill batch.
 pub const PAYLOADS_FRESH_BYTES_MAX: usize = 32 << 20;
 pub const PAYLOADS_SPILL_BYTES: usize = 1 << 20;
-/// Payload bytes in memory at which apply waits, while the disk is too full to take them.
+/// Payload bytes in memory at which apply blocks, if the disk is too full to spill.
 pub const PAYLOADS_MEMORY_BYTES_MAX: usize = 256 << 20;
-/// Size of the cache that sled is given for payloads, in bytes. sled may exceed it.
+/// sled's cache for spilled payloads. sled may exceed it.
 pub const SPILL_CACHE_BYTES: u64 = 16 << 20;
-/// Free bytes of the volume below which payloads stay in memory.
+/// Payloads are not spilled while the volume has less free space.
 pub const SPILL_FREE_BYTES_MIN: u64 = 32 << 20;
 
-/// Bytes of one part of a backup, parts uploaded at a time, and parts read ahead of the one in use.
+/// Size of a backup part, concurrent uploads, and parts read ahead.
 pub const BACKUP_PART_BYTES: u64 = 4 << 20;
 pub const BACKUP_PARTS_IN_FLIGHT: usize = 2;
 pub const BACKUP_PARTS_READ_AHEAD: usize = 1;
 /// Parts of one backup. The largest state needs far fewer.
 pub const BACKUP_PARTS_MAX: usize = 16_384;
-/// Bytes of one manifest.
 pub const BACKUP_MANIFEST_BYTES_MAX: u64 = 4 << 20;
-/// Longest name of a backup, in characters: the name of a Kubernetes object.
+/// A backup's name is that of a Kubernetes object.
 pub const BACKUP_NAME_CHARS_MAX: usize = 253;
-/// Longest cluster id that names a folder of a bucket, in characters.
+/// A cluster id names a directory in the bucket.
 pub const BACKUP_CLUSTER_ID_CHARS_MAX: usize = 63;
-/// Longest URL of a destination, in characters, and bytes of its CA certificates.
+/// A destination's URL and its CA bundle.
 pub const BACKUP_URL_CHARS_MAX: usize = 1_024;
 pub const BACKUP_CA_BYTES_MAX: usize = 256 << 10;
-/// Bytes of one file of credentials.
 pub const BACKUP_CREDENTIAL_BYTES_MAX: u64 = 64 << 10;
-/// Bytes of the object that claims an incarnation in a bucket.
+/// Size of the object that reserves an incarnation in a bucket.
 pub const BACKUP_CLAIM_BYTES_MAX: u64 = 4 << 10;
-/// Longest id of an encryption key for backups, in characters. The id is also a key in a Secret.
+/// An encryption key's id is also a key in a Secret.
 pub const BACKUP_KEY_ID_CHARS_MAX: usize = 253;
-/// Names that one listing of a bucket may return.
+/// Names in one listing of a bucket.
 pub const BACKUPS_LISTED_MAX: usize = 100_000;
-/// Manifests of a listing that are read at a time.
+/// Manifests read concurrently for a listing.
 pub const BACKUP_MANIFESTS_IN_FLIGHT: usize = 4;
-/// Longest duration of one backup, in milliseconds (a day), and the age at which files of a backup without a
-/// manifest may be deleted. Nobody can still be writing them at that age.
+/// Timeout of one backup (a day), and the age at which a backup without a manifest may be deleted, since nobody can
+/// still be writing it.
 pub const BACKUP_MS_MAX: u64 = 24 * 3600 * 1000;
 pub const BACKUP_UNFINISHED_AGE_MS_MIN: u64 = 7 * BACKUP_MS_MAX;
-/// How long a restore may read from the bucket after it has claimed its incarnation, in milliseconds.
+/// How long a restore may read from the bucket after reserving its incarnation.
 pub const RESTORE_MS_MAX: u64 = BACKUP_MS_MAX;
-/// Bytes of entries in one segment of a shipped log, and bytes of the whole segment. The last entry may
-/// exceed the first limit.
+/// Target size of the entries in a shipped log segment, and the hard limit for the whole segment. The last entry may
+/// exceed the target.
 pub const BACKUP_SEGMENT_BYTES: usize = 4 << 20;
 pub const BACKUP_SEGMENT_BYTES_MAX: usize = BACKUP_SEGMENT_BYTES + ENTRY_BYTES_MAX + (64 << 10);
-/// Bytes of the header of one segment.
 pub const BACKUP_SEGMENT_HEAD_BYTES_MAX: usize = 4 << 10;
 /// Segments whose positions are held in memory at a time, 8 bytes each.
 pub const BACKUP_SEGMENTS_KNOWN_MAX: usize = 1 << 20;
 /// Segments that are deleted in one call. Their full names are held in memory.
 pub const BACKUP_SEGMENTS_DELETED_MAX: usize = 20_000;
-/// Segments that a replay fetches at a time. With fewer it would mostly wait for a distant bucket.
+/// Segments that a replay prefetches. With fewer it would mostly wait for a distant bucket.
 pub const BACKUP_SEGMENTS_FETCHED_MAX: usize = 4;
-/// Segments of other chains that a replay tries where one chain ends. Retention keeps as many before the
-/// oldest backup.
+/// Segments of parallel chains that a replay tries where one chain ends. Retention keeps as many before the oldest
+/// backup.
 pub const BACKUP_SEGMENTS_BESIDE_MAX: usize = 8;
-/// Longest error text that is passed on from an object store, in characters. Some stores answer with an HTML
-/// page.
+/// Error text passed on from an object store. Some respond with a whole HTML page.
 pub const BACKUP_REASON_CHARS_MAX: usize = 400;
 /// Retries of one request to a bucket.
 pub const BACKUP_RETRIES_MAX: usize = 8;
-/// Payload positions that a replay notes, beyond twice the number in use, before it drops those of deleted
-/// tasks. They take 1 MiB.
+/// Slack, beyond twice the live count, before a replay prunes the payload locations of deleted tasks. Takes 1 MiB.
 pub const REPLAY_PLACES_MORE: usize = 65_536;
 /// Share of the log that creates may fill, in percent. The rest is for settles, claims and ticks.
 pub const LOG_CREATES_PERCENT_MAX: u64 = 95;
-/// Calls without an answer on all streams of one client connection, and bytes of one of their requests. Both ends
-/// know these bounds.
+/// Calls in flight on all streams of one client connection, and the size of one request. Clients enforce the same
+/// limits.
 pub use taskstore_api::frames::{
     CALLS_MAX as STREAM_CALLS_MAX, REQUEST_BYTES_MAX as STREAM_REQUEST_BYTES_MAX,
 };
 /// Streams of calls on one client connection. Proxies may pass on several.
 pub const STREAMS_MAX: usize = 16;
-/// Places for answers on one stream, beyond those of the running calls. They are for refusals.
+/// Response slots on one stream beyond those of the running calls, reserved for rejections.
 pub const STREAM_REFUSALS_MAX: usize = 64;
-/// Rules of who may do what, and entries in each of their lists.
+/// Access rules per store, and entries in each of their lists.
 pub const ACCESS_RULES_MAX: usize = 256;
 pub const ACCESS_ENTRIES_MAX: usize = 64;
-/// Bytes of the keys of an issuer of tokens.
+/// Size of a token issuer's key set.
 pub const ISSUER_KEYS_BYTES_MAX: usize = 64 << 10;
-/// How long an issuer and its keys count after they were replaced, in milliseconds.
+/// How long an issuer's keys stay valid after they were replaced.
 pub const ISSUER_REPLACED_MS: u64 = 24 * 3600 * 1000;
-/// Longest life of a ServiceAccount token, and how far the clocks of its issuer and a member may differ, in milliseconds.
+/// Maximum lifetime of a ServiceAccount token, and the allowed clock skew between its issuer and a member.
 pub const TOKEN_LIFE_MS_MAX: u64 = 24 * 3600 * 1000;
 pub const TOKEN_CLOCKS_MS_MAX: u64 = 60_000;
-/// Verified tokens that a member remembers.
+/// Size of a member's cache of verified tokens.
 pub const TOKENS_KNOWN_MAX: usize = 10_000;
-/// Shortest token of a Secret, in characters.
 pub const TOKEN_CHARS_MIN: usize = 32;

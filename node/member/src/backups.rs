@@ -1,5 +1,5 @@
-//! Makes backups of this member's own state. A backup holds everything that was acknowledged before it was
-//! ordered. One backup runs at a time, on threads that Raft does not wait for.
+//! Backs up this member's state. A backup contains everything that was acknowledged before it was requested. One backup
+//! runs at a time, on threads that Raft does not wait for.
 
 use std::io;
 use std::sync::Arc;
@@ -22,9 +22,9 @@ use backup::write::{Order, find, write};
 use service::clock::now_ms;
 use storage::identity::Identity;
 
-/// Shortest time between two progress reports.
+/// Minimum interval between progress reports.
 const REPORT_PAUSE: Duration = Duration::from_millis(500);
-/// How long a backup waits for this member to catch up. After that it fails, so that another member is asked.
+/// How long a backup waits for this member to catch up before it fails, so that another member can be tried.
 const CATCH_UP_PATIENCE: Duration = Duration::from_secs(30);
 
 /// Allows one backup at a time, which bounds the memory that backups take.
@@ -45,7 +45,7 @@ pub struct Target {
 }
 
 impl Target {
-    /// Connects to the folder that the store of this member has in the bucket.
+    /// Connects to this store's directory in the bucket.
     pub async fn archive(&self, member: &Identity) -> Result<Archive, Error> {
         Ok(Archive {
             lineage: lineage(&member.cluster_id, member.incarnation)?,
@@ -60,8 +60,8 @@ impl Backups {
         self.0.clone().acquire_owned().await.ok()
     }
 
-    /// Starts a backup and returns its reports; `None` while another backup runs. The first report comes at once, and
-    /// the last one has the facts or an error. Dropping the stream stops the backup.
+    /// Starts a backup and streams its progress, or returns `None` if another backup is running. The first report is
+    /// immediate, and the last has the result or an error. Dropping the stream cancels the backup.
     pub fn start(
         &self,
         running: Arc<Running>,
@@ -109,7 +109,7 @@ async fn make(
         running.service.note_backup(manifest.created_at_ms);
         return Ok(manifest);
     }
-    // The bucket may have been slow to answer. The backup will hold everything that was acknowledged until now.
+    // The bucket may have been slow to respond. The backup will contain everything acknowledged up to now.
     order.created_at_ms = now_ms();
     // A member that has just started has the whole log long before it has applied it.
     let caught_up = running.service.catch_up(Instant::now() + CATCH_UP_PATIENCE);
@@ -141,7 +141,7 @@ fn last_report(manifest: Manifest) -> v1::BackupProgress {
         cluster_id: manifest.lineage.cluster_id,
         incarnation: manifest.lineage.incarnation.into(),
         log_id: Some(log_id(manifest.log_id)),
-        // Under load the state is cut a little later than the backup is ordered.
+        // Under load the snapshot is taken a little after the backup is requested.
         created_at_ms: manifest.created_at_ms.max(manifest.wall_time_ms),
         member_id: manifest.created_by.member_id,
         bytes,

@@ -1,4 +1,4 @@
-//! Follows everything that a member's status shows, for watchers of the status.
+//! Watches everything that a member's status reports.
 
 use std::sync::Arc;
 
@@ -9,8 +9,7 @@ use super::{Member, Phase};
 use raft::consensus::MetricsWatch;
 use raft::transport::wire::Facts;
 
-/// Follows the changes for one watcher. Keep it for as long as the watcher lives: then no change is missed or
-/// reported twice.
+/// One watcher's subscription. Keep it for the watcher's lifetime, so that no change is missed or reported twice.
 pub struct Changes {
     member: Arc<Member>,
     phase: watch::Receiver<Phase>,
@@ -37,7 +36,7 @@ impl Changes {
         }
     }
 
-    /// Returns the current status. Only later differences count as changes.
+    /// Returns the current status and marks it as seen.
     pub fn status(&mut self) -> v1::MemberStatus {
         self.phase.mark_unchanged();
         self.own.mark_unchanged();
@@ -57,7 +56,7 @@ impl Changes {
         self.member.status()
     }
 
-    /// Returns when the status may differ from the last one taken.
+    /// Waits until the status may have changed.
     pub async fn changed(&mut self) {
         // The last two branches never fire before Raft runs or after it has ended.
         tokio::select! {

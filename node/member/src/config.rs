@@ -1,5 +1,4 @@
-//! The configuration of a member: its arguments, in the types that the other modules use, and their
-//! validation.
+//! A member's configuration and its validation.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
@@ -39,10 +38,10 @@ pub struct RestoreOrder {
     pub from: Destination,
     pub credentials: Credentials,
     pub wanted: Wanted,
-    /// Whether the restore claims its incarnation in the bucket, so that no other restore can take the same
-    /// one. A store that is only restored to look at it needs no claim.
+    /// Whether to reserve the incarnation in the bucket, so that no other restore can take it. Unnecessary for a store
+    /// that is restored only for inspection.
     pub claims_incarnation: bool,
-    /// Whether the restored store lets nobody in until it is told who may do what.
+    /// Whether the restored store denies all requests until it is given access rules.
     pub is_closed: bool,
 }
 
@@ -53,19 +52,17 @@ pub struct Config {
     pub member: Identity,
     /// The stable DNS name, with `:port` if the peer port is not the usual one.
     pub name: MemberName,
-    /// The folder with ca.crt, peer.crt, peer.key, client.crt and client.key. The files are read again when
-    /// they change.
+    /// Contains ca.crt, peer.crt, peer.key, client.crt and client.key, which are reloaded when they change.
     pub tls_dir: PathBuf,
     /// Whether the client port uses TLS. `taskstore dev` turns it off and serves plain HTTP.
     pub client_tls: bool,
     /// Public names by which browsers may reach the client port if it has no TLS.
     pub hosts: Vec<String>,
-    /// The CAs that sign the certificates of clients. Without this file the client port serves everyone who
-    /// reaches it. The file is read again when it changes.
+    /// The CAs for client certificates. Without it, clients need no certificate. Reloaded when it changes.
     pub clients_ca_file: Option<PathBuf>,
-    /// The folder with the tokens of callers: a file for each, under its name. The files are read again when they change.
+    /// Static tokens, one file per token name. Reloaded when they change.
     pub tokens_dir: Option<PathBuf>,
-    /// Rules of access for a store that begins without an order to do so.
+    /// The initial access rules of a standalone store.
     pub access: Option<AccessRow>,
     /// The address of the client and health ports.
     pub listen: IpAddr,
@@ -75,24 +72,23 @@ pub struct Config {
     pub internal: IpAddr,
     pub ports: Ports,
     pub raft: Timings,
-    /// Disk reserved for the log, in bytes.
+    /// Disk space reserved for the log.
     pub log_budget_bytes: u64,
-    /// The folder that holds one folder for each set of credentials that a backup may name.
+    /// Contains one subdirectory for each set of credentials that a backup may name.
     pub backup_credentials_dir: Option<PathBuf>,
     /// Whether to open the volume read-only, report on it and serve nothing else.
     pub inspect: bool,
     /// The id of the member that the volume belongs to. The volume is rewritten for this member, which has a
     /// later incarnation, and then reported on as with `inspect`.
     pub rewrite_from: Option<u64>,
-    /// Whether to rewrite the volume like with `rewrite_from`, whichever member, cluster and claim it
-    /// belonged to.
+    /// Like `rewrite_from`, whichever member, cluster and PVC the volume belonged to.
     pub rewrite_any: bool,
     /// The restore that fills a blank volume, for the only voter of a later incarnation. The member then
     /// reports on the volume as with `inspect`.
     pub restore: Option<RestoreOrder>,
-    /// Whether to format a blank volume and initialize a cluster of one without an order to do so.
+    /// Whether to format a blank volume and initialize a single-member cluster without the operator.
     pub standalone: bool,
-    /// How long the member goes on serving clients after the order to stop.
+    /// How long the member keeps serving clients after it is told to stop.
     pub shutdown_delay_ms: u64,
 }
 
@@ -129,7 +125,7 @@ impl Config {
         SocketAddr::new(self.listen, port)
     }
 
-    /// Checks the arguments. The error names the first one that is out of bounds, with its bound.
+    /// The error names the first invalid argument and its limit.
     pub fn validate(&self) -> Result<(), String> {
         let incarnation = self.member.member_id >> 32;
         if self.member.incarnation == 0 {
@@ -147,14 +143,16 @@ impl Config {
             self.restore.is_some(),
         ];
         if starts.into_iter().filter(|is_asked| *is_asked).count() > 1 {
-            return Err("inspect, rewrite-from, rewrite-any and restore exclude each other".into());
+            return Err(
+                "inspect, rewrite-from, rewrite-any and restore are mutually exclusive".into(),
+            );
         }
         if let Some(order) = &self.restore
             && order.wanted.lineage.incarnation >= self.member.incarnation
         {
             return Err(format!(
-                "restore must name a lineage with an incarnation below {}, the incarnation of member-id: tokens only \
-                 grow",
+                "restore must name a lineage with an incarnation below {}, the incarnation of member-id: fencing \
+                 tokens must only increase",
                 self.member.incarnation
             ));
         }

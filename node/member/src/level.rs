@@ -1,8 +1,8 @@
-//! Raises the feature level of the store once every member knows the next one. The level never falls: an
-//! older build that does not know it refuses to start on any of the volumes.
+//! Raises the store's feature level once every member supports it. The level never decreases: a build that does not
+//! support it refuses to start on any of the volumes.
 //!
-//! A store that begins, new or restored, rises by itself before it serves. Later the operator gives the order,
-//! after a rolling update.
+//! A new or restored store raises its own level before it serves. Later the operator requests it, after a rolling
+//! update.
 
 use std::time::{Duration, Instant};
 
@@ -14,19 +14,17 @@ use state::access::row::AccessRow;
 use state::command::{Command, Rejection};
 use storage::version::feature_level_known;
 
-/// How long a store that begins may stay below the level that its members know. A silent
-/// member keeps it there.
+/// How long a new store waits to reach the level that its members support. An unreachable member prevents it.
 const BEGIN_PATIENCE: Duration = Duration::from_secs(5);
 const BEGIN_PAUSE: Duration = Duration::from_millis(20);
 
 impl Running {
-    /// Waits until a store that begins runs at the highest feature level that all its members know. The leader
-    /// raises it.
+    /// Waits until the leader has raised a new store to the highest feature level that all members support.
     pub async fn begin_at_known_level(&self) {
         let deadline = Instant::now() + BEGIN_PATIENCE;
         while let Err(reason) = self.try_begin().await {
             if Instant::now() >= deadline {
-                tracing::warn!(%reason, "the store begins at a low feature level");
+                tracing::warn!(%reason, "the store is starting at a lower feature level");
                 return;
             }
             tokio::time::sleep(BEGIN_PAUSE).await;
@@ -46,46 +44,45 @@ impl Running {
         let is_settled = level > FIRST || tasks > 0;
         match is_settled && !self.consensus.others().is_empty() {
             true => Ok(()),
-            false => Err("no leader has raised it".into()),
+            false => Err("no leader has raised the level".into()),
         }
     }
 
-    /// Raises the feature level. Refuses if a voter or learner does not know the level or is silent, and
-    /// names that member.
+    /// Fails, naming the member, if a voter or learner is unreachable or does not support the level.
     pub async fn raise_feature_level(&self, level: u32) -> Result<(), OrderError> {
         if !self.leads() {
-            return Err(OrderError::Refused("this member does not lead".into()));
+            return Err(OrderError::Refused("this member is not the leader".into()));
         }
         if self.state.read(|state| state.feature_level()) >= level {
             return Ok(());
         }
         let (id, known) = lowest(self.levels_known()).map_err(OrderError::Refused)?;
         if known < level {
-            let reason = format!("member {id} knows up to feature level {known}, not {level}");
+            let reason = format!("member {id} supports up to feature level {known}, not {level}");
             return Err(OrderError::Refused(reason));
         }
         self.propose(Command::SetLevel(level)).await?;
-        tracing::info!(level, "the feature level is raised");
+        tracing::info!(level, "raised the feature level");
         Ok(())
     }
 
-    /// Sets who may do what. Only the leader can, from feature level 5 on.
+    /// Sets the access rules. Requires leadership and feature level 5.
     pub async fn set_access(&self, access: Option<AccessRow>) -> Result<(), OrderError> {
         if !self.leads() {
-            return Err(OrderError::Refused("this member does not lead".into()));
+            return Err(OrderError::Refused("this member is not the leader".into()));
         }
         match self.propose(Command::SetAccess(access.map(Box::new))).await {
             Ok(_) => Ok(()),
             Err(Error::Rejected(Rejection::FeatureNotActive { level })) => {
-                let reason = format!("rules of access start at feature level {level}");
+                let reason = format!("access rules require feature level {level}");
                 Err(OrderError::Refused(reason))
             }
             Err(error) => Err(error.into()),
         }
     }
 
-    /// Waits until a store that begins has the rules of access that this member was given. No client is served before
-    /// that.
+    /// Waits until a new store has the initial access rules that this member was given. No client is served before
+    /// then.
     pub async fn begin_with_rules(&self, member: &Member) {
         while let Some(wanted) = member.begins_with() {
             let found = self.state.read(|state| state.access().cloned());
@@ -97,13 +94,13 @@ impl Running {
                 return;
             }
             if let Err(reason) = self.set_access(wanted).await {
-                tracing::debug!(%reason, "the rules of access do not hold yet");
+                tracing::debug!(%reason, "the initial access rules are not applied yet");
             }
             tokio::time::sleep(BEGIN_PAUSE).await;
         }
     }
 
-    /// Returns the highest feature level that each voter and learner knows, or `None` for a silent one.
+    /// The highest feature level that each voter and learner supports, or `None` if it is unreachable.
     fn levels_known(&self) -> Vec<(u64, Option<u32>)> {
         let metrics = self.consensus.metrics();
         let heard = self.peers.heard(SILENT_FOR);
@@ -118,11 +115,11 @@ impl Running {
     }
 }
 
-/// Returns the member that knows the lowest level, with that level. Fails if one was not heard lately.
+/// Returns the member that supports the lowest level, and that level. Fails if a member is unreachable.
 fn lowest(members: Vec<(u64, Option<u32>)>) -> Result<(u64, u32), String> {
     let mut lowest = None;
     for (id, known) in members {
-        let known = known.ok_or_else(|| format!("member {id} was not heard lately"))?;
+        let known = known.ok_or_else(|| format!("member {id} has not responded recently"))?;
         if lowest.is_none_or(|(_, lowest)| known < lowest) {
             lowest = Some((id, known));
         }
@@ -135,11 +132,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_member_decides_how_far_the_level_may_rise_and_a_silent_one_stops_it() {
+    fn the_oldest_member_limits_the_level_and_an_unreachable_one_blocks_it() {
         let found = |known: [Option<u32>; 3]| lowest((1..).zip(known).collect());
         assert_eq!(found([Some(2), Some(3), Some(2)]), Ok((1, 2)));
         assert_eq!(found([Some(2), Some(2), Some(1)]), Ok((3, 1)));
         let silent = found([Some(2), None, Some(2)]).unwrap_err();
-        assert!(silent.contains("member 2 was not heard"), "{silent}");
+        assert!(silent.contains("member 2 has not responded"), "{silent}");
     }
 }

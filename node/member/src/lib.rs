@@ -1,4 +1,13 @@
-//! The member as the operator sees it: its phase, its identity and, once Raft runs, its Raft status.
+//! A member's lifecycle and status, as the admin port exposes them to the operator.
+//!
+//! ```text
+//! admin port ─▶ Member: phase, readiness, fence, format ─▶ changes ─▶ status stream
+//!                 └─▶ Running, once Raft has started: leadership transfer, feature level, access rules
+//!                       └─▶ backups, shipping ─▶ object storage
+//! ```
+//!
+//! The `taskstore` binary builds a `Member` from a `Config`, moves it through its `Phase`s, and hands it the `Running`
+//! parts once the volume is accepted.
 
 pub mod backups;
 pub mod changes;
@@ -31,10 +40,9 @@ use storage::log_store::LogDisk;
 use storage::snapshot::Position;
 use storage::version::feature_level_known;
 
-/// How long an order to format waits for a member that is still checking its volume.
+/// How long a format request waits for a member that is still checking its volume.
 const FORMAT_PATIENCE: Duration = Duration::from_secs(10);
 
-/// One member.
 pub struct Member {
     pub config: Config,
     pub tls: Arc<TlsStore>,
@@ -42,7 +50,7 @@ pub struct Member {
     pub shipping: Shipping,
     phase: watch::Sender<Phase>,
     own: watch::Sender<Facts>,
-    /// Whether the member has caught up since its start. Only its removal clears this.
+    /// Whether the member has caught up since startup. Only its removal clears this.
     has_caught_up: AtomicBool,
     fenced: watch::Sender<bool>,
     fencing: Mutex<()>,
@@ -52,9 +60,9 @@ pub struct Member {
     inspected: OnceLock<Inspected>,
     format_asked: Notify,
     restore: watch::Sender<Option<v1::RestoreStatus>>,
-    /// The id of the last key that a token has named and that no issuer has.
+    /// The id of the last signing key that a token named and that no issuer has.
     pub unknown_key: watch::Sender<String>,
-    /// The rules of access with which the store begins, if it has any.
+    /// The initial access rules: `None` until they are set, `Some(None)` for an open store.
     begins_with: watch::Sender<Option<Option<AccessRow>>>,
 }
 
@@ -97,7 +105,7 @@ impl Member {
         }
     }
 
-    /// Sets who may do what: at once, or when the store begins.
+    /// Sets the access rules now, or as the initial rules if the store is not initialized yet.
     pub async fn set_access(&self, access: Option<AccessRow>) -> Result<(), OrderError> {
         match self.running().filter(|running| running.initialized()) {
             Some(running) => running.set_access(access).await,
@@ -108,7 +116,7 @@ impl Member {
         }
     }
 
-    /// Returns the rules of access that were ordered for the store's beginning; `None` if there was no such order.
+    /// `None` if no initial access rules were set.
     pub fn begins_with(&self) -> Option<Option<AccessRow>> {
         self.begins_with.borrow().clone()
     }
@@ -122,13 +130,12 @@ impl Member {
     }
 
     pub fn enter(&self, phase: Phase) {
-        tracing::info!(?phase, "member phase");
+        tracing::info!(?phase, "entering phase");
         self.phase.send_replace(phase);
         self.tell_readiness();
     }
 
-    /// Returns what the readiness probe and the operator are told: whether the member has caught up, is not
-    /// fenced and is not stopping.
+    /// Readiness as reported to the probe and the operator: caught up, not fenced and not stopping.
     fn is_ready(&self) -> bool {
         self.own.borrow().ready && *self.phase.borrow() != Phase::Stopping
     }
@@ -147,13 +154,13 @@ impl Member {
         self.readiness.subscribe()
     }
 
-    /// Returns the word for the phase, as in "the member is too old".
+    /// The phase as text, as in "the member is too old".
     pub fn phase_name(&self) -> String {
         self.phase.borrow().name()
     }
 
-    /// Returns what this member tells the others. A stopping member is not ready, so that no leader hands
-    /// over to it.
+    /// The status reported to peers. A stopping member is not ready, so that it is never the target of a leadership
+    /// transfer.
     pub fn facts(&self) -> Facts {
         Facts {
             ready: self.is_ready(),
@@ -161,8 +168,8 @@ impl Member {
         }
     }
 
-    /// Returns the facts for this member's own use. Here `ready` stays set after the order to stop, because
-    /// the member serves until it closes.
+    /// The status for this member's own use. Here `ready` stays set while it is stopping, because it serves until it
+    /// closes.
     pub fn watch_own(&self) -> watch::Receiver<Facts> {
         self.own.subscribe()
     }
@@ -182,9 +189,8 @@ impl Member {
         self.retell();
     }
 
-    /// Fences this member or lifts its fence, and stamps that on the disk first. Fails if the disk cannot be
-    /// written or the member does not run Raft. Orders run one after the other, and to their end even if the
-    /// caller stops waiting, so that disk and memory agree.
+    /// Sets or lifts the fence, stamping it on disk first. Fails if that write fails or Raft is not running. Calls are
+    /// serialized and run to completion even if the caller is cancelled, so that disk and memory agree.
     pub async fn fence(self: &Arc<Self>, is_fenced: bool) -> Result<(), String> {
         let Some(running) = self.running() else {
             return Err(format!("the member is {}", self.phase_name()));
@@ -193,12 +199,12 @@ impl Member {
         let stamped = tokio::task::spawn_blocking(move || {
             let _one = member.fencing.lock();
             running.home.mark_fenced(is_fenced)?;
-            tracing::info!(is_fenced, "fence");
+            tracing::info!(is_fenced, "changed the fence");
             member.set_fenced(is_fenced);
             io::Result::Ok(())
         });
         let stamped = stamped.await.map_err(|error| error.to_string())?;
-        stamped.map_err(|error| format!("the stamp cannot be written: {error}"))
+        stamped.map_err(|error| format!("cannot write the identity file: {error}"))
     }
 
     fn retell(&self) {
@@ -215,7 +221,7 @@ impl Member {
         });
     }
 
-    /// Updates the gauges. Called when they are read.
+    /// Called on each scrape.
     pub fn set_gauges(&self, metrics: &Metrics) {
         let gauges = &metrics.gauges;
         let own = self.own.borrow().clone();
@@ -246,12 +252,12 @@ impl Member {
         self.running.get().cloned()
     }
 
-    /// Notes what `--inspect` has found.
+    /// Records the result of `--inspect`.
     pub fn note_inspected(&self, inspected: Inspected) {
         let _ = self.inspected.set(inspected);
     }
 
-    /// Notes how far the restore into this volume has come.
+    /// Records the progress of the restore into this volume.
     pub fn note_restore(&self, status: v1::RestoreStatus) {
         self.restore.send_replace(Some(status));
     }
@@ -260,16 +266,18 @@ impl Member {
         let _ = self.running.set(running);
     }
 
-    /// Carries out the order to stamp the blank volume, if it names this member and this volume. A member
-    /// that has just started checks its volume first, and the order waits for that.
+    /// Formats the blank volume, if the request names this member and this volume. Waits for a member that is still
+    /// checking its volume.
     pub async fn format(&self, asked: &v1::Identity) -> Result<(), String> {
         let own = self.identity();
         if *asked != own {
-            return Err(format!("format is for {asked:?}, this member is {own:?}"));
+            return Err(format!(
+                "the format request is for {asked:?}, but this member is {own:?}"
+            ));
         }
         let mut phase = self.watch_phase();
         let looked = phase.wait_for(|phase| *phase != Phase::Recovering);
-        // A member that is still recovering after the time-out has a log, so its volume is not blank.
+        // A member that is still recovering after the timeout has a log, so its volume is not blank.
         let _ = tokio::time::timeout(FORMAT_PATIENCE, looked).await;
         match &*phase.borrow_and_update() {
             Phase::Blank => {}
@@ -285,7 +293,7 @@ impl Member {
         }
     }
 
-    /// Waits until `format` is ordered.
+    /// Waits for a `format` request.
     pub async fn format_ordered(&self) {
         self.format_asked.notified().await;
     }
@@ -354,7 +362,7 @@ mod tests {
     use raft::certs::Authority;
 
     fn member() -> Member {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("a directory");
         let id = (1 << 32) + 1;
         let issued = Authority::new("c").and_then(|authority| authority.member(id));
         issued
@@ -373,7 +381,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_order_to_format_waits_for_the_look_at_the_volume() {
+    async fn a_format_request_waits_until_the_volume_is_checked() {
         let member = Arc::new(member());
         let asked = member.identity();
         let order = {
@@ -388,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stopping_member_is_not_ready_whatever_it_was() {
+    fn a_stopping_member_is_never_ready() {
         let member = member();
         let readiness = member.watch_readiness();
         member.set_ready(true);
@@ -404,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fenced_member_is_ready_for_nobody_until_it_is_taken_back() {
+    fn a_fenced_member_is_not_ready_until_the_fence_is_lifted() {
         let member = member();
         let readiness = member.watch_readiness();
         member.enter(Phase::Serving);

@@ -2,32 +2,31 @@
 
 use taskstore_api::v1::MemberPhase;
 
-/// The phase of a member. A phase is only followed by a later one, except that a stop can come at any time.
+/// Phases only advance in this order, except that a stop can happen at any time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Phase {
     /// The volume is empty and unstamped. The member waits for `format`.
     Blank,
     /// The volume is stamped and otherwise empty. The member waits for `initialize` or a leader.
     Empty,
-    /// The member reads its log, or has not caught up since its start.
+    /// The member is reading its log, or has not caught up since startup.
     Recovering,
     Serving,
     Stopping,
-    /// The member refuses its own disk. Raft is not started.
+    /// The volume failed its checks. Raft is not started.
     Damaged(String),
-    /// The store on the volume runs at this feature level, which the member's build does not know. Raft is
-    /// not started.
+    /// The volume is at this feature level, which the build does not support. Raft is not started.
     TooOld(u32),
     /// The member has learned of its removal. It never starts again.
     Removed,
 }
 
-/// Whether a member takes requests. Once a member is ready, only a stop or a fence changes that, never an
-/// election, a lost leader or load.
+/// Whether a member accepts requests. Once it is ready, only a stop or a fence changes that, never an election, a lost
+/// leader or load.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Readiness {
     Ready,
-    /// Holds what the member waits for, as text for people.
+    /// The reason, for display.
     NotReady(String),
 }
 
@@ -45,7 +44,7 @@ impl Phase {
         }
     }
 
-    /// Returns the word for the phase, as in "the member is too old".
+    /// The phase as text, as in "the member is too old".
     pub fn name(&self) -> String {
         let name = self.message().as_str_name();
         let name = name.trim_start_matches("MEMBER_PHASE_");

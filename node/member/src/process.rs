@@ -1,5 +1,4 @@
-//! Reads what the kernel reports about a process: its memory and the bytes it has written. Also sets what the
-//! kernel allows it: open files and huge pages.
+//! Process statistics (memory, bytes written) and kernel settings (open files, huge pages).
 
 use std::fs;
 use std::io;
@@ -27,8 +26,8 @@ pub fn memory(pid: u32) -> io::Result<Memory> {
     })
 }
 
-/// Raises this process's limit of open files and connections as far as allowed. Container runtimes start with
-/// 1,024, fewer than the connections that one member serves.
+/// Raises the soft limit on open files to the hard limit. Container runtimes default to 1,024, fewer than the
+/// connections that a member serves.
 pub fn raise_open_files() {
     let limit = getrlimit(Resource::Nofile);
     let highest = Rlimit {
@@ -36,15 +35,15 @@ pub fn raise_open_files() {
         ..limit
     };
     if let Err(error) = setrlimit(Resource::Nofile, highest) {
-        tracing::warn!(%error, current = limit.current, "the limit of open files cannot be raised");
+        tracing::warn!(%error, current = limit.current, "cannot raise the open file limit");
     }
 }
 
-/// Keeps this process, and those that it starts, from getting huge pages. The kernel clears 2 MiB for each of them, and
-/// the memory of log entries is given back too soon for that to pay: a follower would spend a tenth of its time on it.
+/// Disables transparent huge pages for this process and its children. The kernel zeroes 2 MiB for each, and log entry
+/// memory is freed too soon for that to pay off: a follower would spend a tenth of its time on it.
 pub fn refuse_huge_pages() {
     if let Err(error) = disable_transparent_huge_pages(true) {
-        tracing::debug!(%error, "huge pages cannot be refused");
+        tracing::debug!(%error, "cannot disable transparent huge pages");
     }
 }
 
@@ -69,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn this_process_holds_memory_of_both_kinds() {
+    fn memory_reports_resident_and_anonymous_bytes() {
         let memory = memory(std::process::id()).expect("this process is there");
         assert!(memory.anonymous_bytes > 0, "{memory:?}");
         assert!(memory.resident_bytes > memory.anonymous_bytes, "{memory:?}");
@@ -80,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn as_many_files_may_be_open_as_the_hard_limit_says() {
+    fn the_open_file_limit_is_raised_to_the_hard_limit() {
         raise_open_files();
         let limit = getrlimit(Resource::Nofile);
         assert_eq!(limit.current, limit.maximum);

@@ -1,4 +1,4 @@
-//! Raft and the service, which run once the disk is accepted, and what they report about themselves.
+//! Raft and the service, which run once the volume is accepted, and their status.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -22,18 +22,18 @@ use storage::log_store::LogStore;
 use storage::store::Store;
 use storage::types::LogId;
 
-/// Entries that a follower may be behind and still count as caught up. Beyond this it is lagging.
+/// A follower that is further behind than this is reported as lagging.
 const LAG_ENTRIES_MAX: u64 = 1_000;
-/// Silence after which a follower counts as unreachable, and after which a leader is no longer reported.
+/// After this much silence a follower is reported as unreachable, and a leader is no longer reported.
 pub const SILENT_FOR: Duration = Duration::from_millis(1_500);
-/// How long an order of the operator may wait to be committed.
+/// Commit timeout for admin requests.
 const ORDER_PATIENCE: Duration = Duration::from_secs(5);
 
-/// How long a hand-over of leadership waits until the successor has the whole log.
+/// How long a leadership transfer waits for its target to catch up.
 const SUCCESSOR_PATIENCE: Duration = Duration::from_secs(1);
 const SUCCESSOR_PAUSE: Duration = Duration::from_millis(20);
 
-/// Why an order was not carried out, or why that is unknown.
+/// Why an admin request failed, or why its outcome is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OrderError {
     /// Nothing was started.
@@ -41,11 +41,11 @@ pub enum OrderError {
     Refused(String),
     #[error(transparent)]
     NotCommitted(#[from] Error),
-    #[error("member {0} did not take over in time")]
+    #[error("leadership transfer to member {0} timed out")]
     NotInTime(u64),
 }
 
-/// The parts of a member that run once its disk is accepted.
+/// The parts of a member that run once its volume is accepted.
 pub struct Running {
     pub consensus: Consensus,
     pub service: Arc<Service>,
@@ -73,7 +73,7 @@ impl Running {
         self.service.propose(command, deadline).await
     }
 
-    /// Returns this member as the manifests of its backups name it.
+    /// This member, as recorded in backup manifests.
     pub fn creator(&self) -> Creator {
         Creator {
             member_id: self.home.stamp().identity.member_id,
@@ -98,19 +98,19 @@ impl Running {
             Outcome::Reserved(Ok(ids)) => Ok(ids),
             Outcome::Reserved(Err(rejection)) => Err(Error::Rejected(rejection)),
             other => Err(Error::OutcomeUnknown {
-                reason: format!("answered with {other:?}"),
+                reason: format!("unexpected outcome {other:?}"),
             }),
         }
     }
 
-    /// Hands leadership to `to`, or to the voter whose log is furthest along, and waits until this member no
-    /// longer leads. A hand-over starts only with a voter that was heard lately and has the whole log,
-    /// because the engine takes no proposals meanwhile.
+    /// Transfers leadership to `to`, or to the voter with the longest log, and waits until this member has stepped
+    /// down. The target must be reachable and have the whole log, because the engine accepts no proposals during the
+    /// transfer.
     pub async fn hand_over(&self, to: Option<u64>, patience: Duration) -> Result<u64, OrderError> {
         let deadline = Instant::now() + SUCCESSOR_PATIENCE;
         let at_least = self.consensus.metrics().last_log_index.unwrap_or(0);
         let successor = loop {
-            // A fenced member is not ready, and would only hand leadership over again.
+            // A fenced member is not ready, and would only transfer leadership again.
             let heard = self.peers.heard(SILENT_FOR).into_iter();
             let heard = heard.filter(|(id, heard)| to == Some(*id) || heard.facts.ready);
             let heard = heard.map(|(id, _)| id).collect();
@@ -137,7 +137,7 @@ impl Running {
         (applied.map_or(0, |applied| applied.index), wall_time_ms)
     }
 
-    /// Updates the gauges. Called when they are read.
+    /// Called on each scrape.
     pub fn set_gauges(&self, metrics: &Metrics) {
         let gauges = &metrics.gauges;
         let raft = self.raft_status();

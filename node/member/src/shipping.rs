@@ -1,6 +1,5 @@
-//! Ships the log to a bucket while the member runs. A segment follows what is already in the bucket every few
-//! seconds, or as soon as one is full. Any member may be told to ship, even several at once. The order is not
-//! kept over a restart.
+//! Ships the log to a bucket: a new segment every few seconds, or as soon as one is full. Any member can ship, even
+//! several at once. The request does not survive a restart.
 
 use std::convert::Infallible;
 use std::io;
@@ -25,24 +24,23 @@ use service::snapshots::Hold;
 use storage::store::{Progress, position};
 use storage::types::{Entry, wall_time_ms_of};
 
-/// Longest time between two rounds. A committed entry waits at most this long and for its upload, so that a
-/// disaster loses about five seconds.
+/// Maximum interval between rounds. With the upload time, this gives a recovery point objective of about five seconds.
 const SHIP_EVERY: Duration = Duration::from_secs(4);
-/// How long a member that takes over the shipping may need to apply what is already in the bucket. A store
-/// that was set back to an older state never gets there.
+/// How long a member that takes over shipping may need to apply what the bucket already has. A store that was rolled
+/// back never gets there.
 const REACH_PATIENCE: Duration = Duration::from_secs(10);
-/// Pauses after a failure. Each is twice as long as the last one, until something was shipped.
+/// Exponential backoff after a failure, reset once something is shipped.
 const RETRY_PAUSE_MIN: Duration = Duration::from_secs(2);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(300);
 const MINUTE_MS: u64 = 60_000;
-/// A pause of this length means that two minutes have passed since the first failure. By then a key that was
-/// added to the Secret has reached every member, so an unreadable chain is given up.
+/// The backoff reaches this two minutes after the first failure. By then a key added to the Secret has reached every
+/// member, so an unreadable chain is abandoned.
 const GIVE_UP_PAUSE: Duration = Duration::from_secs(64);
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Order {
     pub target: Target,
-    /// The limit for uploading the backup that starts a chain; 0 for none. Segments are uploaded without a limit.
+    /// Upload rate limit for the backup that starts a chain; 0 for none. Segments are never limited.
     pub bytes_per_second_max: u64,
 }
 
@@ -58,7 +56,7 @@ struct Job {
 }
 
 impl Shipping {
-    /// Starts to ship as ordered, or stops shipping for `None`. Repeating the current order only returns its progress.
+    /// Starts shipping, or stops it for `None`. Repeating the current request only returns its progress.
     pub fn order(
         &self,
         running: Arc<Running>,
@@ -91,7 +89,7 @@ impl Shipping {
         Some(shipped)
     }
 
-    /// Returns the progress, or `None` while this member has no order to ship.
+    /// The progress, or `None` if this member is not shipping.
     pub fn shipped(&self) -> Option<LogShipped> {
         let job = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         job.as_ref().map(|job| job.shipped.borrow().clone())
@@ -131,14 +129,14 @@ struct Shipper {
 impl Shipper {
     async fn run(self) {
         let hold = self.running.snapshots.hold();
-        // Keeps the whole log until it is known what the bucket has.
+        // Retain the whole log until the bucket's position is known.
         hold.behind(0);
         let mut pause = None;
         loop {
             let before = self.shipped.borrow().shipped_to;
             let is_given_up = pause.is_some_and(|pause| pause >= GIVE_UP_PAUSE);
             let Err(error) = self.ship(is_given_up, &hold).await;
-            tracing::warn!(%error, "the log is not shipped");
+            tracing::warn!(%error, "log shipping failed");
             self.shipped
                 .send_modify(|shipped| shipped.problem = error.to_string());
             let has_progressed = self.shipped.borrow().shipped_to != before;
@@ -153,8 +151,7 @@ impl Shipper {
     async fn ship(&self, is_given_up: bool, hold: &Hold) -> Result<Infallible, Error> {
         let identity = self.running.home.stamp().identity;
         let archive = self.order.target.archive(&identity).await?;
-        // If the bucket was away for less time than the log reaches back, its newest segment begins within
-        // the log.
+        // If the bucket's outage was shorter than the log reaches back, its newest segment starts within the log.
         let near = self.running.log.index_within(u64::MAX);
         let bound = Some(self.order.bytes_per_second_max);
         let mut at = match chain::tail(&archive, near, is_given_up).await? {
@@ -168,8 +165,8 @@ impl Shipper {
             hold.behind(at.last.index);
             let is_idle = self.running.applied().0 <= at.last.index;
             match is_idle {
-                // The entries that wait may already be purged. Then a whole backup must come first, so
-                // shipping does not count as working yet.
+                // The pending entries may already be purged, in which case a full backup must come first. So do not
+                // report shipping as healthy yet.
                 false => self.tell(|shipped| place(shipped, &at)),
                 true => self.note(&at, None),
             }
@@ -215,7 +212,8 @@ impl Shipper {
         let reached = timeout(REACH_PATIENCE, progress.wait_for(has_it));
         if reached.await.is_err() {
             let (applied, _) = self.running.applied();
-            let reason = format!("the bucket has entry {index}, its own log ends at {applied}");
+            let reason =
+                format!("the bucket has entry {index}, but the member's log ends at {applied}");
             return Err(Error::Behind(reason));
         }
         let own = self.running.committed(index, 0).await?;
@@ -232,8 +230,8 @@ impl Shipper {
         Err(another_history(archive, end.last))
     }
 
-    /// Notes that everything up to `at` is in the bucket. Later entries have waited since `waits_since` at
-    /// most.
+    /// Records that the bucket has everything up to `at`. Later entries have been waiting since `waits_since` at the
+    /// earliest.
     fn note(&self, at: &End, waits_since: Option<Instant>) {
         self.running.service.note_backup(at.wall_time_ms);
         let (applied_index, wall_time_ms) = self.running.applied();
@@ -307,8 +305,8 @@ fn place(shipped: &mut LogShipped, at: &End) {
     shipped.wall_time_ms = at.wall_time_ms;
 }
 
-/// Returns how far the bucket is behind the store. The store's clock stands still while nothing is written
-/// and then jumps, so the result is at most the time since `waits_since`.
+/// The shipping lag. The store's clock stops while nothing is written and then jumps, so the result is capped at the
+/// time since `waits_since`.
 fn behind_ms(store_ms: u64, bucket_ms: u64, waits_since: Option<Instant>) -> u64 {
     let waits_ms = waits_since.map_or(u64::MAX, |since| since.elapsed().as_millis() as u64);
     store_ms.saturating_sub(bucket_ms).min(waits_ms)
@@ -337,7 +335,7 @@ mod tests {
     use storage::codec;
 
     #[tokio::test]
-    async fn the_next_round_begins_when_a_segment_is_full_or_it_is_time() {
+    async fn the_next_round_starts_when_a_segment_is_full_or_the_interval_ends() {
         let (applied, mut progress) = watch::channel(Progress::default());
         let is_full = |progress: &Progress| progress.applied.is_some_and(|at| at.index >= 7);
         pause(Instant::now(), &mut progress, is_full).await;
@@ -352,14 +350,14 @@ mod tests {
     }
 
     #[test]
-    fn a_store_that_wakes_after_an_hour_is_not_an_hour_ahead_of_its_bucket() {
+    fn idle_time_does_not_count_as_shipping_lag() {
         let hour_ms = 3_600_000;
         assert!(behind_ms(hour_ms, 0, Some(Instant::now())) < MINUTE_MS);
         assert_eq!(behind_ms(hour_ms, 0, None), hour_ms);
     }
 
     #[test]
-    fn a_bucket_that_refuses_is_asked_less_and_less_often_until_something_was_shipped() {
+    fn the_backoff_grows_until_something_is_shipped() {
         let mut pause = None;
         let mut pauses = Vec::new();
         for has_progressed in [true].into_iter().chain([false; 9]).chain([true, false]) {

@@ -1,5 +1,4 @@
-//! Creates a CA and certificates for members and operators, for `taskstore dev`, the benchmark and tests. On
-//! Kubernetes the operator does this.
+//! Issues a CA and certificates for `taskstore dev`, benchmarks and tests. On Kubernetes the operator does this.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};

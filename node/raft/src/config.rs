@@ -1,12 +1,11 @@
-//! openraft's settings. Several defaults silently disable properties that the store promises, so the settings
-//! named here are required.
+//! openraft's settings. Several of its defaults silently break guarantees of the store, so every setting here is
+//! required.
 
 use std::sync::Arc;
 
 use openraft::{Config, ConfigError, SnapshotPolicy};
 
-/// Orders to apply, each for one or more entries, that may queue before the engine itself waits for the state
-/// machine.
+/// How many apply batches may be queued before the engine blocks on the state machine.
 const APPLIES_WAITING_MAX: u64 = 65_536;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,17 +33,16 @@ pub fn openraft(cluster_id: &str, timings: Timings) -> Result<Arc<Config>, Confi
         election_timeout_max: timings.election_ms_max,
         // The default lets a restarted leader serve without an election, from a state that lags.
         enable_leader_restore: Some(false),
-        // A member that was cut off must not unseat a healthy leader when it comes back.
+        // A partitioned member must not depose a healthy leader when it rejoins.
         enable_pre_vote: Some(true),
-        // A follower whose log became shorter has lost its disk, so its leader must not go on with it.
+        // A follower whose log shrank has lost its disk, and the leader must not continue replicating to it.
         allow_log_reversion: Some(false),
-        // The store decides when to cut a snapshot and what to purge, because a snapshot counts only once its
-        // file is verified.
+        // The store decides when to snapshot and purge, because a snapshot is only usable once its file is verified.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         // The log reader limits a batch by its bytes. This only limits the number of entries.
         max_payload_entries: 1_024,
-        // With this many queued, a member whose disk is slow or full still votes and appends.
+        // A deep queue lets a member with a slow or full disk keep voting and appending.
         state_machine_channel_size: Some(APPLIES_WAITING_MAX),
         ..Config::default()
     };
@@ -56,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_settings_that_are_not_optional_are_set() {
+    fn the_required_settings_are_set() {
         let config = openraft("c", Timings::default()).unwrap();
         assert_eq!(config.enable_leader_restore, Some(false));
         assert_eq!(config.enable_pre_vote, Some(true));
@@ -73,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn timings_that_cannot_work_are_refused() {
+    fn invalid_timings_are_rejected() {
         let slow_heart = Timings {
             heartbeat_ms: 500,
             ..Timings::default()

@@ -1,5 +1,4 @@
-//! Consensus as the service uses it: propose entries, confirm leadership for a read, know who leads, change
-//! the members.
+//! The service's interface to Raft: proposals, linearizable reads, leadership and membership changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -24,23 +23,22 @@ use storage::types::{EntryBytes, LogId, MemberName, Outcomes, TypeConfig};
 
 /// The openraft engine over our log and state machine.
 pub type Raft = openraft::Raft<TypeConfig, Machine>;
-/// Everything that the engine reports about itself. It changes several times with each entry.
+/// All of the engine's metrics. They change several times per entry.
 pub type RaftMetrics = openraft::RaftMetrics<TypeConfig>;
-/// The leader and the members, as the engine reports them: news come with an election or a new configuration only.
+/// The leader and the membership, which change only with an election or a new configuration.
 pub type RaftStanding = openraft::metrics::RaftServerMetrics<TypeConfig>;
 
-/// How long a founder waits for the configuration of another founder that was initialized first.
+/// How long a founder waits for the configuration from another founder that was initialized first.
 const INITIALIZE_PATIENCE: Duration = Duration::from_secs(3);
 
-/// How long the engine may take to look at a new snapshot file.
+/// How long the engine may take to register a new snapshot.
 const LEARN_PATIENCE: Duration = Duration::from_secs(1);
 
-/// This member's role, and the leader as far as the member knows one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// This member leads and has applied its own first entry of the term, so its state is current.
+    /// This member is the leader and has applied the first entry of its term, so its state is current.
     Leads { term: u64 },
-    /// Another member leads, or none is known.
+    /// Another member is the leader, or none is known.
     Follows { leader: Option<u64> },
 }
 
@@ -53,15 +51,15 @@ pub enum ProposeError {
     Unknown(String),
 }
 
-/// Why no other member can take over leadership.
+/// Why leadership cannot be transferred.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NoSuccessor {
-    /// A later try may succeed.
+    /// A retry may succeed.
     NotYet(String),
     Never(String),
 }
 
-/// Follows changes of what the engine reports.
+/// Watches the engine's metrics.
 pub struct EngineWatch<T: openraft::OptionalSend + openraft::OptionalSync + Clone + 'static>(
     WatchReceiverOf<TypeConfig, T>,
 );
@@ -69,12 +67,12 @@ pub type MetricsWatch = EngineWatch<RaftMetrics>;
 pub type StandingWatch = EngineWatch<RaftStanding>;
 
 impl<T: openraft::OptionalSend + openraft::OptionalSync + Clone + 'static> EngineWatch<T> {
-    /// Returns the current values. Only later differences count as changes.
+    /// Returns the current value and marks it as seen.
     pub fn current(&mut self) -> T {
         self.0.borrow_and_update().clone()
     }
 
-    /// Waits until the values differ from the last `current`. Returns false once the engine has ended.
+    /// Waits for a change since the last `current`. Returns false once the engine has stopped.
     pub async fn changed(&mut self) -> bool {
         self.0.changed().await.is_ok()
     }
@@ -89,14 +87,13 @@ pub struct Consensus {
 }
 
 impl Consensus {
-    /// Wraps a running engine and follows its role until it ends. `budget` is that of its log.
+    /// Wraps a running engine and tracks its role. `budget` belongs to the engine's log.
     pub fn new(raft: Raft, budget: Arc<Budget>) -> Consensus {
         let (sender, role) = watch::channel(Role::Follows { leader: None });
         tokio::spawn(follow_role(raft.clone(), sender));
         Consensus { raft, role, budget }
     }
 
-    /// Returns the budget of this member's log.
     pub fn budget(&self) -> &Arc<Budget> {
         &self.budget
     }
@@ -114,24 +111,23 @@ impl Consensus {
         self.role.clone()
     }
 
-    /// Returns whether this member no longer leads, or leads other voters and has heard no quorum of them for
+    /// Whether this member is no longer the leader, or has other voters and no quorum has acknowledged it for
     /// `silence`.
     pub fn is_left_by_quorum(&self, silence: Duration) -> bool {
         let Ok(leader) = self.raft.as_leader() else {
             return true;
         };
-        // A single voter acknowledges itself only once, so the age of that says nothing.
+        // A single voter acknowledges itself only once, so the age of that acknowledgement is meaningless.
         let leads_others = self.metrics().membership_config.voter_ids().count() > 1;
         let acked = leader.last_quorum_acked();
         leads_others && acked.is_some_and(|at| at.elapsed() > silence)
     }
 
-    /// Returns the longest silence of a leader before other members call an election.
     pub fn election_timeout_max(&self) -> Duration {
         Duration::from_millis(self.raft.config().election_timeout_max)
     }
 
-    /// Sets whether this member asks for votes when it misses a leader. It grants votes in any case.
+    /// Sets whether this member starts elections. It grants votes either way.
     pub fn stand_for_election(&self, stands: bool) {
         self.raft.runtime_config().elect(stands);
     }
@@ -140,18 +136,18 @@ impl Consensus {
         self.raft.metrics().borrow_watched().clone()
     }
 
-    /// Follows the metrics. Keep the watch across a loop, because a new one reports a change at once.
+    /// Keep the watch across loop iterations, because a new one reports a change immediately.
     pub fn watch_metrics(&self) -> MetricsWatch {
         EngineWatch(self.raft.metrics())
     }
 
-    /// Follows who leads, and the members. This watch wakes far more rarely than that of `watch_metrics`.
+    /// Watches the leader and the membership. Wakes far less often than `watch_metrics`.
     pub fn watch_standing(&self) -> StandingWatch {
         EngineWatch(self.raft.server_metrics())
     }
 
-    /// Appends an entry if this member still leads in `term`. Returns once the engine has the entry, so that
-    /// calls keep their order. The returned future gives the entry's outcome.
+    /// Appends an entry if this member is still the leader in `term`. Returns once the engine has accepted it, which
+    /// preserves the order of calls. The returned future yields the outcome.
     pub async fn propose(
         &self,
         term: u64,
@@ -179,16 +175,16 @@ impl Consensus {
         })
     }
 
-    /// Returns once a quorum has confirmed that this member leads, and everything committed before the call
-    /// is applied. A read after that is linearizable.
+    /// Returns once a quorum has confirmed this member's leadership and everything committed before the call is
+    /// applied. A subsequent read is linearizable.
     pub async fn confirm_leadership(&self) -> Result<(), ProposeError> {
         read::confirm(&self.raft)
             .await
             .map_err(|_| ProposeError::NotLeader)
     }
 
-    /// Returns true once this member has led for `patience` without having applied its own first entry. Until
-    /// then it serves nothing. Returns false if the engine has ended.
+    /// Returns true once this member has been leader for `timeout` without applying the first entry of its term, which
+    /// it needs to serve. Returns false if the engine has stopped.
     pub async fn leads_without_serving(&self, patience: Duration) -> bool {
         let (mut standing, mut role) = (self.watch_standing(), self.watch_role());
         let mut since: Option<Instant> = None;
@@ -213,14 +209,14 @@ impl Consensus {
         }
     }
 
-    /// Waits until this member has applied everything that the cluster had committed. Returns false if the
-    /// engine has ended.
+    /// Waits until this member has applied everything that the cluster had committed. Returns false if the engine has
+    /// stopped.
     pub async fn recovered(&self) -> bool {
         self.raft.wait_for_recovery(None).await.is_ok()
     }
 
-    /// Tells the engine of a newer snapshot file, up to the entry at `index`, and waits until the engine knows it: before
-    /// that, it purges no more of the log. This fails only while the member stops, so the error is ignored.
+    /// Registers a new snapshot, up to `index`, with the engine, which otherwise purges no further. This fails only
+    /// during shutdown, so errors are ignored.
     pub async fn learn_of_snapshot(&self, index: u64) {
         let is_known = |metrics: &RaftMetrics| {
             let known = metrics.snapshot.as_ref();
@@ -239,25 +235,24 @@ impl Consensus {
         }
     }
 
-    /// Waits until the engine has ended, by `shutdown` or because its storage failed, and returns the reason.
+    /// Waits until the engine stops, through `shutdown` or a storage failure, and returns the reason.
     pub async fn ended(&self) -> String {
         let mut standing = self.watch_standing();
         while standing.changed().await {}
         match &self.raft.metrics().borrow_watched().running_state {
             Err(fatal) => fatal.to_string(),
-            Ok(()) => "the engine is gone".into(),
+            Ok(()) => "the Raft engine has stopped".into(),
         }
     }
 
     pub async fn shutdown(&self) {
         if let Err(error) = self.raft.shutdown().await {
-            tracing::warn!(%error, "raft did not stop cleanly");
+            tracing::warn!(%error, "Raft did not shut down cleanly");
         }
     }
 
-    /// Hands leadership to `to`, a result of `successor`, and waits until this member no longer leads. From
-    /// here on the engine takes no proposals and sends no heartbeats. If `to` fails, the other voters elect a
-    /// leader.
+    /// Transfers leadership to `to`, a result of `successor`, and waits until this member has stepped down. The engine
+    /// stops accepting proposals and sending heartbeats at once. If `to` fails, the other voters elect a leader.
     pub async fn hand_over(&self, to: u64, patience: Duration) -> bool {
         if self.raft.trigger().transfer_leader(to).await.is_err() {
             return false;
@@ -269,8 +264,7 @@ impl Consensus {
             .is_ok_and(|role| role.is_ok())
     }
 
-    /// Sets the first configuration. Repeating the call with the same voters, here or on another founder,
-    /// changes nothing.
+    /// Sets the first configuration. Idempotent for the same voters, here or on another founder.
     pub async fn initialize(&self, voters: BTreeMap<u64, String>) -> Result<(), ChangeError> {
         let members: BTreeMap<u64, MemberName> = voters
             .into_iter()
@@ -279,8 +273,8 @@ impl Consensus {
         match self.raft.initialize(members.clone()).await {
             Ok(()) => Ok(()),
             Err(RaftError::APIError(error)) => {
-                // Another founder was initialized first. Its configuration is already here, or follows its
-                // request for a vote.
+                // Another founder was initialized first. Its configuration has arrived, or will follow its vote
+                // request.
                 let has_one = |metrics: &RaftMetrics| metrics.membership_config.log_id().is_some();
                 let wait = self.raft.wait(Some(INITIALIZE_PATIENCE));
                 let known = wait.metrics(has_one, "the first configuration").await;
@@ -308,14 +302,14 @@ impl Consensus {
         Ok(view::of(&stored, is_uniform))
     }
 
-    /// Returns the members of the newest configuration that this one knows, without itself.
+    /// The other members of the newest known configuration.
     pub fn others(&self) -> Vec<u64> {
         let metrics = self.metrics();
         let members = metrics.membership_config.nodes().map(|(id, _)| *id);
         members.filter(|id| *id != metrics.id).collect()
     }
 
-    /// Returns the name of a member in the newest configuration that this one knows.
+    /// Looks up a member in the newest known configuration.
     pub fn name_of(&self, member_id: u64) -> Option<MemberName> {
         self.raft
             .metrics()
@@ -325,8 +319,8 @@ impl Consensus {
             .cloned()
     }
 
-    /// Returns the voter that can take over leadership: `to`, or the one whose log is furthest along, as far
-    /// as the leader knows. The voter must be in `heard` and have the log up to `at_least`.
+    /// Picks the target of a leadership transfer: `to`, or else the voter with the longest replicated log. It must be
+    /// in `reachable` and have the log up to `at_least`.
     pub fn successor(
         &self,
         to: Option<u64>,
@@ -335,7 +329,7 @@ impl Consensus {
     ) -> Result<u64, NoSuccessor> {
         let metrics = self.metrics();
         let (true, Some(replication)) = (metrics.state.is_leader(), &metrics.replication) else {
-            return Err(NoSuccessor::Never("this member does not lead".into()));
+            return Err(NoSuccessor::Never("this member is not the leader".into()));
         };
         let matched = replication
             .iter()
@@ -348,8 +342,7 @@ impl Consensus {
     }
 }
 
-/// Chooses the successor among `voters`, which are the other voters. `matched` holds the last index of each
-/// one's log.
+/// `voters` excludes this member. `matched` holds the last replicated index of each.
 fn successor_of(
     voters: &BTreeSet<u64>,
     matched: &BTreeMap<u64, u64>,
@@ -364,7 +357,7 @@ fn successor_of(
             return Err(NoSuccessor::Never(reason));
         }
         Some(to) if !heard.contains(&to) => {
-            let reason = format!("member {to} was not heard lately");
+            let reason = format!("member {to} has not responded recently");
             return Err(NoSuccessor::NotYet(reason));
         }
         Some(to) => to,
@@ -376,7 +369,7 @@ fn successor_of(
             .intersection(heard)
             .copied()
             .max_by_key(|voter| matched(*voter))
-            .ok_or_else(|| NoSuccessor::NotYet("no other voter was heard lately".into()))?,
+            .ok_or_else(|| NoSuccessor::NotYet("no other voter has responded recently".into()))?,
     };
     let behind = at_least.saturating_sub(matched(candidate));
     match behind {
@@ -387,7 +380,7 @@ fn successor_of(
     }
 }
 
-/// Turns what the engine reports into `Role` until the engine ends.
+/// Publishes the engine's state as a `Role` until the engine stops.
 async fn follow_role(raft: Raft, sender: watch::Sender<Role>) {
     let (mut standing, mut progress) = (raft.server_metrics(), raft.data_metrics());
     loop {
@@ -396,7 +389,7 @@ async fn follow_role(raft: Raft, sender: watch::Sender<Role>) {
         let role = role_of(&leads, applied.as_ref());
         sender.send_if_modified(|old| std::mem::replace(old, role) != role);
         let changed = match (leads.state.is_leader(), role) {
-            // A new leader serves from its first entry on.
+            // A new leader starts serving once its first entry is applied.
             (true, Role::Follows { .. }) => tokio::select! {
                 changed = standing.changed() => changed,
                 changed = progress.changed() => changed,
@@ -434,7 +427,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_successor_is_another_voter_that_is_there_and_holds_the_whole_log() {
+    fn a_successor_is_another_reachable_voter_with_the_whole_log() {
         let set = |ids: &[u64]| ids.iter().copied().collect::<BTreeSet<_>>();
         let matched = BTreeMap::from([(1, 50), (2, 48), (3, 50), (4, 50)]);
         let choose = |to: Option<u64>, heard: &[u64], at_least| {

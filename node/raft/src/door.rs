@@ -1,4 +1,4 @@
-//! Passes requests of other members on to this member's Raft.
+//! Dispatches requests from other members to this member's Raft engine.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use storage::types::{TypeConfig, Vote};
 
 type C = TypeConfig;
 
-/// `sink` stores arriving snapshots. `facts` returns what this member tells its leader.
+/// `sink` stores incoming snapshots. `report` returns the status that this member sends to its leader.
 pub struct Door<F> {
     pub raft: Raft,
     pub sink: Arc<Store>,
@@ -81,8 +81,8 @@ impl<F: Fn() -> Facts + Send + Sync + 'static> RaftDoor for Door<F> {
         let last_log_id = snapshot.meta.last_log_id;
         let installed = self.raft.install_full_snapshot(vote, snapshot);
         let installed = installed.await.map_err(|e| e.to_string())?;
-        // The engine skips a snapshot whose entries this member has already committed, and answers before they are
-        // flushed. An empty append is answered only after that.
+        // The engine skips a snapshot whose entries are already committed here, and responds before they are flushed.
+        // An empty append completes only after the flush.
         let flushed = self.raft.append_entries(AppendEntriesRequest {
             vote,
             prev_log_id: last_log_id,

@@ -19,8 +19,8 @@ use storage::log_store::LogStore;
 use storage::machine::Machine;
 use storage::store::Store;
 
-/// Starts Raft on the log and state that the start table has chosen. Raft votes at once, and replays the log in the
-/// background. A fenced member does not stand for election.
+/// Starts Raft on the log and state that `storage::start` has chosen. It votes immediately and replays the log in the
+/// background. A fenced member does not start elections.
 pub async fn start<D: Disk>(
     peers: &Arc<Peers>,
     timings: Timings,
@@ -47,7 +47,7 @@ pub async fn start<D: Disk>(
     Ok(consensus)
 }
 
-/// Keeps connections to the members of the newest configuration, and to nobody else, until the engine ends.
+/// Maintains connections to exactly the members of the newest configuration, until the engine stops.
 pub async fn keep_members(consensus: Consensus, peers: Arc<Peers>) {
     let mut watch = consensus.watch_standing();
     let mut known = None;

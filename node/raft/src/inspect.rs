@@ -1,4 +1,4 @@
-//! Reads what a volume's log and snapshot say about the cluster, without starting Raft.
+//! Reads a volume's Raft status from its log and snapshot, without starting Raft.
 
 use std::io;
 use std::pin::pin;
@@ -18,8 +18,8 @@ use storage::machine::with_meta;
 use storage::snapshot::SnapshotHandle;
 use storage::types::StoredMembership;
 
-/// Reads how far the log goes, and the last configuration from the log, or from the snapshot if the log has none. It
-/// counts as committed only if this volume itself shows that.
+/// Reads the log's extent and the last configuration, which comes from the snapshot if the log has none. The
+/// configuration is reported as committed only if this volume proves it.
 pub async fn read<D: Disk>(
     recovered: Recovered<D>,
     snapshot: Option<&SnapshotHandle>,

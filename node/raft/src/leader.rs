@@ -1,5 +1,5 @@
-//! The leader, for as long as this member hears it. The engine names the last leader until there is a new
-//! one, so a member without a quorum would name a dead leader forever.
+//! Tracks the leader by its heartbeats. The engine reports the last leader until there is a new one, so without a
+//! quorum it would report a dead leader forever.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,8 +9,7 @@ use tokio::time::timeout;
 
 use super::transport::peers::Peers;
 
-/// Returns a watch on the leader whose heartbeat was accepted within `silence`. The watch ends when `peers`
-/// is dropped.
+/// Watches the leader whose heartbeat was accepted within `silence`. The watch ends when `peers` is dropped.
 pub fn heard(peers: &Arc<Peers>, silence: Duration) -> watch::Receiver<Option<u64>> {
     let mut led_by = peers.led_by();
     let (sender, heard) = watch::channel(None);

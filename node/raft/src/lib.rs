@@ -1,4 +1,16 @@
-//! Consensus: openraft's settings, its network, and guarded membership changes.
+//! Replication: runs openraft over `storage` and our own peer transport.
+//!
+//! ```text
+//! service ─▶ consensus ─▶ openraft ─▶ storage (log, state machine)
+//!                           │   ▲
+//!                     network   handler
+//!                           ▼   │
+//!                         transport ◀─ mTLS ─▶ other members
+//! ```
+//!
+//! `engine` starts all of this. The rest of a member uses `consensus` for proposals, linearizable reads and guarded
+//! `membership` changes. `failover` shortens the election after a leader's process dies. Only this crate and `storage`
+//! use openraft's API.
 
 pub mod certs;
 pub mod config;
@@ -16,7 +28,7 @@ mod succession;
 pub mod transport;
 pub mod view;
 
-/// A log filter that hides the engine's report of every step (info) and of every lost heartbeat (warn).
+/// A log filter that hides the engine's messages for every step (info) and every lost heartbeat (warn).
 pub const QUIET: &str = "openraft=warn,openraft::core::heartbeat=error";
 
 #[cfg(any(test, feature = "testing"))]

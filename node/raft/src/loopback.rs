@@ -1,8 +1,7 @@
-//! Loopback addresses for members that run side by side on one machine. Each member has its own address, with
-//! the usual ports.
+//! Loopback addresses for members on one machine. Each member gets its own address, with the default ports.
 //!
-//! On a shared address, any outgoing connection could take a free port before the member binds it. Nobody
-//! connects from these addresses, so their ports stay free.
+//! On a shared address, an outgoing connection could take a port before the member binds it. Nothing connects from
+//! these addresses, so their ports stay free.
 
 use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -13,6 +12,6 @@ pub fn own_address() -> Ipv4Addr {
     static GIVEN: AtomicU8 = AtomicU8::new(0);
     let [.., high, low] = std::process::id().to_be_bytes();
     let last = GIVEN.fetch_add(1, Ordering::Relaxed) % 250 + 1;
-    // The range stays clear of 127.0.0.1 and its neighbours, which other programs use.
+    // Stays clear of 127.0.0.1 and its neighbours, which other processes use.
     Ipv4Addr::new(127, 64 | (high & 63), low, last)
 }

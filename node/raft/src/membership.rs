@@ -1,9 +1,8 @@
-//! Guarded membership changes: the only way to change the members of a cluster.
+//! Guarded membership changes, the only way to change a cluster's members.
 //!
-//! A change is refused unless the membership log id and the term that it was decided on still hold. That
-//! includes changes of learners, which openraft's own `add_learner` does not guard. The result is a
-//! committed, uniform configuration, or one that is still joint. To finish a joint one, repeat the change
-//! with its log id.
+//! A change is rejected unless the membership log id and the term that it was planned on are still current. This
+//! includes learner changes, which openraft's `add_learner` does not guard. The result is either a committed, uniform
+//! configuration or a joint one. To finish a joint change, repeat it with the new log id.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,7 +26,7 @@ pub enum Change {
     RemoveLearners(BTreeSet<u64>),
 }
 
-/// The configuration and the term that a change was decided on.
+/// The configuration and the term that a change was planned on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Guard {
     pub membership: Option<LogId>,
@@ -37,20 +36,20 @@ pub struct Guard {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeError {
     /// Nothing was appended.
-    #[error("this member does not lead; the leader is {leader:?}")]
+    #[error("this member is not the leader; the leader is {leader:?}")]
     NotLeader { leader: Option<u64> },
     /// Nothing was appended.
-    #[error("the membership or the term has changed since this was decided: {0}")]
+    #[error("the membership or the term has changed since this change was planned: {0}")]
     Outdated(String),
-    /// Nothing was appended: the change itself makes no sense, or another one is not committed yet.
-    #[error("refused: {0}")]
+    /// Nothing was appended: the change is invalid, or an earlier one is not committed yet.
+    #[error("rejected: {0}")]
     Refused(String),
     /// An entry was appended, and its outcome is unknown.
     #[error("the outcome is unknown: {0}")]
     Unknown(String),
 }
 
-/// Changes the membership. Only the leader can.
+/// Must be called on the leader.
 pub async fn change(
     raft: &Raft,
     change: Change,
@@ -61,7 +60,7 @@ pub async fn change(
         return settled(raft, before, guard).await;
     }
     if let Err(reason) = check(&change, before.membership()) {
-        // The change may have made sense for the configuration that it was decided on.
+        // The change may have been valid for the configuration that it was planned on.
         return Err(match *before.log_id() == guard.membership {
             true => ChangeError::Refused(reason),
             false => ChangeError::Outdated(reason),
@@ -73,11 +72,11 @@ pub async fn change(
         Change::RemoveLearners(learners) => ChangeMembers::RemoveNodes(learners),
     };
     if raft.as_leader().is_ok() {
-        // An earlier leader may have left a change that few members have. A majority of the old voters and one of the new
-        // ones could then each choose a leader, unless this leader has committed an entry of its own term first.
+        // An earlier leader may have left a change on only a few members. A quorum of the old voters and a quorum of
+        // the new ones could then each elect a leader, unless this leader first commits an entry of its own term.
         let confirmed = read::confirm(raft).await;
         confirmed.map_err(|reason| {
-            let what = "no entry of this leader's term is committed";
+            let what = "the leader has not committed an entry in its term";
             ChangeError::Refused(format!("{what}: {reason}"))
         })?;
     }
@@ -87,7 +86,7 @@ pub async fn change(
     {
         Ok(written) => {
             let membership = written.membership.ok_or_else(|| {
-                ChangeError::Unknown("the entry that was written holds no membership".into())
+                ChangeError::Unknown("the written entry contains no membership".into())
             })?;
             Ok(StoredMembership::new(Some(written.log_id), membership))
         }
@@ -112,7 +111,7 @@ async fn effective(raft: &Raft) -> Result<StoredMembership, ChangeError> {
         .map_err(|e| ChangeError::Unknown(e.to_string()))
 }
 
-/// Returns whether the membership already is what the change asks for.
+/// Whether the change is a no-op.
 fn done_already(change: &Change, membership: &Membership) -> bool {
     if membership.get_joint_config().len() != 1 {
         return false;
@@ -126,7 +125,7 @@ fn done_already(change: &Change, membership: &Membership) -> bool {
     }
 }
 
-/// Refuses changes that openraft would silently accept, or would refuse with an unclear error.
+/// Returns why a change is invalid, where openraft would silently accept it or give an unclear error.
 fn check(change: &Change, membership: &Membership) -> Result<(), String> {
     let voters: BTreeSet<u64> = membership.voter_ids().collect();
     match change {
@@ -134,16 +133,20 @@ fn check(change: &Change, membership: &Membership) -> Result<(), String> {
             .iter()
             .find(|(id, name)| membership.get_node(id).is_some_and(|known| known != *name))
         {
-            Some((id, name)) => Err(format!("member {id} already has another name than {name}")),
+            Some((id, name)) => Err(format!("member {id} already has a name other than {name}")),
             None => Ok(()),
         },
-        Change::SetVoters(set) if set.is_empty() => Err("a cluster needs a voter".into()),
+        Change::SetVoters(set) if set.is_empty() => {
+            Err("a cluster needs at least one voter".into())
+        }
         Change::SetVoters(set) => match set.iter().find(|id| membership.get_node(id).is_none()) {
-            Some(id) => Err(format!("{id} is no member: add it as a learner first")),
+            Some(id) => Err(format!("{id} is not a member: add it as a learner first")),
             None => Ok(()),
         },
         Change::RemoveLearners(ids) => match ids.iter().find(|id| voters.contains(id)) {
-            Some(id) => Err(format!("{id} is a voter: set the voters without it")),
+            Some(id) => Err(format!(
+                "{id} is a voter: remove it from the voters instead"
+            )),
             None => Ok(()),
         },
     }

@@ -1,7 +1,7 @@
-//! openraft's network over our transport.
+//! Implements openraft's network traits on our transport.
 //!
-//! All of openraft's network traits are implemented one by one. `RaftNetworkV2` would fill in defaults that
-//! grant every pre-vote, drop leadership transfers and send one append at a time.
+//! Each trait is implemented separately, because the defaults of `RaftNetworkV2` grant every pre-vote, drop leadership
+//! transfers and disable pipelining.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -66,10 +66,10 @@ impl<S: SnapshotSource> NetworkFactory<S> {
 pub struct Network<S> {
     peers: Arc<Peers>,
     peer: Arc<Peer>,
-    /// Whether this client sends heartbeats, which use another connection than entries.
+    /// Heartbeats use a different connection from entries.
     is_heartbeat: bool,
     data: PhantomData<fn() -> S>,
-    /// Pauses before the append stream is opened again. `None` while it is open.
+    /// Backoff for reopening the append stream. `None` while it is open.
     retries: Option<Box<dyn Iterator<Item = Duration> + Send + Sync>>,
 }
 
@@ -117,7 +117,7 @@ impl<S: SnapshotSource> Network<S> {
         }
     }
 
-    /// Asks for a vote or a pre-vote.
+    /// Requests a vote or a pre-vote.
     async fn ask_for(
         &self,
         tag: Tag,
@@ -177,8 +177,8 @@ impl<S: SnapshotSource> NetStreamAppend<C> for Network<S> {
             let stream = match append_stream::open(&self.peer, self.peers.options(), input).await {
                 Ok(stream) => stream,
                 Err(error) => {
-                    // openraft waits out its back-off inside `input`, which is not read while the peer cannot
-                    // be reached.
+                    // openraft applies its own backoff inside `input`, which is not polled while the peer is
+                    // unreachable.
                     let pause = self
                         .retries
                         .get_or_insert_with(|| Box::new(pauses(self.peers.options())))
@@ -239,8 +239,8 @@ impl<S: SnapshotSource> NetTransferLeader<C> for Network<S> {
 impl<S: SnapshotSource> NetSnapshot<C> for Network<S> {
     type SnapshotData = S;
 
-    /// Sends a snapshot. `option` is not used, because its single time-out would have to cover the whole
-    /// snapshot. Each chunk has its own time-out.
+    /// Ignores `option`, whose single timeout would have to cover the whole snapshot. Each chunk has its own timeout
+    /// instead.
     async fn full_snapshot(
         &mut self,
         vote: Vote,

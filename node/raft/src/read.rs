@@ -6,8 +6,7 @@ use openraft::metrics::Metric;
 use super::consensus::Raft;
 use storage::types::LogId;
 
-/// Returns once a quorum has confirmed that this member leads, and everything committed before the call is applied.
-/// An error says why it cannot be confirmed.
+/// Returns once a quorum has confirmed this member's leadership and everything committed before the call is applied.
 pub async fn confirm(raft: &Raft) -> Result<(), String> {
     let read = raft.get_read_linearizer(ReadPolicy::ReadIndex).await;
     let read = read.map_err(|error| error.to_string())?;
@@ -18,8 +17,8 @@ pub async fn confirm(raft: &Raft) -> Result<(), String> {
     }
 }
 
-/// Waits until `needed` is applied, or an entry of a later leader, which may have replaced it at a smaller index.
-/// openraft's own wait compares indexes, so it would go on until somebody writes.
+/// Waits until `needed` is applied, or an entry of a later leader, which may have replaced it at a lower index.
+/// openraft's own wait compares only indexes, so it would block until the next write.
 async fn applied(raft: &Raft, needed: LogId) -> Result<(), String> {
     let wait = raft.wait(None);
     let applied = wait.ge(Metric::Applied(Some(needed)), "a read").await;

@@ -1,11 +1,10 @@
-//! Replaces a dead leader at once. If a leader's connections have closed and a new one is refused, its
-//! process is gone. A voter that sees this ends the lease that it had granted and asks for a pre-vote,
-//! instead of waiting for the lease and an election time-out to pass.
+//! Fast failover. If the leader's connections close and a new one is refused, its process is gone. A voter that sees
+//! this ends the leader's lease and requests a pre-vote, without waiting for the lease and an election timeout.
 //!
-//! The other voters grant the pre-vote and the vote only once their own lease has ended, too, and a leader
-//! that a quorum still answers refuses both. So a quorum must have seen the leader die. After a mistake, this
-//! one voter has no lease until the next term, so it could help to elect another leader a little earlier.
-//! Reads are safe in any case: a quorum confirms them, and they trust no lease.
+//! Other voters grant the pre-vote and the vote only once their own lease has ended, and a leader that still has a
+//! quorum rejects both, so a quorum must have seen the leader die. After a false alarm this voter has no lease until
+//! the next term, and could help elect another leader slightly earlier. Reads stay safe either way, because they are
+//! confirmed by a quorum and never rely on a lease.
 
 use std::time::Duration;
 
@@ -18,9 +17,9 @@ use tokio::sync::watch;
 use super::consensus::{Raft, RaftMetrics};
 use super::transport::peers::PeerEvent;
 
-/// Voters ask one after the other with this pause between them, so that they do not split the vote.
+/// Voters campaign in turn, this far apart, to avoid a split vote.
 const RANK_PAUSE: Duration = Duration::from_millis(50);
-/// A voter that has not seen the death yet refuses, so each one is asked several times.
+/// A voter that has not yet noticed the failure rejects the request, so it is repeated.
 const ROUNDS: u32 = 3;
 const ROUND_PAUSE: Duration = Duration::from_millis(150);
 
@@ -35,8 +34,7 @@ pub async fn watch(raft: Raft, mut events: Receiver<PeerEvent>, fenced: watch::R
     }
 }
 
-/// Tries a few times to be elected in place of `dead`. Returns after the last try, whether or not it
-/// succeeded.
+/// Campaigns a few times to replace `dead`. Returns after the last attempt, successful or not.
 pub async fn succeed(raft: &Raft, dead: u64) {
     let seen = raft.metrics().borrow_watched().clone();
     let Some(rank) = rank(&seen, dead) else {
@@ -47,7 +45,7 @@ pub async fn succeed(raft: &Raft, dead: u64) {
     if raft.handle_transfer_leader(end_of_lease).await.is_err() {
         return;
     }
-    tracing::info!(leader = dead, "the leader is down: its lease is over");
+    tracing::info!(leader = dead, "the leader is down; starting an election");
     tokio::time::sleep(RANK_PAUSE * rank).await;
     for _ in 0..ROUNDS {
         let followed = raft.metrics().borrow_watched().vote != seen.vote;
@@ -58,8 +56,7 @@ pub async fn succeed(raft: &Raft, dead: u64) {
     }
 }
 
-/// Returns this member's rank among the voters that `dead` leaves behind. Returns `None` if `dead` did not
-/// lead, or if this member has no vote.
+/// This member's rank among the remaining voters. `None` if `dead` was not the leader or this member is not a voter.
 fn rank(metrics: &RaftMetrics, dead: u64) -> Option<u32> {
     if metrics.current_leader != Some(dead) || metrics.id == dead {
         return None;

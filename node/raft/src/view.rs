@@ -1,4 +1,4 @@
-//! A configuration in plain values, for the operator and for people.
+//! Converts a Raft configuration to its admin API form.
 
 use taskstore_api::v1;
 

@@ -1,20 +1,18 @@
-//! Runs work off the async threads, which answer clients and carry heartbeats. Long work that no client waits for has
-//! threads of its own with a low priority.
+//! Runs work off the async threads, which serve clients and heartbeats. Long work that no client waits for gets its own
+//! low-priority thread.
 
 use std::io;
 use std::thread;
 
 use tokio::sync::oneshot;
 
-/// Niceness of a thread that cuts a snapshot. On a busy machine it gets about a third of the processor time
-/// of a normal thread. A higher value would delay the snapshot for too long: the log cannot be shortened
-/// before it is done, and a full log refuses clients.
+/// Niceness of the snapshot thread: about a third of a normal thread's CPU time on a busy machine. Any higher would
+/// delay snapshots too long, because the log cannot be purged before one is done and a full log rejects writes.
 const NICENESS: i32 = 5;
-/// Niceness of backups, restores and the backup that starts log shipping: about a fifteenth of a normal
-/// thread's time.
+/// Niceness of backups and restores: about a fifteenth of a normal thread's CPU time.
 const NICENESS_OF_BACKUPS: i32 = 12;
 
-/// Runs work that may wait for the disk, or that takes milliseconds.
+/// Runs work that may block on the disk or takes milliseconds.
 pub async fn blocking<T, E>(work: impl FnOnce() -> Result<T, E> + Send + 'static) -> Result<T, E>
 where
     T: Send + 'static,
@@ -24,8 +22,8 @@ where
     done.map_err(io::Error::other)?
 }
 
-/// Starts `work` at once on a thread of its own, with the low priority of a backup. The future fails if no
-/// thread could be started or if the work panicked.
+/// Starts `work` immediately on its own thread, at backup priority. The future fails if the thread cannot be started or
+/// the work panics.
 pub fn run<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> impl Future<Output = io::Result<T>> {
@@ -39,20 +37,19 @@ pub fn run<T: Send + 'static>(
     let begun = thread.spawn(work);
     async move {
         begun?;
-        let panicked = |_| io::Error::other("work in the background panicked");
+        let panicked = |_| io::Error::other("a background thread panicked");
         done.await.map_err(panicked)
     }
 }
 
-/// Lowers the priority of the calling thread for good. Linux keeps a niceness for each thread, so other
-/// threads keep theirs.
+/// Permanently lowers the priority of the calling thread. On Linux, niceness is per thread.
 pub fn give_way() {
     lower(NICENESS);
 }
 
 fn lower(niceness: i32) {
     if let Err(error) = rustix::process::nice(niceness) {
-        tracing::debug!(%error, "the priority of a background thread cannot be lowered");
+        tracing::debug!(%error, "cannot lower the priority of a background thread");
     }
 }
 
@@ -60,7 +57,7 @@ fn lower(niceness: i32) {
 mod tests {
     use super::*;
 
-    /// The highest niceness that Linux knows.
+    /// The highest niceness on Linux.
     const NICENESS_MAX: i32 = 19;
 
     fn niceness() -> i32 {
@@ -68,7 +65,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_the_thread_that_works_gives_way() {
+    async fn only_the_background_thread_has_a_lower_priority() {
         let before = niceness();
         let lowered = (before + NICENESS_OF_BACKUPS).min(NICENESS_MAX);
         assert_eq!(run(niceness).await.expect("it runs"), lowered);

@@ -25,11 +25,11 @@ const MEMBERSHIP_LAYOUT: u8 = 1;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
-    #[error("{0} ends early")]
+    #[error("{0} is truncated")]
     Short(&'static str),
-    #[error("{0} has the unknown layout {1}")]
+    #[error("{0} has unknown layout {1}")]
     Unknown(&'static str, u8),
-    #[error("membership is not valid: {0}")]
+    #[error("invalid membership: {0}")]
     InvalidMembership(String),
 }
 

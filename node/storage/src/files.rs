@@ -1,6 +1,5 @@
-//! Durable changes of files and directories, and the classification of read errors. The storage changes
-//! the disk only through this module and the log's `Disk`. Each operation names its step, so that tests
-//! can interrupt it.
+//! Durable file operations, and the classification of read errors. All changes to the disk go through this module or
+//! the log's `Disk`. Each operation names its `Step`, so that tests can interrupt it.
 
 use std::error::Error;
 use std::fs::{self, File, OpenOptions};
@@ -13,7 +12,7 @@ use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate, statvfs};
 
 use super::step::{Act, Step, take};
 
-/// A file that is open for changes.
+/// A file that is open for writing.
 #[derive(Debug)]
 pub struct ChangedFile {
     path: PathBuf,
@@ -60,7 +59,7 @@ impl ChangedFile {
         })
     }
 
-    /// Returns a writer for consecutive writes. It makes the disk start writing before the final sync.
+    /// Returns a sequential writer that starts write-back before the final sync.
     pub fn writer(&self, step: Step) -> impl Write {
         StepWriter {
             step,
@@ -87,15 +86,15 @@ impl ChangedFile {
     }
 }
 
-/// Number of new bytes after which the disk is asked to write them. Syncing a gigabyte at once would delay
-/// all other syncs on this disk by a second.
+/// Start write-back after this many new bytes. Syncing a gigabyte at once would stall all other syncs on the disk for a
+/// second.
 const WRITE_OUT_BYTES: u64 = 1 << 20;
 
 struct StepWriter<'a> {
     step: Step,
     to: &'a ChangedFile,
     written_bytes: u64,
-    /// The disk was asked to write everything before this offset.
+    /// Write-back has been started for everything before this offset.
     begun_bytes: u64,
 }
 
@@ -145,7 +144,7 @@ pub fn sync_directory(step: Step, directory: &Path) -> io::Result<()> {
     })
 }
 
-/// Creates a directory and its missing parents. All their names are on the disk when this returns.
+/// Creates a directory and its missing parents, durably.
 pub fn create_directory(step: Step, directory: &Path) -> io::Result<()> {
     let missing: Vec<&Path> = directory
         .ancestors()
@@ -188,7 +187,7 @@ pub fn empty_directory(step: Step, path: &Path) -> io::Result<()> {
     })
 }
 
-/// Turns the error of a missing file or directory into `None`.
+/// Maps `NotFound` to `None`.
 pub fn if_there<T>(done: io::Result<T>) -> io::Result<Option<T>> {
     match done {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -206,12 +205,12 @@ pub fn free_bytes(path: &Path) -> io::Result<u64> {
     Ok(volume.f_bavail * volume.f_frsize)
 }
 
-/// Returns the error for data that is wrong. `is_damage` is true for it.
+/// Returns an error for corrupt data, which `is_damage` recognizes.
 pub fn bad(reason: impl Into<Box<dyn Error + Send + Sync>>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)
 }
 
-/// Returns from the function with the error of `bad`. The arguments are those of `format!`.
+/// Returns a `corrupt` error early. Takes `format!` arguments.
 macro_rules! bail_bad {
     ($($reason:tt)+) => {
         return Err($crate::files::bad(format!($($reason)+)))
@@ -219,8 +218,7 @@ macro_rules! bail_bad {
 }
 pub(crate) use bail_bad;
 
-/// Whether a read failed because of the disk's content: bytes are wrong, missing or unreadable. Any other
-/// error may be gone at the next try.
+/// Whether a read failed because data is wrong, missing or unreadable. Other errors may be transient.
 pub fn is_damage(error: &io::Error) -> bool {
     matches!(
         error.kind(),
@@ -233,7 +231,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_directory_is_made_with_those_above_it_and_a_second_time_changes_nothing() {
+    fn create_directory_creates_parents_and_is_idempotent() {
         let root = tempfile::tempdir().unwrap();
         let deep = root.path().join("a/b/c");
         create_directory(Step::VolumeDirectory, &deep).unwrap();
@@ -243,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_the_disk_holds_is_damage() {
+    fn only_errors_about_stored_data_are_damage() {
         let damage = [
             bad("wrong"),
             io::ErrorKind::UnexpectedEof.into(),

@@ -1,5 +1,4 @@
-//! The identity of a volume. Each store directory is stamped with one member's identity and keeps it for
-//! life (I4).
+//! The identity of a volume. Each store directory is stamped with one member's identity for life (I4).
 //!
 //! ```text
 //! <volume>/lock             one process at a time
@@ -10,9 +9,8 @@
 //! <volume>/store-1/image/   scratch; may be deleted while the member is stopped
 //! <volume>/restoring/       left by an interrupted restore; may be deleted
 //! ```
-//! During a format, the first directory is called `store-1.formatting`. An interrupted format was never
-//! reported as done, so it is repeated. The module `switch` describes how another directory replaces the
-//! one in use.
+//! While being formatted, the first directory is called `store-1.formatting`. An interrupted format was never
+//! acknowledged, so it is repeated. See `switch` for how another directory replaces the one in use.
 
 use std::fs;
 use std::io;
@@ -41,7 +39,7 @@ const CURRENT: &str = "CURRENT";
 const NAME_BYTES_MAX: usize = 64;
 const STAMP: &str = "identity";
 const LOCK: &str = "lock";
-/// Directory for the data that a restore reads from a bucket, until the restored store is in use.
+/// Holds the data that a restore downloads, until the restored store is in use.
 pub const RESTORING: &str = "restoring";
 
 /// A volume that this process has locked.
@@ -51,7 +49,6 @@ pub struct Volume {
     _lock: ChangedFile,
 }
 
-/// The content of a volume.
 #[derive(Debug)]
 pub enum Content {
     Blank,
@@ -104,8 +101,7 @@ impl Volume {
             return Ok(None);
         };
         let name = current.trim_end();
-        // A garbage name is rejected here, because the file system's own error for it would not point to
-        // the damage.
+        // Reject a garbage name here, because the file system's error for it would not point to the damage.
         let is_ours = |c: char| c.is_ascii_alphanumeric() || c == '-';
         if name.is_empty() || name.len() > NAME_BYTES_MAX || !name.chars().all(is_ours) {
             bail_damage!("{CURRENT} names {name:?}");
@@ -113,8 +109,7 @@ impl Volume {
         Ok(Some(name.to_owned()))
     }
 
-    /// Returns the name of a file that neither the file system nor an interrupted format or restore has
-    /// left.
+    /// Returns the name of a file that was not left by the file system or by an interrupted format or restore.
     fn first_foreign_name(&self) -> io::Result<Option<String>> {
         for entry in fs::read_dir(&self.root)? {
             let name = entry?.file_name().to_string_lossy().into_owned();
@@ -126,11 +121,11 @@ impl Volume {
         Ok(None)
     }
 
-    /// Stamps a blank volume and reserves its log. All of it is on the disk when this returns.
+    /// Stamps a blank volume and preallocates its log, durably.
     pub fn format(&self, identity: Identity, log: Geometry) -> Result<Home, LogError> {
         if let Content::Stamped(home) = self.content()? {
             let reason = format!(
-                "the volume is formatted already, as {:?}",
+                "the volume is already formatted as {:?}",
                 home.stamp().identity
             );
             return Err(io::Error::new(io::ErrorKind::AlreadyExists, reason).into());
@@ -147,8 +142,7 @@ impl Volume {
         Home::open(making)
     }
 
-    /// Removes `CURRENT`. This comes before the removal of an unfinished directory, because `CURRENT`
-    /// would then name a missing one.
+    /// Must precede the removal of an unfinished directory, or `CURRENT` would name a missing one.
     fn forget_current(&self) -> io::Result<()> {
         remove_if_there(Step::UnusedCurrentRemove, &self.root.join(CURRENT))?;
         sync_directory(Step::UnusedCurrentSync, &self.root)
@@ -172,8 +166,7 @@ impl Volume {
     }
 }
 
-/// Creates a stamped directory with an empty log, and removes what was at its path. All of it is on the
-/// disk when this returns.
+/// Durably creates a stamped directory with an empty log, replacing whatever was at its path.
 fn make(making: &Path, stamp: &Stamp, space: Space) -> io::Result<()> {
     remove_unfinished(making)?;
     segment::format(&making.join("log"), stamp.log, space)?;
@@ -205,9 +198,8 @@ impl Home {
         })
     }
 
-    /// Syncs the names in the directories, which after a kill may exist only in the kernel's memory. A
-    /// power cut could otherwise remove a snapshot that the member relies on, after the log behind it was
-    /// purged.
+    /// Syncs the directory entries, which after a kill may exist only in the page cache. Otherwise a power loss could
+    /// remove a snapshot after the log that it covers was purged.
     fn sync_names(&self) -> io::Result<()> {
         sync_directory(Step::HomeNamesSync, &self.directory)?;
         let snapshots = self.snapshots_directory();
@@ -223,15 +215,15 @@ impl Home {
 
     fn lock(&self) -> MutexGuard<'_, Stamp> {
         let stamp = self.stamp.lock();
-        stamp.expect("holders of this lock only copy and write")
+        stamp.expect("the stamp lock is not poisoned")
     }
 
     pub fn log_directory(&self) -> PathBuf {
         self.directory.join("log")
     }
 
-    /// Lets a copy begin that lacks the newest frames, because the store ran while it was copied. The log of the copy
-    /// holds everything from before. Only for a store of one member: in others, a member must not forget a frame.
+    /// Lets a copy start although it lacks the newest frames because the store was running while it was copied. Only
+    /// safe for a single-member store: a member with peers must never forget a frame.
     pub fn accept_copy(&self) -> io::Result<()> {
         segment::forget_mark(&self.log_directory())
     }
@@ -240,13 +232,12 @@ impl Home {
         self.directory.join("snapshots")
     }
 
-    /// Data that does not outlive the process. Earlier versions kept a copy of all rows here, called the image.
+    /// Holds data that does not outlive the process. The name `image` is part of the volume layout.
     pub fn scratch_directory(&self) -> PathBuf {
         self.directory.join("image")
     }
 
-    /// Records that the log holds frames. The change is on the disk when this returns. If it fails, the
-    /// caller ends the process (I6).
+    /// Durably records that the log holds frames. If this fails, the caller exits the process (I6).
     pub fn mark_initialized(&self) -> io::Result<()> {
         self.change(|stamp| stamp.is_initialized = true)
     }
@@ -261,13 +252,12 @@ impl Home {
         self.change(|stamp| stamp.has_lost_log = true)
     }
 
-    /// Sets or clears the fence. The change is on the disk when this returns.
+    /// Durably sets or clears the fence.
     pub fn mark_fenced(&self, is_fenced: bool) -> io::Result<()> {
         self.change(|stamp| stamp.is_fenced = is_fenced)
     }
 
-    /// Raises the feature level, which never falls. The change is on the disk when this returns. Data that
-    /// only builds of this level can read must be written after it.
+    /// Durably raises the feature level, which never decreases. Call this before writing data that requires the level.
     pub fn raise_feature_level(&self, level: u32) -> io::Result<()> {
         self.change(|stamp| stamp.feature_level = stamp.feature_level.max(level))
     }
@@ -344,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn a_format_that_was_cut_off_is_blank_and_everything_else_without_current_is_damage() {
+    fn an_interrupted_format_is_blank_and_other_content_without_current_is_damage() {
         let root = TempDir::new().unwrap();
         let volume = Volume::open(root.path()).unwrap();
         fs::create_dir(root.path().join("lost+found")).unwrap();

@@ -1,4 +1,14 @@
-//! The member's storage on disk, and openraft's storage traits on top of it.
+//! A member's storage: the write-ahead log, snapshots and the applied state, behind openraft's storage traits.
+//!
+//! ```text
+//! openraft ─▶ log_store ─▶ log: segment files, one fdatasync per group commit
+//!          ─▶ machine ───▶ store: the applied `State`, in memory ─▶ snapshot: files for restart, install and backup
+//!                            └─▶ tiers: payloads in memory, in a spill (sled) or in the newest snapshot
+//! ```
+//!
+//! The log is the source of truth. At startup, `identity` checks that the volume belongs to this member, and `start`
+//! decides which snapshot and which part of the log rebuild the state. `rewrite` gives a volume a new identity for a
+//! recovery or a restore. Every change to a file is a named `step`, so that tests can crash at each one.
 
 pub mod background;
 pub mod codec;

@@ -1,9 +1,8 @@
-//! The log as openraft sees it: `RaftLogStorage` and `RaftLogReader`.
+//! Implements openraft's `RaftLogStorage` and `RaftLogReader` on the log.
 //!
-//! `append` returns when the entries can be read from the ring; its callback runs after the fdatasync.
-//! Votes, truncations and purges queue behind appends and return once they are on the disk.
-//! `save_committed` only stores the value in memory; the next frame writes it, so the disk never has a
-//! committed id without its entries.
+//! `append` returns once the entries are readable from the ring; its callback runs after the fdatasync. Votes,
+//! truncations and purges queue after appends and return once durable. `save_committed` only updates memory and the
+//! next frame persists it, so the disk never has a committed id without its entries.
 
 use std::fmt::Debug;
 use std::io;
@@ -36,7 +35,7 @@ use limits::{
 pub struct LogOptions {
     /// Bytes of recent entries kept in memory. Entries not flushed yet may take the same amount again.
     pub ring_bytes_max: usize,
-    /// Time without writes after which an empty frame carries `synced_to` forward.
+    /// Idle time after which an empty frame advances `synced_to`.
     pub quiet: Duration,
     /// Interval at which the last frame is recorded in the mark file under load.
     pub mark_every: Duration,
@@ -69,8 +68,8 @@ impl LogDisk {
         self.used_bytes * 100 >= self.usable_bytes * LOG_HIGH_WATER_PERCENT
     }
 
-    /// Whether the file system has enough free space for payloads that leave memory, and for a snapshot that
-    /// outgrows the space reserved for it. Creates are refused while the space is missing.
+    /// Whether the file system has space for spilled payloads and for a snapshot that outgrows its reservation. If not,
+    /// creates are rejected.
     pub fn has_space_for(&self, payload_bytes: u64) -> bool {
         self.filesystem_free_bytes >= FREE_BYTES_MIN + payload_bytes / 5 * 4
     }
@@ -79,7 +78,7 @@ impl LogDisk {
 #[derive(Clone)]
 pub struct LogStore<D: Disk = SystemDisk> {
     owner: Arc<Owner<D>>,
-    /// Whether openraft is not told which entries were committed before its start.
+    /// Hides the stored committed id from openraft; see `with_deferred_replay`.
     hides_committed: bool,
 }
 
@@ -122,7 +121,7 @@ impl<D: Disk> LogStore<D> {
         let fatal = hooks.fatal.clone();
         let (ended, end) = (shared.clone(), fatal.clone());
         let guard = OnPanic(move || {
-            let reason = "the log's writer panicked";
+            let reason = "the log writer panicked";
             end("log writer", &io::Error::other(reason));
             ended.fail(reason);
         });
@@ -149,9 +148,9 @@ impl<D: Disk> LogStore<D> {
         })
     }
 
-    /// Returns the log for openraft's start. openraft applies all entries that it knows to be committed before it
-    /// votes or stops, and on a full disk that may take for ever. So it learns from its leader what is committed, and
-    /// applies the entries meanwhile.
+    /// Returns the log to start openraft with. openraft applies all entries it knows to be committed before it votes or
+    /// stops, which can block forever on a full disk. With this log it learns the commit index from the leader instead,
+    /// and applies the entries while running.
     pub fn replayed_later(self) -> LogStore<D> {
         LogStore {
             hides_committed: true,
@@ -159,8 +158,8 @@ impl<D: Disk> LogStore<D> {
         }
     }
 
-    /// Writes everything queued, carries `synced_to` and the committed id forward, and ends the writer.
-    /// Blocks until the last flush. Later calls are refused.
+    /// Drains the queue, advances `synced_to` and the committed id, and stops the writer. Blocks until the last flush.
+    /// Later calls fail.
     pub fn close(&self) {
         self.owner.close();
     }
@@ -175,14 +174,13 @@ impl<D: Disk> LogStore<D> {
         })
     }
 
-    /// Returns how many bytes the log's files hold from the entry with this index on. A restart from a
-    /// snapshot reads these bytes.
+    /// Returns the size on disk of the log from this entry to its end, which is what a restart from a snapshot reads.
     pub fn bytes_from(&self, index: u64) -> u64 {
         let geometry = self.owner.segments.geometry();
         self.owner.shared.lock().bytes_from(index, geometry)
     }
 
-    /// Returns the first index from which on the log's files hold at most this many bytes.
+    /// Returns the first index from which the rest of the log takes at most this many bytes on disk.
     pub fn index_within(&self, bytes: u64) -> u64 {
         let geometry = self.owner.segments.geometry();
         self.owner.shared.lock().index_within(bytes, geometry)
@@ -193,7 +191,7 @@ impl<D: Disk> LogStore<D> {
         self.owner.shared.lock().range.last
     }
 
-    /// Returns whether the log has no entry: the store is new, or was restored and has not gone on since.
+    /// The log is empty if the store is new, or was restored and has appended nothing since.
     pub fn is_empty(&self) -> bool {
         self.owner.shared.lock().range.is_empty()
     }
@@ -203,22 +201,21 @@ impl<D: Disk> LogStore<D> {
         self.owner.shared.lock().range.purged.is_some()
     }
 
-    /// Waits until everything up to this entry is on the disk. Fails if the writer ends first.
+    /// Waits until everything up to this entry is durable. Fails if the writer stops first.
     pub async fn flushed(&self, log_id: LogId) -> io::Result<()> {
         // Whole ids are compared, because an entry that replaces a truncated one has a higher term.
         let mut last = self.owner.on_disk.last.clone();
         match last.wait_for(|last| *last >= Some(log_id)).await {
             Ok(_) => Ok(()),
-            Err(_) => Err(io::Error::other("the log's writer ended")),
+            Err(_) => Err(io::Error::other("the log writer has stopped")),
         }
     }
 
-    /// Follows how much of its room the log uses, in percent.
+    /// Watches the percentage of the log's usable space that is in use.
     pub fn watch_used_percent(&self) -> watch::Receiver<u64> {
         self.owner.on_disk.used_percent.clone()
     }
 
-    /// Returns the budget, which says how much may still go into the log.
     pub fn budget(&self) -> &Arc<Budget> {
         &self.owner.budget
     }
@@ -227,11 +224,10 @@ impl<D: Disk> LogStore<D> {
         let on_disk = self.owner.shared.change(make)?;
         on_disk
             .await
-            .map_err(|_| io::Error::other("the log's writer ended"))?
+            .map_err(|_| io::Error::other("the log writer has stopped"))?
     }
 
-    /// Returns the entries of the range that are still in the log, until `bytes_max` is used up, but at
-    /// least one.
+    /// Returns the entries of the range that are still in the log, up to `bytes_max` but at least one.
     pub async fn entries(&self, range: Range<u64>, bytes_max: usize) -> io::Result<Vec<Entry>> {
         loop {
             let plan = self.owner.shared.lock().plan(range.clone(), bytes_max);
@@ -289,7 +285,7 @@ impl<D: Disk> RaftLogReader<TypeConfig> for LogStore<D> {
         self.entries(start..end, APPEND_BYTES_MAX).await
     }
 
-    /// Reads the entries in pieces, so that a long replay is never in memory as a whole.
+    /// Reads in chunks, so that a long replay is never in memory all at once.
     async fn entries_stream<RB>(
         &mut self,
         range: RB,
@@ -336,7 +332,7 @@ impl<D: Disk> RaftLogStorage<TypeConfig> for LogStore<D> {
         self.change(move |_, done| Item::Vote(vote, done)).await
     }
 
-    /// Notes what is committed. While openraft catches up with an earlier run, it names less than is known.
+    /// The committed id never decreases, although openraft reports a lower one while it catches up after a restart.
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         let mut state = self.owner.shared.lock();
         state.committed = state.committed.max(committed);

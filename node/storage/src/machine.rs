@@ -1,11 +1,11 @@
-//! openraft's state machine, a layer over the pure state.
+//! openraft's state machine, as a layer over the pure state.
 //!
-//! `Machine` belongs to openraft and is the only writer. `Store` is shared: others read it, wait for its
-//! progress, and cut and receive snapshots.
+//! openraft owns `Machine`, the only writer. `Store` is shared: other components read it, watch its progress, and take
+//! and receive snapshots.
 //!
-//! The applied log id changes under the same lock as the rows (I3), so a reader always sees both together.
-//! An error returned to openraft ends Raft. So only an entry that cannot be applied, or a leader's
-//! snapshot that cannot be installed, returns one. A snapshot that cannot be cut is only delayed.
+//! The applied log id changes under the same lock as the rows (I3), so readers always see a matching pair. An error
+//! returned to openraft stops Raft, so errors are reserved for an entry that cannot be applied and a leader's snapshot
+//! that cannot be installed. A failure to take a snapshot only delays it.
 
 use std::io;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use super::snapshot::SnapshotHandle;
 use super::store::{Decoded, Step, Store};
 use super::types::{Entry, LogId, Outcomes, StoredMembership, TypeConfig};
 
-/// Limits on the entries applied under one lock, by count and by bytes. They bound how long readers wait.
+/// Limits on the entries applied per lock acquisition, which bound how long readers wait.
 pub(super) const ENTRIES_A_LOCK: usize = 64;
 const BYTES_A_LOCK: usize = 256 << 10;
 
@@ -73,8 +73,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
         Ok(())
     }
 
-    /// Returns the newest finished snapshot, or nothing, unless `force` is set. openraft sets `force` only
-    /// if a member has purged its log and has no snapshot, and in its conformance suite.
+    /// Returns the newest finished snapshot, if any, unless `force` is set. openraft sets `force` only in its
+    /// conformance suite, or if a member has purged its log and has no snapshot.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
         let newest = match force {
             true => None,
@@ -128,8 +128,8 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
             (Ok(Some(cut)), _) => with_meta(cut),
             (_, Some(newest)) => with_meta(newest),
             (Err(error), None) => Err(error),
-            // The log was purged and there is no snapshot. The start table refuses such a member, so only
-            // the conformance suite gets here. This snapshot is never published.
+            // The log was purged and there is no snapshot. `start::decide` rejects such a member, so only the
+            // conformance suite gets here. This snapshot is never published.
             (Ok(None), None) => {
                 let snapshot = self.store.cut_nothing().await?;
                 Ok(Snapshot {
@@ -157,11 +157,11 @@ pub(super) fn decode(entry: Entry) -> io::Result<Step> {
         EntryPayload::Blank => Decoded::Blank,
         EntryPayload::Membership(membership) => Decoded::Membership(membership),
         EntryPayload::Normal(bytes) => {
-            let unknown = |what| bad(format!("entry {} cannot be read: {what}", entry.log_id));
+            let unknown = |what| bad(format!("cannot decode entry {}: {what}", entry.log_id));
             match postcard::take_from_bytes(&bytes.0) {
                 Ok((commands, [])) => Decoded::Commands(commands),
                 Ok((_, rest)) => {
-                    return Err(unknown(format!("{} bytes are left over", rest.len())));
+                    return Err(unknown(format!("{} trailing bytes", rest.len())));
                 }
                 Err(error) => return Err(unknown(error.to_string())),
             }

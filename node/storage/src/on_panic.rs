@@ -1,9 +1,8 @@
-//! Reacts to a panic of a storage thread. Without this, the jobs queued for the thread would never be
-//! answered.
+//! Handles the panic of a storage thread, whose queued jobs would otherwise never complete.
 
 use std::thread;
 
-/// A guard that the thread holds. It calls the function if the thread panics.
+/// A guard that calls the function if its thread panics.
 pub struct OnPanic<F: FnMut()>(pub F);
 
 impl<F: FnMut()> Drop for OnPanic<F> {

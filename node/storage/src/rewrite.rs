@@ -1,14 +1,13 @@
-//! Gives a volume a new identity: an existing state becomes that of the only voter of a new incarnation.
-//! In a recovery from a lost majority, the state comes from the volume itself, see `replay`.
+//! Gives a volume a new identity, as the only voter of a new incarnation that starts from an existing state. After a
+//! quorum loss that state comes from the volume itself; see `replay`.
 //!
 //! ```text
 //! state, last log id, highest term ─▶ state of the new incarnation ─▶ snapshot at the last log id
 //!                                     empty log, purged up to it, with a vote ─▶ one rename switches
 //! ```
 //!
-//! Log ids continue after the last one. The vote's term is above every earlier term, so the first new
-//! entry's term is, too. The vote is for the new member itself and is not committed, so it makes no member
-//! the leader.
+//! Log ids continue after the last one. The vote's term, and so that of the first new entry, exceeds every earlier
+//! term. The vote is for the new member and is not committed, so it makes nobody leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -50,8 +49,8 @@ pub struct Rescued {
     pub term: u64,
 }
 
-/// Makes the volume belong to the successor. Until this returns, it belongs to the old member. An error
-/// leaves the old data as it was, and frees the space for another try.
+/// Hands the volume over to the successor. An error leaves the old member's data unchanged and frees the space for a
+/// retry.
 pub async fn rewrite(
     volume: &Arc<Volume>,
     successor: Successor,
@@ -64,7 +63,7 @@ pub async fn rewrite(
     if written.is_err() {
         let volume = volume.clone();
         if let Err(error) = blocking(move || volume.abandon_home(&identity)).await {
-            tracing::warn!(%error, "unfinished files stay until the next try");
+            tracing::warn!(%error, "cannot remove unfinished files; the next attempt will");
         }
     }
     written

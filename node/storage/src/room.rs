@@ -1,5 +1,5 @@
-//! Makes room in a nearly full log before Raft starts. Raft's first entry might not fit any more, and
-//! Raft's snapshots come only after that entry.
+//! Compacts a nearly full log before Raft starts. Raft's first entry might not fit, and Raft takes no snapshot before
+//! that entry.
 
 use std::io;
 use std::sync::Arc;
@@ -14,8 +14,8 @@ use super::log_store::LogStore;
 use super::machine::{ENTRIES_A_LOCK, decode};
 use super::store::Store;
 
-/// Purges the log up to the newest snapshot. If that is not enough, applies the committed entries and cuts a new
-/// snapshot first. A failed cut is only logged, because Raft may still find room for its first entries.
+/// Purges the log up to the newest snapshot. If that is not enough, applies the committed entries, takes a new snapshot
+/// and purges again. A failed snapshot is only logged, because Raft's first entries may still fit.
 pub async fn make_room<D: Disk>(log: &mut LogStore<D>, store: &Arc<Store>) -> io::Result<()> {
     let disk = log.disk()?;
     if !disk.is_high() {
@@ -23,9 +23,9 @@ pub async fn make_room<D: Disk>(log: &mut LogStore<D>, store: &Arc<Store>) -> io
     }
     tracing::warn!(
         used_bytes = disk.used_bytes,
-        "the log is nearly full: it is purged up to a snapshot before Raft starts"
+        "the log is nearly full; compacting it before starting Raft"
     );
-    // The start has verified only the snapshot that it loaded.
+    // Startup verified only the snapshot that it loaded.
     let taken = store.clone();
     blocking(move || taken.snapshots().verify()).await?;
     purge(log, store).await?;
@@ -34,12 +34,11 @@ pub async fn make_room<D: Disk>(log: &mut LogStore<D>, store: &Arc<Store>) -> io
     }
     replay(log, store).await?;
     if let Err(error) = store.cut_snapshot(|log_id| log.flushed(log_id)).await {
-        tracing::warn!(%error, "no snapshot could be cut");
+        tracing::warn!(%error, "cannot take a snapshot");
     }
     purge(log, store).await
 }
 
-/// Purges the log up to the newest snapshot.
 async fn purge<D: Disk>(log: &mut LogStore<D>, store: &Store) -> io::Result<()> {
     let newest = store.snapshots().newest().map(|newest| newest.position());
     let upto = newest.map(|newest| codec::log_id(newest.term, newest.index));

@@ -1,14 +1,14 @@
-//! Manages the snapshot files: a folder with the newest two, and the ways in which a new one gets there.
+//! The snapshot directory, which keeps the two newest snapshots.
 //!
 //! ```text
-//! cut ───▶ temporary file, fsynced, read back ─┐
-//!                                              ├─▶ rename, fsync folder, keep the newest two good ones
-//! receive ─▶ temporary file, resumed, checked ─┘
+//! write ───▶ temporary file, fsynced, read back ─┐
+//!                                                ├─▶ rename, fsync directory, keep the two newest valid files
+//! receive ─▶ temporary file, resumed, verified ──┘
 //! ```
 //!
-//! A crash at any step leaves the older files as they were. A file that does not verify is never used. It
-//! is renamed to `*.bad`, and only the newest of these is kept. The bytes (see `format`) are the same for
-//! the same state on every member. Installs, backups and restores use these files, too.
+//! A crash at any step leaves the older files intact. A file that fails verification is never used: it is renamed to
+//! `*.bad`, and only the newest such file is kept. The same state gives the same bytes (see `format`) on every member.
+//! Installs, backups and restores use these files too.
 
 use std::fs;
 use std::io;
@@ -48,14 +48,14 @@ pub(crate) const INSTALLING: &str = "installing";
 const RECEIVING: &str = "receive-";
 const SNAPSHOTS_KEPT: usize = 2;
 
-/// A file whose name is that of a snapshot. Its content was not checked.
+/// A file with a snapshot's name and unverified content.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SnapshotFile {
     pub position: Position,
     pub path: PathBuf,
 }
 
-/// Lists the snapshots of a folder, newest first. A missing folder has none.
+/// Lists the snapshots of a directory, newest first. A missing directory has none.
 pub fn list(dir: &Path) -> io::Result<Vec<SnapshotFile>> {
     let mut files = Vec::new();
     for path in if_there(paths_in(dir))?.unwrap_or_default() {
@@ -76,7 +76,7 @@ fn file_name(position: Position) -> String {
     format!("{:020}-{:020}{EXTENSION}", position.term, position.index)
 }
 
-/// One of the newest two files of a folder.
+/// One of the two newest files in the directory.
 #[derive(Debug, Clone)]
 pub struct Surveyed {
     pub file: SnapshotFile,
@@ -84,14 +84,14 @@ pub struct Surveyed {
     pub good: Option<SnapshotHandle>,
 }
 
-/// Checks the newest two files, newest first, and changes nothing. An error does not mean that a file is
-/// damaged.
+/// Checks the two newest files, newest first, without changing anything. Damage is reported in the result, not as an
+/// error.
 pub fn survey(dir: &Path, identity: &Lineage, look: Look) -> io::Result<Vec<Surveyed>> {
     let surveyed = |file: SnapshotFile| {
         let looked = SnapshotHandle::look(&file.path, identity, look);
         let looked = looked.and_then(|handle| match handle.position() == file.position {
             true => Ok(handle),
-            // The start table uses the position in the name.
+            // `start::decide` relies on the position in the name.
             false => Err(bad("its position does not match its file name")),
         });
         let good = unless_damaged(&file.path, looked)?;
@@ -107,28 +107,28 @@ fn unless_damaged(
 ) -> io::Result<Option<SnapshotHandle>> {
     match looked {
         Err(error) if is_damage(&error) => {
-            tracing::warn!(path = %path.display(), %error, "snapshot is not usable");
+            tracing::warn!(path = %path.display(), %error, "snapshot is unusable");
             Ok(None)
         }
         looked => looked.map(Some),
     }
 }
 
-/// The snapshot folder of one member.
+/// The snapshot directory of one member.
 #[derive(Debug)]
 pub struct Snapshots {
     dir: PathBuf,
     identity: Lineage,
-    /// The good snapshots, newest first.
+    /// The valid snapshots, newest first.
     kept: Mutex<Vec<SnapshotHandle>>,
-    /// Allows one publish at a time, because each removes all files that it does not know.
+    /// Serializes `publish`, which removes all files that it does not know.
     publishing: Mutex<()>,
     arrivals: AtomicU64,
 }
 
 impl Snapshots {
-    /// Opens the folder with the result of `survey`. Half-cut files of an earlier run are removed. A
-    /// half-received file stays, so that its transfer can resume.
+    /// Opens the directory with the result of `scan`. Removes partly written files from an earlier run, but keeps a
+    /// partly received one so that its transfer can resume.
     pub fn open(dir: &Path, identity: Lineage, surveyed: Vec<Surveyed>) -> io::Result<Snapshots> {
         create_directory(Step::SnapshotsFolder, dir)?;
         for path in paths_in(dir)? {
@@ -171,7 +171,7 @@ impl Snapshots {
         verified.map(SnapshotHandle::position).collect()
     }
 
-    /// Verifies the files that the start did not verify, and puts damaged ones aside.
+    /// Verifies the files that startup did not verify, and quarantines damaged ones.
     pub fn verify(&self) -> io::Result<()> {
         let kept = self.kept().clone();
         for handle in kept.into_iter().filter(|kept| !kept.is_verified) {
@@ -195,7 +195,7 @@ impl Snapshots {
     fn kept(&self) -> MutexGuard<'_, Vec<SnapshotHandle>> {
         self.kept
             .lock()
-            .expect("holders of this lock only move values")
+            .expect("the snapshot list lock is not poisoned")
     }
 
     /// Writes and verifies a temporary file, which is not used before `publish`. On a full disk, the
@@ -233,8 +233,7 @@ impl Snapshots {
         checked
     }
 
-    /// Gives a verified file its final name, which is durable when this returns. Removes all but the
-    /// newest two good files.
+    /// Durably gives a verified file its final name, and removes all but the two newest valid files.
     pub fn publish(&self, handle: SnapshotHandle) -> io::Result<SnapshotHandle> {
         let _alone = self
             .publishing
@@ -256,7 +255,7 @@ impl Snapshots {
         kept.sort_by_key(|kept| std::cmp::Reverse(kept.position()));
         kept.truncate(SNAPSHOTS_KEPT);
         let paths: Vec<_> = kept.iter().map(|kept| kept.path.clone()).collect();
-        // Removing large files takes long, and others need this lock to get the newest snapshot.
+        // Removing large files is slow, and readers of the newest snapshot need this lock.
         drop(kept);
         for file in list(&self.dir)? {
             if !paths.iter().any(|kept| **kept == *file.path) {
@@ -264,12 +263,12 @@ impl Snapshots {
             }
         }
         if let Err(error) = self.reserve_ballast(handle.bytes) {
-            tracing::warn!(%error, "no space is reserved for the next snapshot");
+            tracing::warn!(%error, "cannot reserve disk space for the next snapshot");
         }
         Ok(handle)
     }
 
-    /// Returns a file of this folder as it is, and a file from elsewhere as a verified copy.
+    /// Returns the handle if its file is in this directory, and otherwise a verified copy.
     pub fn adopt(&self, handle: &SnapshotHandle) -> io::Result<SnapshotHandle> {
         if handle.path.parent() == Some(&self.dir) && handle.path.exists() {
             return Ok(handle.clone());
@@ -321,7 +320,7 @@ impl Snapshots {
     }
 }
 
-/// Removes the `installing` marker from a folder that is not open as `Snapshots`.
+/// Removes the `installing` marker from a directory that is not open as `Snapshots`.
 pub fn clear_installing_in(dir: &Path) -> io::Result<()> {
     remove_if_there(Step::MarkerRemove, &dir.join(INSTALLING))?;
     sync_directory(Step::MarkerRemoveSync, dir)
@@ -337,7 +336,7 @@ pub fn installing(dir: &Path) -> io::Result<Option<Position>> {
         return Ok(None);
     };
     let position = Position::parse(&text);
-    let unreadable = || bad(format!("the installing marker reads {text:?}"));
+    let unreadable = || bad(format!("invalid installing marker: {text:?}"));
     position.map(Some).ok_or_else(unreadable)
 }
 
@@ -348,7 +347,7 @@ fn put_aside(dir: &Path, path: &Path) -> io::Result<()> {
             remove_if_there(Step::OlderBadRemove, &other)?;
         }
     }
-    tracing::warn!(path = %path.display(), "a bad snapshot is put aside");
+    tracing::warn!(path = %path.display(), "quarantining a damaged snapshot");
     let aside = path.with_added_extension(BAD_EXTENSION);
     rename(Step::BadRename, path, &aside)?;
     sync_directory(Step::BadSync, dir)

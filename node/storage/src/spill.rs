@@ -1,15 +1,15 @@
-//! Payloads that do not fit into memory and that no snapshot holds yet. No other file uses sled.
+//! Payloads that do not fit in memory and are not yet in a snapshot. This is the only module that uses sled.
 //!
-//! A spill is scratch: its directory goes with its last user, and a start reads the same payloads from the log
-//! again. So nothing is synced, and nothing that an earlier process has left is opened. The layout is based on the
-//! following measurements, made with 1M payloads of 1 KiB, sled 0.34.7 and 2 cores.
+//! A spill is scratch data: its directory is removed with its last user, and a restart reads the same payloads from the
+//! log. So nothing is synced, and files from an earlier process are never opened. The layout follows from these
+//! measurements, with 1M payloads of 1 KiB, sled 0.34.7 and 2 cores:
 //!
-//! - Payloads one by one reach 99K/s, and 49K/s in batches of 1,000, during which every read waits.
-//! - A leaf of up to 16 values that is larger than a quarter of a segment gets a file of its own, and on a full disk
-//!   the next flush hangs. To avoid such files, segments have 2 MiB and payloads are cut into pieces.
+//! - Single inserts reach 99K/s. Batches of 1,000 reach 49K/s and block all reads.
+//! - A leaf (up to 16 values) larger than a quarter of a segment gets its own file, and on a full disk the next flush
+//!   then hangs. So segments have 2 MiB and payloads are split into pieces.
 //! - After a failed write, every call fails except reads of flushed data. So each `put` ends with a flush.
-//! - sled frees the memory of replaced data a little with every 128th call. Under 15K tasks/s a member grew by
-//!   2.8 GiB a minute. So each `put` frees what it has replaced.
+//! - sled frees a little replaced memory on every 128th call, and at 15K tasks/s a member grew by 2.8 GiB a minute. So
+//!   each `put` frees what it replaced.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -25,8 +25,8 @@ use limits::SPILL_CACHE_BYTES;
 /// Size of sled's segments. sled requires a power of two.
 const SEGMENT_BYTES: usize = 2 << 20;
 const PIECE_BYTES: usize = 16 << 10;
-/// Most rounds in which a `put` frees memory, up to 512 pages each. Memory that a reader still uses is left to the
-/// next one.
+/// Limit on garbage collection rounds per `put`, of up to 512 pages each. Memory still in use by a reader is left for
+/// the next `put`.
 const COLLECTS_MAX: usize = 4_096;
 
 /// The directory of a member's spills.
@@ -55,7 +55,7 @@ impl Scratch {
             return Ok(());
         }
         let wanted = self.free_bytes_min;
-        let reason = format!("{free_bytes} bytes are free, payloads need {wanted}");
+        let reason = format!("{free_bytes} bytes are free, but spilling payloads needs {wanted}");
         Err(io::Error::new(io::ErrorKind::StorageFull, reason))
     }
 
@@ -81,7 +81,7 @@ impl Spill {
         Ok(Spill { db: config.open()? })
     }
 
-    /// Keeps payloads by the number of their task. After an error, those that were put before can still be read.
+    /// Stores payloads by task number. After an error, earlier payloads remain readable.
     pub fn put(&self, payloads: &[(u64, Bytes)]) -> io::Result<()> {
         for (seq, payload) in payloads {
             // A payload that fills its last piece is followed by an empty piece, so that the last piece is always
@@ -138,8 +138,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn payloads_of_every_size_are_read_back_and_the_folder_goes_with_the_last_user() {
-        let dir = tempfile::tempdir().expect("a folder");
+    fn payloads_of_every_size_round_trip_and_the_last_user_removes_the_directory() {
+        let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("spill");
         let spill = Arc::new(Spill::create(&path).expect("created"));
         let sizes = [0, 5, 16_383, 16_384, 16_385, 32_768, 100_000];

@@ -1,25 +1,24 @@
-//! Decides how a member starts from the data that it finds, before Raft starts. openraft's own start would
-//! hide a lost log. The decision is a pure function of the findings, which are checked in this order:
-//! identity and log, unfinished install, snapshots.
+//! Decides how a member starts from the data on its volume. This runs before Raft, because openraft's own startup would
+//! hide a lost log. The decision is a pure function; the first matching row applies:
 //!
 //! | Found | Decision |
 //! |---|---|
-//! | the stamp's feature level is not known to this build | the build is too old: nothing else is checked |
-//! | the stamp differs from the member's arguments, or cannot be read | damage |
-//! | the stamp says that the member was removed | the member never starts |
-//! | the stamp says that the log lost acknowledged entries, as its leader has noticed | damage |
-//! | a damaged log | damage |
-//! | stamped `initialized`, no good frame | damage |
-//! | not `initialized`, no frame, no snapshot | an empty member |
-//! | an `installing` marker, its snapshot good | finish the install: drop the older log |
-//! | a snapshot beyond the log's end, no `installing` marker for it | the log was lost: damage |
-//! | newest snapshot good, at or above the purge point | that snapshot, then the log |
-//! | newest snapshot damaged or missing, the older one at or above the purge point | the older one, then the log |
-//! | no good snapshot, the log starts at 0 | the log from 0 |
-//! | no good snapshot, the log was purged | damage |
+//! | this build does not support the stamp's feature level | the build is too old; nothing else is checked |
+//! | the stamp is unreadable, or differs from the member's arguments | damaged |
+//! | the stamp marks the member as removed | never start |
+//! | the stamp records that the leader found acknowledged entries missing | damaged |
+//! | the log is damaged | damaged |
+//! | stamped `initialized`, no valid frame | damaged |
+//! | not `initialized`, no frame, no snapshot | start empty |
+//! | an `installing` marker whose snapshot is valid | finish the install: drop the older log |
+//! | a snapshot beyond the log's end, without an `installing` marker | damaged: the log was lost |
+//! | newest snapshot valid, at or after the purge point | that snapshot, then the log |
+//! | newest snapshot damaged or missing, the older one at or after the purge point | the older one, then the log |
+//! | no valid snapshot, the log starts at 0 | the log from 0 |
+//! | no valid snapshot, the log was purged | damaged |
 //!
-//! A torn last frame is cut before this decision. Of each snapshot, only both ends are read for it. The one that the
-//! state is loaded from is verified by that. If it is damaged, all are verified, and it is decided again.
+//! A torn last frame is truncated first. Only the header and the last hash of each snapshot are read for the decision;
+//! loading then verifies the chosen one. If it is damaged, all snapshots are verified and the decision is repeated.
 
 use std::io;
 
@@ -59,11 +58,11 @@ pub struct LogFacts {
 /// The state to which the log is applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Base {
-    /// There never was an entry. The member waits for `initialize` or for a leader.
+    /// No entry was ever written. The member waits for `initialize` or for a leader.
     Empty,
     /// The log holds all entries from the first one on.
     LogFromStart,
-    /// The snapshot at this place among those that were found.
+    /// An index into `FoundOnDisk::snapshots`.
     Snapshot(usize),
 }
 
@@ -114,7 +113,7 @@ pub fn decide(
     };
     let snapshots = &found.snapshots;
     if frames == 0 && stamp.is_initialized {
-        return Decision::Damaged("the log held frames before and is empty now".into());
+        return Decision::Damaged("the log is empty, but it held frames before".into());
     }
     if frames == 0 && !snapshots.is_empty() {
         return Decision::Damaged("there is a snapshot but no log".into());
@@ -136,7 +135,7 @@ pub fn decide(
         let was_installing = found.installing == Some(snapshot.log_id) && !snapshot.good;
         if Some(snapshot.log_id) > range.last && !was_installing {
             let reason = format!(
-                "a snapshot at {} lies beyond the log's end {:?}",
+                "the snapshot at {} is beyond the end of the log, {:?}",
                 snapshot.log_id, range.last
             );
             return Decision::Damaged(reason);
@@ -149,11 +148,11 @@ pub fn decide(
         (None, None) if range.first == 0 => Base::LogFromStart,
         (None, None) => {
             let first = range.first;
-            let reason = format!("the log begins at {first} and there is no good snapshot");
+            let reason = format!("the log starts at {first} and there is no valid snapshot");
             return Decision::Damaged(reason);
         }
         (None, Some(purged)) => {
-            let reason = "and no good snapshot reaches that far";
+            let reason = "and no valid snapshot covers it";
             return Decision::Damaged(format!("the log was purged up to {purged} {reason}"));
         }
     };
@@ -175,13 +174,13 @@ pub enum StartError {
     Damaged(String),
     #[error("this member was removed from its cluster")]
     Removed,
-    /// The disk is fine. A build that knows this level can start from it.
+    /// The data is intact, and a build that supports this level can start from it.
     #[error(
-        "the store runs at feature level {level}, and this build knows up to {}",
+        "the store is at feature level {level}, but this build supports up to {}",
         feature_level_known()
     )]
     TooOld { level: u32 },
-    /// The error says nothing about the disk's content, and may be gone at the next start.
+    /// Says nothing about the stored data, and may be transient.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
@@ -205,7 +204,7 @@ pub struct StartOptions<D> {
 /// The recovered log, or the reason why it is damaged.
 pub type LogRead<D> = Result<Recovered<D>, String>;
 
-/// Reads the log. An error does not mean that the log is damaged; damage is in the result.
+/// Reads the log. Damage is reported in the inner result.
 pub async fn read_log<D: Disk>(home: &Home, disk: D) -> Result<LogRead<D>, StartError> {
     let stamp = home.stamp();
     let (directory, geometry, salt) = (home.log_directory(), stamp.log, stamp.identity.salt());
@@ -215,7 +214,6 @@ pub async fn read_log<D: Disk>(home: &Home, disk: D) -> Result<LogRead<D>, Start
     }
 }
 
-/// Returns the facts about the log that the decision needs.
 pub fn facts_of<D: Disk>(read: &LogRead<D>) -> Result<LogFacts, String> {
     let recovered = read.as_ref().map_err(String::clone)?;
     Ok(LogFacts {

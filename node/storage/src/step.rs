@@ -1,9 +1,8 @@
-//! Names every place where the storage changes a file or a directory. Each operation goes through `take`.
-//! In production, `take` only runs the operation. In tests, a watcher sees the disk before and after it,
-//! or makes it fail.
+//! Names every operation that changes a file or directory. Each goes through `run_step`, which in production only runs
+//! it. In tests, a watcher inspects the disk before and after the operation, or makes it fail.
 //!
-//! Each new place needs a new step. A test fails if no crash was simulated at a step, or if an operation
-//! has no step.
+//! Each new call site needs its own step. A test fails if an operation has no step, or if no crash was simulated at a
+//! step.
 
 use std::path::Path;
 
@@ -43,7 +42,7 @@ steps! {
     HomeRename,
     HomeSync,
     StampChange,
-    // Clean-up before and after a rewrite of the identity.
+    // Cleanup before and after an identity rewrite.
     SpareScratchRemove,
     SpareFileRemove,
     OldHomeEmpty,
@@ -64,7 +63,7 @@ steps! {
     MarkFill,
     MarkSync,
     LogNamesSync,
-    // Start of the log.
+    // Log recovery.
     LogForgetCached,
     TornCut,
     TornSync,
@@ -77,13 +76,13 @@ steps! {
     NextSegmentSync,
     LogMarkWrite,
     LogMarkSync,
-    // Start of the snapshot folder.
+    // Opening the snapshot directory.
     SnapshotsFolder,
     HalfCutRemove,
     OlderBadRemove,
     BadRename,
     BadSync,
-    // Cutting a snapshot.
+    // Taking a snapshot.
     CutCreate,
     CutWrite,
     CutSync,
@@ -113,7 +112,7 @@ steps! {
     MarkerReplace,
     MarkerRemove,
     MarkerRemoveSync,
-    // Start of the store.
+    // Opening the store.
     ScratchRemove,
 }
 

@@ -1,6 +1,6 @@
-//! The applied state of this member, shared between openraft's apply and all readers.
+//! The member's applied state, shared between openraft's apply loop and all readers.
 //!
-//! Rows are in memory, and `tiers` says where payloads are.
+//! Rows are in memory; see `tiers` for payloads.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -42,7 +42,7 @@ use state::{Bounds, State};
 pub struct Store {
     // The thread must end before the data that it writes is dropped.
     cutter: Worker,
-    /// Held while a snapshot is cut.
+    /// Held while a snapshot is being taken.
     cutting: tokio::sync::Mutex<()>,
     shared: Arc<Shared>,
 }
@@ -53,13 +53,13 @@ struct Shared {
     snapshots: Snapshots,
     bounds: Bounds,
     fatal: FatalHook,
-    /// Stops a snapshot that is being cut.
+    /// Aborts a snapshot in progress.
     is_ending: AtomicBool,
     progress: watch::Sender<Progress>,
     rules: watch::Sender<Option<Arc<AccessRow>>>,
     gained: watch::Sender<BTreeSet<(Name, Name)>>,
     touched: watch::Sender<Touched>,
-    /// Limits the payload bytes that were read from the disk and are not answered yet.
+    /// Limits the payload bytes that were read from disk for responses still in flight.
     payload_room: Arc<Semaphore>,
     /// The directory whose stamp gets a new feature level before any data of that level is written.
     home: OnceLock<Home>,
@@ -85,7 +85,7 @@ pub enum Decoded {
 }
 
 impl Store {
-    /// Creates a store that goes on from `held`.
+    /// Creates a store that continues from `applied`.
     pub fn with(
         snapshots: Snapshots,
         scratch: Scratch,
@@ -122,7 +122,7 @@ impl Store {
         let _ = self.shared.home.set(home);
     }
 
-    /// Reads the state at one moment. Apply waits meanwhile, so `read` must be short.
+    /// Reads a consistent view of the state. This blocks apply, so `read` must be short.
     pub fn read<T>(&self, read: impl FnOnce(&State) -> T) -> T {
         read(&self.shared.held().state)
     }
@@ -136,13 +136,13 @@ impl Store {
         self.shared.progress.subscribe()
     }
 
-    /// Returns who may do what, and tells of each change.
+    /// Watches the access rules. `None` means that authorization is disabled.
     pub fn rules(&self) -> watch::Receiver<Option<Arc<AccessRow>>> {
         self.shared.rules.subscribe()
     }
 
-    /// Waits for queues (namespace, queue) that got an available task since the last call. Only one caller
-    /// is supported.
+    /// Waits for the (namespace, queue) pairs that gained an available task since the last call. Supports only one
+    /// caller.
     pub async fn next_gained(&self) -> BTreeSet<(Name, Name)> {
         take(&self.shared.gained, |gained| !gained.is_empty()).await
     }
@@ -182,7 +182,7 @@ impl Store {
 }
 
 impl Drop for Store {
-    /// Stops a snapshot that is being cut, because the drop of the cutter waits for it.
+    /// Aborts a snapshot in progress, because dropping its thread waits for it.
     fn drop(&mut self) {
         self.shared.is_ending.store(true, Ordering::Relaxed);
     }
@@ -215,9 +215,9 @@ impl Shared {
     }
 }
 
-/// Waits until there is something, and takes it.
+/// Waits until the value is not empty, and takes it.
 async fn take<T: Default>(from: &watch::Sender<T>, is_some: impl FnMut(&T) -> bool) -> T {
-    // No error comes while the sender lives.
+    // Cannot fail while the sender exists.
     drop(from.subscribe().wait_for(is_some).await);
     let mut taken = T::default();
     from.send_if_modified(|all| {

@@ -1,9 +1,9 @@
-//! The places of the state's payloads.
+//! Where the state's payloads are stored.
 //!
 //! | Task created | Payload |
 //! |---|---|
-//! | up to the newest snapshot | in its file |
-//! | after it | in memory, and from `PAYLOADS_FRESH_BYTES_MAX` on the oldest of them in a spill |
+//! | before the newest snapshot | in the snapshot file |
+//! | after it | in memory; beyond `PAYLOADS_FRESH_BYTES_MAX`, the oldest move to a spill |
 //!
 //! A finished task has no payload, but its bytes may stay in a file until the next snapshot.
 
@@ -20,7 +20,7 @@ use limits::{PAYLOADS_FRESH_BYTES_MAX, PAYLOADS_MEMORY_BYTES_MAX, PAYLOADS_SPILL
 use state::PayloadEffect;
 use state::row::PayloadFacts;
 
-/// Memory that a payload is assumed to take beside its bytes.
+/// Assumed memory overhead per payload.
 const PAYLOAD_BYTES: usize = 64;
 
 /// The payloads of a state. They change together with its rows.
@@ -32,11 +32,11 @@ pub struct Tiers {
     pub cold: Cold,
 }
 
-/// The payloads that are not in memory. A copy stays good while the store goes on.
+/// The payloads that are not in memory. A clone stays valid while the store changes.
 #[derive(Clone, Default)]
 pub struct Cold {
     snapshot: Option<SnapshotHandle>,
-    /// Where payloads are put now, and the spill before it. The next snapshot replaces the older one.
+    /// The current spill and the previous one, which the next snapshot replaces.
     spills: [Option<Arc<Spill>>; 2],
 }
 
@@ -79,8 +79,8 @@ impl Tiers {
         std::mem::take(&mut self.fresh).into_keys()
     }
 
-    /// Returns the oldest payloads that have to go into a spill, if memory holds too many. Those that the snapshot
-    /// has, too, simply go.
+    /// Returns the oldest payloads to spill, if memory holds too many. Those that are also in the snapshot are just
+    /// dropped.
     pub fn excess(&mut self) -> Option<Vec<(u64, Bytes)>> {
         let bytes_max = PAYLOADS_FRESH_BYTES_MAX + PAYLOADS_SPILL_BYTES;
         while self.fresh_bytes >= bytes_max
@@ -108,13 +108,13 @@ impl Tiers {
         self.fresh_bytes >= PAYLOADS_MEMORY_BYTES_MAX
     }
 
-    /// Removes payloads from memory that are in the newest spill now.
+    /// Drops payloads from memory after they were spilled.
     pub fn spilled(&mut self, payloads: &[(u64, Bytes)]) {
         payloads.iter().for_each(|(seq, _)| self.forget(*seq));
     }
 
-    /// From now on, payloads come from this snapshot, if it is newer. Returns what is no longer needed: dropping it
-    /// removes large files, which must not happen under a lock.
+    /// Reads payloads from this snapshot from now on, if it is newer. Returns the obsolete tiers: dropping them removes
+    /// large files, which must not happen under a lock.
     pub fn rest_on(&mut self, snapshot: SnapshotHandle) -> Option<Cold> {
         let before = self.cold.snapshot.as_ref().map(SnapshotHandle::position);
         let is_newer = before < Some(snapshot.position());
@@ -135,7 +135,7 @@ impl Tiers {
     }
 }
 
-/// Fails if the payload was not found, or is another one.
+/// Fails if the payload is missing or does not match its hash.
 pub fn checked(wanted: &PayloadFacts, found: Option<Bytes>) -> io::Result<Bytes> {
     let missing = || bad(format!("the payload of task {} is missing", wanted.seq));
     let payload = found.ok_or_else(missing)?;
@@ -153,7 +153,7 @@ impl Cold {
         checked(wanted, found)
     }
 
-    /// Returns the snapshot if this task is older.
+    /// Returns the snapshot if it covers this task.
     fn snapshot_of(&self, seq: u64) -> Option<&SnapshotHandle> {
         let snapshot = self.snapshot.as_ref();
         snapshot.filter(|snapshot| seq <= snapshot.header.meta.last_seq)
@@ -168,7 +168,6 @@ impl Cold {
         Ok(None)
     }
 
-    /// Returns the spill that takes payloads now.
     pub fn newest_spill(&self) -> Option<Arc<Spill>> {
         self.spills[0].clone()
     }

@@ -50,7 +50,7 @@ impl Worker {
             // The send fails if the caller stopped waiting.
             let _ = reply.send(job());
         });
-        let ended = || io::Error::other(format!("the {} ended", self.name));
+        let ended = || io::Error::other(format!("the {} has stopped", self.name));
         let jobs = self.jobs.as_ref().ok_or_else(ended)?;
         jobs.send(job).map_err(|_| ended())?;
         done.await.map_err(|_| ended())?

@@ -1,5 +1,5 @@
-//! The history that the cluster has agreed on: its entries, and the state's hash after each one. The state
-//! machine's rules alone produce it, without a real leader.
+//! The cluster's committed history: its entries, and the state hash after each. It is produced by the state machine
+//! alone, without a leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

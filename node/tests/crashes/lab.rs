@@ -1,5 +1,5 @@
-//! The volume of one scenario. While it is watched, every step on it is crashed, and a member is started from what
-//! each crash leaves.
+//! The volume of one scenario. While it is watched, a crash is simulated at every step, and a member is started from
+//! each resulting volume.
 
 use std::collections::{BTreeMap, HashMap};
 use std::panic::AssertUnwindSafe;
@@ -24,7 +24,7 @@ pub const IMAGE: &str = "store-1/image";
 /// How often a start after a crash is itself crashed and repeated.
 const STARTS_CRASHED: usize = 1;
 
-/// Creates a folder, in memory if the system offers that: these tests need no real fsync.
+/// Creates a directory, in memory if the system offers that: these tests need no real fsync.
 pub fn scratch() -> TempDir {
     let memory = Path::new("/dev/shm");
     if memory.is_dir() {

@@ -1,13 +1,12 @@
-//! Crash tests for every step that changes a file. Before and after each step, a member is started from the volume
-//! as it stands, and from what a power cut would leave of it. The member must have everything that was
-//! acknowledged, and nothing that was never asked for. With `TASKSTORE_TRIALS=all` these starts are crashed at their
-//! steps too.
+//! Crash tests for every step that changes a file. Before and after each step, a member is started from the volume as
+//! it is, and from what a power loss would leave of it. The member must have everything that was acknowledged and
+//! nothing that was never requested. With `TASKSTORE_TRIALS=all`, these starts are crashed at each of their steps too.
 //!
-//! If only the process is killed, the kernel's memory survives, so the next process finds a plain copy of the
-//! volume. Power cuts within the log's files, sector by sector, are tested next to the log.
+//! If only the process is killed, the page cache survives, so the next process finds a plain copy of the volume.
+//! `log_faults` tests power loss within the log's files, sector by sector.
 //!
-//! `CRASH_SCENARIO=load` runs one scenario. `CRASH_WITHOUT_SYNC=CutSync` ignores the fsyncs of one step, to see
-//! whether a test notices.
+//! `CRASH_SCENARIO=load` runs one scenario. `CRASH_WITHOUT_SYNC=CutSync` ignores the fsyncs of one step, to check that
+//! a test notices.
 
 mod history;
 mod lab;
@@ -24,7 +23,7 @@ mod volume;
 use storage::step::Step;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_is_crashed_at_any_step_starts_again_with_what_was_acknowledged() {
+async fn a_member_restarts_with_all_acknowledged_data_after_a_crash_at_any_step() {
     let report = scenarios::run_all().await;
     let is_whole = trials::is_all() && std::env::var(scenarios::ONLY).is_err();
     let never: Vec<_> = Step::ALL

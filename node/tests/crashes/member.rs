@@ -72,8 +72,7 @@ impl Rig {
         Arc::new(Member::new(config, self.tls.clone()))
     }
 
-    /// Formats a blank volume as if the operator had ordered it, with a small log. Returns what the volume was
-    /// before.
+    /// Formats a blank volume with a small log, as on the operator's request. Returns the volume's previous state.
     pub fn format_if_blank(&self, root: &Path) -> Result<Life, String> {
         let said = |error| format!("{error}");
         let volume = Volume::open(root).map_err(|error| error.to_string())?;
@@ -85,7 +84,7 @@ impl Rig {
         Ok(Life::Blank)
     }
 
-    /// Opens the disk. An error means that the member refuses its disk, `None` that the member was removed.
+    /// Opens the disk. An error means that the member rejects its disk, `None` that the member was removed.
     async fn open(&self, config: Config) -> Result<Option<Box<Disk>>, String> {
         let member = self.member(config);
         match disk::open(&member, &self.metrics).await {
@@ -238,7 +237,7 @@ impl Driver {
         lost.map(|(task, _)| task.seq)
     }
 
-    /// Cuts a snapshot as the service does. An error leaves everything as it was.
+    /// Takes a snapshot as the service does. An error leaves everything as it was.
     pub async fn cut(&mut self) -> io::Result<()> {
         let cut = position(self.applied().expect("something to cut"));
         let before = self.disk.store.snapshots().positions();

@@ -18,7 +18,7 @@ pub struct Promises {
     pub lives: Vec<Life>,
     pub lasts: Vec<Option<LogId>>,
     pub votes: Vec<Option<Vote>>,
-    /// The good snapshots, newest first.
+    /// The valid snapshots, newest first.
     pub snapshots: Vec<Vec<Position>>,
 }
 

@@ -107,7 +107,7 @@ impl Recorder {
         model.recorded.moments.iter().filter(of_step).count()
     }
 
-    /// Records the current moment, in which no step is under way.
+    /// Records the current moment, in which no step is in progress.
     pub fn end(&self, promises: Promises) {
         self.model().note(None, true, promises);
     }

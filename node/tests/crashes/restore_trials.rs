@@ -1,4 +1,4 @@
-//! Restores from a bucket up to any entry and any moment, and restores that are refused.
+//! Point-in-time restores from a bucket, and restores that are rejected.
 
 use std::fs;
 use std::io;
@@ -43,7 +43,7 @@ async fn restored(rig: &Rig, order: &RestoreOrder, index: u64) -> Facts {
     facts
 }
 
-/// Checks that the restore is refused with these words and leaves the volume blank.
+/// Checks that the restore fails with this message and leaves the volume blank.
 async fn refused(rig: &Rig, order: &RestoreOrder, words: &str) {
     let volume = scratch();
     let refused = rig.restore(volume.path(), order).await.unwrap_err();
@@ -65,7 +65,7 @@ fn wall_time_ms(rig: &Rig, index: u64) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_store_begins_with_what_was_there_at_any_entry_and_at_any_moment() {
+async fn a_store_can_be_restored_to_any_index_and_any_time() {
     let rig = Rig::new();
     let written = Written::new(&rig.history, &[20, 70], 100).await;
     assert_eq!(
@@ -94,7 +94,7 @@ async fn a_store_begins_with_what_was_there_at_any_entry_and_at_any_moment() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_store_that_gets_rules_lets_nobody_in_when_it_is_back() {
+async fn a_restored_store_that_expects_access_rules_denies_everyone() {
     let rig = Rig::new();
     let written = Written::new(&rig.history, &[20], 41).await;
     for is_closed in [false, true] {
@@ -113,7 +113,7 @@ async fn a_store_that_gets_rules_lets_nobody_in_when_it_is_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_restored_is_refused_by_name_and_nothing_is_touched() {
+async fn an_impossible_restore_names_the_cause_and_changes_nothing() {
     let rig = Rig::new();
     let written = Written::new(&rig.history, &[20, 70], 100).await;
     let latest = || written.order(Upto::Latest);
@@ -123,28 +123,33 @@ async fn what_cannot_be_restored_is_refused_by_name_and_nothing_is_touched() {
     refused(
         &rig,
         &named(latest(), "b-3"),
-        "/b-3/manifest.json is not there",
+        "/b-3/manifest.json does not exist",
     )
     .await;
     refused(
         &rig,
         &written.order(Upto::Index(19)),
-        "index must be at least",
+        "index must not be before the end of the backup",
     )
     .await;
     refused(
         &rig,
         &written.order(Upto::Index(101)),
-        "101.segment is not there",
+        "101.segment does not exist",
     )
     .await;
     let early = Upto::WallTimeMs(wall_time_ms(&rig, 20) - 1);
-    refused(&rig, &written.order(early), "time must be at least").await;
+    refused(
+        &rig,
+        &written.order(early),
+        "time must not be before the end of the backup",
+    )
+    .await;
     let beyond = Upto::WallTimeMs(wall_time_ms(&rig, 69));
     refused(
         &rig,
         &named(written.order(beyond), "b-2"),
-        "time must be at least",
+        "time must not be before the end of the backup",
     )
     .await;
 
@@ -152,7 +157,7 @@ async fn what_cannot_be_restored_is_refused_by_name_and_nothing_is_touched() {
     let hole = log.join("00000000000000000077.segment");
     let kept = fs::read(&hole).expect("a segment starts there");
     fs::remove_file(&hole).unwrap();
-    refused(&rig, &latest(), "77.segment is not there").await;
+    refused(&rig, &latest(), "77.segment does not exist").await;
     let mut bad = kept.clone();
     bad[40] ^= 1;
     fs::write(&hole, bad).unwrap();
@@ -175,7 +180,7 @@ async fn what_cannot_be_restored_is_refused_by_name_and_nothing_is_touched() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_moment_that_no_log_leads_to_is_refused_and_not_taken_for_an_earlier_one() {
+async fn a_time_in_a_gap_of_the_log_is_rejected_and_not_rounded_down() {
     let rig = Rig::new();
     let written = Written::new(&rig.history, &[20, 70], 60).await;
     let at = |index| written.order(Upto::WallTimeMs(wall_time_ms(&rig, index)));
@@ -188,7 +193,7 @@ async fn a_moment_that_no_log_leads_to_is_refused_and_not_taken_for_an_earlier_o
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_log_that_begins_anew_leads_nobody_over_what_is_missing() {
+async fn a_restore_never_skips_a_gap_before_a_new_chain() {
     let rig = Rig::new();
     let written = Written::new(&rig.history, &[20, 70], 40).await;
     written.ship_behind(&rig.history, 1, 100).await;
@@ -209,7 +214,7 @@ async fn a_log_that_begins_anew_leads_nobody_over_what_is_missing() {
 
 /// Tries every kind of failure except outdated listings, which no supported destination gives.
 #[tokio::test(flavor = "multi_thread")]
-async fn from_a_failing_store_all_comes_back_or_it_is_tried_again() {
+async fn a_restore_from_a_failing_object_store_is_complete_or_retried() {
     let rig = Rig::new();
     let written = Written::new(&rig.history, &[20, 70], 100).await;
     let memory = Arc::new(InMemory::new());
@@ -250,7 +255,7 @@ async fn from_a_failing_store_all_comes_back_or_it_is_tried_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_encrypted_store_comes_back_with_its_keys_and_is_refused_without_them() {
+async fn an_encrypted_store_is_restored_only_with_its_keys() {
     let rig = Rig::new();
     let keys = scratch();
     let key = |byte: &str| byte.repeat(42) + "A=";
@@ -268,7 +273,7 @@ async fn an_encrypted_store_comes_back_with_its_keys_and_is_refused_without_them
     let words = ".part is encrypted with the key a, and no encryption keys were given";
     refused(&rig, &without, words).await;
     fs::write(keys.path().join("a"), key("B")).unwrap();
-    let words = "with the key a, but the key of that name here is a different one";
+    let words = "with the key a, but the local key with that id is different";
     refused(&rig, &latest(), words).await;
     fs::rename(keys.path().join("a"), keys.path().join("b")).unwrap();
     let words = "with the key a, which is not among the encryption keys";
@@ -287,7 +292,7 @@ fn parts(written: &Written) -> Vec<PathBuf> {
     parts.map(|entry| entry.unwrap().path()).collect()
 }
 
-/// Runs a drill, and checks that it leaves nothing behind.
+/// Runs a restore test, and checks that it leaves nothing behind.
 async fn drilled(written: &Written) -> Result<Drilled, Error> {
     let (archive, folder) = (written.archive().await, scratch());
     let drilled = drill(&archive, folder.path(), &Noted::default()).await;
@@ -296,7 +301,7 @@ async fn drilled(written: &Written) -> Result<Drilled, Error> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_drill_tells_what_a_restore_gives_and_what_it_was_compared_with() {
+async fn a_restore_test_reports_the_restorable_state_and_the_compared_backup() {
     let rig = Rig::new();
     let written = Written::new(&rig.history, &[20, 70], 100).await;
     let came_of_it = drilled(&written).await.unwrap();
@@ -334,7 +339,7 @@ async fn a_drill_tells_what_a_restore_gives_and_what_it_was_compared_with() {
 
 /// The state's hash does not cover payloads. A wrong payload is found only when it is written to a volume.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_payload_that_is_not_the_one_acknowledged_fails_a_drill_and_a_restore_by_name() {
+async fn a_wrong_payload_fails_a_restore_test_and_a_restore_and_is_named() {
     let mut rig = Rig::new();
     rig.history.exchange_payload(97);
     let written = Written::new(&rig.history, &[20, 70], 100).await;
@@ -346,7 +351,7 @@ async fn a_payload_that_is_not_the_one_acknowledged_fails_a_drill_and_a_restore_
 }
 
 #[test]
-fn a_log_that_leads_to_another_state_is_told_from_one_that_leads_to_the_same() {
+fn a_log_that_gives_a_different_state_is_detected() {
     let rig = Rig::new();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let written = runtime.block_on(Written::new(&rig.history, &[20, 70], 100));
@@ -367,14 +372,14 @@ fn a_log_that_leads_to_another_state_is_told_from_one_that_leads_to_the_same() {
         change(&mut other);
         let told = is_same(&other, backup).unwrap_err();
         assert!(
-            told.contains("the log behind b-1 leads to another state"),
+            told.contains("the log after b-1 gives a different state"),
             "{told}"
         );
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_fill_that_fails_at_its_last_step_leaves_a_blank_volume() {
+async fn a_restore_that_fails_at_its_last_step_leaves_a_blank_volume() {
     let rig = Rig::new();
     let written = Written::new(&rig.history, &[20], 41).await;
     for step in [Step::HomeRename, Step::CurrentReplace, Step::CutWrite] {
@@ -394,7 +399,7 @@ async fn a_fill_that_fails_at_its_last_step_leaves_a_blank_volume() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_reports_what_it_was_filled_with_also_when_it_is_started_again() {
+async fn a_member_reports_its_restore_also_after_a_restart() {
     let rig = Rig::new();
     let written = Written::new(&rig.history, &[20], 41).await;
     let volume = scratch();
@@ -412,7 +417,7 @@ async fn a_member_reports_what_it_was_filled_with_also_when_it_is_started_again(
     let told = status.restore.unwrap();
     assert_eq!((phase, told.refused), (Phase::Blank, true));
     assert!(
-        told.problem.contains("42.segment is not there"),
+        told.problem.contains("42.segment does not exist"),
         "{}",
         told.problem
     );
@@ -434,7 +439,7 @@ async fn a_member_reports_what_it_was_filled_with_also_when_it_is_started_again(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_makes_way_where_the_store_has_lived_on() {
+async fn a_restore_is_rejected_if_the_store_already_has_that_incarnation() {
     let rig = Rig::new();
     let written = Written::new(&rig.history, &[20], 41).await;
     fs::create_dir_all(written.path().join("c/6/backups")).unwrap();

@@ -1,4 +1,4 @@
-//! Volumes that are given to a new member, and volumes that are refused.
+//! Identity rewrites that succeed, and those that are rejected.
 
 use std::fs;
 use std::io;
@@ -73,7 +73,7 @@ async fn is_as_before(rig: &Rig, root: &Path, last: u64) {
     former.stop();
 }
 
-/// Checks that the rewrite is refused with these words and changes nothing on the volume.
+/// Checks that the rewrite fails with this message and changes nothing on the volume.
 async fn refused(rig: &Rig, root: &Path, from: u64, words: &str) {
     let before = Tree::of(root).id();
     let refused = rig.rewrite(root, from, NEW_MEMBER).await.err();
@@ -107,7 +107,7 @@ async fn a_state_comes_from_a_snapshot_or_from_the_log_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_is_enough_where_the_log_holds_nothing_behind_it() {
+async fn a_snapshot_is_enough_if_the_log_has_nothing_after_it() {
     let rig = Rig::new();
     let lab = Lab::formatted(&rig, "");
     let mut member = lab.start().await;
@@ -135,7 +135,7 @@ async fn a_leaders_snapshot_that_was_being_installed_counts_as_installed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_nobody_knows_to_be_committed_is_kept_but_not_for_the_former_member() {
+async fn the_uncommitted_tail_is_kept_for_the_new_member_but_not_applied_by_the_old_one() {
     let rig = Rig::new();
     let mut lab = used(&rig).await;
     let mut member = lab.start().await;
@@ -178,7 +178,7 @@ async fn a_rewrite_may_be_repeated_and_followed_by_another() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_is_not_meant_and_whatever_is_damaged_is_left_alone() {
+async fn a_damaged_volume_or_that_of_another_member_is_not_rewritten() {
     let rig = Rig::new();
     let lab = Lab::blank(&rig, "");
     drop(Volume::open(lab.root()).unwrap());
@@ -198,7 +198,7 @@ async fn whoever_is_not_meant_and_whatever_is_damaged_is_left_alone() {
     for snapshot in list(&lab.root().join(SNAPSHOTS)).unwrap() {
         damage(&snapshot.path);
     }
-    refused(&rig, lab.root(), MEMBER, "no good snapshot").await;
+    refused(&rig, lab.root(), MEMBER, "no valid snapshot").await;
 
     let lab = used(&rig).await;
     let member = lab.start().await;
@@ -224,9 +224,9 @@ async fn whoever_is_not_meant_and_whatever_is_damaged_is_left_alone() {
     }
 }
 
-/// A volume from a snapshot has another claim, and often another cluster.
+/// A volume from a VolumeSnapshot has another PVC, and often another cluster.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_volume_of_another_claim_is_reported_and_taken_only_on_order() {
+async fn a_volume_of_another_pvc_is_reported_and_adopted_only_on_request() {
     let rig = Rig::new();
     let lab = used(&rig).await;
     let member = lab.start().await;
@@ -283,7 +283,7 @@ async fn has_no_room(rig: &Rig, root: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn on_a_full_disk_everything_goes_that_can_be_had_again_and_then_nothing_more() {
+async fn a_rewrite_on_a_full_disk_removes_only_redundant_data() {
     let rig = Rig::new();
     let mut lab = used(&rig).await;
     lab.leave_an_image();

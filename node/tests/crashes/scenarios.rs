@@ -90,7 +90,7 @@ async fn first_frames(rig: &Rig, report: &mut Report) {
     lab.finish(report).await;
 }
 
-/// Segments are reused, snapshots are cut, and the log is purged up to the older one.
+/// Segments are reused, snapshots are taken, and the log is purged up to the older one.
 async fn load(rig: &Rig, report: &mut Report) {
     let mut lab = Lab::formatted(rig, "load");
     let recorder = lab.watch();
@@ -149,7 +149,7 @@ async fn cuts_on_a_bad_disk(rig: &Rig, report: &mut Report) {
     lab.finish(report).await;
 }
 
-/// A transfer is interrupted and continues after a restart. If a crash has damaged its first part, it begins anew.
+/// A transfer is interrupted and continues after a restart. If a crash has damaged its first part, it starts over.
 async fn transfer(rig: &Rig, report: &mut Report) {
     let leader = scratch();
     let older = rig.history.snapshot(&leader.path().join("a"), 70).await;
@@ -223,7 +223,7 @@ async fn install_over_strays(rig: &Rig, report: &mut Report) {
     install(rig, "install over strays", 8, SECOND_TERM + 3, report).await;
 }
 
-/// A snapshot in another folder is copied first.
+/// A snapshot in another directory is copied first.
 async fn install_from_elsewhere(rig: &Rig, report: &mut Report) {
     let leader = scratch();
     let sent = rig.history.snapshot(leader.path(), 90).await;
@@ -286,7 +286,7 @@ async fn bad_newest_snapshot(rig: &Rig, report: &mut Report) {
     lab.finish(report).await;
 }
 
-/// The log is full, so the start cuts a snapshot and purges the log before Raft would run.
+/// The log is full, so the start takes a snapshot and purges the log before Raft would run.
 async fn full_log(rig: &Rig, report: &mut Report) {
     let mut lab = Lab::formatted(rig, "full log");
     let mut member = lab.start().await;

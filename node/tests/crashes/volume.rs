@@ -1,4 +1,4 @@
-//! A model of a volume: its current content, and the part that a power cut cannot take away.
+//! A model of a volume: its current content, and the part that a power loss cannot take away.
 //!
 //! The model is stricter than most file systems. A name is durable once its directory was fsynced, and bytes are
 //! durable once their file was fsynced. Inodes distinguish a renamed file from a new one.
@@ -124,7 +124,7 @@ pub enum End {
     PowerCut { names: Names, bytes: Bytes },
 }
 
-/// What a power cut does to names whose directory was not fsynced.
+/// What a power loss does to names whose directory was not fsynced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Names {
     Kept,
@@ -133,7 +133,7 @@ pub enum Names {
     Newest,
 }
 
-/// What a power cut does to bytes that were not fsynced.
+/// What a power loss does to bytes that were not fsynced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bytes {
     Kept,
@@ -342,7 +342,7 @@ impl State {
 #[derive(Clone)]
 pub struct Left {
     tree: Tree,
-    /// The state at a kill, from which a later power cut can still take what was not fsynced.
+    /// The state at a kill, from which a later power loss can still take what was not fsynced.
     unsynced: Option<Arc<State>>,
 }
 
@@ -380,7 +380,7 @@ impl Left {
     }
 }
 
-/// The content of a volume, which can be written to a folder again. `None` is a directory.
+/// The content of a volume, which can be written to a directory again. `None` is a directory.
 #[derive(Clone, Default)]
 pub struct Tree(BTreeMap<PathBuf, Option<Blob>>);
 

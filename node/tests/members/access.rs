@@ -1,4 +1,4 @@
-//! Tests who may do what in a store of three members, with tokens of ServiceAccounts as an API server signs them.
+//! Tests authorization in a three-member store, with ServiceAccount tokens signed as by an API server.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use crate::tasks::{claim, claim_one, create};
 const ISSUER: &str = "https://kubernetes.default.svc";
 const AUDIENCE: &str = "https://demo.shop.svc";
 
-/// Signs tokens of accounts, and puts them into a folder.
+/// Signs ServiceAccount tokens and writes them to a directory.
 struct Issuer {
     signer: Signer,
     folder: PathBuf,
@@ -36,7 +36,7 @@ impl Issuer {
         }
     }
 
-    /// Writes the token of an account, which ends after `seconds`, and returns its file.
+    /// Writes a token that expires after `seconds`, and returns its file.
     fn mount(&self, account: &str, seconds: i64) -> PathBuf {
         let now = (now_ms() / 1_000) as i64;
         let token = self.signer.sign(&json!({
@@ -83,7 +83,7 @@ fn reason<T: std::fmt::Debug>(answer: Result<T, CallError>) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn accounts_do_what_the_rules_say_while_no_member_restarts() {
+async fn access_rules_take_effect_without_a_restart() {
     let cluster = Cluster::serving(3).await;
     let issuer = Issuer::new(cluster.dir.path());
     let stranger = cluster.client(&[0]);
@@ -142,7 +142,7 @@ async fn accounts_do_what_the_rules_say_while_no_member_restarts() {
     set(&cluster, &issuer, vec![web]).await;
     assert_eq!(reason(waiting.await.unwrap()), "NOT_ALLOWED");
 
-    // A token that has ended is read again from its file.
+    // An expired token is re-read from its file.
     let file = issuer.mount("web", -100);
     let web = cluster.client(&[2]).with_token_file(&file);
     assert_eq!(reason(web.create(create("late")).await), "TOKEN_EXPIRED");
@@ -150,7 +150,7 @@ async fn accounts_do_what_the_rules_say_while_no_member_restarts() {
     web.create(create("late")).await.unwrap();
 }
 
-/// Waits for the member's first refusal: a follower applies the rules a moment after the leader.
+/// Waits for the member's first denial: a follower applies the rules a moment after the leader.
 async fn until_rules_hold(cluster: &Cluster, member: usize) {
     let stranger = cluster.client(&[member]);
     let list = v1::ListMembersRequest {};
@@ -160,7 +160,7 @@ async fn until_rules_hold(cluster: &Cluster, member: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_store_that_begins_with_rules_serves_nobody_before_they_hold() {
+async fn a_store_with_initial_rules_serves_nobody_before_they_apply() {
     let cluster = Cluster::blank(3);
     let issuer = Issuer::new(cluster.dir.path());
     for index in 0..3 {
@@ -192,7 +192,7 @@ async fn a_store_that_begins_with_rules_serves_nobody_before_they_hold() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stream_goes_on_under_a_new_token() {
+async fn a_stream_continues_with_a_new_token() {
     let cluster = Cluster::serving(1).await;
     let issuer = Issuer::new(cluster.dir.path());
     let rules = vec![
@@ -218,7 +218,7 @@ async fn a_stream_goes_on_under_a_new_token() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn callers_are_known_by_their_certificate_and_by_a_token_that_can_end() {
+async fn callers_authenticate_with_a_certificate_or_a_revocable_token() {
     let mut cluster = Cluster::blank(1);
     let tokens = cluster.dir.path().join("tokens");
     let clients = Authority::new("apps").unwrap();
@@ -281,7 +281,7 @@ async fn callers_are_known_by_their_certificate_and_by_a_token_that_can_end() {
     while on_call.create(create("b")).await.is_err() {
         tokio::time::sleep(ASK_AGAIN).await;
     }
-    // If a caller shows both, the token counts and not the certificate.
+    // If a caller presents both, the token takes precedence.
     let both = known.with_token_file(&shown);
     let refused = both.claim(claim(0)).await.unwrap_err();
     assert!(

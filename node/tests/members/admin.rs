@@ -1,4 +1,4 @@
-//! Tests the operator's orders: format, initialize, membership, reservations, hand-over, snapshot.
+//! Tests the admin API: format, initialize, membership, id reservations, leadership transfer and snapshots.
 
 use taskstore_api::v1::change_membership_request::Change;
 use taskstore_api::{admin, tls::ClientTls, v1};
@@ -28,7 +28,7 @@ pub async fn change_at(cluster: &Cluster, leader: usize, change: Change) -> v1::
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_first_orders_are_guarded_and_may_be_repeated() {
+async fn format_and_initialize_are_guarded_and_idempotent() {
     let cluster = Cluster::serving(3).await;
     let mut identity = cluster.members[0].identity();
     assert_eq!(
@@ -188,7 +188,7 @@ async fn hand_over(cluster: &Cluster, index: usize, to: u64) -> Result<u64, Code
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn leadership_is_handed_to_nobody_who_cannot_take_it_and_writes_go_on() {
+async fn a_transfer_to_an_ineligible_member_fails_and_writes_continue() {
     let mut cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;
     let (follower, away) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -216,7 +216,7 @@ async fn leadership_is_handed_to_nobody_who_cannot_take_it_and_writes_go_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_single_voter_keeps_its_office() {
+async fn a_single_voter_cannot_transfer_leadership() {
     let cluster = Cluster::serving(1).await;
     for to in [0, cluster.members[0].id, (1 << 32) + 2] {
         let refused = Err(Code::FailedPrecondition);

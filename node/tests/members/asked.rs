@@ -1,4 +1,4 @@
-//! Asks members for what they report: over the admin port, over the client port, as metrics and in their logs.
+//! Reads what members report: on the admin port, on the client port, in metrics and in their logs.
 
 use std::fs;
 use std::time::Duration;

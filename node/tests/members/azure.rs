@@ -1,4 +1,4 @@
-//! Tests backups in Azure's storage, played by its emulator, with an account's key and with a pod's identity.
+//! Tests backups to Azure Storage, using its emulator, with an account key and with workload identity.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -41,7 +41,7 @@ impl Drop for Emulator {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "cargo verify azure brings the emulator and runs this"]
-async fn a_container_of_azure_holds_backups_by_a_key_and_by_the_identity_of_a_pod() {
+async fn azure_backups_work_with_an_account_key_and_with_workload_identity() {
     let cluster = Cluster::serving(1).await;
     let (address, key) = (
         own_address(),

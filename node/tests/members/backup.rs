@@ -1,5 +1,4 @@
-//! Tests backups of a running cluster that are ordered over the admin port and read by the command line, which
-//! needs no cluster.
+//! Tests backups of a running cluster, requested over the admin port and read by the CLI, which needs no cluster.
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -62,7 +61,7 @@ pub fn text(output: &Output) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_backs_up_under_load_and_the_bucket_alone_proves_it() {
+async fn a_follower_backs_up_under_load_and_the_backup_verifies_without_the_cluster() {
     let cluster = Arc::new(Cluster::serving(3).await);
     let bucket = tempfile::tempdir().unwrap();
     let url = format!("file://{}", bucket.path().display());
@@ -155,7 +154,7 @@ async fn a_follower_backs_up_under_load_and_the_bucket_alone_proves_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_has_just_started_backs_up_what_was_acknowledged_while_it_was_away() {
+async fn a_restarted_member_backs_up_what_was_acknowledged_while_it_was_down() {
     let mut cluster = Cluster::serving(3).await;
     let follower = (cluster.leader().await + 1) % 3;
     cluster.kill(follower);
@@ -179,7 +178,7 @@ async fn a_member_that_has_just_started_backs_up_what_was_acknowledged_while_it_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_order_that_cannot_be_is_refused_with_the_field_and_a_dropped_one_makes_room() {
+async fn an_invalid_request_names_its_field_and_a_cancelled_backup_unblocks_the_next() {
     let cluster = Cluster::serving(1).await;
     cluster.client(&[0]).create(create("kept")).await.unwrap();
     let bucket = tempfile::tempdir().unwrap();
@@ -216,7 +215,7 @@ async fn an_order_that_cannot_be_is_refused_with_the_field_and_a_dropped_one_mak
         .into_inner();
     assert_eq!(fine.missing, "", "{}", fine.reason);
 
-    // A backup that takes for ever blocks all others until its caller disconnects.
+    // A backup that takes forever blocks all others until its caller disconnects.
     let slow = v1::BackupRequest {
         bytes_per_second_max: 1,
         ..request(&url, "b-slow")
@@ -245,7 +244,7 @@ async fn an_order_that_cannot_be_is_refused_with_the_field_and_a_dropped_one_mak
 }
 
 #[test]
-fn a_program_that_asks_for_json_is_answered_in_it_also_by_the_check() {
+fn the_backup_commands_print_json_on_request_including_check() {
     let bucket = tempfile::tempdir().unwrap();
     let url = format!("file://{}", bucket.path().display());
     let said = text(&taskstore(&url, &["check", "--json"]));
@@ -315,7 +314,7 @@ pub async fn applied_index(cluster: &Cluster, index: usize) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_log_follows_a_backup_whoever_ships_it_and_goes_on_when_nobody_listens() {
+async fn any_member_can_ship_the_log_and_continues_after_the_caller_disconnects() {
     let mut cluster = Cluster::serving(3).await;
     let bucket = tempfile::tempdir().unwrap();
     let url = format!("file://{}", bucket.path().display());
@@ -326,7 +325,7 @@ async fn the_log_follows_a_backup_whoever_ships_it_and_goes_on_when_nobody_liste
         }
     };
     create_some(0).await;
-    // There is no backup yet, so the first shipper makes one for the chain to start behind.
+    // There is no backup yet, so the first shipper makes one to start the chain.
     let leader = cluster.leader().await;
     let (one, two) = ((leader + 1) % 3, (leader + 2) % 3);
     let first = shipped_to(&cluster, one, &url, applied_index(&cluster, leader).await).await;
@@ -365,9 +364,9 @@ async fn the_log_follows_a_backup_whoever_ships_it_and_goes_on_when_nobody_liste
     assert_eq!(ended.into_inner().message().await.unwrap(), None);
 }
 
-/// The old disk belongs to the same incarnation, so only its log shows that the store was set back.
+/// The old disk belongs to the same incarnation, so only its log shows that the store was rolled back.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_store_whose_disk_was_set_back_ships_nothing_behind_what_it_was() {
+async fn a_store_whose_disk_was_rolled_back_stops_shipping() {
     let mut cluster = Cluster::serving(1).await;
     let bucket = tempfile::tempdir().unwrap();
     let url = format!("file://{}", bucket.path().display());
@@ -416,9 +415,9 @@ async fn a_store_whose_disk_was_set_back_ships_nothing_behind_what_it_was() {
         let heard = tokio::time::timeout(PATIENCE, hears).await;
         heard.unwrap_or_else(|_| panic!("nobody says {words}\n{}", cluster.last_words()));
     };
-    until_told("its own log ends at").await;
+    until_told("the member's log ends at").await;
     create_some("further", 30).await;
-    until_told("its disks were set back").await;
+    until_told("its disks were rolled back").await;
 }
 
 /// Creates a task with a random payload, which no compression makes smaller.
@@ -430,7 +429,7 @@ async fn create_noise(cluster: &Cluster, bytes: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_backup_that_shipping_begins_with_is_as_slow_as_it_is_told_to_be() {
+async fn the_first_backup_of_a_chain_follows_its_rate_limit() {
     let cluster = Cluster::serving(1).await;
     create_noise(&cluster, 100_000).await;
     let bucket = tempfile::tempdir().unwrap();
@@ -447,7 +446,7 @@ async fn the_backup_that_shipping_begins_with_is_as_slow_as_it_is_told_to_be() {
 
 /// If shipping began a chain of its own, no restore could reach the seconds between the backup and that chain.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_log_goes_on_from_a_backup_that_was_still_written_when_shipping_was_ordered() {
+async fn shipping_continues_from_a_backup_that_was_in_progress() {
     let cluster = Cluster::serving(1).await;
     let bucket = tempfile::tempdir().unwrap();
     let url = format!("file://{}/below", bucket.path().display());
@@ -459,7 +458,7 @@ async fn the_log_goes_on_from_a_backup_that_was_still_written_when_shipping_was_
     let checked = admin.check_destination(check).await.unwrap().into_inner();
     assert_eq!(checked.missing, "", "{}", checked.reason);
 
-    // The limit also applies to reading the backup back, so the backup is still under way below.
+    // The limit also applies to reading the backup back, so the backup is still in progress below.
     let slow = v1::BackupRequest {
         bytes_per_second_max: 50_000,
         ..request(&url, "b-1")
@@ -473,7 +472,7 @@ async fn the_log_goes_on_from_a_backup_that_was_still_written_when_shipping_was_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_laptop_goes_on_with_what_a_lost_cluster_left_in_its_bucket() {
+async fn dev_restores_from_the_bucket_of_a_lost_cluster() {
     let mut cluster = Cluster::serving(3).await;
     let bucket = tempfile::tempdir().unwrap();
     let url = format!("file://{}", bucket.path().display());
@@ -505,7 +504,7 @@ async fn a_laptop_goes_on_with_what_a_lost_cluster_left_in_its_bucket() {
     let early = restore(&["--upto-time", "2020-01-01T00:00:00Z"]);
     let complaint = String::from_utf8_lossy(&early.stderr).into_owned();
     assert!(
-        complaint.contains("time must be at least where the backup b-1 ends"),
+        complaint.contains("time must not be before the end of the backup b-1"),
         "{complaint}"
     );
     let restored = text(&restore(&[]));

@@ -11,7 +11,7 @@ use limits::{LOG_BUDGET_BYTES_MIN, PAYLOAD_BYTES_MAX};
 use taskstore_api::{TaskStoreClient, v1};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_member_encrypts_is_read_with_its_key_alone() {
+async fn an_encrypted_backup_can_be_read_only_with_its_key() {
     let cluster = Cluster::serving(1).await;
     let client = cluster.client(&[0]);
     client.create(create("t")).await.unwrap();
@@ -22,7 +22,7 @@ async fn what_a_member_encrypts_is_read_with_its_key_alone() {
     let mut order = request(&url, "b");
     order.destination.as_mut().unwrap().encryption_keys = "keys".into();
     let refused = ordered(&cluster, 0, order.clone()).await.unwrap_err();
-    assert_eq!(refused.message(), "encryption_keys holds no key");
+    assert_eq!(refused.message(), "encryption_keys contains no key");
     fs::write(keys.join("2026-01"), "A".repeat(43) + "=").unwrap();
     let (_, facts) = ordered(&cluster, 0, order.clone()).await.unwrap();
     assert_eq!((facts.tasks, facts.state_hash.as_str()), (1, ""));
@@ -80,9 +80,9 @@ async fn outage(
     assert_eq!((first.chains_started, first.gap_to_ms), (1, 0));
 
     fs::rename(bucket, &aside).unwrap();
-    // A file in the bucket's place keeps the member from creating a new folder there.
+    // A file in the bucket's place keeps the member from creating a new directory there.
     fs::write(bucket, "").unwrap();
-    // Each snapshot may purge the log behind an earlier one.
+    // Each snapshot may purge the log after an earlier one.
     for _ in 0..3 {
         work(&client, meanwhile / 3).await;
         let mut admin = cluster.admin(0).await;
@@ -91,7 +91,7 @@ async fn outage(
     fs::remove_file(bucket).unwrap();
     fs::rename(&aside, bucket).unwrap();
 
-    // Shipping is ordered anew, because by itself it would try again only in a minute.
+    // Request shipping again, because its own retry would come only after a minute.
     let stop = v1::ShipLogRequest::default();
     cluster.admin(0).await.ship_log(stop).await.unwrap();
     let last = applied_index(cluster, 0).await;
@@ -105,9 +105,9 @@ async fn outage(
 /// How many entries of the largest size the smallest log holds.
 const LOG: usize = LOG_BUDGET_BYTES_MIN as usize / PAYLOAD_BYTES_MAX;
 
-/// The newest half of the log stays, whatever snapshots are cut meanwhile.
+/// The newest half of the log stays, whatever snapshots are taken meanwhile.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_outage_of_the_bucket_that_half_the_log_outlasts_leaves_no_gap() {
+async fn a_bucket_outage_shorter_than_half_the_log_leaves_no_gap() {
     let cluster = Cluster::serving(1).await;
     let bucket = tempfile::tempdir().unwrap();
     let bucket = bucket.path().join("bucket");
@@ -124,7 +124,7 @@ async fn an_outage_of_the_bucket_that_half_the_log_outlasts_leaves_no_gap() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn behind_a_long_outage_of_the_bucket_the_log_goes_on_as_a_new_chain_and_the_gap_is_named() {
+async fn after_a_long_bucket_outage_a_new_chain_starts_and_the_gap_is_reported() {
     let cluster = Cluster::serving(1).await;
     let bucket = tempfile::tempdir().unwrap();
     let bucket = bucket.path().join("bucket");

@@ -67,7 +67,7 @@ async fn a_killed_leader_and_a_kill_of_all_lose_nothing_acknowledged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_is_asked_to_stop_hands_over_and_exits_cleanly() {
+async fn a_stopping_leader_transfers_leadership_and_exits_cleanly() {
     let mut cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;
     let client = cluster.client(&[leader, (leader + 1) % 3]);
@@ -90,7 +90,7 @@ async fn a_leader_that_is_asked_to_stop_hands_over_and_exits_cleanly() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_claim_that_waits_neither_holds_up_a_stop_nor_is_lost_by_it() {
+async fn a_waiting_claim_neither_delays_a_stop_nor_is_lost() {
     let mut cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;
     let other = (leader + 1) % 3;

@@ -1,4 +1,4 @@
-//! Tests volumes on which a member must not start Raft, and the single member of a laptop.
+//! Tests volumes on which a member must not start Raft, and the volume of `taskstore dev`.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -14,7 +14,7 @@ use crate::harness::{ASK_AGAIN, Cluster, PATIENCE};
 use crate::tasks::create;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_foreign_a_wiped_and_a_damaged_volume_start_no_raft_but_report() {
+async fn foreign_wiped_and_damaged_volumes_are_reported_without_starting_raft() {
     let mut cluster = Cluster::serving(3).await;
     let client = cluster.client(&[0, 1, 2]).with_deadline(PATIENCE);
     for number in 0..50 {
@@ -71,7 +71,7 @@ async fn a_foreign_a_wiped_and_a_damaged_volume_start_no_raft_but_report() {
     client.create(create("after")).await.unwrap();
 }
 
-/// Copies a folder with its sparse files.
+/// Copies a directory with its sparse files.
 fn copy(from: &Path, to: &Path) {
     let copied = Command::new("cp").arg("-a").args([from, to]).status();
     assert!(copied.unwrap().success());
@@ -79,7 +79,7 @@ fn copy(from: &Path, to: &Path) {
 
 /// The older copy of the volume is whole, so the member itself finds nothing wrong.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_whose_disk_went_back_is_noticed_by_its_leaders_heartbeats() {
+async fn leader_heartbeats_detect_a_disk_that_was_rolled_back() {
     let mut cluster = Cluster::serving(3).await;
     let client = cluster.client(&[0, 1, 2]).with_deadline(PATIENCE);
     client.create(create("before")).await.unwrap();
@@ -146,7 +146,7 @@ pub fn dev_client(address: Ipv4Addr) -> TaskStoreClient {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_task_on_a_laptop_outlives_a_kill() {
+async fn a_task_in_dev_survives_a_kill() {
     let (dir, address) = (tempfile::tempdir().unwrap(), own_address());
     let client = dev_client(address);
     let mut process = dev(dir.path(), address);
@@ -209,7 +209,7 @@ async fn a_copy_of_a_running_store_has_what_was_acknowledged_before() {
 }
 
 #[test]
-fn a_store_on_a_laptop_that_cannot_start_ends_with_the_reason() {
+fn dev_exits_with_the_reason_if_it_cannot_start() {
     let (dir, address) = (tempfile::tempdir().unwrap(), own_address().to_string());
     let start = || {
         let mut command = Command::new(env!("CARGO_BIN_EXE_taskstore"));

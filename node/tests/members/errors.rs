@@ -1,4 +1,4 @@
-//! Tests that a store tells how the last attempts of a task have failed, over HTTP and on the command line.
+//! Tests a task's error history, over HTTP and in the CLI.
 
 use serde_json::{Value, json};
 
@@ -15,7 +15,7 @@ fn messages(task: &Value) -> Vec<&str> {
 }
 
 #[test]
-fn a_task_tells_how_each_of_its_last_attempts_has_failed() {
+fn a_task_reports_the_errors_of_its_last_attempts() {
     let store = Store::start();
     store.done(&["task", "create", "mail", "--id", "a"]);
     let causes = ["no such host", "timed out", "mailbox full"];

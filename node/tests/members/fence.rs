@@ -17,7 +17,7 @@ async fn fence(cluster: &Cluster, index: usize, fenced: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_fenced_leader_hands_over_and_serves_nobody_until_it_is_taken_back() {
+async fn a_fenced_leader_steps_down_and_serves_nobody_until_the_fence_is_lifted() {
     let mut cluster = Cluster::serving(3).await;
     let fenced = cluster.leader().await;
     fence(&cluster, fenced, true).await;
@@ -67,7 +67,7 @@ async fn a_fenced_leader_hands_over_and_serves_nobody_until_it_is_taken_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_two_fenced_members_none_hands_over_to_the_other() {
+async fn a_fenced_member_never_transfers_leadership_to_another_fenced_one() {
     let cluster = Cluster::serving(5).await;
     let (second, last) = (3, 4);
     let request = v1::TransferLeaderRequest {

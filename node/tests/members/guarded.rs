@@ -1,4 +1,4 @@
-//! Tests what callers see of a store whose rules are in a file, as `taskstore dev --access` reads it.
+//! Tests what callers can see of a store with an access file, as `taskstore dev --access` reads it.
 
 use std::fs;
 use std::process::Command;
@@ -25,7 +25,7 @@ pub fn token(caller: &str) -> String {
     caller.repeat(32)
 }
 
-/// Starts a store in this folder, with tokens for `owner` and `guest`.
+/// Starts a store in this directory, with tokens for `owner` and `guest`.
 pub fn begin(dir: TempDir, rules: &Value) -> Store {
     let (ip, tokens) = (own_address().to_string(), dir.path().join("tokens"));
     fs::create_dir(&tokens).unwrap();
@@ -52,8 +52,8 @@ pub fn begin(dir: TempDir, rules: &Value) -> Store {
     store
 }
 
-/// Begins a store in which `owner` may do everything in the namespace `n`, and `guest` only in the queue `mine` and with
-/// keys that begin with `mine/`.
+/// Starts a store in which `owner` has every permission in the namespace `n`, and `guest` only on the queue `mine` and
+/// on keys that start with `mine/`.
 fn shared() -> Store {
     let rule =
         |caller: &str| json!({"to": [{"token": caller}], "may": EVERYTHING, "namespaces": ["n"]});
@@ -64,14 +64,14 @@ fn shared() -> Store {
     begin(tempfile::tempdir().unwrap(), &rules)
 }
 
-/// Asks as a caller, in the namespace `n`.
+/// Sends a request as a caller, in the namespace `n`.
 pub fn ask(store: &Store, caller: &str, method: &str, path: &str, body: &str) -> (u16, Value) {
     let shown = format!("authorization: Bearer {}", token(caller));
     let answer = records::ask(store, method, path, &[&shown], body.as_bytes());
     (answer.status, answer.json())
 }
 
-/// Sends a request as the owner, which must succeed, and returns the answer.
+/// Sends a request as the owner, which must succeed, and returns the response.
 fn done(store: &Store, method: &str, path: &str, body: &Value) -> Value {
     let (status, answer) = ask(store, "owner", method, path, &body.to_string());
     assert!(status < 300, "{method} {path}: {answer}");
@@ -79,7 +79,7 @@ fn done(store: &Store, method: &str, path: &str, body: &Value) -> Value {
 }
 
 #[test]
-fn what_a_caller_may_not_see_answers_like_what_is_absent() {
+fn hidden_and_missing_objects_get_the_same_response() {
     let store = shared();
     let every_hour = json!({"queue": "theirs", "every_ms": 3_600_000});
     done(&store, "PUT", "schedules/hidden", &every_hour);
@@ -146,7 +146,7 @@ fn what_a_caller_may_not_see_answers_like_what_is_absent() {
 }
 
 #[test]
-fn lists_and_watches_show_what_the_prefix_and_the_rules_have_in_common() {
+fn lists_and_watches_show_the_intersection_of_prefix_and_rules() {
     let store = shared();
     for queue in ["mine", "theirs"] {
         let every_hour = json!({"queue": queue, "every_ms": 3_600_000});

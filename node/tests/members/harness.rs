@@ -121,7 +121,7 @@ impl Cluster {
         client.write_pair(&tls, CERTIFICATE_FILE, KEY_FILE).unwrap();
     }
 
-    /// Returns the folder that has a subfolder for each set of credentials and keys.
+    /// Returns the directory that has a subdirectory for each set of credentials and keys.
     pub fn credentials_dir(&self) -> PathBuf {
         self.dir.path().join("credentials")
     }
@@ -215,7 +215,7 @@ impl Cluster {
         self.members[index].child = child;
     }
 
-    /// Starts the member with a program that plays the next version.
+    /// Starts the member with a binary that simulates the next version.
     pub fn start_next_version(&mut self, index: usize) {
         let program = env!("CARGO_BIN_EXE_taskstore-next-version");
         self.start_program(index, Path::new(program));

@@ -25,7 +25,7 @@ pub async fn raise(cluster: &Cluster, index: usize, level: u32) -> Result<(), to
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_level_that_a_member_does_not_know_is_refused_by_name() {
+async fn a_level_that_a_member_does_not_support_is_rejected_with_its_name() {
     let cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;
     let status = cluster
@@ -41,15 +41,15 @@ async fn a_level_that_a_member_does_not_know_is_refused_by_name() {
         let refused = raise(&cluster, index, unknown()).await.unwrap_err();
         assert_eq!(refused.code(), Code::FailedPrecondition);
         let why = match index == leader {
-            true => format!("knows up to feature level {}", feature_level_known()),
-            false => "does not lead".into(),
+            true => format!("supports up to feature level {}", feature_level_known()),
+            false => "is not the leader".into(),
         };
         assert!(refused.message().contains(&why), "{refused}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_is_too_old_for_its_volume_says_so_and_leaves_it_as_it_is() {
+async fn a_member_too_old_for_its_volume_reports_it_and_changes_nothing() {
     let mut cluster = Cluster::serving(3).await;
     let old = (cluster.leader().await + 1) % 3;
     cluster.kill(old);
@@ -73,7 +73,7 @@ async fn a_member_that_is_too_old_for_its_volume_says_so_and_leaves_it_as_it_is(
         (feature_level_known(), unknown())
     );
     assert!(status.raft.is_none() && status.damage.is_empty() && !status.ready);
-    let words = format!("the store runs at feature level {}", unknown());
+    let words = format!("the store is at feature level {}", unknown());
     assert!(cluster.output(old).contains(&words));
     let others: Vec<usize> = (0..3).filter(|index| *index != old).collect();
     let client = cluster.client(&others);
@@ -126,7 +126,7 @@ async fn a_store_without_an_operator_raises_its_level_itself() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_store_serves_at_the_highest_level_that_all_its_members_know() {
+async fn a_new_store_serves_at_the_highest_level_that_all_members_support() {
     for (old, level) in [(None, unknown()), (Some(2), feature_level_known())] {
         let mut cluster = Cluster::blank(3);
         for index in (0..3).filter(|index| Some(*index) != old) {
@@ -175,7 +175,7 @@ pub async fn hand_over(cluster: &Cluster, to: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_starts_at_the_next_level_waits_until_it_is_raised_whichever_version_leads() {
+async fn features_of_the_next_level_wait_for_it_whichever_version_leads() {
     let mut cluster = Cluster::serving(3).await;
     let (old, new) = (0, [1, 2]);
     for index in new {
@@ -199,7 +199,7 @@ async fn what_starts_at_the_next_level_waits_until_it_is_raised_whichever_versio
         }
     }
     let refused = raise(&cluster, new[0], unknown()).await.unwrap_err();
-    assert!(refused.message().contains("knows up to"), "{refused}");
+    assert!(refused.message().contains("supports up to"), "{refused}");
 
     cluster.kill(old);
     cluster.start_next_version(old);

@@ -1,4 +1,4 @@
-//! Tests that each member tells of all members and of all queues.
+//! Tests that every member lists all members and all queues.
 
 use taskstore_api::{TaskStoreClient, v1};
 

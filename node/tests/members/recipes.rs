@@ -1,4 +1,4 @@
-//! Plays the recipes that the client's examples show.
+//! Runs the recipes in the client's examples.
 
 #[path = "../../api/examples/recipes/main.rs"]
 #[allow(dead_code)]

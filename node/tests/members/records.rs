@@ -12,7 +12,7 @@ use crate::command_line::Store;
 use crate::harness::Cluster;
 use crate::tasks::{claim_one, create};
 
-/// An answer over HTTP.
+/// A response over HTTP.
 pub struct Answer {
     pub status: u16,
     etag: String,
@@ -141,7 +141,7 @@ fn a_record_has_a_path_with_conditions_and_a_lease() {
 }
 
 #[test]
-fn a_lease_that_is_acquired_again_with_the_same_key_is_not_longer_than_it_is() {
+fn a_retried_acquire_reports_only_the_remaining_lease() {
     let store = Store::start();
     let acquire = || {
         let keyed = ["idempotency-key: k"];
@@ -233,7 +233,7 @@ fn records(client: TaskStoreClient) -> Records {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_written_is_read_on_another_member() {
+async fn a_write_is_visible_on_another_member() {
     let cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;
     let writer = records(cluster.client(&[leader]));
@@ -260,7 +260,7 @@ async fn last_index(cluster: &Cluster, index: usize) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn locks_are_waited_for_in_order_and_without_an_entry() {
+async fn locks_are_granted_in_order_and_waiting_writes_no_entry() {
     let cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;
     let lease = Duration::from_secs(60);
@@ -326,7 +326,7 @@ async fn a_wait_for_a_lock_outlives_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_watch_goes_on_at_another_member() {
+async fn a_watch_resumes_on_another_member() {
     let mut cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;
     let (first, second) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -360,7 +360,7 @@ async fn a_watch_goes_on_at_another_member() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_thousand_watchers_are_told_at_once() {
+async fn a_thousand_watchers_are_notified_promptly() {
     const WATCHERS: usize = 1_000;
     let cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;

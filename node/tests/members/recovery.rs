@@ -136,7 +136,7 @@ async fn applied(cluster: &Cluster, index: usize, at_least: u64) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lost_majority_under_load_loses_nothing_that_was_acknowledged() {
+async fn recovery_from_quorum_loss_under_load_loses_nothing_acknowledged() {
     let mut cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;
     let (lost, survivor) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -228,7 +228,7 @@ async fn a_lost_majority_under_load_loses_nothing_that_was_acknowledged() {
     let added = grow(&mut cluster, survivor).await;
     // A member of the old incarnation that comes back finds no peer.
     cluster.start(leader);
-    let refused = || cluster.output(survivor).contains("peer refused");
+    let refused = || cluster.output(survivor).contains("peer rejected");
     let deadline = Instant::now() + PATIENCE;
     while !refused() {
         assert!(Instant::now() < deadline, "{}", cluster.last_words());

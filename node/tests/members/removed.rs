@@ -82,10 +82,10 @@ async fn a_member_that_learned_of_its_removal_never_starts_again() {
     serves_nobody(&cluster, removed).await;
 }
 
-/// One of the two removed members was down, and the other has seen only the first half of the change. Together
-/// they were a majority of the three voters.
+/// One of the two removed members was down, and the other has seen only the first half of the change. Together they
+/// were a quorum of the three voters.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_former_majority_that_never_learned_of_its_removal_elects_nobody() {
+async fn a_former_quorum_that_never_learned_of_its_removal_elects_nobody() {
     let mut cluster = Cluster::serving(3).await;
     let stays = cluster.leader().await;
     let removed = [(stays + 1) % 3, (stays + 2) % 3];

@@ -100,7 +100,7 @@ async fn each_tick_has_one_task_while_leaders_die_and_one_comes_back_as_the_next
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_schedule_that_waits_writes_nothing() {
+async fn an_idle_schedule_writes_nothing() {
     let cluster = Cluster::serving(1).await;
     let client = cluster.client(&[0]);
     let day = schedule("daily", 24 * 3_600_000);

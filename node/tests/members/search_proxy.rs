@@ -361,7 +361,7 @@ async fn operate(store: &Store) -> Result<(), Error> {
     };
     replaced(store.pages(), page).await?;
 
-    // Limits. The eleventh login of a minute is refused.
+    // Limits. The eleventh login of a minute is rejected.
     let login = || store.count("login/192.0.2.7", Duration::from_secs(60), 10);
     for count in 1..=10 {
         assert_eq!(login().await?, Counted::Allowed { count });

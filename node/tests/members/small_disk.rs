@@ -14,7 +14,7 @@ use crate::tasks::create;
 
 const NEW: u64 = (2 << 32) + 2;
 const PAYLOAD_BYTES: usize = 256 << 10;
-/// The task after which a snapshot is cut, and the number of all tasks.
+/// The task after which a snapshot is taken, and the number of all tasks.
 const CUT: usize = 120;
 const TASKS: usize = 160;
 const SCRATCH: &str = "store-1/image";
@@ -51,7 +51,7 @@ fn payload(number: usize) -> Vec<u8> {
     vec![number as u8; PAYLOAD_BYTES]
 }
 
-/// Prepares the volume of one member: a snapshot, a log that goes on behind it, and scratch data.
+/// Prepares the volume of one member: a snapshot, a log that continues behind it, and scratch data.
 async fn prepared() -> (Cluster, PathBuf) {
     let mut cluster = Cluster::serving(1).await;
     let client = cluster.client(&[0]).with_deadline(PATIENCE);
@@ -152,7 +152,7 @@ async fn rewritten(cluster: &mut Cluster, prepared: &Path, is_too_small: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_can_be_had_again_makes_room_for_the_new_directory() {
+async fn redundant_data_is_removed_to_fit_the_new_directory() {
     let (mut cluster, prepared) = prepared().await;
     rewritten(&mut cluster, &prepared, false).await;
     assert!(
@@ -163,7 +163,7 @@ async fn what_can_be_had_again_makes_room_for_the_new_directory() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_disk_that_is_too_small_is_left_as_it_was_until_there_is_room() {
+async fn a_disk_that_is_too_small_is_unchanged_until_it_has_space() {
     let (mut cluster, prepared) = prepared().await;
     fs::remove_dir_all(prepared.join(SCRATCH)).unwrap();
     let mut snapshots = files(&prepared.join("store-1/snapshots"));

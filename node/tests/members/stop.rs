@@ -17,7 +17,7 @@ use crate::removed::set_voters;
 
 const TASKS: &str = "/v1/namespaces/shop/queues/mail/tasks";
 
-/// Sends a request and returns the whole answer. The member closes the connection after it, whether or not the
+/// Sends a request and returns the whole response. The member closes the connection after it, whether or not the
 /// request asked for that.
 async fn ask(mut stream: impl AsyncRead + AsyncWrite + Unpin, request: &str) -> String {
     stream.write_all(request.as_bytes()).await.unwrap();
@@ -47,7 +47,7 @@ async fn post(cluster: &Cluster, index: usize, path: &str, body: &str) -> String
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_told_to_stop_serves_on_until_clients_are_sent_elsewhere() {
+async fn a_stopping_member_keeps_serving_until_clients_are_routed_elsewhere() {
     let mut cluster = Cluster::serving(3).await;
     let stopping = 0;
     cluster.kill(stopping);
@@ -84,7 +84,7 @@ async fn a_member_told_to_stop_serves_on_until_clients_are_sent_elsewhere() {
     let ready = ask(TcpStream::connect(health).await.unwrap(), probe).await;
     assert!(ready.starts_with("HTTP/1.1 503"), "{ready}");
 
-    // Each answer announces that the connection closes, and then it does.
+    // Each response announces that the connection closes, and then it does.
     let created = post(&cluster, stopping, TASKS, r#"{"id": "late"}"#).await;
     assert!(created.starts_with("HTTP/1.1 201"), "{created}");
     assert!(created.contains("connection: close"), "{created}");
@@ -103,7 +103,7 @@ async fn a_member_told_to_stop_serves_on_until_clients_are_sent_elsewhere() {
 
 /// The removed member learns neither of its removal nor of a later leader.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_removed_member_serves_on_until_clients_are_sent_elsewhere() {
+async fn a_removed_member_keeps_serving_until_clients_are_routed_elsewhere() {
     let mut cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;
     let (removed, next) = ((leader + 1) % 3, (leader + 2) % 3);

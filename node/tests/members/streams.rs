@@ -1,4 +1,4 @@
-//! Tests a program whose tasks share a client, while members go and come back.
+//! Tests a client shared by many tasks, while members stop and restart.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -122,7 +122,7 @@ async fn a_task_lives_through_a_follower_and_the_leader_and_an_idle_wait_writes_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_lease_runs_out_while_the_leader_is_alone() {
+async fn no_lease_expires_while_the_leader_has_no_quorum() {
     let mut cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;
     let client = cluster.client(&[leader]);
@@ -151,7 +151,7 @@ async fn no_lease_runs_out_while_the_leader_is_alone() {
     client.complete(done).await.unwrap();
 }
 
-/// Returns the processor time that a process has used so far, in clock ticks of 10 ms.
+/// Returns the CPU time that a process has used so far, in clock ticks of 10 ms.
 fn ticks(pid: u32) -> u64 {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
     let after_name = stat.rsplit(')').next().unwrap();
@@ -160,7 +160,7 @@ fn ticks(pid: u32) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_at_rest_sleeps() {
+async fn an_idle_member_uses_almost_no_cpu() {
     let cluster = Cluster::serving(3).await;
     let pids: Vec<u32> = cluster
         .members

@@ -1,4 +1,4 @@
-//! Tests that a trace goes on from a program through its tasks, and through those that their workers create.
+//! Tests that a trace propagates from a producer through its tasks to those that their workers create.
 
 use opentelemetry::Context;
 use opentelemetry::trace::{

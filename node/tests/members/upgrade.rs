@@ -1,4 +1,4 @@
-//! Tests a rolling update under load, from the program of an earlier release to this one.
+//! Tests a rolling update under load, from an earlier release to this one.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -60,7 +60,7 @@ async fn each_leads(cluster: &Cluster, work: &Work) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "cargo verify upgrade runs this with the program that TASKSTORE_EARLIER names"]
-async fn clients_without_a_token_work_on_while_an_earlier_release_is_updated() {
+async fn clients_without_a_token_keep_working_during_a_rolling_update() {
     let earlier = std::env::var("TASKSTORE_EARLIER").unwrap();
     let mut cluster = Cluster::blank(3);
     for index in 0..3 {

@@ -35,8 +35,8 @@ impl Cluster {
         cluster
     }
 
-    /// Names the members to the founder. The operator repeats this, too, until a leader has told it that the store
-    /// began: the power may fail before the founder's disk has it.
+    /// Sends the initial voters to the founder. The operator also repeats this until a leader confirms it, because the
+    /// power may fail before the founder has persisted it.
     pub async fn initialize(&self) -> Result<(), ChangeError> {
         let machines = self.machines.iter();
         let voters: BTreeMap<u64, String> = machines
@@ -105,7 +105,7 @@ impl Cluster {
         }
     }
 
-    /// Returns what each running member knows of the others, to explain a failed trial.
+    /// Returns each running member's view of the others, to explain a failure.
     pub fn views(&self) -> String {
         let members = self.running.values();
         let views = members.map(|member| member.consensus.watch_metrics().current().to_string());

@@ -1,4 +1,4 @@
-//! Copies what a power cut leaves of a member's files, except for its log.
+//! Copies what a power loss leaves of a member's files, except for its log.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -37,8 +37,8 @@ pub fn copy_files(from: &Path, to: &Path, rng: &mut fastrand::Rng) {
     }
 }
 
-/// Whether a power cut may damage the file. Only temporary files qualify, because a file is synced before it
-/// gets its final name.
+/// Whether a power loss may damage the file. Only temporary files qualify, because a file is synced before it gets its
+/// final name.
 fn is_unsynced(path: &Path) -> bool {
     path.extension().is_some_and(|is| is == "tmp")
 }
@@ -47,7 +47,7 @@ fn listed(root: &Path) -> Vec<Listed> {
     let mut listed = Vec::new();
     let mut directories = vec![root.to_owned()];
     while let Some(directory) = directories.pop() {
-        // A folder that has vanished makes the next listing differ, so the copy is repeated.
+        // A directory that has vanished makes the next listing differ, so the copy is repeated.
         let Ok(entries) = fs::read_dir(directory) else {
             continue;
         };

@@ -1,4 +1,4 @@
-//! Records what clients were told, and checks whether a member still holds all of it.
+//! Records what was acknowledged to clients, and checks that a member still has all of it.
 
 use std::collections::BTreeMap;
 
@@ -95,7 +95,7 @@ fn wrong(told: &Told, found: Option<&Task>) -> Option<String> {
             asked_to_end: true, ..
         } => &[TaskState::Running, TaskState::Completed],
         Told { token: Some(_), .. } => &[TaskState::Running],
-        // A claim whose answer was lost may have taken the task.
+        // A claim whose response was lost may have taken the task.
         Told { token: None, .. } => &[TaskState::Available, TaskState::Running],
     };
     let is_other_lease = told.token.is_some_and(|token| token != found.lease_token);

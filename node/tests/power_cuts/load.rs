@@ -1,5 +1,4 @@
-//! Runs clients of all members. They create, claim and complete tasks until they are stopped, and record each
-//! answer.
+//! Runs clients of all members. They create, claim and complete tasks until they are stopped, and record each response.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};

@@ -33,9 +33,9 @@ use taskstore_api::v1::TaskState;
 
 /// The limit for every wait, far longer than any step takes. Only a cluster that never elects a leader uses it up.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// How long a power cut waits for an install that it could hit.
+/// How long a power loss waits for an install that it could hit.
 const INSTALL_PATIENCE: Duration = Duration::from_millis(300);
-/// After each power cut the rows of all tasks are checked, but only this many payloads.
+/// After each power loss the rows of all tasks are checked, but only this many payloads.
 const PAYLOADS_READ: usize = 20;
 
 #[derive(Debug, Default)]
@@ -43,7 +43,7 @@ struct Seen {
     cuts: u64,
     acknowledged: u64,
     lost: u64,
-    /// Half-written frames that members found after a power cut.
+    /// Half-written frames that members found after a power loss.
     torn: u64,
     halfway_installed: u64,
     snapshots: u64,
@@ -64,7 +64,7 @@ impl Seen {
     }
 }
 
-/// One cluster that goes through a number of power cuts.
+/// One cluster that goes through a number of power losses.
 struct Trial {
     rng: fastrand::Rng,
     cluster: Cluster,
@@ -120,14 +120,13 @@ impl Trial {
             drop(load);
             self.seen.cuts += 1;
             is_back = away.is_some();
-            // Before the first answer the founder may be the only one that knows the members, so all must
-            // start.
+            // Before the first response the founder may be the only one that knows the members, so all must start.
             let may_leave = !is_back && !self.ledger.lock().unwrap().tasks.is_empty();
             away = (may_leave && self.rng.u32(0..3) == 0).then(|| self.rng.u64(1..4));
             let booted = self.cluster.boot(&mut self.rng, away).await;
             booted.map_err(|refused| refused.to_string())?;
             if self.ledger.lock().unwrap().tasks.is_empty() {
-                // A founder that has begun refuses, and nothing changes.
+                // A founder that has begun rejects, and nothing changes.
                 let _ = self.cluster.initialize().await;
             }
             for member in self.cluster.running.values() {
@@ -201,7 +200,7 @@ impl Trial {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_power_cut_of_a_whole_cluster_loses_an_acknowledged_task() {
+async fn no_power_loss_of_a_whole_cluster_loses_an_acknowledged_task() {
     // RUST_LOG chooses which logs of the members are shown.
     let filter = tracing_subscriber::EnvFilter::from_default_env();
     tracing_subscriber::fmt()
@@ -232,9 +231,9 @@ async fn no_power_cut_of_a_whole_cluster_loses_an_acknowledged_task() {
     );
 }
 
-/// Proves that the trials can fail: these disks answer each fsync one too early.
+/// Proves that the test can fail: these disks acknowledge each fsync one too early.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_disk_that_answers_before_it_holds_what_it_was_given_is_found_out() {
+async fn a_disk_that_acknowledges_fsyncs_too_early_is_detected() {
     let mut rng = fastrand::Rng::with_seed(trials::seed("--test power_cuts"));
     let mut seen = Seen::default();
     while seen.lost == 0 && seen.cuts < 200 {

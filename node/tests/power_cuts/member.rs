@@ -1,4 +1,4 @@
-//! One machine: a volume that survives power cuts, and the member that runs on it.
+//! One machine: a volume that survives power losses, and the member that runs on it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -50,7 +50,7 @@ const LOG: &str = "store-1/log";
 const SYNC_TAKES_MAX: Duration = Duration::from_millis(5);
 /// Some disks are this slow, so that their members lag behind what the others have committed.
 const SLOW_SYNC_TAKES_MAX: Duration = Duration::from_millis(50);
-/// The parts of a machine that survive a power cut.
+/// The parts of a machine that survive a power loss.
 pub struct Machine {
     pub number: u64,
     volume: TempDir,
@@ -74,7 +74,7 @@ pub struct Member {
 
 #[derive(Debug, Clone, Copy)]
 pub struct Found {
-    /// Whether an install was under way.
+    /// Whether an install was in progress.
     pub was_installing: bool,
     pub torn_frames: u32,
     log_end: u64,
@@ -247,8 +247,8 @@ impl Member {
         purged.is_some_and(|purged| purged.index > self.found.log_end)
     }
 
-    /// Cuts a snapshot in the background and purges the log behind the older snapshot. A log that is nearly
-    /// full is purged behind the newest one. The power may fail in the middle.
+    /// Takes a snapshot in the background and purges the log after the older snapshot. A log that is nearly full is
+    /// purged up to the newest one. The power may fail in the middle.
     pub fn cutting(&self, is_nearly_full: bool) {
         let (log, store, consensus) =
             (self.log.clone(), self.store.clone(), self.consensus.clone());

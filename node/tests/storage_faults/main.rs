@@ -1,6 +1,5 @@
-//! The fault table of everything but the log. Whatever happens to the snapshots, to the marker of an install or
-//! to the identity, at rest or while a member runs, the next start ends as the start table says, and never with
-//! data silently missing.
+//! Fault injection for everything but the log. Whatever happens to the snapshots, the install marker or the identity,
+//! at rest or while a member runs, the next start follows the table in `storage::start` and never loses data silently.
 
 #[path = "../support/faults.rs"]
 #[allow(dead_code, reason = "the log's own trials use the rest")]
@@ -22,12 +21,12 @@ use scene::{KINDS, Scene};
 use tally::Tally;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_damage_to_storage_is_silent_and_each_ends_in_its_row() {
+async fn all_damage_to_storage_is_detected_and_handled_as_the_start_table_says() {
     let seed = trials::seed("--test storage_faults");
     let mut rng = fastrand::Rng::with_seed(seed);
     let scenes = futures::future::join_all(KINDS.map(Scene::new)).await;
     let mut tally = Tally::default();
-    // Every kind of trial belongs in this list, so that one line sums up all of them.
+    // Every kind of case belongs in this list, so that one line sums up all of them.
     let kinds = [
         ("snapshots", snapshots::trials(&scenes, &mut rng).await),
         ("identity", identity::trials(&scenes, &mut rng).await),

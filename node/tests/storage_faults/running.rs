@@ -98,7 +98,7 @@ async fn kept_ones(tally: &mut Tally, scene: &Scene, damage: Damage, rng: &mut f
             };
             if cuts && fates.newest == Snapshot::Bad {
                 // The cut would read payloads from the damaged snapshot, and end the process. The next start would then
-                // be the same as in the trial without a cut.
+                // be the same as in the test without a cut.
                 continue;
             }
             grow(&mut member, END + 1..=LATER).await;
@@ -151,7 +151,7 @@ async fn install(member: &Opened<SystemDisk>, arrived: SnapshotHandle) -> io::Re
         .await
 }
 
-/// Records whether a bad snapshot was refused before it changed anything.
+/// Records whether a bad snapshot was rejected before it changed anything.
 fn refused(tally: &mut Tally, is_refused: bool, what: &str) {
     let wrong = (!is_refused).then(|| format!("{what} was taken"));
     tally.note("refused", !is_refused, wrong);
@@ -169,8 +169,8 @@ fn installed(index: u64) -> Row {
     }
 }
 
-/// Damages the leader's snapshot on its disk before it is sent. The follower must refuse it, and accept the
-/// leader's next snapshot.
+/// Damages the leader's snapshot on its disk before it is sent. The follower must reject it, and accept the leader's
+/// next snapshot.
 async fn sent(tally: &mut Tally, (lagging, scene): (&Scene, &Scene), rng: &mut fastrand::Rng) {
     let (root, member) = running(&lagging.files).await;
     let leaders = scratch();

@@ -1,5 +1,5 @@
-//! The volumes that the trials damage. A real log and real snapshots create each of them, once for the member's
-//! own cluster and once for a foreign one.
+//! The volumes that the tests damage. Each is built with a real log and real snapshots, once for the member's own
+//! cluster and once for a foreign one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -35,7 +35,7 @@ pub const NEWEST: u64 = 30;
 pub const END: u64 = 45;
 /// Index of the last entry after the member has worked on for a while.
 pub const LATER: u64 = 53;
-/// Index of the snapshot that a leader sends, and of the last entry in the log behind it.
+/// Index of the snapshot that a leader sends, and of the last entry in the log after it.
 pub const SENT: u64 = 60;
 pub const SENT_END: u64 = 70;
 const GEOMETRY: Geometry = Geometry {

@@ -38,7 +38,7 @@ pub fn row(kind: Kind, fates: Fates) -> Row {
         base,
         end: Some(end),
     };
-    let none_good = Row::Damaged("no good snapshot");
+    let none_good = Row::Damaged("no valid snapshot");
     let Fates {
         newest,
         older,
@@ -65,7 +65,7 @@ pub fn row(kind: Kind, fates: Fates) -> Row {
         Kind::Installing => match (newest, older, marker) {
             (Snapshot::Whole, _, Marker::Whole) => starts(Some(SENT), SENT),
             (Snapshot::Whole | Snapshot::Bad, _, Marker::Other) => {
-                Row::Damaged("beyond the log's end")
+                Row::Damaged("beyond the end of the log")
             }
             // The log is whole, so the install looks as if it had not begun.
             (_, Snapshot::Whole, _) => starts(Some(NEWEST), END),

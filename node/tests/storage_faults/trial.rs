@@ -1,4 +1,4 @@
-//! One trial: it opens a volume as a member does, and checks that the start ends as expected.
+//! One test case: opens a volume as a member does, and checks the outcome of the start.
 
 use std::fmt::Debug;
 
@@ -18,7 +18,7 @@ pub enum Row {
         base: Option<u64>,
         end: Option<u64>,
     },
-    /// The start is refused with a reason that contains these words.
+    /// The start fails with a reason that contains this text.
     Damaged(&'static str),
     Blank,
     Removed,

@@ -12,7 +12,7 @@ use storage::log::disk::{Disk, SegmentFile};
 use storage::log::sector::SECTOR_BYTES;
 use tempfile::TempDir;
 
-/// Creates a folder, in memory where the system offers that, because thousands of trials need no real fsync.
+/// Creates a directory, in memory if possible, because thousands of cases need no real fsync.
 pub fn scratch() -> TempDir {
     let memory = Path::new("/dev/shm");
     if memory.is_dir() {
@@ -56,7 +56,7 @@ pub enum Fail {
     Panic(u64),
 }
 
-/// The disk after a power cut, and how many operations were acknowledged before it.
+/// The disk after a power loss, and how many operations were acknowledged before it.
 pub struct Cut {
     pub image: Image,
     pub acked: usize,
@@ -112,7 +112,7 @@ impl FaultDisk {
         self.0.lock().unwrap().sync_takes_max = at_most;
     }
 
-    /// Makes each fsync answer one too early: its data is on the disk only after the next fsync.
+    /// Makes each fsync return too early: its data is durable only after the next fsync.
     pub fn lie(&self) {
         self.0.lock().unwrap().is_lying = true;
     }
@@ -126,8 +126,8 @@ impl FaultDisk {
         self.0.lock().unwrap().fail = fail;
     }
 
-    /// From now on, records every possible power cut during an fsync of at most 10 sectors. Bit n of a cut's
-    /// number says that sector n is lost.
+    /// From now on, records every possible power loss during an fsync of at most 10 sectors. Bit n of a cut's number
+    /// says that sector n is lost.
     pub fn cut_every_subset(&self) {
         self.0.lock().unwrap().every_subset = true;
     }
@@ -140,8 +140,7 @@ impl FaultDisk {
         std::mem::take(&mut self.0.lock().unwrap().cuts)
     }
 
-    /// Returns the disk after a power cut now, which loses an arbitrary subset of the sectors that are not
-    /// synced yet.
+    /// Returns the disk after a power loss now, which loses an arbitrary subset of the sectors that are not synced yet.
     pub fn cut_now(&self) -> Cut {
         let mut inner = self.0.lock().unwrap();
         let lost = inner.rng.f64();

@@ -199,7 +199,7 @@ impl Driver {
     }
 }
 
-/// How a trial ended.
+/// The outcome of a test case.
 #[derive(Debug, PartialEq)]
 pub enum End {
     /// The log holds what it held after this many steps.

@@ -1,4 +1,4 @@
-//! Counts trials by their outcome.
+//! Counts test cases by their outcome.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +11,8 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// Counts a trial that ended in `row`. `is_silent` marks damage that nothing noticed, and `wrong` describes
-    /// an unexpected outcome.
+    /// Counts a case that ended in `row`. `is_silent` marks undetected damage, and `wrong` describes an unexpected
+    /// outcome.
     pub fn note(&mut self, row: &str, is_silent: bool, wrong: Option<String>) {
         self.trials += 1;
         self.silent += usize::from(is_silent);
@@ -29,7 +29,7 @@ impl Tally {
         self.wrong.extend(other.wrong);
     }
 
-    /// Panics if any trial had an unexpected outcome.
+    /// Panics if any case had an unexpected outcome.
     pub fn check(&self) {
         assert!(self.wrong.is_empty(), "{:#?}", self.wrong);
         assert_eq!(self.silent, 0);

@@ -90,7 +90,7 @@ impl<D: Disk> Opened<D> {
         self.store.applied_state().0
     }
 
-    /// Cuts a snapshot as the service does. Returns its last log id, or `None` if there is nothing new.
+    /// Takes a snapshot as the service does. Returns its last log id, or `None` if there is nothing new.
     pub async fn cut(&self) -> Option<LogId> {
         let cut = self.store.cut_snapshot(|log_id| self.log.flushed(log_id));
         let cut = tokio::time::timeout(PATIENCE, cut).await;
@@ -103,7 +103,7 @@ impl<D: Disk> Opened<D> {
         make_room(&mut self.log, &self.store).await.unwrap();
     }
 
-    /// Applies the whole log behind the state. Returns false if there is a gap between the two.
+    /// Applies the whole log after the state. Returns false if there is a gap between the two.
     pub async fn replay(&mut self) -> bool {
         let next = self.applied().map_or(0, |applied| applied.index + 1);
         let entries = self.log.try_get_log_entries(next..).await.unwrap();

@@ -19,17 +19,17 @@ pub enum Tail {
     Nothing,
     /// Shipping continues from here.
     Open(End),
-    /// The newest segment cannot be read with the keys that are here. The log reaches at least its first entry,
-    /// and continues in a new chain.
+    /// The newest segment cannot be read with the available keys. The log reaches at least its first entry, and
+    /// continues in a new chain.
     Unreadable(End),
 }
 
-/// Returns how the log in the bucket ends. With `is_given_up`, an unreadable segment is not an error, because
-/// waiting for its key has been given up. The newest segment is likely to begin at `near` or later.
+/// Finds the end of the log in the bucket. With `is_given_up`, the caller has stopped waiting for a missing key, and an
+/// unreadable segment is not an error. The newest segment probably starts at `near` or later.
 pub async fn tail(archive: &Archive, near: u64, is_given_up: bool) -> Result<Tail, Error> {
     match end(archive, near).await {
         Err(error) if is_given_up && error.is_unreadable() => {
-            tracing::warn!(%error, "the shipped log cannot be continued");
+            tracing::warn!(%error, "cannot continue the shipped log");
             let index = ship::newest(archive, near).await?.unwrap_or_default();
             let whole = whole(archive).await?;
             // Entries up to that segment may be unreadable too, so only the time of the last backup is certain.
@@ -41,7 +41,7 @@ pub async fn tail(archive: &Archive, near: u64, is_given_up: bool) -> Result<Tai
     }
 }
 
-/// The place in the log at which shipping starts.
+/// The log position at which shipping starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Start {
     pub end: End,
@@ -62,13 +62,12 @@ impl Start {
     }
 }
 
-/// The member that makes the first backup of a chain, with its time and speed.
+/// Parameters for the backup that starts a chain.
 #[derive(Debug, Clone)]
 pub struct Maker {
     pub by: Creator,
     pub now_ms: u64,
-    /// Bounds the upload. The log grows meanwhile. If the entries after the backup are gone before the upload is
-    /// done, another backup is needed.
+    /// Upload rate limit. If the entries after the backup are purged before the upload ends, another backup is needed.
     pub bytes_per_second_max: Option<u64>,
 }
 
@@ -99,8 +98,8 @@ async fn resume_behind(
     Ok(next.map(|_| Start::behind(newest, ended.or(oldest))))
 }
 
-/// Returns a start like `resume`, or makes a new backup from the snapshot that `cut` returns and starts after
-/// that. Any member may call it again after any failure.
+/// Like `resume`, but if needed first writes a new backup from `take_snapshot`. Any member may call it again after any
+/// failure.
 pub async fn start(
     archive: &Archive,
     ended: Option<End>,
@@ -118,7 +117,7 @@ pub async fn start(
     prove_rights(archive, maker.by.member_id).await?;
     let snapshot = cut().await?;
     if let Some(ended) = ended.filter(|ended| ended.last.index > snapshot.position().index) {
-        let reason = format!("it has entry {}", ended.last.index);
+        let reason = format!("the bucket has entry {}", ended.last.index);
         return Err(Error::Behind(reason));
     }
     let order = Order {
@@ -139,15 +138,15 @@ pub async fn start(
         Err(error) if !error.is_unreadable() => return Err(error),
         _ => {}
     }
-    tracing::warn!(name = %manifest.name, "the shipped log starts a new chain");
+    tracing::warn!(name = %manifest.name, "starting a new chain of the shipped log");
     Ok(Start {
         is_new: true,
         ..Start::behind(end_of(&manifest), gap_from)
     })
 }
 
-/// Checks the rights first, so that no whole snapshot is cut and sent in vain. Shipping deletes nothing, so the
-/// right to delete may be missing; one small object per member then stays in the bucket.
+/// Checks permissions before a whole snapshot is taken and uploaded in vain. Shipping deletes nothing, so the delete
+/// permission is optional; without it, one small object per member stays in the bucket.
 async fn prove_rights(archive: &Archive, member_id: u64) -> Result<(), Error> {
     match check(archive, &format!("member-{member_id}")).await {
         Ok(()) => Ok(()),

@@ -1,5 +1,5 @@
-//! The log in object storage: committed entries in segments. Each segment contains the hash of the one before, so
-//! that a backup and the log after it can be replayed up to any entry.
+//! Log shipping: committed entries in segments in object storage. Each segment contains the hash of the previous one,
+//! so that a backup and the log after it can be replayed up to any entry.
 //!
 //! ```text
 //! <prefix>/<cluster id>/<incarnation>/log/<first index>.segment
@@ -8,9 +8,9 @@
 //!                                                backup at 200 ─▶ 201.segment ─▶ …   the next one
 //! ```
 //!
-//! A segment is created only if there is none at its first index. Committed entries are the same on every member,
-//! so two members that ship at once build one chain together: the slower one continues after the other's segment.
-//! A chain ends when the members no longer have its next entry. A new chain then starts right after a backup.
+//! Segments are written with a conditional create. Committed entries are the same on every member, so two members that
+//! ship concurrently build one chain: the slower one continues after the other's segment. A chain ends when no member
+//! has its next entry any more. A new chain then starts right after a backup.
 
 pub mod chain;
 pub mod replay;

@@ -1,6 +1,5 @@
-//! Replays the log after a backup, entry by entry, up to an index, a moment or its end. Every segment is checked:
-//! the chain must start at the backup's last entry and have no gap, and each segment must contain the hash of the
-//! one before.
+//! Replays the shipped log after a backup, up to an index, a point in time or its end. The chain must start at the
+//! backup's last entry and have no gap, and each segment must contain the hash of the previous one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -20,14 +19,14 @@ use storage::snapshot::Position;
 use storage::store::position;
 use storage::types::{Entry, wall_time_ms_of};
 
-/// The entry at which a replay stops.
+/// The recovery target: where a replay stops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Upto {
     /// Up to the end of the log in the bucket.
     Latest,
     /// Up to and including this entry. It is an error if the log ends earlier.
     Index(u64),
-    /// Up to the last entry that was proposed by this moment, by the clocks of the leaders.
+    /// Up to the last entry proposed by this time, according to the leaders' clocks.
     WallTimeMs(u64),
 }
 
@@ -38,9 +37,9 @@ pub struct Reached {
     pub segments: u64,
     /// The highest time of the replayed entries; 0 if none has a time.
     pub wall_time_ms: u64,
-    /// True if the replay came to the end of the log, so that the requested moment may lie after it.
+    /// The replay reached the end of the log, so the target time may be later.
     pub is_end: bool,
-    /// The first index of the next segment, if the log has a gap here and begins anew after a later backup.
+    /// The first index of the next chain, if the log has a gap here.
     pub begins_anew: Option<u64>,
 }
 
@@ -118,13 +117,12 @@ async fn replay_by(
     }
 }
 
-/// Bounds how many segments are known by name at a time.
+/// Limits how many segment names are held in memory.
 #[derive(Debug, Clone, Copy)]
 struct Window {
-    /// Entries between the start of a listing and the next entry. No segment that contains the next entry begins
-    /// earlier.
+    /// How many entries before the next one a listing starts. No segment that contains the next entry starts earlier.
     behind: u64,
-    /// Segments in one listing. Their number must exceed `behind`, or the next segment may not be among them.
+    /// Segments per listing. Must exceed `lookback`, or the next segment may not be among them.
     segments: usize,
 }
 
@@ -134,7 +132,7 @@ const WINDOW: Window = Window {
 };
 const _: () = assert!(WINDOW.segments as u64 > WINDOW.behind);
 
-/// Walks from the segment that continues a backup to the end, and checks each segment against the one before.
+/// Iterates from the segment that continues a backup to the end, checking each against the previous one.
 struct Walk<'a> {
     archive: &'a Archive,
     window: Window,
@@ -146,9 +144,9 @@ struct Walk<'a> {
     visited: BTreeSet<u64>,
     next_index: u64,
     before: Option<End>,
-    /// The next listed segments, which are being fetched.
+    /// Prefetched segments.
     ahead: BTreeMap<u64, AbortOnDropHandle<Result<Segment, Error>>>,
-    /// The first index of the segment with which the log begins anew after a gap.
+    /// The first index of the next chain after a gap.
     begins_anew: Option<u64>,
 }
 
@@ -215,7 +213,7 @@ impl<'a> Walk<'a> {
         Ok(Some(segment))
     }
 
-    /// Returns the segment that begins with the next entry, and starts to fetch the following ones.
+    /// Returns the segment that starts with the next entry, and prefetches the following ones.
     async fn next(&mut self) -> Result<Segment, Error> {
         self.ahead = self.ahead.split_off(&self.next_index);
         let passed = self
@@ -235,8 +233,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Returns whether a chain begins at this segment. If not, or if nobody can read it, segments before it are
-    /// missing.
+    /// Whether a chain starts at this segment. If not, or if it is unreadable, segments before it are missing.
     async fn begins_anew_at(&self, later: u64) -> Result<bool, Error> {
         match read(self.archive, later).await {
             Ok(segment) => Ok(segment.begins_anew()),
@@ -245,9 +242,9 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Returns a segment of another chain that continues where this one ends. Two members that each started a
-    /// chain at the same time leave segments side by side. The wanted segment contains the last entry and later
-    /// ones, and may begin before the first segment that was read.
+    /// Returns a segment of a parallel chain that continues where this one ends. Two members that start a chain at the
+    /// same time leave overlapping segments. The wanted one contains the last entry and later ones, and may start
+    /// before the first segment that was read.
     async fn beside(&self) -> Result<Option<Segment>, Error> {
         let Some(before) = self.before else {
             return Ok(None);
@@ -272,9 +269,8 @@ impl<'a> Walk<'a> {
         Ok(None)
     }
 
-    /// Returns whether the segment continues the log. It must start right after the last entry. Then it must
-    /// contain the hash of the segment before, or begin a chain, or contain the hash of another member's segment
-    /// that ends with the same entry.
+    /// Whether the segment continues the log. It must start right after the last entry, and must either start a chain
+    /// or contain the hash of a segment that ends with that entry, which may be another member's.
     async fn goes_on(&self, segment: &Segment) -> Result<bool, Error> {
         let Some(before) = self.before else {
             return Ok(true);
@@ -319,7 +315,7 @@ mod tests {
     use crate::tests::rig::{bucket_over, ours};
 
     #[tokio::test]
-    async fn a_log_of_more_segments_than_are_known_at_a_time_is_read_to_its_end() {
+    async fn a_log_with_more_segments_than_one_listing_is_read_to_its_end() {
         let archive = ours(&bucket_over(Arc::new(InMemory::new())));
         let log = Log {
             segment_entries: 1,

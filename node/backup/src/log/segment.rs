@@ -44,7 +44,7 @@ pub struct Segment {
 }
 
 impl Segment {
-    /// Returns whether the segment begins a chain, so that a backup and no segment is before it.
+    /// Whether the segment starts a chain, and so follows a backup instead of another segment.
     pub fn begins_anew(&self) -> bool {
         self.head.previous.is_none()
     }
@@ -64,7 +64,7 @@ impl Head {
 }
 
 pub fn encode(head: &Head, entries: &[Entry]) -> Encoded {
-    let head = postcard::to_stdvec(head).expect("a head is plain values and a Vec grows");
+    let head = postcard::to_stdvec(head).expect("a segment header always serializes");
     let mut out = Vec::new();
     out.put_slice(&MAGIC);
     out.put_u32_le(FORMAT);
@@ -94,14 +94,14 @@ pub fn decode(
         .len()
         .checked_sub(HASH_BYTES)
         .filter(|content| *content >= 16)
-        .ok_or_else(|| damaged("it ends early"))?;
+        .ok_or_else(|| damaged("it is truncated"))?;
     let (mut from, written) = (bytes.slice(..content_bytes), bytes.slice(content_bytes..));
     let hash = *blake3::hash(&from).as_bytes();
     if hash[..] != written[..] {
         return Err(damaged("its hash does not match its content"));
     }
     if from.split_to(8)[..] != MAGIC {
-        return Err(damaged("it is no segment"));
+        return Err(damaged("it is not a log segment"));
     }
     let format = from.get_u32_le();
     if format != FORMAT {
@@ -109,15 +109,15 @@ pub fn decode(
     }
     let head_bytes = from.get_u32_le() as usize;
     if head_bytes > BACKUP_SEGMENT_HEAD_BYTES_MAX.min(from.len()) {
-        return Err(damaged("its head is too long"));
+        return Err(damaged("its header is too long"));
     }
     let head: Head = postcard::from_bytes(&from.split_to(head_bytes))
-        .map_err(|error| damaged(&format!("its head: {error}")))?;
+        .map_err(|error| damaged(&format!("its header is invalid: {error}")))?;
     if head.identity != *lineage {
         return Err(Error::foreign(object, &head.identity, lineage));
     }
     if head.first_index() != first_index {
-        let reason = format!("it is the segment from entry {}", head.first_index());
+        let reason = format!("it starts at entry {}", head.first_index());
         return Err(damaged(&reason));
     }
     let entries = decode_entries(from, &head).map_err(|reason| damaged(&reason))?;
@@ -146,7 +146,7 @@ fn decode_entries(mut from: Bytes, head: &Head) -> Result<Vec<Entry>, String> {
     match before == head.last && found == named && found > 0 {
         true => Ok(entries),
         false => Err(format!(
-            "it has {found} entries up to {before:?}, its head names {named} up to {:?}",
+            "it has {found} entries up to {before:?}, but its header has {named} up to {:?}",
             head.last
         )),
     }

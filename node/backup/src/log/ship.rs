@@ -16,8 +16,8 @@ use storage::types::{Entry, wall_time_ms_of};
 
 /// A source of committed entries.
 pub trait Source {
-    /// Returns committed entries from this index on, up to about `bytes_max` but always at least one. An empty
-    /// answer means that there are none yet; `None` means that the entry at `from` is gone.
+    /// Returns committed entries from this index, up to about `bytes_max` but at least one. An empty list means that
+    /// there are none yet; `None` means that the entry at `from` was purged.
     fn committed(
         &self,
         from: u64,
@@ -41,8 +41,8 @@ pub enum Step {
     Shipped(End),
     /// Nothing new is committed.
     Idle,
-    /// The next entry is gone from this member's log, and no member has shipped it. The chain has ended, and the
-    /// next one starts after a new backup.
+    /// The next entry was purged from this member's log, and no member has shipped it. The chain has ended; the next
+    /// one starts after a new backup.
     Gap,
 }
 
@@ -79,8 +79,8 @@ pub async fn end(archive: &Archive, near: u64) -> Result<Option<End>, Error> {
     }
 }
 
-/// Returns the first index of the newest segment. Lists only from `near` on, and everything only if nothing is
-/// there: the log of some weeks has very many segments.
+/// Returns the first index of the newest segment. Lists from `near` first, and everything only if that finds nothing,
+/// because weeks of log are very many segments.
 pub async fn newest(archive: &Archive, near: u64) -> Result<Option<u64>, Error> {
     let mut newest = None;
     each(archive, near, |first| newest = newest.max(Some(first))).await?;
@@ -90,8 +90,7 @@ pub async fn newest(archive: &Archive, near: u64) -> Result<Option<u64>, Error> 
     Ok(newest)
 }
 
-/// Ships all entries up to `upto` in as many segments as needed, so that none has to wait for the next round.
-/// Moves `end` along and calls `each` after every segment.
+/// Ships all entries up to `upto`, in as many segments as needed. Advances `end` and calls `each` after every segment.
 pub async fn round(
     archive: &Archive,
     end: &mut End,
@@ -143,8 +142,8 @@ pub async fn step(archive: &Archive, end: &End, source: &impl Source) -> Result<
     })
     .await?;
     if let Some(other) = create(archive, from, &encoded).await? {
-        // Another member has written this segment. It counts if it starts after the same entry. If it contains the
-        // hash of a different segment that ends there, two chains have met.
+        // Another member wrote this segment. It is valid if it starts after the same entry. If it contains the hash of
+        // a different segment that ends there, two chains have merged.
         let mut both = entries.iter().zip(&other.entries);
         if let Some((own, _)) = both.find(|(own, theirs)| own != theirs) {
             return Err(another_history(archive, position(own.log_id)));
@@ -166,22 +165,22 @@ pub(super) fn not_continued(archive: &Archive, first_index: u64) -> Error {
     Error::damaged(object, "it does not continue the segment before it")
 }
 
-/// Returns the error for a bucket whose log has other entries than this store. That happens after the store's
-/// disks were reset to an older copy, or if a copy of the store ships too. Shipping must stop: no restore could
-/// tell two histories in one log apart.
+/// The error for a bucket whose log has diverged from this store's. That happens if the store's disks were rolled back,
+/// or if a copy of the store also ships there. Shipping must stop, because a restore could not separate two histories
+/// in one log.
 pub fn another_history(archive: &Archive, own: Position) -> Error {
     let Position { term, index } = own;
     Error::Foreign {
         object: archive.name_of(&archive.folder()),
-        found: format!("a store with another entry {index} of term {term}"),
+        found: format!("a store with a different entry {index} of term {term}"),
         expected:
-            "this one: its disks were set back, or a copy of it ships there; another url ends this"
+            "this one: its disks were rolled back, or a copy of it ships there; use another url"
                 .into(),
     }
 }
 
-/// Creates a segment. Returns `None` if this very segment is in the bucket, else the one that is there. An
-/// unsuccessful create is followed by a read, because its answer may have been lost.
+/// Creates a segment. Returns `None` if the bucket now has this segment, or else the different one that it has. A
+/// failed create is followed by a read, because its response may have been lost.
 async fn create(
     archive: &Archive,
     first_index: u64,
@@ -198,7 +197,7 @@ async fn create(
         (Err(Error::Missing { .. }), Ok(_)) => Err(Error::unavailable(
             Access::Read,
             archive.name_of(&path),
-            "it existed and is gone",
+            "it existed but has disappeared",
         )),
         (Err(error), _) => Err(error),
     }

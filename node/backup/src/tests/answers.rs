@@ -1,4 +1,4 @@
-//! Answers whose status misleads, and those of the services that issue credentials.
+//! Responses with a misleading status, and responses from services that issue credentials.
 
 use std::error::Error as StdError;
 
@@ -16,7 +16,7 @@ struct Failed {
     source: Box<dyn StdError + Send + Sync>,
 }
 
-/// Returns the error that a listing gives if the client's request `asked` gets this answer.
+/// Returns the error of a listing whose request gets this response.
 fn told(asked: &'static str, answer: &str) -> Error {
     let source = Box::new(Failed {
         asked,
@@ -30,7 +30,7 @@ fn told(asked: &'static str, answer: &str) -> Error {
 }
 
 #[test]
-fn what_an_identity_service_refuses_is_about_the_credentials() {
+fn a_denial_by_an_identity_service_is_a_credentials_error() {
     let token = "Server returned non-2xx status code: 400 Bad Request: ";
     let rows = [
         (
@@ -61,7 +61,7 @@ fn what_an_identity_service_refuses_is_about_the_credentials() {
 }
 
 #[test]
-fn a_clock_that_is_wrong_is_no_wrong_key() {
+fn clock_skew_is_not_reported_as_a_wrong_key() {
     let rows = [
         "<Code>RequestTimeTooSkewed</Code><Message>The difference is too large.</Message>",
         "<Code>AuthenticationFailed</Code><Message>Server failed to authenticate the request.</Message>\
@@ -76,7 +76,7 @@ fn a_clock_that_is_wrong_is_no_wrong_key() {
 }
 
 #[test]
-fn a_host_that_does_not_answer_is_named() {
+fn an_unreachable_host_is_named() {
     let asked = "GET https://acme2.blob.core.windows.net/box?restype=container";
     let told = told(asked, "failed to lookup address information").to_string();
     let expected = "cannot list s3://b now: acme2.blob.core.windows.net: \
@@ -85,7 +85,7 @@ fn a_host_that_does_not_answer_is_named() {
 }
 
 #[test]
-fn an_archived_object_may_not_be_read_and_is_not_there_twice() {
+fn an_archived_object_is_forbidden_and_not_a_conflict() {
     let answer = "Server returned non-2xx status code: 409 Conflict: <Code>BlobArchived</Code>";
     let error = Store::AlreadyExists {
         path: "a".into(),
@@ -100,7 +100,7 @@ fn an_archived_object_may_not_be_read_and_is_not_there_twice() {
 }
 
 #[test]
-fn a_reason_is_one_short_line_and_repeats_no_request() {
+fn a_reason_is_one_short_line_without_the_request() {
     let answer = "Server returned non-2xx status code: 403 Forbidden: <?xml?>\n<Error>\
                   <Code>AccessDenied</Code><Message>You may\nnot &#34;put&#34; &amp;quot;.</Message>\
                   <StringToSign>AWS4</StringToSign></Error>";

@@ -1,4 +1,4 @@
-//! Incarnations of restored stores are higher than all known ones and never taken twice.
+//! A restored store's incarnation is higher than all known ones, and never reserved twice.
 
 use std::sync::Arc;
 
@@ -46,20 +46,19 @@ async fn two_restores_of_one_store_never_take_the_same_incarnation() {
     assert!(claim(&bucket, "a", &winner).await.expect("again"));
     let next = store(&other.0.cluster_id, 3);
     assert!(claim(&bucket, "a", &next).await.expect("above"));
-    // The claim still stands after others have claimed higher incarnations.
+    // The reservation remains after others have reserved higher incarnations.
     assert!(claim(&bucket, "a", &winner).await.expect("again"));
 }
 
 #[tokio::test]
-async fn lives_of_what_was_restored_count_as_well() {
+async fn incarnations_of_restored_stores_are_included() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
     for life in [store("a", 1), store("a", 2), store("other", 9)] {
         live(&bucket, &life).await;
     }
     is_outlived(claim(&bucket, "a", &store("b", 2)).await, 2);
     assert!(claim(&bucket, "a", &store("b", 3)).await.expect("above"));
-    // Store b was recovered after the loss of a majority, which raised its incarnation. Then it was restored
-    // itself.
+    // Store b was recovered from a quorum loss, which raised its incarnation, and was then restored itself.
     live(&bucket, &store("b", 4)).await;
     is_outlived(claim(&bucket, "a", &store("c", 4)).await, 4);
     assert!(claim(&bucket, "b", &store("c", 5)).await.expect("above"));
@@ -68,7 +67,7 @@ async fn lives_of_what_was_restored_count_as_well() {
 }
 
 #[tokio::test]
-async fn a_bucket_that_may_only_be_read_is_looked_at_and_one_without_the_store_is_left_alone() {
+async fn a_read_only_bucket_is_checked_and_one_without_the_store_is_unchanged() {
     let memory = Arc::new(InMemory::new());
     live(&bucket_over(memory.clone()), &store("a", 1)).await;
     let read_only = Fated::new(memory.clone(), |access, _| match access {
@@ -93,7 +92,7 @@ async fn a_bucket_that_may_only_be_read_is_looked_at_and_one_without_the_store_i
 }
 
 #[tokio::test]
-async fn a_claim_whose_answer_was_lost_is_found_again() {
+async fn a_reservation_whose_response_was_lost_is_found_again() {
     let memory = Arc::new(InMemory::new());
     live(&bucket_over(memory.clone()), &store("a", 1)).await;
     let unanswered = Fated::new(memory.clone(), |access, _| match access {
@@ -108,7 +107,7 @@ async fn a_claim_whose_answer_was_lost_is_found_again() {
 }
 
 #[tokio::test]
-async fn where_nothing_is_written_twice_a_claim_stands_at_the_next_try() {
+async fn a_reservation_in_an_immutable_bucket_survives_a_retry() {
     let immutable = Fated::new(Arc::new(InMemory::new()), |access, _| match access {
         Access::Write | Access::Delete => Fate::Immutable,
         _ => Fate::Fine,

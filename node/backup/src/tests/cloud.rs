@@ -1,5 +1,5 @@
-//! Servers that act like the storage of S3, Google and Azure, after their documentation. They check no signature, and
-//! refuse what a test tells them to refuse, in the service's own way.
+//! Mock servers for S3, Google Cloud Storage and Azure, written from their documentation. They check no signatures, and
+//! reject requests as a test directs, with each service's own errors.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -37,7 +37,7 @@ pub enum Service {
 
 pub const SERVICES: [Service; 3] = [Service::S3, Service::Google, Service::Azure];
 
-/// A refusal with the status, code and message that a service has for it.
+/// A rejection, with the service's status, code and message.
 #[derive(Debug, Clone, Copy)]
 pub struct Refusal(pub u16, pub &'static str, pub &'static str);
 
@@ -48,7 +48,7 @@ pub struct Cloud {
     /// Gets the kind and the number of each request.
     plan: Box<Plan>,
     objects: Mutex<BTreeMap<String, Bytes>>,
-    /// Folders that were made with an object in them, and stay without one. Only Azure has them.
+    /// Directories that were made with an object in them, and stay without one. Only Azure has them.
     folders: Mutex<BTreeSet<String>>,
     requests: AtomicUsize,
     /// The headers of the last request.
@@ -86,7 +86,7 @@ impl Service {
         }
     }
 
-    /// Returns how the service refuses what the credentials have no right to.
+    /// The service's response to a missing permission.
     pub fn denied(self) -> Refusal {
         match self {
             Service::S3 => Refusal(403, "AccessDenied", "Access Denied"),
@@ -99,7 +99,7 @@ impl Service {
         }
     }
 
-    /// Returns how the service answers for a bucket that is not there.
+    /// The service's response for a missing bucket.
     pub fn no_bucket(self) -> Refusal {
         match self {
             Service::S3 | Service::Google => {
@@ -116,7 +116,7 @@ impl Service {
 
 /// Connects with these files in the Secret.
 pub async fn connect(destination: &Destination, secret: &[(&str, &str)]) -> Bucket {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     for (name, value) in secret {
         std::fs::write(folder.path().join(name), value).expect("written");
     }
@@ -166,7 +166,7 @@ impl Cloud {
         folders.iter().cloned().collect()
     }
 
-    /// Makes the folders that this object lies in.
+    /// Makes the directories that this object lies in.
     fn make_folders(&self, key: &str) {
         if self.service == Service::Azure {
             let mut folders = self.folders.lock().expect("no panic under it");
@@ -182,7 +182,7 @@ impl Cloud {
         value.unwrap_or_default().to_owned()
     }
 
-    /// Answers for one object, or for the whole bucket if the key is empty.
+    /// Handles a request for one object, or for the whole bucket if the key is empty.
     fn answer(&self, method: &Method, key: &str, is_new: bool, content: Bytes) -> Response {
         let mut objects = self.objects.lock().expect("no panic under it");
         let headers = [(ETAG, "\"e\""), (LAST_MODIFIED, LONG_AGO)];
@@ -218,7 +218,7 @@ impl Cloud {
         let unlisted = (self.plan)(Access::List, 0).filter(|refusal| refusal.0 == 403);
         match self.service {
             Service::Azure => Refusal(404, "BlobNotFound", "The specified blob does not exist."),
-            // Only a caller that may list is told that an object is missing.
+            // Only a caller that may list learns that an object is missing.
             _ => unlisted.unwrap_or(Refusal(
                 404,
                 "NoSuchKey",
@@ -227,7 +227,7 @@ impl Cloud {
         }
     }
 
-    /// Deletes many objects, or refuses each of them in an answer that is a success as a whole.
+    /// A bulk delete. Denials are reported per object, in a response that is a success as a whole.
     fn delete(&self, order: &Bytes, refusal: Option<Refusal>) -> Response {
         let order = String::from_utf8_lossy(order);
         let delete = |key: &str| {
@@ -370,7 +370,7 @@ async fn answer(
     *cloud.seen.lock().expect("no panic under it") = parts.headers;
     let number = cloud.requests.fetch_add(1, Ordering::Relaxed);
     match (cloud.plan)(access, number) {
-        // A bulk deletion that lacks the right is refused object by object.
+        // A bulk delete without the permission is denied per object.
         refusal
             if parts.method == Method::POST
                 && refusal.is_none_or(|it| it.1 == cloud.service.denied().1) =>

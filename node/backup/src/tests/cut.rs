@@ -1,5 +1,5 @@
-//! Crashes after every single request of a write and of a deletion. Every listed backup is complete, and the
-//! repeated order ends with one backup.
+//! Crashes after each request of a write and of a delete. Every listed backup is complete, and a retry ends with one
+//! backup.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,8 +12,8 @@ use crate::delete::delete;
 use crate::progress::Noted;
 use crate::write::write;
 
-/// Returns a bucket that refuses every request after the first `requests`, as if the process had died. With
-/// `is_lost`, the last accepted request is done but not answered.
+/// Returns a bucket that fails every request after the first `requests`, as if the process had died. With `is_lost`,
+/// the last accepted request succeeds but its response is lost.
 fn dying(memory: &Arc<InMemory>, requests: usize, is_lost: bool) -> (Bucket, Arc<AtomicUsize>) {
     let count = Arc::new(AtomicUsize::new(0));
     let seen = count.clone();
@@ -33,7 +33,7 @@ async fn written(bucket: &Bucket, cut: &Cut) -> bool {
 }
 
 #[tokio::test]
-async fn a_write_that_dies_at_any_request_leaves_a_whole_backup_or_none() {
+async fn a_write_that_crashes_at_any_request_leaves_a_complete_backup_or_none() {
     let (first, second) = (cut("first", 5), cut("second", 5));
     let (bucket, requests) = dying(&Arc::new(InMemory::new()), usize::MAX, false);
     assert!(written(&bucket, &first).await);
@@ -61,7 +61,7 @@ async fn a_write_that_dies_at_any_request_leaves_a_whole_backup_or_none() {
 }
 
 #[tokio::test]
-async fn a_deletion_that_dies_at_any_request_lists_nothing_half_and_goes_on_the_next_time() {
+async fn a_delete_that_crashes_at_any_request_lists_no_partial_backup_and_can_be_retried() {
     let cut = cut("deleted", 5);
     let mut was_whole = true;
     for at in 0.. {

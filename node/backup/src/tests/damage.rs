@@ -99,12 +99,12 @@ async fn read_log(bucket: &Bucket, manifest: &Manifest, upto: Position) -> Resul
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_damage_to_a_backup_is_silent_and_each_is_named() {
+async fn all_damage_to_a_backup_is_detected_and_named() {
     damage_all("backup damage", Keys::default()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_damage_to_an_encrypted_backup_is_silent_and_each_is_named() {
+async fn all_damage_to_an_encrypted_backup_is_detected_and_named() {
     let (_folder, keys) = keys(&["a"]);
     damage_all("encrypted backup damage", keys).await;
 }
@@ -135,7 +135,7 @@ async fn damage_all(what: &str, keys: Keys) {
         .keys()
         .filter(|path| path.as_ref().contains("/b-3/") || path.as_ref().contains("/log/"))
         .collect();
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let (mut trials, mut silent, mut unnamed) = (0, 0, Vec::new());
     for object in &of_newest {
         for harm in harms(&mut rng, object, &all) {
@@ -150,12 +150,12 @@ async fn damage_all(what: &str, keys: Keys) {
                 None => store.delete(&harm.object).await.expect("deleted"),
             }
             let (noted, at) = (Noted::default(), name("b-3"));
-            // Every tenth trial downloads the backup, as a restore does.
+            // Every tenth case downloads the backup, as a restore does.
             let read = match trials % 10 {
                 0 => {
                     let to = dir.path().join("b-3.snapshot");
                     let read = download(&ours(&bucket), &at, &to, &noted).await;
-                    let left = std::fs::read_dir(dir.path()).expect("a folder").count();
+                    let left = std::fs::read_dir(dir.path()).expect("a directory").count();
                     assert_eq!(left, usize::from(read.is_ok()), "a file is left behind");
                     let _ = std::fs::remove_file(&to);
                     read

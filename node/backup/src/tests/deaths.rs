@@ -1,6 +1,5 @@
-//! A process that works on a bucket may die at any of its requests, before the request is done or right after.
-//! Every listed backup is then complete, and the next process finishes the work: the bucket has the same content
-//! as if nobody had died.
+//! A process may crash at any of its requests to a bucket, just before or just after it takes effect. Every listed
+//! backup is then complete, and the next process finishes the work, leaving the same content as a run without a crash.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -25,8 +24,7 @@ use storage::snapshot::Position;
 /// More requests than any of these tests needs.
 const REQUESTS_MAX: usize = 1_000;
 
-/// Returns a bucket for a process that dies at request `at`, and a counter of its requests. Later requests are
-/// refused.
+/// Returns a bucket for a process that crashes at request `at`, and a counter of its requests. Later requests fail.
 fn mortal(memory: &Arc<InMemory>, at: usize, fate: Fate) -> (Bucket, Arc<AtomicUsize>) {
     let asked = Arc::new(AtomicUsize::new(0));
     let count = asked.clone();
@@ -40,7 +38,7 @@ fn mortal(memory: &Arc<InMemory>, at: usize, fate: Fate) -> (Bucket, Arc<AtomicU
     (bucket_over(store), asked)
 }
 
-/// Runs the work with a death at each of its requests. Returns how many requests it takes when nobody dies.
+/// Runs the work with a crash at each of its requests. Returns the number of requests in a run without a crash.
 async fn outlives_any_death<T>(
     before: &InMemory,
     work: impl AsyncFn(&Bucket) -> Result<T, Error>,
@@ -170,7 +168,7 @@ async fn retention() {
 }
 
 #[tokio::test]
-async fn taking_an_incarnation() {
+async fn reserving_an_incarnation() {
     let memory = Arc::new(InMemory::new());
     let bucket = bucket_over(memory.clone());
     let any = Path::from("a/1/any");

@@ -47,7 +47,7 @@ fn is_locked(read: Result<(), Error>, object: &str, key: &str) {
 }
 
 #[tokio::test]
-async fn nothing_in_the_bucket_tells_what_is_in_a_backup() {
+async fn the_bucket_reveals_nothing_about_the_content_of_a_backup() {
     let store = Arc::new(InMemory::new());
     let (_folder, keys) = keys(&["a"]);
     let bucket = bucket_over(store.clone()).with_keys(keys);
@@ -66,13 +66,13 @@ async fn nothing_in_the_bucket_tells_what_is_in_a_backup() {
             );
         }
     }
-    // The repeated order finds the existing backup, also on another member with the same snapshot.
+    // A retry finds the existing backup, also on another member with the same snapshot.
     let again = write(&ours(&bucket), &cut.handle, &order("b-1"), &noted).await;
     assert_eq!(again.expect("there"), manifest);
 }
 
 #[tokio::test]
-async fn a_backup_whose_keys_have_not_come_yet_is_tried_again() {
+async fn a_backup_whose_keys_are_not_mounted_yet_is_retryable() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
     let (_folder, some) = keys(&["a"]);
     write_as(&bucket.clone().with_keys(some), "b-1", "salt").await;
@@ -82,7 +82,7 @@ async fn a_backup_whose_keys_have_not_come_yet_is_tried_again() {
 }
 
 #[tokio::test]
-async fn a_new_key_counts_at_once_and_backups_stay_readable_as_long_as_theirs_is_there() {
+async fn a_new_key_applies_at_once_and_old_backups_stay_readable_with_theirs() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
     write_as(&bucket, "plain", "plain").await;
     let (folder, keys) = keys(&["2026-01"]);
@@ -124,12 +124,12 @@ async fn a_new_key_counts_at_once_and_backups_stay_readable_as_long_as_theirs_is
     )
     .await;
     let refused = refused.expect_err("it must not be written without a key");
-    assert_eq!(refused.to_string(), "encryption_keys holds no key");
+    assert_eq!(refused.to_string(), "encryption_keys contains no key");
     assert!(!refused.is_final());
 }
 
 #[tokio::test]
-async fn without_any_key_backups_are_listed_and_deleted_and_not_read() {
+async fn without_keys_backups_can_be_listed_and_deleted_but_not_read() {
     let store = Arc::new(InMemory::new());
     let (_folder, keys) = keys(&["a"]);
     let bucket = bucket_over(store.clone()).with_keys(keys);

@@ -1,5 +1,5 @@
-//! A store that fails in every way that a real one sometimes does. However often it fails, every listed backup is
-//! complete, and in the end there is one.
+//! An object store with every kind of transient failure. However often it fails, every listed backup is complete, and
+//! in the end there is exactly one.
 
 use std::sync::{Arc, Mutex};
 
@@ -12,7 +12,7 @@ use crate::testing::{Fated, bucket_over, fates};
 use crate::write::write;
 
 const RUNS: u64 = 120;
-/// How often a run may repeat its order before the backup must be there.
+/// How many attempts a run may need.
 const ORDERS_MAX: usize = 60;
 
 /// Returns a store that fails one request in six, in a way that fits the kind of request.
@@ -65,7 +65,7 @@ async fn run(seed: u64, cuts: [&Cut; 2]) {
 }
 
 #[tokio::test]
-async fn whatever_the_store_does_there_is_one_backup_in_the_end_and_never_half_a_one() {
+async fn random_faults_end_with_one_backup_and_never_a_partial_one() {
     let first = trials::seed("--lib backup::tests::faults");
     let (one, two) = (cut("one", 5), cut("two", 5));
     for seed in first..first + trials::count(RUNS / 6, RUNS) {

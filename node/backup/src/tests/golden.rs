@@ -66,7 +66,7 @@ fn the_manifest_of_an_encrypted_backup_keeps_its_golden_text() {
 }
 
 #[test]
-fn an_encrypted_object_keeps_its_golden_bytes_and_no_byte_can_change_unseen() {
+fn an_encrypted_object_keeps_its_golden_bytes_and_any_change_is_detected() {
     let key = Key::new("2026-01", &[7; 32]);
     let fresh = Fresh {
         data_key: [8; 32],
@@ -88,7 +88,7 @@ fn an_encrypted_object_keeps_its_golden_bytes_and_no_byte_can_change_unseen() {
 }
 
 #[test]
-fn a_later_format_is_refused_by_its_number_and_another_lineage_or_name_by_theirs() {
+fn a_newer_format_another_lineage_and_another_name_are_rejected() {
     let read = |text: &str, lineage: &_, at: &str| {
         Manifest::decode(text.as_bytes(), "m", lineage, &name(at)).map(drop)
     };
@@ -119,7 +119,7 @@ fn a_later_format_is_refused_by_its_number_and_another_lineage_or_name_by_theirs
 }
 
 #[test]
-fn no_byte_of_a_manifest_can_change_unseen() {
+fn any_change_to_a_manifest_is_detected() {
     let read = |bytes: &[u8]| Manifest::decode(bytes, "m", &lineage(), &name("b-1"));
     for at in 0..GOLDEN.len() {
         for bit in 0..8 {
@@ -132,7 +132,7 @@ fn no_byte_of_a_manifest_can_change_unseen() {
 }
 
 #[test]
-fn a_segment_keeps_its_golden_bytes_and_no_byte_can_change_unseen() {
+fn a_segment_keeps_its_golden_bytes_and_any_change_is_detected() {
     let mut log = log(9);
     log.entries.truncate(2);
     let head = Head {

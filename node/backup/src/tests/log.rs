@@ -61,7 +61,7 @@ fn at(log: &Log, index: u64) -> Position {
 }
 
 #[tokio::test]
-async fn a_round_leaves_nothing_behind_of_what_was_committed_when_it_began() {
+async fn a_round_ships_everything_committed_before_it_started() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
     let log = in_segments_of(7, 30);
     let mut end = End::of_backup(NOTHING, 0);
@@ -77,7 +77,7 @@ async fn a_round_leaves_nothing_behind_of_what_was_committed_when_it_began() {
 }
 
 #[tokio::test]
-async fn what_is_replayed_is_what_was_committed_up_to_any_entry_and_any_moment() {
+async fn a_replay_to_any_index_or_time_gives_the_committed_entries() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
     let log = log(100);
     assert_eq!(end(&ours(&bucket), 7).await.expect("listed"), None);
@@ -134,7 +134,7 @@ async fn what_is_replayed_is_what_was_committed_up_to_any_entry_and_any_moment()
 }
 
 #[tokio::test]
-async fn another_history_than_the_backups_is_refused() {
+async fn a_log_that_diverges_from_the_backup_is_rejected() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
     let log = log(40);
     ship(&bucket, &log, End::of_backup(NOTHING, 0)).await;
@@ -149,7 +149,7 @@ async fn another_history_than_the_backups_is_refused() {
 }
 
 #[tokio::test]
-async fn where_the_log_has_a_hole_a_new_chain_starts_behind_a_backup() {
+async fn after_a_gap_a_new_chain_starts_from_a_backup() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
     let log = log(100);
     log.committed.store(50, Ordering::Relaxed);
@@ -177,7 +177,7 @@ async fn where_the_log_has_a_hole_a_new_chain_starts_behind_a_backup() {
     let (entries, reached) = read(&bucket, NOTHING, Upto::Latest).await.expect("good");
     assert_eq!(entries, log.entries[..50]);
     assert_eq!((reached.is_end, reached.begins_anew), (true, Some(81)));
-    // If the segment after the gap is missing too, nothing shows that the log begins anew there.
+    // If the segment after the gap is missing too, nothing shows that the log starts over there.
     let begins = ours(&bucket).segment(81);
     bucket.delete(&begins).await.expect("deleted");
     let refused = read(&bucket, NOTHING, Upto::Latest).await;
@@ -185,7 +185,7 @@ async fn where_the_log_has_a_hole_a_new_chain_starts_behind_a_backup() {
 }
 
 #[tokio::test]
-async fn two_chains_side_by_side_are_read_as_one_whichever_ends_first() {
+async fn parallel_chains_are_read_as_one_whichever_ends_first() {
     let log = log(60);
     for survivor in [0, 1] {
         let bucket = bucket_over(Arc::new(InMemory::new()));
@@ -219,9 +219,9 @@ async fn two_chains_side_by_side_are_read_as_one_whichever_ends_first() {
     }
 }
 
-/// A restore gives up for good if it takes an outage for damage.
+/// A restore fails permanently if it mistakes an outage for damage.
 #[tokio::test]
-async fn an_outage_while_the_log_is_read_is_neither_damage_nor_its_end() {
+async fn an_outage_during_a_replay_is_neither_damage_nor_the_end_of_the_log() {
     let memory = Arc::new(InMemory::new());
     let sound = bucket_over(memory.clone());
     let log = log(60);
@@ -248,7 +248,7 @@ async fn an_outage_while_the_log_is_read_is_neither_damage_nor_its_end() {
 }
 
 #[tokio::test]
-async fn two_chains_that_meet_at_one_entry_go_on_as_one() {
+async fn two_chains_that_meet_at_one_entry_merge() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
     let log = log(60);
     log.committed.store(26, Ordering::Relaxed);
@@ -274,7 +274,7 @@ async fn two_chains_that_meet_at_one_entry_go_on_as_one() {
 }
 
 #[tokio::test]
-async fn a_chain_that_ends_is_gone_on_with_by_one_whose_segment_began_before_it() {
+async fn an_ended_chain_continues_in_an_overlapping_one() {
     let backup = |log: &Log, index| End::of_backup(at(log, index), time_at(index));
     for committed in [50, 100] {
         let bucket = bucket_over(Arc::new(InMemory::new()));
@@ -297,7 +297,7 @@ async fn a_chain_that_ends_is_gone_on_with_by_one_whose_segment_began_before_it(
 }
 
 #[tokio::test]
-async fn damage_to_what_is_older_than_a_backup_is_not_in_its_way() {
+async fn damage_before_a_backup_does_not_block_its_replay() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
     let log = log(60);
     ship(&bucket, &log, End::of_backup(NOTHING, 0)).await;
@@ -312,7 +312,7 @@ async fn damage_to_what_is_older_than_a_backup_is_not_in_its_way() {
 }
 
 #[tokio::test]
-async fn a_key_may_go_with_what_is_older_than_a_backup() {
+async fn a_key_used_only_before_a_backup_can_be_removed() {
     let memory = Arc::new(InMemory::new());
     let with_keys = |ids: &[&str]| {
         let (folder, keys) = keys(ids);
@@ -335,7 +335,7 @@ async fn a_key_may_go_with_what_is_older_than_a_backup() {
 }
 
 #[tokio::test]
-async fn where_no_log_was_shipped_before_no_restore_leads_between_the_backups() {
+async fn without_a_shipped_log_the_time_between_backups_is_a_gap() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
     let (early, late) = (cut("early", 1), cut("late", 22));
     let log = log(late.handle.position().index + 5);
@@ -352,7 +352,7 @@ async fn where_no_log_was_shipped_before_no_restore_leads_between_the_backups() 
 
 /// The key of the last segment is lost. Later entries are still shipped and restored.
 #[tokio::test]
-async fn the_log_goes_on_behind_a_last_segment_that_nobody_can_read() {
+async fn shipping_continues_after_an_unreadable_last_segment() {
     let memory = Arc::new(InMemory::new());
     let (early, late) = (cut("early", 1), cut("late", 22));
     let late_index = late.handle.position().index;
@@ -401,7 +401,7 @@ async fn the_log_goes_on_behind_a_last_segment_that_nobody_can_read() {
 }
 
 #[tokio::test]
-async fn who_was_away_for_long_goes_on_behind_what_others_shipped() {
+async fn a_returning_member_continues_after_what_others_shipped() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
     let log = log(100);
     log.committed.store(50, Ordering::Relaxed);
@@ -418,7 +418,7 @@ async fn who_was_away_for_long_goes_on_behind_what_others_shipped() {
 }
 
 #[tokio::test]
-async fn a_list_of_many_pages_may_take_longer_than_one_request() {
+async fn a_long_listing_may_exceed_the_request_timeout() {
     let memory = Arc::new(InMemory::new());
     let log = in_segments_of(1, 30);
     let bucket = bucket_over(memory.clone());
@@ -523,7 +523,7 @@ async fn retention_keeps_the_log_that_the_oldest_backup_needs() {
 }
 
 #[tokio::test]
-async fn a_copy_of_a_store_that_ships_beside_it_is_told_so_at_once() {
+async fn a_copy_of_the_store_that_ships_to_the_same_bucket_is_detected() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
     let log = log(60);
     log.committed.store(30, Ordering::Relaxed);
@@ -538,13 +538,13 @@ async fn a_copy_of_a_store_that_ships_beside_it_is_told_so_at_once() {
     let Err(Error::Foreign { found, .. }) = &refused else {
         panic!("{refused:?}");
     };
-    assert!(found.contains("another entry 34"), "{found}");
+    assert!(found.contains("different entry 34"), "{found}");
     let (entries, _) = read(&bucket, NOTHING, Upto::Latest).await.expect("good");
     assert_eq!(entries, log.entries);
 }
 
 #[tokio::test]
-async fn the_backup_that_a_log_began_anew_behind_stays_as_long_as_an_older_one() {
+async fn the_backup_that_starts_a_chain_is_kept_as_long_as_an_older_one() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
     let log = log(60);
     let mut began = Vec::new();
@@ -553,7 +553,7 @@ async fn the_backup_that_a_log_began_anew_behind_stays_as_long_as_an_older_one()
         let written = write(&ours(&bucket), &cut.handle, &order(text), &Noted::default()).await;
         began.push(written.expect("written").log_id.index);
     }
-    // The log is shipped from the first backup on, breaks off, and begins anew after the third one.
+    // The log is shipped from the first backup on, breaks off, and starts over after the third one.
     for (from, committed) in [(began[0], 12), (began[2], 60)] {
         log.committed.store(committed, Ordering::Relaxed);
         ship(&bucket, &log, End::of_backup(at(&log, from), 0)).await;

@@ -1,4 +1,4 @@
-//! Tests of what a backup must survive and what it must refuse.
+//! Tests of what backups must survive and what they must reject.
 
 mod answers;
 mod claims;

@@ -1,4 +1,4 @@
-//! Tools for the tests: snapshots of small states, buckets in memory, and a store that fails as a test tells it.
+//! Test fixtures: snapshots of small states, in-memory buckets and encryption keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -62,13 +62,14 @@ pub fn order(text: &str) -> Order {
     }
 }
 
-/// A verified snapshot. Its folder is removed when this is dropped.
+/// A verified snapshot. Its directory is removed when this is dropped.
 pub struct Cut {
     pub handle: SnapshotHandle,
     _folder: TempDir,
 }
 
-/// Cuts a snapshot of a state with `large` tasks of 1 MiB, and with records if there are such tasks. Each `salt` gives another snapshot.
+/// Takes a snapshot of a state with `large` tasks of 1 MiB, and with records if there are such tasks. Each `salt` gives
+/// another snapshot.
 pub fn cut(salt: &str, large: usize) -> Cut {
     let mut world = World::new();
     if large > 0 {
@@ -91,13 +92,13 @@ pub fn cut(salt: &str, large: usize) -> Cut {
     cut_of(&world, world.state.tables().meta.feature_level)
 }
 
-/// Cuts a snapshot of this feature level, which may be that of a later version.
+/// Takes a snapshot of this feature level, which may be that of a later version.
 pub fn cut_at_level(feature_level: u32) -> Cut {
     cut_of(&World::new(), feature_level)
 }
 
 fn cut_of(world: &World, feature_level: u32) -> Cut {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     let surveyed = survey(folder.path(), &lineage(), Look::Whole).expect("surveyed");
     let snapshots = Snapshots::open(folder.path(), lineage(), surveyed).expect("opened");
     let members = BTreeMap::from([((1 << 32) + 1, MemberName("demo-1-1.demo-peers".into()))]);
@@ -133,9 +134,9 @@ impl PayloadSource for Payloads<'_> {
     }
 }
 
-/// Creates a folder with these keys, laid out like a mounted Secret. The same id always gives the same key.
+/// Creates a directory with these keys, laid out like a mounted Secret. The same id always gives the same key.
 pub fn keys(ids: &[&str]) -> (TempDir, Keys) {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     for id in ids {
         let secret = BASE64_STANDARD.encode(blake3::hash(id.as_bytes()).as_bytes());
         std::fs::write(folder.path().join(id), secret + "\n").expect("written");

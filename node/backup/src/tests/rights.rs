@@ -1,4 +1,4 @@
-//! The check of a destination names the right that is missing, and leaves nothing behind.
+//! The check of a destination names the missing permission and leaves nothing behind.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ async fn checked(denied: Option<(Access, Fate)>) -> (Result<(), Unfit>, usize) {
 }
 
 #[tokio::test]
-async fn each_missing_right_is_named_and_an_outage_is_no_word() {
+async fn each_missing_permission_is_named_and_an_outage_is_not_one() {
     let (fine, left) = checked(None).await;
     assert!(fine.is_ok() && left == 0, "{fine:?}");
     let rights = [
@@ -51,9 +51,9 @@ async fn each_missing_right_is_named_and_an_outage_is_no_word() {
     }
 }
 
-/// The operator writes a cluster's condition only when its words change.
+/// The operator updates a cluster's condition only when its message changes.
 #[tokio::test]
-async fn the_same_trouble_is_told_in_the_same_words_each_time() {
+async fn the_same_problem_always_gives_the_same_message() {
     for fate in [Fate::Refused, Fate::Forbidden, Fate::NoBucket] {
         let bucket = bucket_over(Fated::new(Arc::new(InMemory::new()), move |_, _| fate));
         let mut told = Vec::new();
@@ -66,7 +66,7 @@ async fn the_same_trouble_is_told_in_the_same_words_each_time() {
 }
 
 #[tokio::test]
-async fn a_store_that_overwrites_is_no_place_for_backups() {
+async fn an_object_store_without_conditional_writes_fails_the_check() {
     let (refused, left) = checked(Some((Access::Create, Fate::Unconditional))).await;
     let Err(Unfit::Lacks { missing, reason }) = refused else {
         panic!("it was accepted");
@@ -75,7 +75,7 @@ async fn a_store_that_overwrites_is_no_place_for_backups() {
 }
 
 #[tokio::test]
-async fn a_bucket_that_is_not_there_is_no_empty_one_and_a_folder_in_it_is() {
+async fn a_missing_bucket_is_an_error_and_a_missing_prefix_is_empty() {
     let nowhere = Fated::new(Arc::new(InMemory::new()), |_, _| Fate::NoBucket);
     let bucket = bucket_over(nowhere);
     let listed = [
@@ -90,7 +90,7 @@ async fn a_bucket_that_is_not_there_is_no_empty_one_and_a_folder_in_it_is() {
         assert_eq!(*field, "url");
         assert!(reason.contains("NoSuchBucket"), "{reason}");
     }
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let destination = Destination {
         url: format!("file://{}", dir.path().display()),
         ..Destination::default()
@@ -109,7 +109,7 @@ async fn a_bucket_that_is_not_there_is_no_empty_one_and_a_folder_in_it_is() {
 
 #[cfg(unix)]
 #[tokio::test]
-async fn a_folder_that_is_not_there_is_named() {
+async fn a_missing_directory_is_named() {
     let destination = Destination {
         url: "file:///nowhere/at/all".into(),
         ..Destination::default()

@@ -1,4 +1,4 @@
-//! Backups in the storage of S3, Google and Azure: whole ones, and what each service says when it cannot serve them.
+//! Backups on mocks of S3, Google Cloud Storage and Azure, and each service's errors.
 
 use bytes::Bytes;
 use object_store::path::Path;
@@ -50,7 +50,7 @@ async fn a_bucket_of_each_service_holds_backups() {
         let listed = backups(&ours(&bucket)).await.expect("listed");
         assert_eq!(listed.len(), 1, "{service:?}");
         assert!(cloud.keys().iter().all(|key| key.starts_with("team/")));
-        // No folder is left of a deleted backup either.
+        // No directory is left of a deleted backup either.
         let folders = cloud.folders();
         assert!(!folders.iter().any(|it| it.contains("/b-1")), "{folders:?}");
         assert_eq!(folders.is_empty(), service != Service::Azure);
@@ -59,7 +59,7 @@ async fn a_bucket_of_each_service_holds_backups() {
 
 /// S3 demands a checksum where a bucket has a default retention.
 #[tokio::test]
-async fn what_is_written_to_s3_carries_its_checksum() {
+async fn writes_to_s3_carry_a_checksum() {
     let (cloud, bucket) = Cloud::start(Service::S3, |_, _| None).await;
     let path = Path::from("one");
     bucket.put(&path, "content".into()).await.expect("written");
@@ -72,7 +72,7 @@ async fn what_is_written_to_s3_carries_its_checksum() {
 }
 
 #[tokio::test]
-async fn a_deleted_backup_keeps_its_name_and_nothing_else_gets_it() {
+async fn the_name_of_a_deleted_backup_cannot_be_reused() {
     let (_, bucket) = Cloud::start(Service::S3, |_, _| None).await;
     let (before, after, noted) = (cut("before", 2), cut("after", 2), Noted::default());
     let (chosen, scheduled) = (order("before-upgrade"), order("demo-i1-202611251303"));
@@ -95,7 +95,7 @@ async fn a_deleted_backup_keeps_its_name_and_nothing_else_gets_it() {
 }
 
 #[tokio::test]
-async fn a_right_that_is_missing_is_named_whatever_the_service() {
+async fn a_missing_permission_is_named_on_every_service() {
     let rights = [
         Access::Write,
         Access::Read,
@@ -121,7 +121,7 @@ async fn a_right_that_is_missing_is_named_whatever_the_service() {
     }
 }
 
-/// Asks for one object in every way.
+/// Tries every operation on one object.
 async fn asked(service: Service, refusal: Refusal) -> Vec<(Access, Error)> {
     let (_cloud, bucket) = Cloud::start(service, move |_, _| Some(refusal)).await;
     let (path, content) = (Path::from("a"), Bytes::new());
@@ -141,7 +141,7 @@ async fn asked(service: Service, refusal: Refusal) -> Vec<(Access, Error)> {
 }
 
 #[tokio::test]
-async fn a_wrong_bucket_region_or_key_is_named_whatever_was_asked() {
+async fn a_wrong_bucket_region_or_key_is_named_for_every_operation() {
     let redirect = Refusal(301, "PermanentRedirect", "Use the specified endpoint.");
     let malformed = "The authorization header is malformed; the region 'us-east-1' is wrong; \
                      expecting 'eu-west-1'";
@@ -169,7 +169,7 @@ async fn a_wrong_bucket_region_or_key_is_named_whatever_was_asked() {
 }
 
 #[tokio::test]
-async fn a_check_of_what_is_no_bucket_says_so_and_speaks_of_no_right() {
+async fn checking_a_missing_bucket_does_not_report_a_missing_permission() {
     let plan = |_: Access, _: usize| Some(Service::S3.no_bucket());
     let (_cloud, bucket) = Cloud::start(Service::S3, plan).await;
     let refused = check(&ours(&bucket), "1").await.expect_err("refused");
@@ -178,7 +178,7 @@ async fn a_check_of_what_is_no_bucket_says_so_and_speaks_of_no_right() {
 }
 
 #[tokio::test]
-async fn two_writers_at_once_are_no_sign_of_an_object() {
+async fn a_write_conflict_does_not_mean_that_the_object_exists() {
     let conflict = "A conflicting conditional operation is currently in progress.";
     let conflict = Refusal(409, "ConditionalRequestConflict", conflict);
     let plan = move |access: Access, request: usize| {
@@ -206,7 +206,7 @@ async fn two_writers_at_once_are_no_sign_of_an_object() {
 }
 
 #[tokio::test]
-async fn who_may_not_list_is_told_so_where_an_object_is_missing() {
+async fn a_missing_list_permission_is_reported_for_a_missing_object() {
     for service in [Service::S3, Service::Google] {
         let plan =
             move |access: Access, _: usize| (access == Access::List).then(|| service.denied());
@@ -216,12 +216,15 @@ async fn who_may_not_list_is_told_so_where_an_object_is_missing() {
             .await
             .expect_err("not there");
         let told = refused.to_string();
-        assert!(told.starts_with("no right to list "), "{service:?}: {told}");
+        assert!(
+            told.starts_with("no permission to list "),
+            "{service:?}: {told}"
+        );
     }
 }
 
 #[tokio::test]
-async fn a_store_without_conditional_writes_is_refused_at_once() {
+async fn an_object_store_without_conditional_writes_is_rejected_at_once() {
     let none = "A header you provided implies functionality that is not implemented";
     let none = Refusal(501, "NotImplemented", none);
     let plan = move |access: Access, _: usize| (access == Access::Create).then_some(none);
@@ -236,7 +239,7 @@ async fn a_store_without_conditional_writes_is_refused_at_once() {
 }
 
 #[tokio::test]
-async fn the_usual_variables_in_a_secret_say_where_the_store_is() {
+async fn standard_variables_in_a_secret_set_the_endpoint() {
     let (cloud, endpoint) = Cloud::listen(Service::S3, |_, _| None).await;
     let at = |url: &str| Destination {
         url: url.into(),
@@ -307,7 +310,7 @@ async fn the_usual_variables_in_a_secret_say_where_the_store_is() {
 }
 
 #[tokio::test]
-async fn no_secret_is_shown_with_what_was_refused() {
+async fn errors_contain_no_secrets() {
     let refusal = Refusal(400, "InvalidRequest", "No.");
     let rows = [
         (
@@ -338,7 +341,7 @@ async fn no_secret_is_shown_with_what_was_refused() {
             "{shown}"
         );
     }
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     let credentials = Credentials::Folder(folder.path().to_owned());
     let google = Destination {
         url: "gs://bucket".into(),

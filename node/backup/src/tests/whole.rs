@@ -1,4 +1,4 @@
-//! Backups on their way from a snapshot to a bucket and back.
+//! Round trips from a snapshot to a bucket and back.
 
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -49,8 +49,8 @@ async fn folder(dir: &std::path::Path) -> Bucket {
 }
 
 #[tokio::test]
-async fn what_comes_back_is_the_snapshot_that_went() {
-    let dir = tempfile::tempdir().expect("a folder");
+async fn a_downloaded_backup_is_the_original_snapshot() {
+    let dir = tempfile::tempdir().expect("a directory");
     let memory = bucket_over(Arc::new(InMemory::new()));
     let cut = cut("whole", 9);
     for (at, bucket) in [memory, folder(dir.path()).await].into_iter().enumerate() {
@@ -96,8 +96,8 @@ async fn what_comes_back_is_the_snapshot_that_went() {
 }
 
 #[tokio::test]
-async fn a_download_overwrites_nothing_and_leaves_nothing_of_its_own_behind() {
-    let dir = tempfile::tempdir().expect("a folder");
+async fn a_download_overwrites_nothing_and_leaves_no_temporary_file() {
+    let dir = tempfile::tempdir().expect("a directory");
     let store = Arc::new(InMemory::new());
     let bucket = bucket_over(store.clone());
     let cut = cut("placed", 5);
@@ -114,7 +114,7 @@ async fn a_download_overwrites_nothing_and_leaves_nothing_of_its_own_behind() {
     assert_eq!(std::fs::read(&partial).expect("there"), b"mine");
     assert!(!to.exists());
     std::fs::remove_file(&partial).expect("removed");
-    // Somebody's file appears while the download is under way.
+    // Somebody's file appears while the download is in progress.
     let theirs = to.clone();
     let meanwhile = Fated::new(store, move |_, path| {
         if path.as_ref().ends_with(".part") {
@@ -130,7 +130,7 @@ async fn a_download_overwrites_nothing_and_leaves_nothing_of_its_own_behind() {
 }
 
 #[tokio::test]
-async fn the_same_order_again_reports_the_backup_that_is_there() {
+async fn a_repeated_request_returns_the_existing_backup() {
     let store = Arc::new(InMemory::new());
     let bucket = bucket_over(store.clone());
     let (first, second) = (cut("first", 5), cut("second", 5));
@@ -151,7 +151,7 @@ async fn the_same_order_again_reports_the_backup_that_is_there() {
 }
 
 #[tokio::test]
-async fn what_an_earlier_object_of_the_name_has_asked_for_is_no_backup_of_a_later_one() {
+async fn a_recreated_object_does_not_adopt_the_backup_of_its_predecessor() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
     let cut = cut("asked", 0);
     let ask = async |uid: Option<&str>| {
@@ -184,7 +184,7 @@ async fn what_an_earlier_object_of_the_name_has_asked_for_is_no_backup_of_a_late
 }
 
 #[tokio::test]
-async fn a_manifest_that_may_not_be_read_is_in_the_way_of_no_other_backup() {
+async fn an_inaccessible_manifest_does_not_block_other_backups() {
     let memory = Arc::new(InMemory::new());
     for (text, large) in [("b-1", 1), ("b-2", 2), ("b-3", 3)] {
         let cut = cut(text, large);
@@ -203,7 +203,7 @@ async fn a_manifest_that_may_not_be_read_is_in_the_way_of_no_other_backup() {
         ..Keep::default()
     };
     let bucket = bucket_over(archived);
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     let drilled = drill(&ours(&bucket), folder.path(), &Noted::default()).await;
     let drilled = drilled.expect("restored");
     assert_eq!(drilled.restorable.backup, name("b-3"));
@@ -214,7 +214,7 @@ async fn a_manifest_that_may_not_be_read_is_in_the_way_of_no_other_backup() {
 }
 
 #[tokio::test]
-async fn two_members_at_one_name_end_with_one_backup_and_no_other_parts() {
+async fn two_members_writing_one_name_leave_one_backup_and_no_extra_parts() {
     let store = Arc::new(InMemory::new());
     let bucket = bucket_over(store.clone());
     let (one, two) = (cut("one", 5), cut("two", 5));
@@ -231,7 +231,7 @@ async fn two_members_at_one_name_end_with_one_backup_and_no_other_parts() {
 }
 
 #[tokio::test]
-async fn a_member_with_a_clock_ahead_does_not_make_its_backup_the_newest_for_ever() {
+async fn a_fast_clock_does_not_make_a_backup_the_newest_forever() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
     let (older, newer) = (cut("older", 0), cut("newer", 2));
     assert!(older.handle.position() < newer.handle.position());
@@ -258,7 +258,7 @@ async fn a_member_with_a_clock_ahead_does_not_make_its_backup_the_newest_for_eve
 }
 
 #[tokio::test]
-async fn nothing_goes_while_somebody_elsewhere_may_read_it_for_a_restore() {
+async fn retention_deletes_nothing_while_a_restore_may_be_reading() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
     let cut = cut("kept", 0);
     for text in ["b-1", "b-2"] {
@@ -294,7 +294,7 @@ async fn nothing_goes_while_somebody_elsewhere_may_read_it_for_a_restore() {
     let soon = prune(&ours(&bucket), &keep, now_ms()).await;
     assert!(soon.expect("looked at").is_put_off);
     has_read(&bucket, CLUSTER, &heir).await.expect("noted");
-    // Somebody reads the backup on a laptop, without claiming an incarnation.
+    // Someone reads the backup on a laptop, without reserving an incarnation.
     let reading = begin_reading(&bucket, CLUSTER).await;
     let soon = prune(&ours(&bucket), &keep, now_ms()).await;
     assert!(soon.expect("looked at").is_put_off);
@@ -305,8 +305,8 @@ async fn nothing_goes_while_somebody_elsewhere_may_read_it_for_a_restore() {
 }
 
 #[tokio::test]
-async fn lineages_stand_apart_and_retention_keeps_the_newest() {
-    let dir = tempfile::tempdir().expect("a folder");
+async fn lineages_are_independent_and_retention_keeps_the_newest() {
+    let dir = tempfile::tempdir().expect("a directory");
     let bucket = folder(dir.path()).await;
     let cut = cut("kept", 0);
     for n in 0..4 {
@@ -341,7 +341,7 @@ async fn lineages_stand_apart_and_retention_keeps_the_newest() {
 }
 
 #[tokio::test]
-async fn a_backup_of_a_later_version_is_refused_for_good_and_by_its_name() {
+async fn a_backup_from_a_newer_version_is_rejected_permanently_and_named() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
     let later = cut_at_level(feature_level_known() + 1);
     write(
@@ -357,7 +357,7 @@ async fn a_backup_of_a_later_version_is_refused_for_good_and_by_its_name() {
         backup: None,
         upto: Upto::Latest,
     };
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let refused = restore(&bucket, &wanted, dir.path(), &Noted::default()).await;
     let error = refused.err().expect("it cannot be read");
     let words = error.to_string();

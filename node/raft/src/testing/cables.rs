@@ -1,5 +1,5 @@
-//! Simulated cables between members. Messages from one member to another can get lost silently, or be refused
-//! as by a dead process. Members find each other through address books that can stop answering.
+//! A simulated network between members. A link can drop messages silently, or refuse connections like a dead process.
+//! Members find each other through address books that can stop responding.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::loopback::own_address;
 use crate::transport::addresses::{Book, Names};
 use storage::types::MemberName;
 
-/// Bytes that pass at a time, and how long they take on a slow line.
+/// Bytes copied at a time, and how long they take on a slow link.
 const PIECE_BYTES: usize = 16 << 10;
 const PIECE_TAKES: Duration = Duration::from_millis(10);
 
@@ -30,7 +30,7 @@ pub enum Line {
     Refused,
 }
 
-/// One cable for each direction: (from, to).
+/// One link for each direction: (from, to).
 #[derive(Default)]
 pub struct Cables {
     lines: BTreeMap<(u64, u64), watch::Sender<Line>>,
@@ -55,7 +55,7 @@ impl Cables {
         cables
     }
 
-    /// Returns the source of addresses that a member uses.
+    /// The resolver for a member.
     pub fn names(&self, from: u64) -> Names {
         match self.books.get(&from) {
             Some(book) => Names::Book(book.clone()),
@@ -63,7 +63,7 @@ impl Cables {
         }
     }
 
-    /// Leaves all look-ups of names without an answer until the returned guards are dropped.
+    /// Blocks all name lookups until the returned guards are dropped.
     pub async fn silence_names(&self) -> Vec<impl Drop + use<>> {
         let books = self.books.values().cloned();
         join_all(books.map(Mutex::lock_owned)).await
@@ -129,7 +129,7 @@ async fn copy(
     let mut piece = vec![0; PIECE_BYTES];
     loop {
         let read = from.read(&mut piece).await.unwrap_or(0);
-        // The line is looked at after each read, so nothing passes that was sent after `Cables::set` has cut it.
+        // The state is checked after each read, so nothing gets through that was sent after `Links::set` cut the link.
         let passes = line.wait_for(|state| matches!(state, Line::Whole | Line::Slow));
         let state = *passes.await.map_err(std::io::Error::other)?;
         if read == 0 {

@@ -52,7 +52,7 @@ pub fn id(n: u64) -> u64 {
     (1 << 32) | n
 }
 
-/// Long time-outs, so that no leader loses its leadership in the middle of a test on a busy machine.
+/// Long timeouts, so that a busy machine does not cause an election in the middle of a test.
 const CALM: Timings = Timings {
     heartbeat_ms: 100,
     election_ms_min: 1_000,
@@ -68,7 +68,7 @@ pub trait Above: Send + Sync + Sized + 'static {
         own: watch::Receiver<Facts>,
     ) -> Self;
 
-    /// Answers a request that another member has forwarded.
+    /// Handles a request that another member has forwarded.
     fn answer(&self, request: Bytes, deadline: Instant) -> impl Future<Output = Bytes> + Send;
 }
 
@@ -84,7 +84,7 @@ pub type Cluster = ClusterOf<()>;
 
 pub struct ClusterOf<S> {
     timings: Timings,
-    /// Only clusters that `wired` has made have cables.
+    /// Only clusters from `wired` have simulated links.
     pub cables: Cables,
     authority: Authority,
     volumes: BTreeMap<u64, Volume>,
@@ -147,7 +147,7 @@ impl<S: Above> ClusterOf<S> {
         cluster
     }
 
-    /// Does the same as `start`, with cables between the members.
+    /// Like `start`, with simulated links between the members.
     pub async fn wired(size: u64) -> ClusterOf<S> {
         let mut cluster = ClusterOf::new(CALM);
         for n in 1..=size {
@@ -371,7 +371,7 @@ impl<S: Above> ClusterOf<S> {
         timeout(SOON, met).await.expect("connected");
     }
 
-    /// Returns the guard for a change that is decided on now.
+    /// Returns the guard for a change that is planned now.
     pub fn guard(&self, leader: u64) -> Guard {
         let metrics = self.member(leader).raft.metrics();
         let metrics = metrics.borrow_watched();

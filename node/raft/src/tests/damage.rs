@@ -8,7 +8,7 @@ use crate::membership::{Change, change};
 use crate::testing::cluster::{Cluster, SOON, create, id, tick};
 use storage::snapshot::{SnapshotHandle, list};
 
-/// Cuts a snapshot, tells the engine about it and purges the log before it, as the service does.
+/// Takes a snapshot, tells the engine about it and purges the log before it, as the service does.
 async fn cut_and_purge(cluster: &Cluster) -> SnapshotHandle {
     let leader = cluster.member(1);
     let cut = leader.store.cut_snapshot(async |_| Ok(())).await;
@@ -28,7 +28,7 @@ async fn cut_and_purge(cluster: &Cluster) -> SnapshotHandle {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_that_went_bad_is_taken_by_nobody_and_the_next_one_is() {
+async fn a_damaged_snapshot_is_rejected_and_the_next_one_is_installed() {
     let mut cluster = Cluster::start(1).await;
     for n in 0..50 {
         cluster.write(1, &format!("t{n}")).await;

@@ -1,10 +1,10 @@
-//! Tests a cluster of members of two versions, and a feature level that one of them does not know.
+//! Tests a cluster of two versions, and a feature level that one of them does not support.
 
 use crate::testing::cluster::{Cluster, raise};
 use storage::version::feature_level_known;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn mixed_members_serve_and_one_that_does_not_know_the_new_level_stops_before_it() {
+async fn mixed_versions_serve_and_the_older_member_stops_before_the_new_level() {
     let next = feature_level_known() + 1;
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;

@@ -94,7 +94,7 @@ async fn three_become_five_in_one_joint_change_and_three_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_change_decided_on_an_older_world_changes_nothing() {
+async fn a_change_planned_on_an_outdated_configuration_does_nothing() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let raft = &cluster.member(leader).raft;
@@ -142,7 +142,7 @@ async fn a_change_decided_on_an_older_world_changes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_change_that_makes_no_sense_is_refused_in_plain_words() {
+async fn an_invalid_change_is_rejected_with_a_clear_message() {
     let cluster = Cluster::start(1).await;
     let raft = &cluster.member(1).raft;
     let guard = cluster.guard(1);
@@ -236,9 +236,9 @@ async fn a_lingering_joint_configuration_is_finished_by_the_same_change() {
     assert_eq!(done.membership().nodes().count(), 3);
 }
 
-/// Otherwise a configuration that only this leader has could meet that of the next one.
+/// Otherwise a configuration that only this leader has could conflict with the next leader's.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_no_majority_confirms_appends_no_change() {
+async fn a_leader_without_a_quorum_appends_no_change() {
     let cluster = Cluster::wired(3).await;
     let leader = cluster.leader().await;
     cluster.write(leader, "before").await;
@@ -246,7 +246,7 @@ async fn a_leader_that_no_majority_confirms_appends_no_change() {
         cluster.cables.set(leader, other, Line::Silent);
     }
     let (raft, before) = (&cluster.member(leader).raft, cluster.guard(leader));
-    // The answer may take as long as the leader waits for a majority.
+    // The response may take as long as the leader waits for a quorum.
     if let Ok(changed) = timeout(SOON, change(raft, voters([leader]), before)).await {
         assert!(changed.is_err(), "{changed:?}");
     }

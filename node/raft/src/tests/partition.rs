@@ -15,7 +15,7 @@ use crate::transport::peers::PeerEvent;
 use state::testing::{id as task_id, name};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_dead_leader_is_followed_long_before_an_election_would_time_out() {
+async fn a_dead_leader_is_replaced_well_before_the_election_timeout() {
     let patient = Timings {
         heartbeat_ms: 100,
         election_ms_min: 40_000,
@@ -35,7 +35,7 @@ async fn a_dead_leader_is_followed_long_before_an_election_would_time_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_is_followed_also_while_the_name_service_is_silent() {
+async fn a_dead_leader_is_replaced_while_dns_is_down() {
     let mut cluster = Cluster::wired(3).await;
     let first = cluster.leader().await;
     let written = cluster.write(first, "kept").await;
@@ -50,7 +50,7 @@ async fn a_leader_is_followed_also_while_the_name_service_is_silent() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_one_follower_takes_for_dead_keeps_its_office() {
+async fn one_follower_cannot_depose_a_healthy_leader() {
     let cluster = Cluster::wired(3).await;
     let leader = cluster.leader().await;
     let cut = (1..=3).find(|n| *n != leader).unwrap();
@@ -71,7 +71,7 @@ async fn a_leader_that_one_follower_takes_for_dead_keeps_its_office() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_is_cut_off_acknowledges_nothing_and_the_majority_goes_on() {
+async fn a_partitioned_leader_acknowledges_nothing_and_the_quorum_continues() {
     let cluster = Cluster::wired(3).await;
     let old = cluster.leader().await;
     let others: Vec<u64> = (1..=3).filter(|n| *n != old).collect();
@@ -122,9 +122,9 @@ async fn a_leader_that_is_cut_off_acknowledges_nothing_and_the_majority_goes_on(
     assert!(states.iter().all(|state| *state == states[0]), "{states:?}");
 }
 
-/// The engine takes no proposals once a hand-over has begun, so a failed one must end with a new leader.
+/// The engine accepts no proposals once a leadership transfer has begun, so a failed one must end with a new leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_hand_over_to_a_member_that_goes_silent_ends_with_another_leader() {
+async fn a_transfer_to_an_unresponsive_member_ends_with_another_leader() {
     let cluster = Cluster::wired(3).await;
     let old = cluster.leader().await;
     let others: Vec<u64> = (1..=3).filter(|n| *n != old).collect();

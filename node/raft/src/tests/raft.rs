@@ -1,4 +1,4 @@
-//! Elections, replication, hand-over and snapshots over the real transport.
+//! Elections, replication, leadership transfer and snapshots over the real transport.
 
 use std::collections::BTreeMap;
 
@@ -65,9 +65,9 @@ async fn concurrent_writes_are_all_applied_in_one_order() {
     }
 }
 
-/// Elections by time-out are off, so only the hand-over can make another member lead.
+/// Election timeouts are disabled, so only the transfer can change the leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_hand_over_makes_the_target_lead_without_a_time_out() {
+async fn a_leadership_transfer_needs_no_election_timeout() {
     let cluster = Cluster::start(3).await;
     let from = cluster.leader().await;
     let to = (1..=3).find(|n| *n != from).unwrap();
@@ -102,7 +102,7 @@ async fn a_hand_over_makes_the_target_lead_without_a_time_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_comes_too_late_for_the_log_gets_a_snapshot() {
+async fn a_member_that_joins_after_a_purge_gets_a_snapshot() {
     let mut cluster = Cluster::start(1).await;
     let leader = cluster.member(1).raft.clone();
     for _ in 0..50 {

@@ -157,7 +157,7 @@ fn creates(index: u64) -> Entry {
     }
 }
 
-/// The replay soon waits for ever, because memory is full, too.
+/// The replay soon waits forever, because memory is full, too.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_on_a_full_disk_votes_and_stops_while_it_replays() {
     let entries = (PAYLOADS_MEMORY_BYTES_MAX / (3 * PAYLOAD_BYTES)) as u64 + 5;

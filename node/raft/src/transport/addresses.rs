@@ -1,5 +1,5 @@
-//! Finds the addresses of members. The name service is asked first. While it does not answer, the address
-//! where a member was last met is used, so that members that know each other can elect a leader and go on.
+//! Resolves member addresses. DNS comes first. While it is unavailable, each member's last known address is used, so
+//! that the cluster can still elect a leader and make progress.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -15,21 +15,19 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::{PEER_PORT, lock};
 use storage::types::MemberName;
 
-/// How long a look-up may take before the last known address is used. An answer takes milliseconds, but a
-/// name service that is gone may keep callers waiting for ten seconds and more.
+/// How long to wait for DNS before using the last known address. A lookup takes milliseconds, but an unreachable DNS
+/// server can block for ten seconds or more.
 const ANSWER_PATIENCE: Duration = Duration::from_millis(500);
-/// Age at which a pending look-up is started anew, because a question can be lost on the way.
+/// A pending lookup is restarted after this long, because queries can be lost.
 const QUESTION_LOST: Duration = Duration::from_secs(2);
-/// How long connecting to the last known address may take. If the member has moved, the name service soon
-/// knows its new address.
+/// Connect timeout for the last known address. If the member has moved, DNS soon has its new address.
 const MET_PATIENCE: Duration = Duration::from_millis(250);
 
-/// The source of addresses for names.
 #[derive(Debug, Clone, Default)]
 pub enum Names {
     #[default]
     System,
-    /// An address book for tests. A test can change addresses, remove names and block all look-ups.
+    /// For tests, which can change addresses, remove names and block all lookups.
     Book(Book),
 }
 
@@ -46,8 +44,8 @@ pub struct Addresses {
 #[derive(Default)]
 struct Known {
     met: Option<SocketAddr>,
-    /// The pending look-up and when it began. All callers share it, because each look-up may hold a thread
-    /// for as long as the name service is silent.
+    /// The pending lookup and its start time. Callers share it, because each lookup can block a thread while DNS is
+    /// unavailable.
     asked: Option<(Instant, Shared<BoxFuture<'static, Answer>>)>,
 }
 
@@ -59,8 +57,7 @@ impl Addresses {
         }
     }
 
-    /// Connects to a member. Its name is looked up each time, because a pod's address changes with every
-    /// restart.
+    /// Resolves the name on every call, because a pod's address changes when it restarts.
     pub async fn connect(&self, to: u64, name: &MemberName) -> io::Result<TcpStream> {
         let (since, answer) = self.ask(to, name);
         let Some(met) = self.met(to) else {
@@ -75,8 +72,8 @@ impl Addresses {
         there.ok().and_then(Result::ok).ok_or(unknown)
     }
 
-    /// Connects to the last known address of a member, to learn whether it still listens there. Its name
-    /// cannot tell, because a pod's name disappears with the pod.
+    /// Connects to a member's last known address to see whether it still listens there. DNS cannot tell, because a
+    /// pod's name disappears with the pod.
     pub async fn knock(&self, to: u64, name: &MemberName) -> io::Result<TcpStream> {
         match self.met(to) {
             Some(at) => TcpStream::connect(at).await,
@@ -84,12 +81,11 @@ impl Addresses {
         }
     }
 
-    /// Returns the address at which this member last proved its identity.
+    /// The address at which the member last authenticated.
     pub fn met(&self, to: u64) -> Option<SocketAddr> {
         lock(&self.members).get(&to)?.met
     }
 
-    /// Notes that the member has proven its identity at this address.
     pub fn note_met(&self, to: u64, at: SocketAddr) {
         lock(&self.members).entry(to).or_default().met = Some(at);
     }
@@ -108,7 +104,7 @@ impl Addresses {
         }
         let (names, name) = (self.names.clone(), address(name));
         let members = Arc::clone(&self.members);
-        // The look-up runs to its end even if nobody waits for it any more.
+        // The lookup runs to completion even if all callers have left.
         let asking = tokio::spawn(async move {
             let answer = names.look_up(to, &name).await;
             if let Some(known) = lock(&members).get_mut(&to) {
@@ -155,7 +151,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_member_that_was_met_is_found_without_its_name_and_a_silent_service_is_asked_once() {
+    async fn a_known_member_is_reached_without_dns_and_a_stalled_lookup_is_shared() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let at = listener.local_addr().unwrap();
         let (book, name) = (Book::default(), MemberName("store-1-1".into()));
@@ -170,7 +166,7 @@ mod tests {
         for found in join_all(callers).await {
             found.expect("no answer");
         }
-        // The test, the addresses and their single look-up hold one reference each.
+        // The test, the addresses and their single lookup hold one reference each.
         assert_eq!(Arc::strong_count(&book), 3);
 
         // The member has moved, and another process listens at its old address.

@@ -60,15 +60,14 @@ fn put_entry(entry: &Entry, buffer: &mut BytesMut) -> Result<(), FrameError> {
 
 pub fn read_append(mut body: Bytes) -> Result<(u64, AppendEntriesRequest<TypeConfig>), FrameError> {
     let head: AppendHead = decode(Tag::Append, &mut body)?;
-    // The peer has chosen this count. An entry takes at least 4 bytes, so this allocates no more than the
-    // frame itself did.
+    // The count is untrusted. An entry takes at least 4 bytes, which bounds the allocation by the frame's size.
     let mut entries = Vec::with_capacity((head.entries as usize).min(body.len() / 4));
     for _ in 0..head.entries {
         entries.push(read_entry(&mut body)?);
     }
     if !body.is_empty() {
         let left = body.len();
-        return Err(malformed(format!("{left} bytes behind the last entry")));
+        return Err(malformed(format!("{left} bytes after the last entry")));
     }
     let request = AppendEntriesRequest {
         vote: head.vote.into(),
@@ -84,7 +83,7 @@ fn read_entry(body: &mut Bytes) -> Result<Entry, FrameError> {
     let head: EntryHead = decode(Tag::Append, body)?;
     let (bytes, left) = (head.bytes as usize, body.len());
     if bytes > left {
-        let reason = format!("an entry of {bytes} bytes in a frame that has {left} left");
+        let reason = format!("an entry has {bytes} bytes, but the frame has only {left} left");
         return Err(malformed(reason));
     }
     let content = body.split_to(bytes);
@@ -102,19 +101,19 @@ fn read_entry(body: &mut Bytes) -> Result<Entry, FrameError> {
     })
 }
 
-/// Checks that the indexes of the entries are consecutive, because openraft trusts its caller with that.
+/// openraft assumes consecutive indexes without checking them.
 fn consecutive(request: &AppendEntriesRequest<TypeConfig>) -> Result<(), FrameError> {
     let prev = request.prev_log_id;
     let first = prev.map_or(0, |prev| prev.index.saturating_add(1));
     let indexes = request.entries.iter().map(|entry| entry.log_id.index);
     match (first..).zip(indexes).find(|(index, found)| index != found) {
-        Some((index, found)) => Err(malformed(format!("entry {found} where {index} belongs"))),
+        Some((index, found)) => Err(malformed(format!("expected entry {index}, found {found}"))),
         None => Ok(()),
     }
 }
 
 fn length(count: usize) -> Result<u32, FrameError> {
-    u32::try_from(count).map_err(|_| malformed(format!("{count} do not fit")))
+    u32::try_from(count).map_err(|_| malformed(format!("length {count} does not fit in 32 bits")))
 }
 
 fn malformed(reason: impl ToString) -> FrameError {
@@ -128,7 +127,7 @@ pub fn last_of(request: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
     last.map(|entry| entry.log_id).or(request.prev_log_id)
 }
 
-/// `prev` and `last` are those of the request that was answered.
+/// `prev` and `last` come from the request.
 pub fn outcome_out(
     answer: AppendEntriesResponse<TypeConfig>,
     prev: Option<LogId>,

@@ -1,10 +1,10 @@
-//! The leader's end of an append stream: many requests in flight on one connection, with answers in order.
+//! The leader's end of an append stream: pipelined requests on one connection, with replies in order.
 //!
-//! The stream runs in openraft's own replication task, so a request goes from there to the socket without
-//! another task.
+//! The stream runs in openraft's replication task, so requests reach the socket without a task switch.
 //!
-//! After each commit, openraft sends a request without entries, which only says what is committed. It is held back for
-//! a moment, because the next entries say the same. A follower on which somebody waits for commits gets it at once.
+//! After each commit, openraft sends a request without entries that only carries the commit index. It is delayed
+//! briefly, because the next entries carry the same information. A follower with requests waiting for commits gets it
+//! immediately.
 
 use std::time::Duration;
 
@@ -23,15 +23,17 @@ use super::{COMMIT_WANTED_FOR, Options};
 use limits::APPENDS_IN_FLIGHT_MAX;
 use storage::types::TypeConfig;
 
-/// Bytes queued on the connection at which no more of the log is read.
+/// Backpressure: stop reading the log once this many bytes are queued on the connection.
 const QUEUED_BYTES_MAX: usize = 4 << 20;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum AppendError {
-    #[error("no answer within {0:?}")]
+    #[error("no response within {0:?}")]
     Timeout(Duration),
     /// The engine sends a snapshot instead.
-    #[error("the follower lags: it has the log up to {matched}, which is purged up to {purged}")]
+    #[error(
+        "the follower is lagging: it has the log up to {matched}, but the log is purged up to {purged}"
+    )]
     LeftBehind { matched: u64, purged: u64 },
     #[error(transparent)]
     Frame(#[from] FrameError),
@@ -45,7 +47,7 @@ pub(crate) struct AppendStream<I> {
     input: Option<I>,
     session: u64,
     unanswered: usize,
-    /// A request without entries, and when it has to leave.
+    /// A delayed request without entries, and its send deadline.
     held: Option<(Request, Instant)>,
     commit_delay: Duration,
     timeout: Duration,
@@ -80,8 +82,8 @@ pub(crate) async fn open<I>(
     })
 }
 
-/// Returns the answers. The stream ends after a conflict, a higher vote or an error, and once the input is
-/// exhausted and all of it is answered.
+/// Returns the replies. The stream ends after a conflict, a higher vote or an error, or once every request of the input
+/// has a reply.
 pub(crate) fn answers<I>(
     stream: AppendStream<I>,
 ) -> impl Stream<Item = Result<AppendOutcome, AppendError>> + Send
@@ -111,7 +113,7 @@ impl<I: Stream<Item = Request> + Send + Unpin> AppendStream<I> {
             if self.input.is_none() && self.unanswered == 0 {
                 return Ok(None);
             }
-            // A follower that only lags answers all the time, so this is soon noticed without waiting for it.
+            // A lagging follower keeps replying, so this check runs often enough without its own wake-up.
             if self.purged.has_changed().unwrap_or(false) {
                 let purged = *self.purged.borrow_and_update();
                 if let Some(matched) = self.matched.filter(|matched| *matched < purged) {
@@ -147,7 +149,7 @@ impl<I: Stream<Item = Request> + Send + Unpin> AppendStream<I> {
                 request = next_request(&mut self.input), if room && self.input.is_some() => match request {
                     Some(request) => {
                         let held = self.held.take();
-                        // The first request also asks how much of the log the follower has.
+                        // The first request also probes how much of the log the follower has.
                         let says_more = !request.entries.is_empty() || self.matched.is_none();
                         if says_more || conn.wants_commits() {
                             Some(request)
@@ -192,13 +194,12 @@ async fn next_request<I: Stream + Unpin>(input: &mut Option<I>) -> Option<I::Ite
     }
 }
 
-/// A message of the follower.
 enum Heard {
     Answer(AppendOutcome),
     CommitWanted,
 }
 
-/// Returns `None` for an answer to an older session on this connection.
+/// Returns `None` for a reply from an earlier session on this connection.
 fn read(frame: Option<Frame>, session: u64) -> Result<Option<Heard>, FrameError> {
     let frame = frame.ok_or_else(|| FrameError::Io(std::io::ErrorKind::UnexpectedEof.into()))?;
     match frame.tag {

@@ -1,5 +1,4 @@
-//! Opens a connection to a member: looks up its name, connects, runs TLS for the synthetic name and shakes
-//! hands.
+//! Dials a member: DNS lookup, TCP connect, TLS with the synthetic name, and handshake.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -16,12 +15,12 @@ use storage::types::MemberName;
 
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
-    /// Nobody listens at the address, so the process is gone.
+    /// Nothing listens at the address, so the process is gone.
     #[error("{name}: connection refused")]
     ConnectionRefused { name: MemberName },
     #[error("{name}: {source}")]
     Io { name: MemberName, source: io::Error },
-    #[error("{name}: not connected within {timeout_ms} ms")]
+    #[error("{name}: connection timed out after {timeout_ms} ms")]
     Timeout { name: MemberName, timeout_ms: u128 },
     #[error("{name}: {source}")]
     Handshake {
@@ -38,7 +37,7 @@ pub(crate) struct Link {
     pub(super) local: Arc<Local>,
     pub to: u64,
     pub name: MemberName,
-    /// The last failure that was logged, so that a peer that stays away does not fill the log.
+    /// The last logged error, so that an unreachable peer does not flood the log.
     said: Arc<Mutex<String>>,
 }
 
@@ -52,7 +51,7 @@ impl Link {
         }
     }
 
-    /// Opens a connection, and logs why that failed.
+    /// Logs a failure unless it repeats the previous one.
     pub async fn dial(&self, lane: Lane) -> Result<Conn, DialError> {
         let conn = dial(self, lane)
             .await
@@ -71,8 +70,8 @@ impl Link {
             DialError::Handshake {
                 source: HandshakeError::RefusedByPeer(_) | HandshakeError::RefusedPeer(_),
                 ..
-            } => tracing::warn!(peer = self.to, %error, "handshake refused"),
-            _ => tracing::info!(peer = self.to, %error, "peer not reached"),
+            } => tracing::warn!(peer = self.to, %error, "peer handshake rejected"),
+            _ => tracing::info!(peer = self.to, %error, "peer unreachable"),
         }
         *said = text;
     }

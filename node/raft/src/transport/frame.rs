@@ -1,7 +1,6 @@
 //! Length-prefixed frames: u32 length (big endian, of tag and body), one tag byte, body.
 //!
-//! The reader and the writer keep partial frames in themselves, so every wait on them may be dropped at any
-//! time.
+//! The reader and the writer buffer partial frames internally, so all their futures are cancel-safe.
 
 use std::io;
 
@@ -12,11 +11,11 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 const PREFIX_BYTES: usize = 4;
 const READ_BYTES: usize = 64 << 10;
-/// The read buffer is replaced once it has less room than this.
+/// The read buffer is replaced once it has less capacity left than this.
 const CHUNK_LEFT_BYTES: usize = 1 << 10;
 
-/// The kind of a frame. New kinds get new numbers, and existing numbers never change. `Enumeration` finds the kind of a
-/// number.
+/// The frame type. New types get new numbers, and existing numbers never change. `Enumeration` provides the conversion
+/// from a number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
 #[repr(u8)]
 pub enum Tag {
@@ -38,7 +37,7 @@ pub enum Tag {
     Cancel = 17,
     Append = 20,
     AppendAnswer = 21,
-    /// The follower wants to hear of commits at once for a while.
+    /// The follower asks for immediate commit notifications for a while.
     CommitWanted = 22,
     SnapshotBegin = 30,
     SnapshotAt = 31,
@@ -55,7 +54,7 @@ impl Tag {
         Tag::try_from(i32::from(byte)).map_err(|_| FrameError::UnknownTag(byte))
     }
 
-    /// Returns the error for a frame of this kind that cannot be read.
+    /// Returns the error for a malformed frame of this type.
     pub fn malformed(self, reason: impl ToString) -> FrameError {
         let reason = reason.to_string();
         FrameError::Malformed { tag: self, reason }
@@ -69,7 +68,7 @@ pub struct Frame {
 }
 
 impl Frame {
-    /// Reads the one value that is the whole body.
+    /// Decodes the whole body as one value.
     pub fn decode<T: DeserializeOwned>(self) -> Result<T, FrameError> {
         decode_whole(self.tag, self.body)
     }
@@ -77,17 +76,17 @@ impl Frame {
 
 #[derive(Debug, thiserror::Error)]
 pub enum FrameError {
-    #[error("a frame of {bytes} bytes is over the bound of {bytes_max}")]
+    #[error("a frame of {bytes} bytes exceeds the limit of {bytes_max}")]
     TooLong { bytes: usize, bytes_max: usize },
-    #[error("an empty frame")]
+    #[error("empty frame")]
     Empty,
-    #[error("a frame of unknown kind {0}")]
+    #[error("unknown frame type {0}")]
     UnknownTag(u8),
-    #[error("the connection ended within a frame")]
+    #[error("the connection closed in the middle of a frame")]
     Half,
-    #[error("a {tag:?} frame that cannot be read: {reason}")]
+    #[error("malformed {tag:?} frame: {reason}")]
     Malformed { tag: Tag, reason: String },
-    #[error("a {0:?} frame has no place here")]
+    #[error("unexpected {0:?} frame")]
     Unexpected(Tag),
     #[error(transparent)]
     Io(#[from] io::Error),
@@ -124,8 +123,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 Taken::Frame(frame) => return Ok(Some(frame)),
                 Taken::Missing(bytes) => bytes,
             };
-            // Entries in the log's memory stay slices of the chunks that are read here. So a chunk is filled
-            // before the next one is allocated. Otherwise each small entry would hold a whole chunk.
+            // Log entries in memory remain slices of these chunks, so fill each chunk before allocating the next.
+            // Otherwise every small entry would pin a whole chunk.
             if self.buffer.capacity() - self.buffer.len() < missing.max(CHUNK_LEFT_BYTES) {
                 self.buffer.reserve(missing.max(READ_BYTES));
             }
@@ -139,7 +138,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// Returns the next frame. The peer owes one here, so a closed connection is an error.
+    /// Like `next`, but a closed connection is an error.
     pub async fn expect(&mut self) -> Result<Frame, FrameError> {
         self.next().await?.ok_or(FrameError::Half)
     }
@@ -213,7 +212,7 @@ impl<W: AsyncWrite + Unpin> FrameWriter<W> {
         let outcome = encode(&mut self.buffer).and_then(|()| {
             let bytes = self.buffer.len() - start - PREFIX_BYTES;
             check_length(bytes, self.bytes_max)?;
-            let length = u32::try_from(bytes).expect("the bound of a frame fits into its length");
+            let length = u32::try_from(bytes).expect("the frame size limit fits in 32 bits");
             self.buffer[start..start + PREFIX_BYTES].copy_from_slice(&length.to_be_bytes());
             Ok(())
         });
@@ -302,7 +301,7 @@ pub fn decode_whole<T: DeserializeOwned>(tag: Tag, mut body: Bytes) -> Result<T,
     if body.is_empty() {
         return Ok(value);
     }
-    Err(tag.malformed(format!("{} bytes too many", body.len())))
+    Err(tag.malformed(format!("{} trailing bytes", body.len())))
 }
 
 #[cfg(test)]
@@ -314,7 +313,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn frames_read_back_however_they_arrive() {
+    async fn frames_are_read_however_their_bytes_are_split() {
         let mut wire = Vec::new();
         let mut writer = FrameWriter::new(&mut wire, 64);
         writer.push(Tag::Vote, &7u64).unwrap();
@@ -322,7 +321,7 @@ mod tests {
         writer.drive().await.unwrap();
         assert_eq!(wire, b"\0\0\0\x02\x0c\x07\0\0\0\x01\x04");
 
-        // The bytes arrive one at a time, and every wait is dropped once before it is over.
+        // The bytes arrive one at a time, and every read is cancelled once.
         let (mut far, near) = tokio::io::duplex(1);
         let mut reader = FrameReader::new(near, 64);
         let send = tokio::spawn(async move {
@@ -349,7 +348,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_no_frame_is_told_apart() {
+    async fn each_kind_of_malformed_frame_has_its_own_error() {
         assert!(matches!(
             read(b"\0\0\0\x02\x0c").await,
             Err(FrameError::Half)
@@ -371,7 +370,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn small_frames_that_are_kept_share_their_memory() {
+    async fn retained_small_frames_share_their_memory() {
         let (mut far, near) = tokio::io::duplex(4096);
         let mut reader = FrameReader::new(near, 4096);
         let mut kept: Vec<Bytes> = Vec::new();
@@ -390,7 +389,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_frame_over_the_bound_is_not_written_and_hurts_no_other() {
+    async fn an_oversized_frame_is_dropped_without_affecting_others() {
         let mut wire = Vec::new();
         let mut writer = FrameWriter::new(&mut wire, 64);
         let giant = vec![0u8; 100];

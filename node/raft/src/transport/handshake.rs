@@ -1,5 +1,4 @@
-//! The first frames of a connection. Both sides say who they are, and an unexpected peer is refused with a
-//! reason that both sides log.
+//! The handshake. Both sides identify themselves, and an unexpected peer is rejected with a reason that both sides log.
 
 use super::frame::{FrameError, Tag};
 use super::tls;
@@ -12,13 +11,13 @@ use storage::types::MemberName;
 pub enum HandshakeError {
     #[error(transparent)]
     Frame(#[from] FrameError),
-    #[error("refused by the peer ({cause:?}): {reason}", cause = .0.cause, reason = .0.reason)]
+    #[error("rejected by the peer ({cause:?}): {reason}", cause = .0.cause, reason = .0.reason)]
     RefusedByPeer(Refuse),
-    #[error("refused the peer ({cause:?}): {reason}", cause = .0.cause, reason = .0.reason)]
+    #[error("rejected the peer ({cause:?}): {reason}", cause = .0.cause, reason = .0.reason)]
     RefusedPeer(Refuse),
 }
 
-/// A dialer that was accepted.
+/// An authenticated dialer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Caller {
     pub member_id: u64,
@@ -59,11 +58,11 @@ pub async fn dial(conn: &mut Conn, me: &Me, to: u64, lane: Lane) -> Result<(), H
 
 fn check_welcome(me: &Me, to: u64, welcome: &Welcome) -> Result<(), Refuse> {
     if !(VERSION_MIN..=VERSION_MAX).contains(&welcome.version) {
-        let reason = format!("it chose version {}", welcome.version);
+        let reason = format!("the peer chose unsupported version {}", welcome.version);
         return Err(refuse(RefuseCause::Version, reason));
     }
     if welcome.from != to {
-        let reason = format!("wanted member {to}, met {}", welcome.from);
+        let reason = format!("expected member {to}, reached {}", welcome.from);
         return Err(refuse(RefuseCause::MemberId, reason));
     }
     check_identity(me, &welcome.cluster_id, welcome.incarnation)
@@ -81,7 +80,7 @@ fn check_identity(me: &Me, cluster_id: &str, incarnation: u32) -> Result<(), Ref
     Ok(())
 }
 
-/// Runs the acceptor's half: reads who calls, and answers.
+/// Runs the acceptor's half.
 pub async fn accept(
     conn: &mut Conn,
     certificates: Presented,
@@ -123,7 +122,7 @@ fn check_hello(me: &Me, hello: &Hello, certificates: &Presented) -> Result<u16, 
     let version = VERSION_MAX.min(hello.version_max);
     if version < VERSION_MIN.max(hello.version_min) {
         let reason = format!(
-            "this member speaks versions {}-{}, the peer {}-{}",
+            "this member supports versions {}-{}, the peer {}-{}",
             VERSION_MIN, VERSION_MAX, hello.version_min, hello.version_max
         );
         return Err(refuse(RefuseCause::Version, reason));
@@ -135,7 +134,7 @@ fn check_hello(me: &Me, hello: &Hello, certificates: &Presented) -> Result<u16, 
     }
     let (own, from) = (me.member_id, hello.from);
     if from == own || from >> 32 != u64::from(me.incarnation) {
-        let reason = format!("no peer of member {own} can be member {from}");
+        let reason = format!("member {from} cannot be a peer of member {own}");
         return Err(refuse(RefuseCause::MemberId, reason));
     }
     let name = tls::member_name(&me.cluster_id, from);

@@ -1,5 +1,4 @@
-//! Receives a snapshot. The `SnapshotSink` decides how it is stored. This module ensures that one transfer
-//! runs at a time and that blocking work stays off the async threads.
+//! Receives snapshots into a `SnapshotSink`, one transfer at a time, keeping blocking work off the async threads.
 
 use std::io;
 use std::sync::Arc;
@@ -11,7 +10,7 @@ use storage::background::blocking;
 
 /// Collects a snapshot in a temporary file. All methods block.
 pub trait SnapshotSink: Send + Sync + 'static {
-    /// A transfer that is under way.
+    /// A transfer in progress.
     type Arrival: Send + 'static;
     /// A complete and verified snapshot.
     type Data: Send + 'static;
@@ -27,7 +26,7 @@ pub trait SnapshotSink: Send + Sync + 'static {
     fn finish(&self, arrival: Self::Arrival) -> io::Result<Self::Data>;
 }
 
-/// Allows one transfer at a time. Another sender is refused and tries again later.
+/// Allows one transfer at a time. Other senders are rejected and retry later.
 #[derive(Clone, Default)]
 pub(super) struct Turn(Arc<Mutex<()>>);
 
@@ -46,7 +45,7 @@ impl<K: SnapshotSink> Arriving<K> {
     ) -> io::Result<Arriving<K>> {
         let turn = Arc::clone(&turn.0)
             .try_lock_owned()
-            .map_err(|_| io::Error::other("another snapshot is arriving from another member"))?;
+            .map_err(|_| io::Error::other("a snapshot from another member is being received"))?;
         let sink = Arc::clone(sink);
         blocking(move || {
             let arrival = sink.begin(&id, bytes)?;

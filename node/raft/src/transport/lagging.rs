@@ -1,8 +1,8 @@
-//! Followers that lag behind the leader's log.
+//! Handles followers that lag behind the leader's log.
 //!
-//! The engine purges no entry that it still has to send. A follower that takes entries more slowly than
-//! clients write them would keep the log until it is full. Once the log needs the room, the append streams of
-//! such followers end, and the engine sends them a snapshot instead.
+//! The engine never purges an entry that it still has to send, so a follower that is slower than the clients would pin
+//! the log until it is full. When the log needs the space, such followers' append streams are ended and the engine
+//! sends them a snapshot instead.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -13,21 +13,21 @@ use super::lock;
 
 #[derive(Default)]
 pub struct Lagging {
-    /// The engine was told to purge the log up to this index, whoever still needs it.
+    /// The index up to which the engine was told to purge, even if a follower still needs the entries.
     purged: watch::Sender<u64>,
-    /// The last entry of the snapshot that is on its way to each follower.
+    /// The last index of the snapshot being sent to each follower.
     snapshots: Mutex<BTreeMap<u64, u64>>,
 }
 
-/// A snapshot on its way to a follower.
+/// A snapshot transfer in progress.
 pub(crate) struct Sending<'a> {
     lagging: &'a Lagging,
     to: u64,
 }
 
 impl Lagging {
-    /// Ends the append streams of followers that lack entries up to `index`. Tell the engine first to purge
-    /// the log up to there: only then does it send them a snapshot.
+    /// Ends the append streams of followers that lack entries up to `index`. Tell the engine to purge up to there
+    /// first, or it will not send them a snapshot.
     pub fn leave_behind(&self, index: u64) {
         self.purged.send_replace(index);
     }
@@ -36,14 +36,14 @@ impl Lagging {
         self.purged.subscribe()
     }
 
-    /// Notes a snapshot up to `index` until the transfer ends.
+    /// Registers a snapshot up to `index` for the duration of its transfer.
     pub(crate) fn sending(&self, to: u64, index: u64) -> Sending<'_> {
         lock(&self.snapshots).insert(to, index);
         Sending { lagging: self, to }
     }
 
-    /// Returns the index behind which followers need the log once the snapshots on their way are installed.
-    /// Returns `u64::MAX` if there are none.
+    /// The index after which followers need the log once the snapshots in flight are installed, or `u64::MAX` if there
+    /// are none.
     pub fn needed_behind(&self) -> u64 {
         let snapshots = lock(&self.snapshots);
         snapshots.values().copied().min().unwrap_or(u64::MAX)

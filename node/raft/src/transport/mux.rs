@@ -1,8 +1,7 @@
-//! One connection that carries many calls at once, answered in any order.
+//! Multiplexes concurrent calls over one connection. Replies arrive in any order.
 //!
-//! One task owns the connection. For each failed call it reports whether the call's bytes may have reached
-//! the peer. The task dials when there is a call to send. The control connection is opened in advance,
-//! because an election must not wait for it.
+//! One task owns the connection, and reports for each failed call whether it may have reached the peer. It dials on
+//! demand, except for the control connection, which is opened in advance so that an election never waits for it.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -21,13 +20,12 @@ use super::peers::PeerEvent;
 use super::wire::Lane;
 use super::{Conn, pauses};
 
-/// Bytes queued on a connection at which further calls wait.
+/// Backpressure: further calls wait once this many bytes are queued on the connection.
 const QUEUED_BYTES_MAX: usize = 4 << 20;
 const PINGS_LOST_MAX: u32 = 3;
-/// Pause between two attempts to reach a member while no call waits for it.
+/// Delay between connection attempts while no call is waiting.
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
-/// A connection that ends sooner than this is followed by a pause. Otherwise two connections that replace
-/// each other would do so without end.
+/// Back off after a connection that ends sooner than this, or two connections could replace each other forever.
 const SHORT_LIVED: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -36,7 +34,7 @@ pub enum CallError {
     #[error("not sent: {0}")]
     NotSent(String),
     /// The peer may have seen the call.
-    #[error("no answer: {0}")]
+    #[error("no response: {0}")]
     Unknown(String),
 }
 
@@ -50,7 +48,7 @@ const WAITING: u8 = 0;
 const SENT: u8 = 1;
 const GIVEN_UP: u8 = 2;
 
-/// Moves a waiting call to the next stage. Returns false if the call no longer waits.
+/// Moves a waiting call to the next stage. Returns false if it is no longer waiting.
 fn ends_waiting(stage: &AtomicU8, next: u8) -> bool {
     let moved = stage.compare_exchange(WAITING, next, Ordering::AcqRel, Ordering::Acquire);
     moved.is_ok()
@@ -67,7 +65,7 @@ struct Call {
 
 impl Call {
     fn fail(self, error: CallError) {
-        // A caller that is gone needs no answer.
+        // The send fails if the caller is gone.
         let _ = self.answer.send(Err(error));
     }
 
@@ -76,7 +74,7 @@ impl Call {
     }
 }
 
-/// Tells the peer that nobody waits for the answer any more.
+/// Cancels the call at the peer.
 struct CancelOnDrop<'a> {
     cancels: &'a mpsc::UnboundedSender<u64>,
     number: Option<u64>,
@@ -85,14 +83,14 @@ struct CancelOnDrop<'a> {
 impl Drop for CancelOnDrop<'_> {
     fn drop(&mut self) {
         if let Some(number) = self.number {
-            // The channel is unbounded, but it holds one number for each call at most, and calls are bounded.
+            // The channel is unbounded, but holds at most one number per call, and calls are limited.
             let _ = self.cancels.send(number);
         }
     }
 }
 
 impl Mux {
-    /// Starts the task that owns the connection. `calls_max` bounds the calls that wait to be sent.
+    /// Starts the task that owns the connection. `calls_max` limits the calls waiting to be sent.
     pub(super) fn start(link: Link, lane: Lane, calls_max: usize) -> Mux {
         let (calls, calls_rx) = mpsc::channel(calls_max);
         let (cancels, cancels_rx) = mpsc::unbounded_channel();
@@ -111,7 +109,7 @@ impl Mux {
         }
     }
 
-    /// Sends a call and returns its answer. `head` goes before `body` in the frame.
+    /// Sends a call and returns its reply. `head` precedes `body` in the frame.
     pub async fn call(
         &self,
         tag: Tag,
@@ -122,7 +120,7 @@ impl Mux {
         let not_sent = |reason: &str| CallError::NotSent(reason.into());
         let stopped = || not_sent("the connection is closing");
         let permit = self.calls.try_reserve().map_err(|error| match error {
-            TrySendError::Full(()) => not_sent("too many calls wait for this member"),
+            TrySendError::Full(()) => not_sent("too many calls are queued for this member"),
             TrySendError::Closed(()) => stopped(),
         })?;
         let number = self.next.fetch_add(1, Ordering::Relaxed);
@@ -172,8 +170,7 @@ impl Task {
         let mut pause = pauses(&self.link.local.options);
         let mut not_before = Instant::now();
         let mut idle_until = (self.lane == Lane::Control).then_some(not_before);
-        // Whether the peer was reached since it was last reported down. Only then does a refused connection report
-        // it again.
+        // Whether the peer was reached since it was last reported down, so that each outage is reported once.
         let mut was_met = false;
         while self.has_reason_to_dial(idle_until).await {
             sleep_until(not_before).await;
@@ -206,7 +203,7 @@ impl Task {
         }
     }
 
-    /// Returns true once a call waits or `idle_until` has passed, and false once no more calls can come.
+    /// Returns true once a call is waiting or `idle_until` has passed, and false once all callers are gone.
     async fn has_reason_to_dial(&mut self, idle_until: Option<Instant>) -> bool {
         while self.waiting.is_empty() {
             let next = self.calls.recv();
@@ -285,7 +282,7 @@ impl Task {
                 call = self.calls.recv(), if room => {
                     let Some(call) = call else { return Ok(Ended::NoCallers) };
                     talk.send(call);
-                    // Calls that are made at the same moment leave in the same write.
+                    // Coalesce concurrent calls into one write.
                     yield_now().await;
                     while talk.conn.writer.queued_bytes() < QUEUED_BYTES_MAX
                         && let Ok(call) = self.calls.try_recv()
@@ -317,7 +314,7 @@ struct Talk {
 
 impl Talk {
     fn send(&mut self, call: Call) {
-        // Once the call counts as sent, the peer may see it.
+        // Once the call is marked as sent, the peer may see it.
         if call.answer.is_closed() || !ends_waiting(&call.stage, SENT) {
             return;
         }
@@ -369,7 +366,7 @@ impl Talk {
 /// Splits the call's number off the front of a body.
 pub(super) fn take_number(tag: Tag, mut body: Bytes) -> Result<(u64, Bytes), FrameError> {
     if body.len() < 8 {
-        return Err(tag.malformed("no room for a call's number"));
+        return Err(tag.malformed("missing call number"));
     }
     let number = body.get_u64();
     Ok((number, body))

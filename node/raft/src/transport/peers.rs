@@ -1,5 +1,4 @@
-//! The other members as this one reaches them. Each has an entry with its connections, and the facts that it
-//! last reported.
+//! The other members: the connections to each, and the status that each last reported.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -26,13 +25,13 @@ pub use super::mux::CallError as ForwardError;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PeerEvent {
-    /// The connections of a member closed and a new one was refused: its process is gone, not just silent.
+    /// A member's connections closed and a new one was refused: its process is gone, not just unresponsive.
     PeerDown(u64),
-    /// The leader names an entry that this member had acknowledged and no longer has.
+    /// The leader refers to an entry that this member acknowledged but no longer has.
     LogLost { index: u64 },
 }
 
-/// The data that the links to all members share.
+/// State shared by the links to all members.
 pub(super) struct Local {
     pub me: Me,
     pub tls: Arc<TlsStore>,
@@ -51,30 +50,28 @@ impl Local {
 pub struct Peers {
     pub(super) local: Arc<Local>,
     peers: Mutex<BTreeMap<u64, Arc<Peer>>>,
-    /// Entries of former members that are still in use. If such a member is needed again, its old entry is
-    /// used: with two entries for one member, their connections would keep replacing each other.
+    /// Former members whose entries are still referenced. A returning member reuses its entry, because the connections
+    /// of two entries would keep replacing each other.
     let_go: Mutex<BTreeMap<u64, Weak<Peer>>>,
     heard: Mutex<BTreeMap<u64, Heard>>,
     led_by: watch::Sender<Option<u64>>,
     beats: Beats,
-    /// Each forwarded request holds a clone while it waits for its answer.
+    /// Each forwarded request in flight holds a clone.
     forwards: Arc<()>,
-    /// Requests that wait until this member has applied something.
+    /// The number of requests waiting for this member to apply an entry.
     awaiting: watch::Sender<usize>,
 }
 
-/// Counts late heartbeats of leaders. They show that a machine or the network is too busy before that costs
-/// an election.
+/// Counts missed heartbeats, which reveal an overloaded machine or network before it causes an election.
 #[derive(Default)]
 struct Beats {
-    /// The leader and term of the last heartbeat, and when it came.
+    /// The leader, term and arrival time of the last heartbeat.
     last: Mutex<Option<(u64, u64, Instant)>>,
     missed: AtomicU64,
 }
 
 impl Beats {
-    /// Notes a heartbeat. Intervals that passed without one count as missed, unless the leader or the term
-    /// has changed.
+    /// Records a heartbeat. Intervals without one count as missed, unless the leader or the term has changed.
     fn note(&self, leader: u64, term: u64, now: Instant, every: Duration) {
         let mut last = lock(&self.last);
         let before = last.replace((leader, term, now));
@@ -86,7 +83,7 @@ impl Beats {
     }
 }
 
-/// The report in a member's last answer to a heartbeat.
+/// The status in a member's last heartbeat reply.
 #[derive(Debug, Clone)]
 pub struct Heard {
     pub at: Instant,
@@ -97,7 +94,7 @@ pub struct Peer {
     pub(crate) link: Link,
     pub(crate) control: Mux,
     pub(crate) forward: Mux,
-    /// The append connection while no stream uses it.
+    /// The append connection while it is idle.
     pub(crate) append: Slot,
 }
 
@@ -143,8 +140,8 @@ impl Peers {
         &self.local.lagging
     }
 
-    /// Notes that a request waits until this member has applied something. While there is one, the leader tells this
-    /// member of commits at once.
+    /// Registers a request that waits for this member to apply an entry. While there is one, the leader sends immediate
+    /// commit notifications.
     pub fn awaiting(self: &Arc<Self>) -> Awaiting {
         self.awaiting.send_if_modified(|count| {
             *count += 1;
@@ -157,8 +154,7 @@ impl Peers {
         self.awaiting.subscribe()
     }
 
-    /// Returns the entry of a member, and makes one if there is none. A changed name closes the connections
-    /// to the old one.
+    /// Returns a member's entry, creating it if needed. A changed name closes the old connections.
     pub fn peer(&self, to: u64, name: &MemberName) -> Arc<Peer> {
         let mut peers = lock(&self.peers);
         if let Some(peer) = peers.get(&to)
@@ -184,8 +180,8 @@ impl Peers {
         peer
     }
 
-    /// Keeps a connection to each of the other members, so that they can elect a leader even when names can
-    /// no longer be looked up. Closes the connections to former members.
+    /// Stays connected to every other member, so that elections work even while DNS is down, and disconnects from
+    /// former members.
     pub fn keep<'a>(&self, members: impl Iterator<Item = (u64, &'a MemberName)>) {
         let mut others = BTreeSet::new();
         for (id, name) in members.filter(|(id, _)| *id != self.local.me.member_id) {
@@ -212,8 +208,8 @@ impl Peers {
         }
     }
 
-    /// Sends a client's request to a member, usually the leader, which does not forward it again. Dropping
-    /// the future tells that member that nobody waits any more.
+    /// Forwards a client's request to a member, usually the leader, which does not forward it again. Dropping the
+    /// future cancels the request there.
     pub async fn forward(
         &self,
         to: u64,
@@ -222,7 +218,7 @@ impl Peers {
         deadline: Instant,
     ) -> Result<Bytes, ForwardError> {
         let _forwarding = Arc::clone(&self.forwards);
-        // The peer counts this time down on its own clock.
+        // Send the remaining time, because the peer's clock may differ.
         let left = deadline.saturating_duration_since(Instant::now());
         let deadline_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
         let head = ForwardHead {
@@ -237,12 +233,12 @@ impl Peers {
             .await
     }
 
-    /// Returns the number of forwarded requests that wait for their answers.
+    /// The number of forwarded requests in flight.
     pub fn forwards(&self) -> u64 {
         Arc::strong_count(&self.forwards) as u64 - 1
     }
 
-    /// Returns the members that answered a heartbeat of this one within `within`, and what they reported.
+    /// The reports of the members that replied to a heartbeat within `within`.
     pub fn heard(&self, within: Duration) -> BTreeMap<u64, Heard> {
         let heard = lock(&self.heard);
         heard
@@ -267,18 +263,18 @@ impl Peers {
         lock(&self.heard).insert(from, heard);
     }
 
-    /// Notes that a heartbeat has arrived, whether or not it is accepted.
+    /// Records a heartbeat, whether or not it is accepted.
     pub(super) fn note_beat(&self, leader: u64, term: u64) {
         let every = self.local.options.heartbeat;
         self.beats.note(leader, term, Instant::now(), every);
     }
 
-    /// Returns how many heartbeats came late, or not at all, from a leader that stayed the leader.
+    /// The number of heartbeats that were late or lost while the leader did not change.
     pub fn heartbeats_missed(&self) -> u64 {
         self.beats.missed.load(Ordering::Relaxed)
     }
 
-    /// Notes that a leader's heartbeat was accepted.
+    /// Records an accepted heartbeat.
     pub(super) fn note_led_by(&self, leader: u64) {
         self.led_by.send_replace(Some(leader));
     }
@@ -288,32 +284,31 @@ impl Peers {
         self.led_by.subscribe()
     }
 
-    /// Waits until this member has accepted a heartbeat since it started. Then its log holds everything that
-    /// it had acknowledged to that leader.
+    /// Waits for the first accepted heartbeat since startup, which proves that the log still has everything this member
+    /// acknowledged to that leader.
     pub(super) async fn has_been_led(&self) {
         let mut led_by = self.led_by();
         // The sender lives as long as `self`, so this does not fail.
         let _ = led_by.wait_for(Option::is_some).await;
     }
 
-    /// Connects to a member whose connections to this one closed, and reports the member as down if it
-    /// refuses.
+    /// Probes a member whose connections have closed, and reports it as down if the connection is refused.
     pub(super) async fn probe(&self, member_id: u64, name: &MemberName) {
         let knock = self.local.addresses.knock(member_id, name);
         let knock = tokio::time::timeout(self.local.options.connect_timeout, knock).await;
         if matches!(knock, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused) {
-            tracing::info!(peer = member_id, %name, "peer is down: connections closed and a new one refused");
+            tracing::info!(peer = member_id, %name, "peer is down: its connections closed and a new one was refused");
             self.local.tell(PeerEvent::PeerDown(member_id));
         }
     }
 }
 
-/// A request that waits until this member has applied something.
+/// A request that waits for this member to apply an entry.
 pub struct Awaiting(Arc<Peers>);
 
 impl Drop for Awaiting {
     fn drop(&mut self) {
-        // Append streams see the lower count when they look next, so they are not woken.
+        // No wake-up is needed: append streams see the lower count on their next iteration.
         self.0.awaiting.send_if_modified(|count| {
             *count -= 1;
             false
@@ -321,7 +316,7 @@ impl Drop for Awaiting {
     }
 }
 
-/// Keeps an append connection between two uses.
+/// Holds an idle append connection.
 #[derive(Default, Clone)]
 pub struct Slot(Arc<Mutex<Option<Conn>>>);
 
@@ -369,7 +364,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_heartbeat_is_missed_once_the_next_one_was_due_from_the_same_leader() {
+    fn late_heartbeats_count_as_missed_only_under_the_same_leader() {
         let (beats, begun) = (Beats::default(), Instant::now());
         let every = Duration::from_millis(100);
         for (at_ms, leader, term, missed) in [

@@ -1,4 +1,4 @@
-//! The follower's end of an append stream. Requests go to Raft as they arrive, and answers go back in order.
+//! The follower's end of an append stream. Requests go to Raft as they arrive, and replies go back in order.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,24 +16,24 @@ use super::wire::{AppendAnswer, AppendOutcome, VERSION_OF_COMMIT_WANTED};
 use super::{COMMIT_WANTED_FOR, Conn};
 use limits::APPENDS_IN_FLIGHT_MAX;
 
-/// Pause before the next look at a log without room.
+/// Polling interval while the log is full.
 const ROOM_PAUSE: Duration = Duration::from_millis(20);
 
-/// Serves append streams. After a start, the first conflict is answered only once `peers` knows from a heartbeat
-/// that this member still has what it had acknowledged. Otherwise the leader would silently replace what is lost.
+/// Serves append streams. After startup, the first conflict is reported only once a heartbeat has proven that this
+/// member still has what it acknowledged. Otherwise the leader would silently replace the lost entries.
 ///
-/// A request waits until the log has room for it. Heartbeats still say what is committed, so a snapshot can free the log,
-/// and the leader goes on with the other members.
+/// A request waits until the log has space for it. Meanwhile heartbeats still advance the commit index, so a snapshot
+/// can free the log, and the leader continues with the other members.
 pub(super) async fn serve<R: RaftDoor>(
     conn: &mut Conn,
     raft: &Arc<R>,
     peers: &Arc<Peers>,
 ) -> Result<(), FrameError> {
     let mut number = 0;
-    // Once an answer has ended the session, requests that the leader sent before it saw that answer are dropped.
+    // Once a reply has ended the session, requests that were already in flight are dropped.
     let mut is_open = true;
     let mut answers = FuturesOrdered::new();
-    // The bytes of the requests without an answer, and the request that comes next.
+    // The bytes of the requests in flight, and the next request.
     let (mut coming, mut next): (usize, Option<Frame>) = (0, None);
     let can_ask = conn.version >= VERSION_OF_COMMIT_WANTED;
     let (mut awaiting, mut ask_at) = (peers.watch_awaiting(), Instant::now());
@@ -42,10 +42,10 @@ pub(super) async fn serve<R: RaftDoor>(
         tokio::select! {
             biased;
             written = conn.writer.drive(), if conn.writer.has_work() => written?,
-            // A former leader keeps the connection and reads nothing from it. So no second one is queued.
+            // A former leader keeps the connection open without reading it, so never queue a second frame.
             () = sleep_until(ask_at), if can_ask && awaits && !conn.writer.has_work() => {
                 conn.writer.push_with(Tag::CommitWanted, |_| Ok(()))?;
-                // The follower asks again before the leader stops telling it of commits at once.
+                // Renew the request before it expires at the leader.
                 ask_at = Instant::now() + COMMIT_WANTED_FOR / 2;
             }
             Some(answer) = answers.next(), if !answers.is_empty() => {

@@ -1,5 +1,5 @@
-//! The answering end of multiplexed calls. Each call runs on its own and is answered when it is done. It is
-//! dropped when the caller cancels it or the connection is lost.
+//! The serving end of multiplexed calls. Each call runs in its own task, which is aborted if the caller cancels or the
+//! connection is lost.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use super::wire::{
 };
 use limits::{CONTROL_CALLS_MAX, FORWARDS_MAX};
 
-/// Serves the control calls of member `from`. `peers` is told whenever a heartbeat of `from` is accepted.
+/// Serves the control calls of member `from`, and records its accepted heartbeats in `peers`.
 pub(super) async fn serve_control<R: RaftDoor>(
     conn: &mut Conn,
     from: u64,
@@ -56,8 +56,8 @@ async fn control<R: RaftDoor>(
             let prev = request.prev_log_id;
             let appended = raft.append(request).await?;
             if let (AppendEntriesResponse::Conflict, Some(gone)) = (&appended, prev) {
-                // A heartbeat names the last entry that this member has acknowledged to the leader. No answer
-                // follows, because the leader must not go on with a member that has lost it.
+                // A heartbeat names the last entry that this member acknowledged. Do not reply, because the leader must
+                // not continue with a member that has lost it.
                 peers.local.tell(PeerEvent::LogLost { index: gone.index });
                 return Err(std::io::Error::other("the log lost an acknowledged entry").into());
             }
@@ -107,20 +107,19 @@ pub(super) async fn serve_forward<F: Forwarded>(
     .await
 }
 
-/// Longest deadline of a forwarded request. Longer ones are cut to it; the longest wait of a claim is a
-/// minute.
+/// Cap on the deadline of a forwarded request. A claim waits at most a minute.
 const DEADLINE_MS_MAX: u64 = 3_600_000;
 
 #[derive(Default)]
 struct Running {
-    /// The calls under way. Each task ends with the number of its call, and the answer.
+    /// The calls in progress. Each task yields its call number and reply.
     tasks: JoinSet<(u64, Result<Bytes, FrameError>)>,
-    /// The calls that nobody has cancelled.
+    /// The calls that have not been cancelled.
     by_number: HashMap<u64, AbortHandle>,
 }
 
-/// Serves calls until the connection ends. `begin` reads a call and returns the work that answers it. An
-/// error of `begin` closes the connection.
+/// Serves calls until the connection ends. `begin` decodes a call and returns the future of its reply; if it fails, the
+/// connection is closed.
 async fn serve<W>(
     conn: &mut Conn,
     idle: Duration,
@@ -138,7 +137,7 @@ where
             written = conn.writer.drive(), if conn.writer.has_work() => written?,
             Some(done) = running.tasks.join_next(), if !running.tasks.is_empty() => {
                 running.answer(conn, done)?;
-                // Answers that are ready at the same moment leave in the same write.
+                // Coalesce replies that are ready into one write.
                 yield_now().await;
                 while let Some(done) = running.tasks.try_join_next() {
                     running.answer(conn, done)?;
@@ -178,7 +177,7 @@ impl Running {
             return Ok(());
         }
         if self.tasks.len() >= calls_max {
-            let reason = b"too many calls are running for this member";
+            let reason = b"too many calls from this member are in progress";
             return conn.writer.push_call(Tag::NotTaken, number, &[], reason);
         }
         let work = begin(frame.tag, body)?;
@@ -193,11 +192,11 @@ impl Running {
         done: Result<(u64, Result<Bytes, FrameError>), JoinError>,
     ) -> Result<(), FrameError> {
         match done {
-            // A call can be cancelled when its answer is already there.
+            // A call can be cancelled after its reply is ready.
             Ok((number, _)) if self.by_number.remove(&number).is_none() => Ok(()),
             Ok((number, body)) => conn.writer.push_call(Tag::Answer, number, &[], &body?),
             Err(ended) if ended.is_cancelled() => Ok(()),
-            // The caller cannot know what was done. Losing the connection tells it so.
+            // The outcome is unknown, and closing the connection tells the caller so.
             Err(ended) => Err(std::io::Error::other(ended).into()),
         }
     }

@@ -29,14 +29,14 @@ use storage::types::{TypeConfig, Vote};
 
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Raft has ended on this member, so the connection is closed.
+/// Raft has stopped on this member, so the connection is closed.
 #[derive(Debug, thiserror::Error)]
-#[error("raft has stopped: {0}")]
+#[error("Raft has stopped: {0}")]
 pub struct Stopped(pub String);
 
 type Answer<T> = Result<T, Stopped>;
 
-/// The requests of other members to this member's Raft.
+/// Handles other members' requests to this member's Raft engine.
 pub trait RaftDoor: Send + Sync + 'static {
     type Sink: SnapshotSink;
 
@@ -60,7 +60,7 @@ pub trait RaftDoor: Send + Sync + 'static {
         &self,
         ask: TransferLeaderRequest<TypeConfig>,
     ) -> impl Future<Output = Answer<TransferLeaderResponse<TypeConfig>>> + Send;
-    /// Installs a received snapshot. An error is sent to the sender, which tries again later.
+    /// Installs a received snapshot. An error goes back to the sender, which retries later.
     fn install(
         &self,
         vote: Vote,
@@ -69,8 +69,7 @@ pub trait RaftDoor: Send + Sync + 'static {
     ) -> impl Future<Output = Result<SnapshotResponse<TypeConfig>, String>> + Send;
 }
 
-/// Handles requests that other members forward for their clients. The future is dropped when nobody waits for
-/// it any more.
+/// Handles client requests forwarded by other members. The future is dropped if the caller cancels.
 pub trait Forwarded: Send + Sync + 'static {
     fn handle(
         &self,
@@ -107,7 +106,7 @@ impl<R: RaftDoor, F: Forwarded> PeerServer<R, F> {
                 accepted = listener.accept() => match accepted {
                     Ok((tcp, address)) => {
                         let Ok(permit) = Arc::clone(&handshakes).try_acquire_owned() else {
-                            tracing::warn!(%address, "too many handshakes at a time, connection dropped");
+                            tracing::warn!(%address, "too many concurrent peer handshakes; dropping the connection");
                             continue;
                         };
                         let shared = Arc::clone(&shared);
@@ -122,7 +121,7 @@ impl<R: RaftDoor, F: Forwarded> PeerServer<R, F> {
                         });
                     }
                     Err(error) => {
-                        tracing::warn!(%error, "a peer's connection could not be accepted");
+                        tracing::warn!(%error, "cannot accept a peer connection");
                         tokio::time::sleep(ACCEPT_PAUSE).await;
                     }
                 }
@@ -147,8 +146,8 @@ impl<R: RaftDoor, F: Forwarded> Shared<R, F> {
         let patience = self.server.peers.options().handshake_timeout;
         match timeout(patience, self.handshake(tcp, full)).await {
             Ok(Ok(greeted)) => return Some(greeted),
-            Ok(Err(error)) => tracing::warn!(%address, %error, "peer refused"),
-            Err(_) => tracing::warn!(%address, "peer refused: no handshake in time"),
+            Ok(Err(error)) => tracing::warn!(%address, %error, "peer rejected"),
+            Err(_) => tracing::warn!(%address, "peer rejected: handshake timed out"),
         }
         None
     }
@@ -165,7 +164,7 @@ impl<R: RaftDoor, F: Forwarded> Shared<R, F> {
         let presented = stream.get_ref().1.peer_certificates().map(<[_]>::to_vec);
         let mut conn = Conn::new(stream.into());
         if full {
-            let reason = format!("{PEER_CONNECTIONS_MAX} connections are open");
+            let reason = format!("the limit of {PEER_CONNECTIONS_MAX} connections is reached");
             let refuse = handshake::refuse(RefuseCause::Busy, reason);
             conn.writer.send(Tag::Refuse, &refuse).await?;
             return Err(handshake::HandshakeError::RefusedPeer(refuse));
@@ -179,16 +178,16 @@ impl<R: RaftDoor, F: Forwarded> Shared<R, F> {
         let mine = self.live.enter(key);
         let is_closed = tokio::select! {
             () = mine.cancelled() => false,
-            // A CA was removed from the bundle. A peer that is still trusted connects again.
+            // A CA was removed from the bundle. Peers that are still trusted reconnect.
             () = trust.cancelled() => false,
             outcome = self.serve_lane(&mut conn, &caller) => {
                 match outcome {
-                    Ok(()) => tracing::debug!(peer = caller.member_id, lane = ?caller.lane, "peer closed"),
+                    Ok(()) => tracing::debug!(peer = caller.member_id, lane = ?caller.lane, "peer closed the connection"),
                     Err(FrameError::Io(error)) => {
-                        tracing::debug!(peer = caller.member_id, lane = ?caller.lane, %error, "peer lost");
+                        tracing::debug!(peer = caller.member_id, lane = ?caller.lane, %error, "peer connection lost");
                     }
                     Err(error) => {
-                        tracing::warn!(peer = caller.member_id, lane = ?caller.lane, %error, "peer's connection closed");
+                        tracing::warn!(peer = caller.member_id, lane = ?caller.lane, %error, "closed a peer connection after a protocol error");
                     }
                 }
                 true
@@ -204,7 +203,7 @@ impl<R: RaftDoor, F: Forwarded> Shared<R, F> {
 
     async fn serve_lane(&self, conn: &mut Conn, caller: &Caller) -> Result<(), FrameError> {
         let (raft, peers, from) = (&self.server.raft, &self.server.peers, caller.member_id);
-        // A peer sends a ping every `keep_alive`, so a silence of five times that means that it is gone.
+        // A peer pings every `keep_alive`, so after five intervals of silence it is gone.
         let idle = peers.options().keep_alive * 5;
         match caller.lane {
             Lane::Append => serve_append::serve(conn, raft, peers).await,

@@ -1,5 +1,5 @@
-//! The transfer of a snapshot: begin, chunks from the offset that the receiver has reached, end. Each answer
-//! has its own time-out, so a large snapshot may take as long as it needs while it makes progress.
+//! Resumable snapshot transfer: begin, chunks from the receiver's offset, end. Each reply has its own timeout, so a
+//! large snapshot may take as long as it needs while it makes progress.
 
 use std::io;
 use std::sync::Arc;
@@ -20,11 +20,11 @@ use limits::SNAPSHOT_CHUNK_BYTES;
 use storage::background::blocking;
 use storage::types::{StoredMembership, TypeConfig, Vote};
 
-/// How often a receiver that is still installing tells the sender so.
+/// Keep-alive interval of a receiver that is still installing.
 const BUSY_EVERY: Duration = Duration::from_secs(1);
-/// Longest silence of a sender.
+/// The receiver's idle timeout.
 const IDLE: Duration = Duration::from_secs(60);
-/// Chunks that are sent before the first of them is acknowledged.
+/// How many unacknowledged chunks may be in flight.
 const CHUNKS_IN_FLIGHT: u64 = 4;
 
 pub type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
@@ -44,11 +44,11 @@ pub enum SendError {
     Frame(#[from] FrameError),
     #[error(transparent)]
     Dial(#[from] DialError),
-    #[error("nothing heard for {0:?}")]
+    #[error("no response within {0:?}")]
     Timeout(Duration),
-    #[error("the snapshot could not be read: {0}")]
+    #[error("cannot read the snapshot: {0}")]
     Read(io::Error),
-    #[error("the receiver could not take it: {0}")]
+    #[error("the receiver rejected the snapshot: {0}")]
     Refused(String),
 }
 
@@ -122,7 +122,7 @@ fn position(frame: Frame, offset_max: u64) -> Result<u64, SendError> {
     }
     let SnapshotAt { offset } = frame.decode()?;
     if offset > offset_max {
-        let reason = format!("it claims to hold {offset} of {offset_max} bytes");
+        let reason = format!("invalid offset {offset}, beyond {offset_max}");
         return Err(SendError::Refused(reason));
     }
     Ok(offset)
@@ -151,7 +151,7 @@ pub(super) async fn receive<R: RaftDoor>(
         };
         match frame.tag {
             Tag::SnapshotBegin => {}
-            // These frames were already on their way when the transfer was refused.
+            // These frames were already in flight when the transfer was rejected.
             Tag::SnapshotChunk | Tag::SnapshotEnd => continue,
             other => return Err(FrameError::Unexpected(other)),
         }
@@ -164,7 +164,7 @@ pub(super) async fn receive<R: RaftDoor>(
             }
             Err(NotTaken::Connection(error)) => return Err(error),
             Err(NotTaken::Here(reason)) => {
-                tracing::warn!(%reason, "snapshot not taken");
+                tracing::warn!(%reason, "rejected an incoming snapshot");
                 conn.writer
                     .push(Tag::SnapshotFailed, &SnapshotFailed { reason })?;
             }
@@ -175,7 +175,7 @@ pub(super) async fn receive<R: RaftDoor>(
 
 enum NotTaken {
     Connection(FrameError),
-    /// The reason is sent to the sender, which tries again.
+    /// The reason goes back to the sender, which retries.
     Here(String),
 }
 
@@ -210,7 +210,7 @@ async fn take_one<R: RaftDoor>(
         .await?
         .map_err(here)?;
     let install = async {
-        // After a start, a snapshot could hide that the log lost what this member had acknowledged.
+        // Right after startup, a snapshot could hide that the log lost acknowledged entries.
         peers.has_been_led().await;
         raft.install(begin.vote.into(), meta, data).await
     };

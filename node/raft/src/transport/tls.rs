@@ -37,7 +37,7 @@ pub fn operator_name(cluster_id: &str) -> String {
 pub enum TlsError {
     #[error("{file}: {reason}")]
     File { file: &'static str, reason: String },
-    #[error("certificate and key are not accepted: {0}")]
+    #[error("invalid certificate or key: {0}")]
     Refused(String),
     #[error("the certificate is not valid for {name}: {reason}")]
     WrongName { name: String, reason: String },
@@ -80,9 +80,8 @@ pub enum Reloaded {
     Changed,
 }
 
-/// The certificates in use. A reload replaces the whole set. Open connections keep the old one, unless a CA
-/// was removed from the bundle: then the connections that others opened are closed, and peers that are still
-/// trusted connect again.
+/// The certificates in use. A reload replaces the whole set. Open connections keep the old set, unless a CA was removed
+/// from the bundle: then inbound connections are closed, and peers that are still trusted reconnect.
 pub struct TlsStore {
     current: RwLock<Arc<TlsMaterial>>,
 }
@@ -97,8 +96,8 @@ impl TlsStore {
         Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Reads the files again. A set that does not fit together (half written, or from another CA) is an
-    /// error, and the set in use stays.
+    /// Re-reads the files. An inconsistent set (partly written, or from another CA) is an error, and the current set
+    /// stays in use.
     pub fn reload(&self, dir: &Path) -> Result<Reloaded, TlsError> {
         let files = read_files(dir)?;
         if files == self.current().files {
@@ -119,8 +118,8 @@ impl TlsStore {
 
 fn read_files(dir: &Path) -> Result<[Vec<u8>; 3], TlsError> {
     let read = |file: &'static str| std::fs::read(dir.join(file)).map_err(|e| in_file(file, e));
-    // The bundle is read first. If the files are renewed meanwhile, the leaf is then never older than the
-    // bundle. The operator relies on that to know who signs while a bundle is in use.
+    // Read the bundle first, so that the leaf is never older than the bundle if the files are rotated meanwhile. The
+    // operator relies on this to know which CA signs while a bundle is in use.
     Ok([read(CA_FILE)?, read(CERTIFICATE_FILE)?, read(KEY_FILE)?])
 }
 
@@ -129,7 +128,7 @@ fn certificates(file: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'st
         .collect::<Result<_, _>>()
         .map_err(|e| in_file(file, e))?;
     if certificates.is_empty() {
-        return Err(in_file(file, "holds no certificate"));
+        return Err(in_file(file, "contains no certificate"));
     }
     Ok(certificates)
 }
@@ -209,7 +208,7 @@ impl TlsMaterial {
 pub fn verify_name(presented: Option<&[CertificateDer<'_>]>, name: &str) -> Result<(), TlsError> {
     let leaf = presented
         .and_then(|chain| chain.first())
-        .ok_or_else(|| wrong_name(name, "none was presented"))?;
+        .ok_or_else(|| wrong_name(name, "no certificate was presented"))?;
     let leaf = webpki::EndEntityCert::try_from(leaf).map_err(|e| wrong_name(name, e))?;
     leaf.verify_is_valid_for_subject_name(&server_name(name)?)
         .map_err(|e| wrong_name(name, e))

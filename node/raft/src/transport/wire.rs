@@ -14,7 +14,7 @@ use storage::types::{self, MemberName, TypeConfig};
 
 pub const VERSION_MIN: u16 = 1;
 pub const VERSION_MAX: u16 = 2;
-/// From this version on, a follower says when it wants to hear of commits at once.
+/// From this version on, a follower asks for immediate commit notifications when it needs them.
 pub const VERSION_OF_COMMIT_WANTED: u16 = 2;
 
 /// The purpose of a connection.
@@ -42,7 +42,7 @@ pub struct Hello {
     pub lane: Lane,
 }
 
-/// The acceptor's answer, with the version that both sides speak from here on.
+/// The acceptor's reply, with the negotiated version.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Welcome {
     pub version: u16,
@@ -62,7 +62,7 @@ pub enum RefuseCause {
     Version,
     ClusterId,
     Incarnation,
-    /// The dialer wanted another member, or names an id of its own that it cannot have.
+    /// The dialer wanted another member, or claims an id that it cannot have.
     MemberId,
     /// The certificate does not belong to the member that the dialer says it is.
     Certificate,
@@ -93,7 +93,7 @@ pub struct Membership {
 /// The header of an append frame. The entries follow it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppendHead {
-    /// Answers repeat this number, and answers to an older session are dropped.
+    /// Replies echo this number, so that replies from an earlier session can be dropped.
     pub session: u64,
     pub vote: Vote,
     pub prev: Option<LogId>,
@@ -146,7 +146,7 @@ pub struct HeartbeatAnswer {
     pub facts: Facts,
 }
 
-/// A member's report about itself to its leader.
+/// The status that a member reports to its leader.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Facts {
     pub ready: bool,
@@ -194,7 +194,7 @@ pub enum TransferAnswer {
 pub struct ForwardHead {
     /// The time that was left when the request was sent.
     pub deadline_ms: u64,
-    /// Always 1: the receiver answers or refuses the request and never forwards it again.
+    /// Always 1: a request is never forwarded twice.
     pub hop: u8,
 }
 
@@ -275,7 +275,7 @@ impl TryFrom<Membership> for types::Membership {
     fn try_from(Membership { configs, members }: Membership) -> Result<types::Membership, String> {
         let members = members.into_iter().map(|(id, name)| (id, MemberName(name)));
         types::Membership::new(configs, BTreeMap::from_iter(members))
-            .map_err(|error| format!("impossible membership: {error}"))
+            .map_err(|error| format!("invalid membership: {error}"))
     }
 }
 

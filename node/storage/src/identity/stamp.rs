@@ -1,4 +1,4 @@
-//! The owner of a store directory, and the file that names it.
+//! The identity file, which names the member that owns a store directory.
 
 use bytes::{Buf, BufMut};
 use derive_more::Display;
@@ -15,7 +15,7 @@ const FLAG_LOST_LOG: u8 = 8;
 /// The feature level of a store that never raised it.
 const FEATURE_LEVEL_FIRST: u32 = 1;
 
-/// One incarnation of a store. Its snapshots, its backups and its shipped log name it.
+/// One incarnation of a cluster. Snapshots, backups and shipped log record the one they belong to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display)]
 #[display("cluster {cluster_id} incarnation {incarnation}")]
 #[serde(deny_unknown_fields)]
@@ -63,7 +63,7 @@ impl Identity {
         let mut both = parts(self).into_iter().zip(parts(expected));
         let ((what, found), (_, expected)) = both.find(|(found, expected)| found != expected)?;
         Some(format!(
-            "the volume is stamped with {what} {found}, this member has {expected}"
+            "the volume is stamped with {what} {found}, but this member has {expected}"
         ))
     }
 }
@@ -73,16 +73,15 @@ impl Identity {
 pub struct Stamp {
     pub identity: Identity,
     pub log: Geometry,
-    /// The log's first frame is on the disk. From then on, an empty log means that data was lost.
+    /// The log's first frame is durable. From then on, an empty log means data loss.
     pub is_initialized: bool,
     /// The member learned of its removal and never starts again.
     pub is_removed: bool,
-    /// The member answers no client and does not lead until this is false again.
+    /// A fenced member neither serves clients nor leads.
     pub is_fenced: bool,
     /// The log lacks entries that the member had acknowledged. Raft never starts on this volume again.
     pub has_lost_log: bool,
-    /// The feature level of the store. A build that does not know this level cannot rely on any other data
-    /// here.
+    /// The store's feature level. A build that does not support it cannot interpret any other data here.
     pub feature_level: u32,
 }
 
@@ -131,16 +130,16 @@ impl Stamp {
         let damage = |what: &str| LogError::damage(format!("the identity file {what}"));
         let (content, sum) = bytes
             .split_last_chunk::<4>()
-            .ok_or_else(|| damage("ends early"))?;
+            .ok_or_else(|| damage("is truncated"))?;
         if crc32c::crc32c(content) != u32::from_le_bytes(*sum) {
             return Err(damage("does not match its checksum"));
         }
         let mut from = content
             .strip_prefix(MAGIC)
-            .ok_or_else(|| damage("does not begin with its magic bytes"))?;
+            .ok_or_else(|| damage("has the wrong magic bytes"))?;
         // The checksum matches, so the file is complete and the reads below do not run past its end.
         if from.get_u8() != LAYOUT {
-            return Err(damage("was written by a later version"));
+            return Err(damage("was written by a newer version"));
         }
         let flags = from.get_u8();
         let (incarnation, member_id) = (from.get_u16_le(), from.get_u64_le());
@@ -151,7 +150,7 @@ impl Stamp {
         let mut text = || {
             let bytes = from.get_u16_le() as usize;
             String::from_utf8(from.copy_to_bytes(bytes).into())
-                .map_err(|_| damage("holds text that is not UTF-8"))
+                .map_err(|_| damage("contains invalid UTF-8"))
         };
         let (cluster_id, volume_uid) = (text()?, text()?);
         let feature_level = from.try_get_u32_le().unwrap_or(FEATURE_LEVEL_FIRST);

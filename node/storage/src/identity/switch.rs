@@ -30,9 +30,8 @@ fn name_of(identity: &Identity) -> String {
 }
 
 impl Volume {
-    /// Creates a directory with an empty log for a member of a later incarnation, or for any member on a
-    /// blank volume. It is stamped as initialized. Leftovers of earlier tries are removed first, to free
-    /// their space.
+    /// Creates a directory with an empty log, stamped as initialized, for a member of a later incarnation or for any
+    /// member on a blank volume. First removes the leftovers of earlier attempts to free their space.
     pub fn begin_home(&self, identity: Identity, log: Geometry) -> Result<Home, LogError> {
         let making = self.unfinished(&identity);
         let name = name_of(&identity);
@@ -73,8 +72,8 @@ impl Volume {
         remove_unfinished(&self.unfinished(identity))
     }
 
-    /// Puts a finished directory into use. Everything in it must be on the disk already. From then on, the
-    /// volume belongs to the member in the directory's stamp.
+    /// Switches to a finished directory, whose content must already be durable. The volume then belongs to the member
+    /// in its stamp.
     pub fn switch_to(&self, finished: Home) -> Result<Home, LogError> {
         if finished.directory == self.root.join(FORMATTING) {
             return self.use_first();
@@ -99,7 +98,7 @@ impl Volume {
         segment::reserve(&home.log_directory(), home.stamp().log)?;
         for other in &others {
             remove_tree_if_there(Step::OldHomeRemove, other)?;
-            tracing::info!(directory = %other.display(), "removed a store directory that is no longer in use");
+            tracing::info!(directory = %other.display(), "removed an obsolete store directory");
         }
         sync_directory(Step::OldHomeSync, &self.root)
     }
@@ -155,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_home_is_in_use_from_the_switch_on_and_the_old_one_goes_after_it() {
+    fn a_switch_activates_the_new_directory_and_then_removes_the_old_one() {
         let root = TempDir::new().unwrap();
         let volume = Volume::open(root.path()).unwrap();
         volume.format(identity(1), LOG).unwrap();
@@ -181,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_cut_off_switch_left_goes_at_the_next_start_of_either_member() {
+    fn either_member_cleans_up_an_interrupted_switch_at_startup() {
         let root = TempDir::new().unwrap();
         let volume = Volume::open(root.path()).unwrap();
         volume.format(identity(1), LOG).unwrap();

@@ -1,8 +1,8 @@
-//! The free part of the log's budget, and the turns of the commands that fill it.
+//! Tracks free space in the log and throttles the commands that fill it.
 //!
-//! Only a snapshot frees the log. While one is awaited, creates share what is left: the snapshot job says how many
-//! bytes a second may come. Creates get slower the longer the snapshot takes, and never stop. The last part of the
-//! log is kept for everything else.
+//! Only a snapshot frees log space. While one is in progress, the snapshot job sets a byte rate that all creates share,
+//! so creates slow down as the snapshot takes longer but never stop. The last part of the log is reserved for other
+//! commands.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,12 +17,12 @@ use super::queue::Shared;
 use super::sector::{SECTOR_BYTES, sectors_for};
 use limits::LOG_CREATES_PERCENT_MAX;
 
-/// A turn that is this near has come, because timers are no finer than a millisecond.
+/// Shorter delays are skipped, because timers have millisecond resolution.
 const NEAR: Duration = Duration::from_millis(10);
-/// How often the first in the line checks whether the pace has changed.
+/// How often the first waiter checks whether the rate has changed.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 const UNLIMITED: u64 = u64::MAX;
-/// Room for frames without entries that come between: votes, purges and commits.
+/// Space reserved for interleaved frames without entries: votes, purges and commits.
 const OTHER_FRAMES_BYTES: u64 = 16 << 10;
 
 pub struct Budget {
@@ -33,7 +33,7 @@ pub struct Budget {
     line: Mutex<Owed>,
 }
 
-/// Bytes that went into the log ahead of the pace.
+/// Bytes appended ahead of the rate limit.
 struct Owed {
     bytes: f64,
     at: Instant,
@@ -54,15 +54,15 @@ impl Budget {
         }
     }
 
-    /// Returns how far creates may fill the log, in bytes.
+    /// How many bytes of the log creates may fill.
     pub fn creates_bytes_max(&self) -> u64 {
         let largest = most_on_disk(self.geometry.entry_bytes_max());
         let usable = self.geometry.usable_bytes().saturating_sub(largest);
         usable / 100 * LOG_CREATES_PERCENT_MAX
     }
 
-    /// Returns whether entries of this size fit behind those that wait for the disk. Without room for an entry, the
-    /// log's writer ends the process.
+    /// Whether entries of this size fit after those already queued. If an entry does not fit, the writer exits the
+    /// process.
     pub fn has_room(&self, bytes: usize) -> bool {
         let log = self.shared.lock();
         let (used, waiting) = (log.head.used_bytes(self.geometry), log.waiting_bytes);
@@ -71,7 +71,7 @@ impl Budget {
         used + next <= self.geometry.usable_bytes()
     }
 
-    /// Sets how many bytes a second creates may bring, or `None` while there is enough room.
+    /// Sets the rate limit for creates. `None` removes it.
     pub fn set_pace(&self, bytes_per_second: Option<u64>) {
         let bytes_per_second = bytes_per_second.unwrap_or(UNLIMITED);
         self.bytes_per_second
@@ -83,12 +83,12 @@ impl Budget {
         (pace != UNLIMITED).then_some(pace)
     }
 
-    /// Returns whether `bytes` may go into the log at once. If not, `turn` says when.
+    /// Takes `bytes` from the rate limit if that needs no wait. Otherwise the caller falls back to `acquire`.
     pub fn is_turn(&self, bytes: usize) -> bool {
         if self.pace().is_none() {
             return true;
         }
-        // Commands that wait in the line already go first.
+        // Commands that are already waiting go first.
         let Ok(mut owed) = self.line.try_lock() else {
             return false;
         };
@@ -99,7 +99,7 @@ impl Budget {
         has_come
     }
 
-    /// Returns once `bytes` may go into the log. Turns come in the order of the calls.
+    /// Waits until the rate limit admits `bytes`. Callers are served in FIFO order.
     pub async fn turn(&self, bytes: usize) {
         let mut owed = self.line.lock().await;
         while let Some(wait) = owed.wait(self.pace(), Instant::now()) {
@@ -108,7 +108,7 @@ impl Budget {
         owed.bytes += bytes as f64;
     }
 
-    /// Notes whether snapshots fail, so that nothing frees the log.
+    /// Records whether snapshots are failing, in which case nothing frees the log.
     pub fn set_stuck(&self, is_stuck: bool) {
         self.is_stuck.store(is_stuck, Ordering::Relaxed);
     }
@@ -119,7 +119,7 @@ impl Budget {
 }
 
 impl Owed {
-    /// Returns how far away the next turn is, or `None` if it has come.
+    /// Returns how long the next command must wait, if at all.
     fn wait(&mut self, bytes_per_second: Option<u64>, now: Instant) -> Option<Duration> {
         let elapsed = now.duration_since(self.at).as_secs_f64();
         self.at = now;
@@ -134,8 +134,8 @@ impl Owed {
     }
 }
 
-/// Returns the space that entries of this size take at most. An entry that does not fit into the rest of a segment
-/// leaves that empty.
+/// Worst-case disk space for entries of this size: an entry that does not fit in the current segment wastes the rest of
+/// it.
 fn most_on_disk(bytes: usize) -> u64 {
     2 * (sectors_for(HEADER_BYTES + bytes) * SECTOR_BYTES) as u64
 }
@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn turns_follow_the_pace_and_a_new_one_counts_at_once() {
+    fn waits_follow_the_rate_and_a_new_rate_applies_at_once() {
         let begun = Instant::now();
         let mut owed = Owed {
             bytes: 0.0,
@@ -158,7 +158,7 @@ mod tests {
         assert_eq!(left(owed.wait(Some(1_000), at(0))), 1_000);
         assert_eq!(left(owed.wait(Some(1_000), at(600))), 400);
         assert_eq!(left(owed.wait(Some(100), at(600))), 4_000);
-        // Without a pace, nothing stays owed.
+        // Removing the limit clears the debt.
         assert_eq!(owed.wait(None, at(600)), None);
         assert_eq!(owed.wait(Some(1), at(600)), None);
     }

@@ -1,5 +1,5 @@
-//! The interface through which the log changes its files. Tests use it to fail a write or an fsync and to
-//! cut the power. Production uses `SystemDisk`, which has no state and no overhead.
+//! The log's interface to its files. Tests implement it to inject write and fsync failures and to simulate power loss.
+//! Production uses the stateless `SystemDisk`.
 
 use std::fs::File;
 use std::io;
@@ -16,8 +16,8 @@ pub struct SegmentFile {
 
 pub trait Disk: Clone + Send + Sync + 'static {
     fn write_at(&self, file: &SegmentFile, bytes: &[u8], offset_bytes: u64) -> io::Result<()>;
-    /// Returns once all bytes written so far are on the disk. Callers never retry a failed sync: the
-    /// kernel may have dropped the pages that it could not write.
+    /// Returns once all previous writes are durable. Callers never retry a failed sync, because the kernel may have
+    /// dropped the pages that it could not write.
     fn sync(&self, file: &SegmentFile) -> io::Result<()>;
     /// Drops the file's cached pages, so that later reads come from the disk. After a failed write-back
     /// the kernel marks the pages clean although they never reached the disk, and another process would
@@ -49,8 +49,7 @@ impl Disk for SystemDisk {
     }
 }
 
-/// A disk that ignores writes, for inspecting a log without owning it. Torn frames are not cut from the
-/// files.
+/// Ignores writes, so that a log can be inspected without changing it. Torn frames stay in the files.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ReadOnlyDisk;
 

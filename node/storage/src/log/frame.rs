@@ -6,7 +6,7 @@
 //! body:   entries, each head and payload as in `codec`
 //! ```
 //! A frame's truncation comes first, then its purge, then its entries. Vote, committed and purged hold
-//! their newest values, so the last good frame is enough to recover them.
+//! their newest values, so the last valid frame is enough to recover them.
 
 use bytes::{Buf, BufMut, Bytes};
 
@@ -84,7 +84,7 @@ impl Header {
     }
 }
 
-/// The content of the sectors at which a frame should begin.
+/// The result of checking the sectors where a frame is expected.
 #[derive(Debug)]
 pub enum Found {
     /// All sectors are good. The caller still has to check that the frame follows the previous one.
@@ -92,7 +92,7 @@ pub enum Found {
         header: Header,
         checksum: u32,
     },
-    /// No frame, or a frame with missing sectors.
+    /// No frame starts here, or some of its sectors are missing.
     Gap,
     Damage(String),
 }
@@ -120,7 +120,7 @@ pub fn check(sectors: &[u8], salt: u32, generation: u32, sequence: u64) -> Found
             Sector::Zero => return Found::Gap,
             Sector::Bad => {
                 return Found::Damage(format!(
-                    "sector {number} of frame {sequence} does not match its checksum"
+                    "checksum mismatch in sector {number} of frame {sequence}"
                 ));
             }
             found if found != expected => {
@@ -172,8 +172,8 @@ fn read_head(cursor: &mut FrameCursor<'_>) -> Result<EntryHead, CodecError> {
     Ok(head)
 }
 
-/// Adds the entries of a checked frame whose index is in `range`, until `bytes_left` is used up. An empty
-/// `into` gets one entry even if that entry is larger.
+/// Appends the entries of a checked frame whose index is in `range`, until `bytes_left` is exhausted. An empty `into`
+/// gets at least one entry, whatever its size.
 pub fn take_entries(
     header: &Header,
     sectors: &[u8],

@@ -1,5 +1,5 @@
-//! A small in-memory index of the log: the range of entries, the segments in use, and an anchor for about
-//! every 64 KiB of frames.
+//! A sparse in-memory index of the log: the entry range, the segments in use, and one anchor per 64 KiB of frames or
+//! so.
 
 use std::collections::VecDeque;
 
@@ -59,7 +59,6 @@ impl LogRange {
     }
 }
 
-/// The position of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Place {
     pub generation: u32,
@@ -67,8 +66,7 @@ pub struct Place {
     pub sequence: u64,
 }
 
-/// The start of a stretch of frames that ends at the next anchor. Entry indexes only grow within a
-/// stretch.
+/// The first frame of a span, which ends at the next anchor. Entry indexes increase within a span.
 #[derive(Debug, Clone, Copy)]
 pub struct Anchor {
     pub first_index: u64,
@@ -138,22 +136,20 @@ impl Index {
         }
     }
 
-    /// Returns a frame at or before the one with this entry, at most one stretch too early. Returns `None`
-    /// while the files hold no entries.
+    /// Returns the first frame of the span that contains this entry, or `None` while the files hold no entries.
     pub fn place_of(&self, index: u64) -> Option<Place> {
         let after = self.anchors_up_to(index);
         let anchor = self.anchors.get(after.saturating_sub(1))?;
         Some(anchor.place)
     }
 
-    /// Returns the first entry index of the first anchor for which `holds` is true. `holds` must then be
-    /// true for all later anchors, too.
+    /// Returns the first entry index of the first anchor that satisfies `holds`, which must be monotonic.
     pub fn first_where(&self, holds: impl Fn(Place) -> bool) -> Option<u64> {
         let first = self.anchors.partition_point(|anchor| !holds(anchor.place));
         self.anchors.get(first).map(|anchor| anchor.first_index)
     }
 
-    /// Returns the anchor from which to read an entry, and the index at which that anchor's stretch ends.
+    /// Returns the anchor from which to read an entry, and the index at which its span ends.
     pub fn find(&self, index: u64, next_index: u64) -> Option<(Anchor, u64)> {
         let after = self.anchors_up_to(index);
         let anchor = self.anchors.get(after.checked_sub(1)?)?;
@@ -161,7 +157,7 @@ impl Index {
         Some((*anchor, next.map_or(next_index, |next| next.first_index)))
     }
 
-    /// Counts the anchors whose stretch begins at or before this entry.
+    /// Counts the anchors at or before this entry.
     fn anchors_up_to(&self, index: u64) -> usize {
         self.anchors
             .partition_point(|anchor| anchor.first_index <= index)
@@ -208,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn anchors_and_segments_go_with_truncation_and_purge() {
+    fn truncation_and_purge_drop_anchors_and_segments() {
         let mut index = Index::default();
         index.enter_segment(1);
         index.add_entries(place(1, 0), 0, 4);

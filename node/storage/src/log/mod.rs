@@ -1,5 +1,5 @@
-//! The log on disk: entries, vote and committed id, in frames over recycled segment files. Nothing else
-//! holds all acknowledged entries, so a member that cannot read its whole log does not start Raft (I5).
+//! The write-ahead log: entries, vote and committed id, stored as frames in a ring of segment files. It is the only
+//! complete record of acknowledged entries, so a member that cannot read its whole log does not start Raft (I5).
 //!
 //! ```text
 //! append, vote, truncate, purge ─▶ queue ─▶ writer: one frame = one write + one fdatasync ─▶ callbacks
@@ -54,7 +54,6 @@ impl Geometry {
         u64::from(self.segment_bytes) * u64::from(self.segments)
     }
 
-    /// Returns the size of the largest entry.
     pub fn entry_bytes_max(&self) -> usize {
         writer::room_bytes(self.sectors()).min(ENTRY_BYTES_MAX)
     }
@@ -80,7 +79,7 @@ impl Geometry {
 
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    /// The files lack acknowledged data, or are too damaged to tell.
+    /// Acknowledged data is missing, or the files are too corrupt to rule that out.
     #[error("the log is damaged: {0}")]
     Damage(String),
     #[error(transparent)]
@@ -92,8 +91,7 @@ impl LogError {
         LogError::Damage(reason.to_string())
     }
 
-    /// Classifies a failed read of `what`. Data that the disk cannot return is damage; any other error may be
-    /// temporary.
+    /// Classifies a failed read of `what`. Data that the disk cannot return is damage; other errors may be transient.
     pub fn of_read(what: &str, error: io::Error) -> LogError {
         match is_damage(&error) {
             true => LogError::Damage(format!("{what} cannot be read: {error}")),
@@ -102,7 +100,7 @@ impl LogError {
     }
 }
 
-/// Returns from the function with `LogError::Damage`. The arguments are those of `format!`.
+/// Returns `LogError::Damage` early. Takes `format!` arguments.
 macro_rules! bail_damage {
     ($($reason:tt)+) => {
         return Err($crate::log::LogError::Damage(format!($($reason)+)))
@@ -110,26 +108,25 @@ macro_rules! bail_damage {
 }
 pub(crate) use bail_damage;
 
-/// Called once, when the log, the vote or the identity could not be written. In production it ends the
-/// process (I6); tests only record the call.
+/// Called once if the log, the vote or the identity cannot be written. Production exits the process (I6); tests record
+/// the call.
 pub type FatalHook = Arc<dyn Fn(&'static str, &io::Error) + Send + Sync>;
 
-/// Called once, when the first frame is on the disk and before any caller learns of it.
+/// Called once the first frame is durable, before it is acknowledged.
 pub type FirstFrameHook = Box<dyn FnOnce() -> io::Result<()> + Send>;
 
-/// Called with the purge point once it is on the disk.
+/// Called with the purge point once it is durable.
 pub type PurgedHook = Arc<dyn Fn(LogId) -> io::Result<()> + Send + Sync>;
 
 /// Called with the duration of one write and its fsync.
 pub type WroteHook = Arc<dyn Fn(Duration) + Send + Sync>;
 
-/// Hooks that the log's writer calls on its own thread, before it answers its callers.
+/// Hooks that the writer calls on its own thread, before it acknowledges a frame.
 pub struct LogHooks {
     /// Called before the first frame of this run is acknowledged. It records that an empty log now means
     /// lost data.
     pub first_frame: Option<FirstFrameHook>,
     pub purged: Option<PurgedHook>,
-    /// Called with the time that the write and fsync of each frame took.
     pub wrote: Option<WroteHook>,
     pub fatal: FatalHook,
 }
@@ -145,12 +142,11 @@ impl LogHooks {
     }
 }
 
-/// Returns the production hook. It ends the process at once, so that no answer is based on state that may
-/// not be on the disk.
+/// The production hook. It exits immediately, so that no response depends on state that may not be durable.
 pub fn end_process() -> FatalHook {
     Arc::new(|what, error| {
-        tracing::error!(what, %error, "storage failed, the process ends");
-        eprintln!("storage failed ({what}): {error}; the process ends");
+        tracing::error!(what, %error, "storage failed; exiting");
+        eprintln!("storage failed ({what}): {error}; exiting");
         std::process::exit(74)
     })
 }

@@ -16,12 +16,12 @@ use super::{Geometry, LogError};
 use crate::codec::{ENTRY_HEAD_BYTES, entry_parts};
 use crate::types::{Entry, LogId, TypeConfig, Vote};
 
-const NO_PANIC: &str = "nothing panics while it holds the log's state";
+const NO_PANIC: &str = "the log state lock is not poisoned";
 
 type Flushed = openraft::storage::IOFlushed<TypeConfig>;
 pub type Done = oneshot::Sender<io::Result<()>>;
 
-/// An append that waits for room in the queue.
+/// An append that is waiting for space in the queue.
 type Append = (Vec<Entry>, Vec<QueuedEntry>, Flushed);
 
 /// An entry, encoded for its frame.
@@ -48,7 +48,7 @@ impl QueuedEntry {
 
 pub enum Item {
     Entry(QueuedEntry),
-    /// Reports that all entries queued before it are on the disk.
+    /// Notified once all entries queued before it are durable.
     Flushed(Flushed),
     Vote(Vote, Done),
     Truncate(Option<LogId>, Done),
@@ -69,8 +69,7 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// Whether the frame only carries `synced_to` and the committed id forward. No caller waits for such a
-    /// frame.
+    /// Whether the frame only advances `synced_to` and the committed id. No caller waits for such a frame.
     pub fn is_carry(&self) -> bool {
         self.entries.is_empty()
             && self.vote.is_none()
@@ -78,7 +77,7 @@ impl Batch {
             && self.purge.is_none()
     }
 
-    /// Answers all callers that wait for this frame.
+    /// Notifies all callers that are waiting for this frame.
     pub fn answer(&mut self, outcome: impl Fn() -> io::Result<()>) {
         for flushed in self.flushed.drain(..) {
             flushed.io_completed(outcome());
@@ -137,14 +136,14 @@ enum Phase {
 pub struct State {
     /// The range of all appended entries, including those not flushed yet.
     pub range: LogRange,
-    /// The last vote on the disk.
+    /// The last durable vote.
     pub vote: Option<Vote>,
     pub committed: Option<LogId>,
     committed_written: Option<LogId>,
     ring: VecDeque<Entry>,
     ring_bytes: usize,
     queue: VecDeque<Item>,
-    /// Bytes of the entries that wait for the disk.
+    /// Bytes of entries that are not yet durable.
     pub waiting_bytes: usize,
     index: Index,
     pub head: Head,
@@ -202,7 +201,7 @@ impl Shared {
         self.state.lock().expect(NO_PANIC)
     }
 
-    /// Queues entries. Gives them back if too many bytes already wait for the disk.
+    /// Queues entries, or returns them to the caller if too many bytes are already queued.
     pub fn try_append(
         &self,
         entries: Vec<Entry>,
@@ -235,7 +234,7 @@ impl Shared {
         Ok(None)
     }
 
-    /// Queues a change. The returned receiver resolves once the change is on the disk.
+    /// Queues a change. The receiver resolves once it is durable.
     pub fn change(
         &self,
         make: impl FnOnce(&mut State, Done) -> Item,
@@ -251,8 +250,8 @@ impl Shared {
         Ok(on_disk)
     }
 
-    /// Waits for the contents of the next frame; returns `None` once the log is closed. `left_bytes` still
-    /// fit in this segment, `whole_bytes` in an empty one.
+    /// Waits for the contents of the next frame, or returns `None` once the log is closed. `left_bytes` fit in the
+    /// current segment, `whole_bytes` in an empty one.
     pub fn next_batch(
         &self,
         left_bytes: usize,
@@ -303,8 +302,7 @@ impl Shared {
         state.index.purge(purged)
     }
 
-    /// Records that the frame is on the disk: adds it to the index and answers all callers that wait for
-    /// it.
+    /// Indexes a durable frame and notifies its waiters.
     pub fn flushed(&self, batch: &mut Batch, place: Place, head: &Head, vote: Option<Vote>) {
         let mut guard = self.lock();
         let state = &mut *guard;
@@ -331,7 +329,7 @@ impl Shared {
         batch.answer(|| Ok(()));
     }
 
-    /// Makes the log refuse all further calls.
+    /// Fails all queued and future calls.
     pub fn fail(&self, reason: &str) {
         let mut state = self.lock();
         state.phase = Phase::Failed(reason.into());
@@ -345,7 +343,7 @@ impl Shared {
         }
     }
 
-    /// Makes the writer end once it has written everything queued.
+    /// Stops the writer once the queue is drained.
     pub fn close(&self) {
         let mut state = self.lock();
         if matches!(state.phase, Phase::Open) {
@@ -358,7 +356,7 @@ impl Shared {
 }
 
 impl State {
-    /// Returns how many bytes the files hold from the entry with this index on.
+    /// Returns the size on disk of the log from this entry to its end.
     pub fn bytes_from(&self, index: u64, geometry: Geometry) -> u64 {
         if index >= self.range.next() {
             return 0;
@@ -369,7 +367,7 @@ impl State {
         })
     }
 
-    /// Returns the first index from which on the files hold at most this many bytes.
+    /// Returns the first index from which the rest of the log takes at most this many bytes on disk.
     pub fn index_within(&self, bytes: u64, geometry: Geometry) -> u64 {
         let is_within = |place: Place| {
             let since = (place.generation, place.sector);
@@ -404,7 +402,7 @@ impl State {
         }
     }
 
-    /// Plans a read: first stretches of the files, then entries of the ring.
+    /// Plans a read: spans of the files first, then entries from the ring.
     pub fn plan(&self, range: Range<u64>, bytes_max: usize) -> Result<ReadPlan, LogError> {
         let start = range.start.max(self.range.first);
         let end = range.end.min(self.range.next());
@@ -420,8 +418,8 @@ impl State {
         while at < end.min(ring_first) {
             // All entries before the ring are flushed, so each has an anchor at or before it.
             let found = self.index.find(at, ring_first);
-            let (anchor, stretch_end) =
-                found.ok_or_else(|| LogError::damage(format!("entry {at} has no place")))?;
+            let (anchor, stretch_end) = found
+                .ok_or_else(|| LogError::damage(format!("entry {at} is not in the log index")))?;
             let stretch_end = stretch_end.min(end);
             plan.stretches.push((anchor.place, at..stretch_end));
             at = stretch_end;

@@ -1,4 +1,4 @@
-//! Reads entries back from the segment files, and checks every sector again.
+//! Reads entries from the segment files, verifying every sector.
 
 use std::ops::Range;
 
@@ -13,7 +13,7 @@ use crate::types::Entry;
 
 const READ_BYTES: usize = 128 << 10;
 
-/// Reads the plan's stretches and adds its recent entries, until `bytes_max` is used up.
+/// Reads the plan's spans and appends its recent entries, up to `bytes_max`.
 pub fn read_plan<D: Disk>(
     segments: &Segments<D>,
     plan: ReadPlan,
@@ -44,8 +44,8 @@ fn ends_before(entries: &[Entry], end: u64) -> bool {
     last.is_none_or(|last| last.log_id.index + 1 < end)
 }
 
-/// Adds the entries in `range` from the stretch that begins at `place`, until `bytes_left` is 0. An empty `into` always
-/// gets one entry.
+/// Appends the entries in `range` from the span that starts at `position`, until `bytes_left` is 0. An empty `into`
+/// gets at least one entry.
 fn read_stretch<D: Disk>(
     segments: &Segments<D>,
     place: Place,
@@ -66,7 +66,7 @@ fn read_stretch<D: Disk>(
                 frame::take_entries(&header, sectors, range.clone(), bytes_left, into)
                     .map_err(LogError::damage)?
             }
-            Found::Gap => bail_damage!("frame {sequence} is gone"),
+            Found::Gap => bail_damage!("frame {sequence} is missing"),
             Found::Damage(reason) => return Err(LogError::damage(reason)),
         }
         at += count;

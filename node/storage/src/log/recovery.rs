@@ -1,9 +1,7 @@
-//! Opens the log. Recovery reads and checks every frame in use. What follows the last good frame decides
-//! how recovery ends:
+//! Opens the log, verifying every frame in use. The data after the last valid frame decides the outcome:
 //!
 //! - Only zeros: the log ends here.
-//! - Zeros and some sectors of the next frame: that frame is torn. It was never acknowledged, so it is
-//!   cut.
+//! - Zeros and some sectors of the next frame: that frame is torn. It was never acknowledged, so it is truncated.
 //! - Anything else: the log is damaged, and Raft does not start.
 
 use std::path::Path;
@@ -31,7 +29,7 @@ pub struct Head {
     pub checksum: u32,
     /// The oldest generation still needed, as named by the last frame.
     pub oldest: u32,
-    /// Whether the last frame only carried `synced_to` and the committed id.
+    /// Whether the last frame only advanced `synced_to` and the committed id.
     pub is_carried: bool,
 }
 
@@ -57,12 +55,12 @@ pub struct Recovered<D> {
     pub committed: Option<LogId>,
     pub index: Index,
     pub frames: u64,
-    /// Frames cut because sectors were missing: 0 or 1.
+    /// Number of torn frames that were truncated: 0 or 1.
     pub torn_frames: u32,
 }
 
-/// Reads the whole log and cuts a torn frame. Then it syncs the tail, because after a kill the last frames
-/// may be only in the page cache.
+/// Reads the whole log and truncates a torn frame. Then syncs the tail, because after a kill the last frames may exist
+/// only in the page cache.
 pub fn recover<D: Disk>(
     directory: &Path,
     geometry: Geometry,
@@ -82,7 +80,7 @@ pub fn recover<D: Disk>(
     let mark = segments.read_mark()?;
     let last = walk.log.head.sequence;
     if mark > last {
-        bail_damage!("frame {mark} was on the disk before, but the log now ends at frame {last}");
+        bail_damage!("frame {mark} was durable, but the log now ends at frame {last}");
     }
     walk.tail(newest)?;
     if walk.log.frames == 0 {
@@ -114,8 +112,8 @@ fn newest_generation<D: Disk>(segments: &Segments<D>) -> Result<Option<u32>, Log
     Ok(newest)
 }
 
-/// Returns the oldest generation that the last whole frame needs. The value only tells the walk where to
-/// begin; the walk itself checks everything.
+/// Returns the oldest generation that the last complete frame needs. This is only where the scan starts; the scan
+/// verifies it.
 fn oldest_generation<D: Disk>(segments: &Segments<D>, newest: u32) -> Result<u32, LogError> {
     for generation in [newest, newest.saturating_sub(1)] {
         if generation == 0 {
@@ -142,13 +140,13 @@ fn oldest_generation<D: Disk>(segments: &Segments<D>, newest: u32) -> Result<u32
             None => {}
         }
     }
-    bail_damage!("segments {newest} and the one before hold no whole frame")
+    bail_damage!("neither segment {newest} nor its predecessor holds a complete frame")
 }
 
 struct Walk<'a, D> {
     segments: &'a Segments<D>,
     window: Window<'a, D>,
-    /// The generation at which the walk begins.
+    /// The generation at which the scan starts.
     oldest: u32,
     /// The log up to the last frame that was read.
     log: Recovered<D>,
@@ -217,7 +215,7 @@ impl<'a, D: Disk> Walk<'a, D> {
         }
         while at < sectors {
             if classify(self.window.sectors(at, 1)?, salt) != Sector::Zero {
-                bail_damage!("segment {generation} holds data behind its last frame");
+                bail_damage!("segment {generation} holds data after its last frame");
             }
             at += 1;
         }
@@ -259,7 +257,7 @@ impl<'a, D: Disk> Walk<'a, D> {
             log.index.truncate(log.range.next());
         }
         if header.purged < log.range.purged {
-            bail_damage!("frame {frame}: its purge point is before the last one");
+            bail_damage!("frame {frame}: the purge point moved backwards");
         }
         if let Some(purged) = header.purged {
             log.range.purge(purged);
@@ -312,7 +310,7 @@ impl<'a, D: Disk> Walk<'a, D> {
         Ok(())
     }
 
-    /// Checks everything behind the last good frame: the rest of its segment, and the next segment.
+    /// Checks everything after the last valid frame: the rest of its segment, and the next segment.
     fn tail(&mut self, newest: Option<u32>) -> Result<(), LogError> {
         let (generation, sector) = (self.log.head.generation, self.log.head.sector);
         let torn = match newest {
@@ -329,8 +327,7 @@ impl<'a, D: Disk> Walk<'a, D> {
                 }
                 here.or(next)
             }
-            // The newest segment begins with a torn frame. The walk saw only zeros behind the last good
-            // one.
+            // The newest segment starts with a torn frame. The scan found only zeros after the last valid one.
             Some(newest) => self.torn(newest, 0)?,
             None => self.torn(1, 0)?,
         };
@@ -344,9 +341,8 @@ impl<'a, D: Disk> Walk<'a, D> {
         Ok(())
     }
 
-    /// Returns the sectors of a torn frame at `from`, if there is one. Anything other than zeros and
-    /// sectors of the next frame is damage. So is a next frame whose first sector does not follow the last
-    /// good frame.
+    /// Returns the sectors of a torn frame at `from`, if any. Anything but zeros and sectors of the next frame is
+    /// damage, as is a next frame that does not follow the last valid one.
     fn torn(
         &mut self,
         generation: u32,
@@ -359,7 +355,7 @@ impl<'a, D: Disk> Walk<'a, D> {
         self.window.turn_to(generation);
         let mut at = from;
         while at < geometry.sectors() {
-            // Usually everything here is zeros, so one comparison of a large piece saves time.
+            // This is usually all zeros, so compare a large chunk at once.
             let ahead = self.window.sectors(at, ZEROS.len() / SECTOR_BYTES)?;
             if ahead == &ZEROS[..ahead.len()] {
                 at += ahead.len() / SECTOR_BYTES;
@@ -394,9 +390,7 @@ impl<'a, D: Disk> Walk<'a, D> {
                     && found + geometry.segments == generation => {}
                 found => {
                     let last = next - 1;
-                    bail_damage!(
-                        "segment {generation}, sector {at}: {found:?} behind frame {last}"
-                    );
+                    bail_damage!("segment {generation}, sector {at}: {found:?} after frame {last}");
                 }
             }
             at += 1;

@@ -39,7 +39,7 @@ pub fn classify(sector: &[u8], salt: u32) -> Sector {
     }
 }
 
-/// Returns the bytes with which a good sector ends.
+/// Computes the checksum stored in a sector's last four bytes.
 fn checksum(sector: &[u8], salt: u32) -> [u8; 4] {
     crc32c::crc32c_append(salt, &sector[..CHECKSUM_AT]).to_le_bytes()
 }

@@ -1,11 +1,11 @@
-//! The segment files: a ring of files of equal size, reserved when the volume is formatted. Once
-//! everything in a file is purged, the file is reused under a new generation.
+//! The segment files: a ring of equal-sized files, preallocated when the volume is formatted. A fully purged file is
+//! reused under a new generation.
 //!
-//! Generation g is in file (g - 1) modulo the number of files. So the newest frame alone determines which
-//! files must exist and what each may hold.
+//! Generation g is stored in file (g - 1) modulo the number of files, so the newest frame alone determines which files
+//! must exist and what each may hold.
 //!
-//! The file `synced` names a frame that is known to be on the disk. The `synced_to` of the next frame
-//! cannot reveal a loss if the disk zeroed a block that held both frames.
+//! The mark file `synced` names a frame that is known to be durable. It detects the loss that the next frame's
+//! `synced_to` cannot: a zeroed block that held both frames.
 
 use std::fs::OpenOptions;
 use std::io;
@@ -18,10 +18,10 @@ use super::{Geometry, LogError, bail_damage};
 use crate::files::{ChangedFile, create_directory, free_bytes, if_there, paths_in, sync_directory};
 use crate::step::{Act, Step, take};
 
-/// Size of one write of zeros. After longer writes, Linux caches a file in larger pieces, and each sync of a frame
-/// looks through its whole piece: with 1 MiB, that took a quarter more processor time.
+/// Size of one write of zeros. After larger writes Linux caches the file in larger folios, and each frame's sync scans
+/// its whole folio: 1 MiB cost 25% more CPU time.
 const ZERO_CHUNK_BYTES: usize = 64 << 10;
-/// Zeros that may wait for the disk while frames are written. With 64 MiB, a frame waited for up to 130 ms.
+/// Limit on unsynced zeros while frames are being written. With 64 MiB, a frame waited up to 130 ms.
 const ZEROS_WAITING_BYTES: u64 = 4 << 20;
 /// Size of the mark file: two blocks with one sector each, written alternately.
 const MARK_BYTES: u64 = 8192;
@@ -51,7 +51,7 @@ pub enum Space {
     FirstSegment,
 }
 
-/// Creates the files of an empty log and reserves their space. All of it is on the disk when this returns.
+/// Creates and preallocates the files of an empty log. They are durable when this returns.
 pub fn format(directory: &Path, geometry: Geometry, space: Space) -> io::Result<()> {
     geometry.check()?;
     create_directory(Step::LogDirectory, directory)?;
@@ -81,15 +81,14 @@ pub fn format(directory: &Path, geometry: Geometry, space: Space) -> io::Result<
     sync_directory(Step::LogNamesSync, directory)
 }
 
-/// Forgets which frame was on the disk before, so that the log may end earlier. Whatever came after its end is then
-/// lost without an error.
+/// Clears the mark file, so that recovery accepts a shorter log. Entries after its end are then lost silently.
 pub fn forget_mark(directory: &Path) -> io::Result<()> {
     let mark = ChangedFile::open_or_create(Step::MarkCreate, &mark_path_of(directory))?;
     mark.write_at(Step::MarkFill, &[0; MARK_BYTES as usize], 0)?;
     mark.sync(Step::MarkSync)
 }
 
-/// Reserves the space that `format` left for later. Existing data is kept, so the log may be in use.
+/// Preallocates the space that `format` deferred. Keeps existing data, so the log may be in use.
 pub fn reserve(directory: &Path, geometry: Geometry) -> io::Result<()> {
     for slot in 0..geometry.segments {
         let path = path_of(directory, slot);
@@ -147,7 +146,7 @@ impl<D: Disk> Segments<D> {
             bail_damage!("{} is missing", missing.display());
         }
         if let Some(extra) = names.iter().find(|path| !expected.contains(path)) {
-            bail_damage!("{} is not a file of the log", extra.display());
+            bail_damage!("{} is not a log file", extra.display());
         }
         let mut files = Vec::with_capacity(expected.len());
         for (slot, path) in expected.iter().enumerate() {
@@ -158,7 +157,7 @@ impl<D: Disk> Segments<D> {
                 false => geometry.segment_bytes.into(),
             };
             if bytes != should {
-                bail_damage!("{} has {bytes} bytes, not {should}", path.display());
+                bail_damage!("{} has {bytes} bytes, expected {should}", path.display());
             }
             let file = SegmentFile {
                 slot: slot as u32,
@@ -244,7 +243,7 @@ impl<D: Disk> Segments<D> {
         sync()
     }
 
-    /// Records durably that this frame is on the disk. `mark` holds the bytes of a one-sector frame.
+    /// Durably records that this frame is synced. `mark` is a one-sector frame.
     pub fn write_mark(&self, sequence: u64, mark: &[u8]) -> io::Result<()> {
         let file = &self.files[self.geometry.segments as usize];
         let offset = sequence % 2 * (MARK_BYTES / 2);
@@ -263,7 +262,7 @@ impl<D: Disk> Segments<D> {
                 Sector::Zero => {}
                 Sector::Good { sequence, .. } => newest = newest.max(sequence),
                 Sector::Bad => {
-                    bail_damage!("the mark of the last frame does not match its checksum");
+                    bail_damage!("checksum mismatch in the log's mark file");
                 }
             }
         }

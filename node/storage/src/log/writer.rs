@@ -1,9 +1,8 @@
-//! The thread that writes the log. Everything queued during one flush goes into the next frame.
+//! The log writer thread. It group-commits: everything queued during one flush goes into the next frame.
 //!
-//! A frame is written and fsynced before its callers are answered, and only then is the next one written.
-//! If a write or an fsync fails, the process ends without a retry (I6). When the log is quiet, and
-//! periodically under load, the writer also records the last frame in the mark file, after the callers
-//! were answered.
+//! A frame is written and fsynced before it is acknowledged and before the next one starts. A failed write or fsync
+//! exits the process without a retry (I6). When the log is idle, and periodically under load, the writer also records
+//! the last acknowledged frame in the mark file.
 
 use std::io;
 use std::sync::Arc;
@@ -24,11 +23,11 @@ use crate::step::Step;
 use crate::types::{LogId, Vote};
 use limits::FRAME_BYTES_MAX;
 
-/// The channels by which the rest of the member follows the log. Both close when the writer ends.
+/// Watch channels for the log's durable state. Both close when the writer stops.
 pub struct OnDisk {
-    /// The last entry on the disk. It changes with every frame.
+    /// The last durable entry.
     pub last: watch::Receiver<Option<LogId>>,
-    /// How much of its room the log uses, in percent.
+    /// Percentage of the log's usable space that is in use.
     pub used_percent: watch::Receiver<u64>,
 }
 
@@ -62,7 +61,7 @@ fn used_percent(head: &Head, geometry: Geometry) -> u64 {
 type Failure = (&'static str, io::Error);
 
 fn full() -> Failure {
-    let error = io::Error::new(io::ErrorKind::StorageFull, "the log's budget is used up");
+    let error = io::Error::new(io::ErrorKind::StorageFull, "the log is full");
     ("log budget", error)
 }
 

@@ -74,7 +74,7 @@ async fn apply(machine: &mut Machine, entries: Vec<Entry>) -> io::Result<()> {
 
 #[tokio::test]
 async fn applied_entries_are_read_with_their_log_id_and_payload() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let (mut machine, store) = open(dir.path(), None);
     let mut progress = store.progress();
     let mut entries = vec![
@@ -102,7 +102,7 @@ async fn applied_entries_are_read_with_their_log_id_and_payload() {
 /// The numbers of the first members were never reserved, and a removed member is in no configuration any
 /// more. So the state itself must remember its number.
 #[tokio::test]
-async fn a_removed_members_number_is_not_given_again_after_a_snapshot_either() {
+async fn the_id_of_a_removed_member_is_not_reused_even_after_a_snapshot() {
     let of = |ids: &[u64]| {
         let names = ids
             .iter()
@@ -111,7 +111,7 @@ async fn a_removed_members_number_is_not_given_again_after_a_snapshot_either() {
         let voters = ids.iter().copied().collect();
         EntryPayload::Membership(Membership::new(vec![voters], names).expect("voters"))
     };
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let (mut machine, store) = open(dir.path(), None);
     let entries = vec![entry(0, of(&[1, 2, 3, 4, 5])), entry(1, of(&[1, 2, 3]))];
     apply(&mut machine, entries).await.expect("applied");
@@ -136,7 +136,7 @@ async fn a_removed_members_number_is_not_given_again_after_a_snapshot_either() {
 
 #[tokio::test]
 async fn an_entry_that_cannot_be_read_or_needs_a_higher_level_is_never_skipped() {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let (mut machine, _store) = open(dir.path(), None);
     let garbage = entry(
         1,
@@ -145,13 +145,13 @@ async fn an_entry_that_cannot_be_read_or_needs_a_higher_level_is_never_skipped()
     let error = apply(&mut machine, vec![garbage])
         .await
         .expect_err("an unknown command");
-    assert!(error.to_string().contains("cannot be read"), "{error}");
+    assert!(error.to_string().contains("cannot decode"), "{error}");
     let mut longer = postcard::to_stdvec(&(0u64, 0u64, 0u64)).expect("plain values");
     longer.push(0);
     let longer = entry(1, EntryPayload::Normal(EntryBytes(longer.into())));
     assert!(
         apply(&mut machine, vec![longer]).await.is_err(),
-        "bytes are left over"
+        "trailing bytes"
     );
     let unknown = feature_level_known() + 1;
     let raise = commands(1, vec![Command::SetLevel(unknown)]);
@@ -163,8 +163,8 @@ async fn an_entry_that_cannot_be_read_or_needs_a_higher_level_is_never_skipped()
 }
 
 #[tokio::test]
-async fn a_cut_waits_for_the_log_and_is_then_openrafts_snapshot() {
-    let dir = tempfile::tempdir().expect("a folder");
+async fn a_snapshot_waits_for_the_log_flush_and_then_reaches_openraft() {
+    let dir = tempfile::tempdir().expect("a directory");
     let (mut machine, store) = open(dir.path(), None);
     assert!(
         store
@@ -225,8 +225,8 @@ async fn a_cut_waits_for_the_log_and_is_then_openrafts_snapshot() {
 #[tokio::test]
 async fn a_snapshot_moves_to_another_member_and_survives_its_restart() {
     let (leader_dir, follower_dir) = (
-        tempfile::tempdir().expect("a folder"),
-        tempfile::tempdir().expect("a folder"),
+        tempfile::tempdir().expect("a directory"),
+        tempfile::tempdir().expect("a directory"),
     );
     let (mut leader, leader_store) = open(leader_dir.path(), None);
     apply(
@@ -294,9 +294,9 @@ async fn a_snapshot_moves_to_another_member_and_survives_its_restart() {
 /// The stamp lets the next start report the unknown level, no matter whether an entry or a snapshot
 /// brought it.
 #[tokio::test]
-async fn a_level_that_is_not_known_is_on_the_stamp_before_the_member_ends_by_it() {
+async fn an_unsupported_level_is_stamped_before_it_stops_the_member() {
     let unknown = feature_level_known() + 1;
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let newer = Bounds {
         feature_level_max: unknown,
         ..Bounds::default()
@@ -312,7 +312,7 @@ async fn a_level_that_is_not_known_is_on_the_stamp_before_the_member_ends_by_it(
 
     for as_entry in [true, false] {
         let (dir, root) = (tempfile::tempdir(), tempfile::tempdir());
-        let (dir, root) = (dir.expect("a folder"), root.expect("a folder"));
+        let (dir, root) = (dir.expect("a directory"), root.expect("a directory"));
         let whose = Identity {
             cluster_id: "c-1".into(),
             incarnation: 1,
@@ -341,8 +341,8 @@ async fn a_level_that_is_not_known_is_on_the_stamp_before_the_member_ends_by_it(
 }
 
 #[tokio::test]
-async fn outcomes_come_one_a_command_in_order() {
-    let dir = tempfile::tempdir().expect("a folder");
+async fn each_command_has_one_outcome_in_order() {
+    let dir = tempfile::tempdir().expect("a directory");
     let (_machine, store) = open(dir.path(), None);
     let step = decode(commands(
         1,
@@ -358,8 +358,8 @@ async fn outcomes_come_one_a_command_in_order() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_cut_while_entries_are_applied_is_the_state_of_one_of_them() {
-    let dir = tempfile::tempdir().expect("a folder");
+async fn a_snapshot_taken_during_apply_is_the_state_at_one_entry() {
+    let dir = tempfile::tempdir().expect("a directory");
     let (mut machine, store) = open(dir.path(), None);
     let entries: Vec<Entry> = (1..400u64)
         .map(|n| match n % 3 {
@@ -389,7 +389,7 @@ async fn a_snapshot_cut_while_entries_are_applied_is_the_state_of_one_of_them() 
         tokio::task::yield_now().await;
     }
     applying.await.expect("applied");
-    let replay_dir = tempfile::tempdir().expect("a folder");
+    let replay_dir = tempfile::tempdir().expect("a directory");
     let (mut replayed, replayed_store) = open(replay_dir.path(), None);
     for entry in entries {
         let index = entry.log_id.index();

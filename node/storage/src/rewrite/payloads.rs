@@ -1,6 +1,5 @@
-//! Supplies the payloads of a replayed state. Payloads that came with the log are read from it again, and
-//! all others from the source of the loaded state. They are requested in the order of their tasks, which
-//! is the order of the log, so each piece of the log is read once.
+//! Supplies the payloads of a replayed state. Payloads from the log are re-read from it; the others come from the
+//! snapshot. They are requested in task order, which is log order, so each part of the log is read once.
 
 use std::collections::{HashMap, VecDeque};
 use std::io;
@@ -15,8 +14,7 @@ use crate::types::Entry;
 use state::command::Command;
 use state::row::PayloadFacts;
 
-/// Reads log entries a second time: some consecutive ones from this index on, or none if there is no entry with this
-/// index. It blocks.
+/// Blocks to read some consecutive log entries from this index. Returns none if the index is not in the log.
 pub type Again = Box<dyn FnMut(u64) -> io::Result<Vec<Entry>> + Send + Sync>;
 
 /// The payload source of a replayed state. It must not be used on an async thread.

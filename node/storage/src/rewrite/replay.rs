@@ -1,6 +1,6 @@
-//! Applies log entries to a state, one by one. `replay` applies the whole log of a volume. This includes
-//! the uncommitted tail, because lost members may have acknowledged it. The volume is not changed, so it
-//! can still start as the old member, without that tail. A log over `ReadOnlyDisk` is enough.
+//! Applies log entries to a state. `replay` applies a volume's whole log, including the uncommitted tail, which lost
+//! members may have acknowledged. It does not change the volume, so a log over `ReadOnlyDisk` is enough and the old
+//! member can still start.
 
 use std::io;
 
@@ -25,13 +25,13 @@ use state::{Bounds, State};
 /// Number of entries decoded at a time.
 const ENTRIES_A_PIECE: usize = 64;
 
-/// A state to which entries are applied one by one, and the places of the payloads in those entries.
+/// A state that is being replayed, and the log entry that holds each of its payloads.
 pub struct Replay {
     held: Held,
     incarnation: u16,
-    /// (task, index of its entry). Tasks that no longer exist are removed once there are many places.
+    /// (task, index of its entry). Pruned of deleted tasks whenever it has doubled.
     places: Vec<(u64, u64)>,
-    /// Number of places that were left after the last removal.
+    /// Length of `locations` after the last pruning.
     places_kept: usize,
 }
 
@@ -62,10 +62,10 @@ impl Replay {
     pub fn apply(&mut self, entry: Entry) -> io::Result<()> {
         let (index, next) = (entry.log_id.index, self.next_index());
         if index != next {
-            bail_bad!("found entry {index} where entry {next} was expected");
+            bail_bad!("expected entry {next}, found entry {index}");
         }
         self.held.step(self.incarnation, decode(entry)?)?;
-        // A replay has no waiting requests, and millions of changes would pile up for them.
+        // No request waits during a replay, so discard the notifications before millions pile up.
         self.held.state.take_touched();
         self.held.state.take_finished();
         let fresh = self.held.payloads.take_fresh();
@@ -87,8 +87,7 @@ impl Replay {
     }
 }
 
-/// Applies the whole log to the state of the snapshot. Returns `None` if there is no entry, and so nothing to
-/// rescue.
+/// Applies the whole log to the snapshot's state. Returns `None` if there is no entry to recover.
 pub async fn replay<D: Disk>(
     snapshot: Option<SnapshotHandle>,
     mut log: LogStore<D>,

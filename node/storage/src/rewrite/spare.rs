@@ -1,4 +1,4 @@
-//! Frees the space of data that a volume can do without, so that a rewrite has room.
+//! Frees disk space for a rewrite by removing data that the volume does not need.
 
 use std::io;
 
@@ -7,9 +7,8 @@ use crate::identity::Home;
 use crate::snapshot::{INSTALLING, SnapshotHandle};
 use crate::step::Step;
 
-/// Removes the scratch directory, and all files in the snapshot folder except `kept` and the `installing` marker. The
-/// volume can still start if its log continues from `kept` or begins at 0. Returns false if there was
-/// nothing to remove.
+/// Removes the scratch directory and all snapshot files except `kept` and the `installing` marker. The volume can still
+/// start if its log continues from `kept` or starts at 0. Returns whether anything was removed.
 pub fn spare(home: &Home, kept: Option<&SnapshotHandle>) -> io::Result<bool> {
     let scratch = home.scratch_directory();
     let mut has_removed = scratch.try_exists()?;

@@ -1,6 +1,6 @@
-//! Verifies a snapshot from a stream of its bytes, with the memory of a few blocks. It checks every byte
-//! against the chain of hashes, every payload against its row, and all rows against the state's hash. Only
-//! `load` checks whether the rows are consistent with each other.
+//! Verifies a snapshot from a byte stream, holding only a few blocks in memory. It checks every byte against the hash
+//! chain, every payload against its row, and all rows against the state hash. Only `load` checks that the rows are
+//! consistent with each other.
 
 use std::io::{self, Read};
 
@@ -22,7 +22,7 @@ pub fn audit(input: impl Read + Send) -> io::Result<Checked> {
     })?;
     let (found, written) = (rows.sum(), checked.header.state_hash);
     if found != written {
-        bail_bad!("the rows hash to {found:032x}, but the header says {written:032x}");
+        bail_bad!("the rows hash to {found:032x}, but the header has {written:032x}");
     }
     Ok(checked)
 }

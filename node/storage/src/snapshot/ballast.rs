@@ -11,8 +11,8 @@ pub(super) const BALLAST: &str = "ballast";
 const BALLAST_PERCENT: u64 = 125;
 
 impl Snapshots {
-    /// Calls `write`. If the disk is full, removes the ballast and calls it again. Payloads may take that space, too,
-    /// because without them no entry would be applied, and no snapshot cut.
+    /// Calls `write`, and if the disk is full, drops the ballast and retries. Spilled payloads may use that space too,
+    /// because otherwise no entry could be applied and no snapshot taken.
     pub(crate) fn or_without_ballast<T>(
         &self,
         mut write: impl FnMut() -> io::Result<T>,
@@ -21,7 +21,9 @@ impl Snapshots {
         match write() {
             Err(error) if error.kind() == io::ErrorKind::StorageFull && ballast.exists() => {
                 self.drop_ballast()?;
-                tracing::warn!("the disk is full: the ballast for the next snapshot was dropped");
+                tracing::warn!(
+                    "the disk is full; released the space reserved for the next snapshot"
+                );
                 write()
             }
             written => written,
@@ -41,7 +43,7 @@ impl Snapshots {
         };
         match reserve() {
             Ok(left_bytes) if left_bytes >= FREE_BYTES_MIN => Ok(()),
-            // A file system that could not reserve all of it may have reserved all that was free.
+            // A failed reservation may still have taken all free space.
             reserved => {
                 self.drop_ballast()?;
                 reserved.map(drop)

@@ -23,7 +23,7 @@ use state::tables::Meta;
 pub const MAGIC: [u8; 8] = *b"TSKSNAP\n";
 pub const FORMAT: u32 = 1;
 pub const HASH_BYTES: usize = 32;
-/// Size from which on a block is closed. A record never spans two blocks.
+/// A block is closed once it reaches this size. A record never spans two blocks.
 pub const BLOCK_BYTES: usize = 256 << 10;
 /// Largest block: `BLOCK_BYTES` and one more record with its payload, result and texts.
 pub const BLOCK_BYTES_MAX: usize = 4 << 20;
@@ -40,7 +40,7 @@ pub struct Position {
 }
 
 impl Position {
-    /// Reads a position as it stands in the names of snapshots.
+    /// Parses the position in a snapshot's file name.
     pub fn parse(text: &str) -> Option<Position> {
         let (term, index) = text.split_once('-')?;
         Some(Position {
@@ -63,8 +63,7 @@ pub struct Header {
     pub meta: Meta,
 }
 
-/// A record of a snapshot: a row, and behind the row of a task its payload. Rows come in the order of
-/// `Tables::rows`.
+/// A row, followed by its payload if it is a task. Rows are in the order of `Tables::rows`.
 #[derive(Debug)]
 pub struct Record<'a> {
     pub row: Row<'a>,

@@ -1,4 +1,4 @@
-//! A snapshot file that was checked and is open.
+//! An open, checked snapshot file.
 
 use std::fs::File;
 use std::io;
@@ -15,13 +15,13 @@ use crate::step::Step;
 #[derive(Debug, Clone)]
 pub struct SnapshotHandle {
     pub header: Arc<Header>,
-    /// Comes from a hash of the whole content, so the same id means the same bytes.
+    /// Derived from a hash of the content: the same id means the same bytes.
     pub id: String,
     pub bytes: u64,
     pub(super) file: Arc<File>,
     pub(super) path: Arc<Path>,
     pub(super) arrived: Option<Arc<Arrived>>,
-    /// Where the payloads are, if this process has written or loaded the snapshot.
+    /// Empty unless this process wrote or loaded the snapshot.
     pub(super) places: Arc<Places>,
     /// Whether every byte was checked. If not, whoever receives or loads the snapshot checks it.
     pub(super) is_verified: bool,
@@ -40,7 +40,7 @@ impl Drop for Arrived {
     fn drop(&mut self) {
         for path in [&self.content, &self.marker] {
             if let Err(error) = remove_if_there(Step::ArrivedRemove, path) {
-                tracing::warn!(path = %path.display(), %error, "a received snapshot could not be removed and stays until the next start");
+                tracing::warn!(path = %path.display(), %error, "cannot remove a received snapshot; the next start will");
             }
         }
     }
@@ -72,7 +72,7 @@ impl SnapshotHandle {
         })
     }
 
-    /// Drops the places of the payloads. They take memory, and only a reader of payloads needs them.
+    /// Frees the memory of the payload offsets, which only payload reads need.
     pub(super) fn without_places(self) -> SnapshotHandle {
         SnapshotHandle {
             places: Arc::default(),
@@ -97,7 +97,7 @@ impl SnapshotHandle {
     }
 }
 
-/// How much of a file is checked.
+/// How much of a file to check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Look {
     Whole,

@@ -1,5 +1,5 @@
-//! Reads snapshot files without trusting them. `verify` checks every byte against the chain of hashes.
-//! `load` also checks every row against the others, and all of them against the state's hash.
+//! Reads untrusted snapshot files. `verify` checks every byte against the hash chain. `load` also checks the rows
+//! against each other and against the state hash.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};
@@ -20,7 +20,7 @@ use state::load::Loader;
 use state::row::{Counts, PayloadFacts};
 use state::{Bounds, State};
 
-/// Checked blocks that wait until their records are taken. Most have little more than `BLOCK_BYTES`.
+/// Number of verified blocks to read ahead. Most are little larger than `BLOCK_BYTES`.
 const BLOCKS_AHEAD: usize = 4;
 
 /// Reads a file from its start, independent of other readers of the same open file.
@@ -75,11 +75,11 @@ pub fn peek(file: &File) -> io::Result<Checked> {
 
 pub struct Loaded {
     pub state: State,
-    /// The snapshot, verified now, with the places of its payloads.
+    /// The snapshot, now verified and with its payload offsets.
     pub snapshot: SnapshotHandle,
 }
 
-/// The places of the payloads in the file. Each takes 16 bytes of memory.
+/// The offset of each payload in the file. Takes 16 bytes of memory per payload.
 #[derive(Debug, Default)]
 pub(super) struct Places {
     /// Task numbers, sorted.
@@ -88,7 +88,7 @@ pub(super) struct Places {
 }
 
 impl Places {
-    /// Adds the payload of a record that ends at this place in the file.
+    /// Adds the payload of a record that ends at this offset.
     pub fn add(&mut self, payload: &PayloadFacts, record_end: u64) {
         self.seqs.push(payload.seq);
         self.offsets.push(record_end - payload.bytes as u64);
@@ -113,7 +113,9 @@ pub fn load(handle: &SnapshotHandle, bounds: Bounds) -> io::Result<Loaded> {
     let level = blocks.header.meta.feature_level;
     let known = bounds.feature_level_max;
     if level > known {
-        bail_bad!("the snapshot needs feature level {level}, this build knows up to {known}");
+        bail_bad!(
+            "the snapshot requires feature level {level}, but this build supports up to {known}"
+        );
     }
     let mut loader = Loader::new(blocks.header.meta.clone(), bounds);
     let mut places = Places::default();
@@ -141,14 +143,14 @@ struct Tally {
 }
 
 impl Tally {
-    /// Counts a record. Fails unless it has the payload that its row says, of that length.
+    /// Counts a record. Fails unless its payload has the length given in its row.
     fn note(&mut self, record: &Record<'_>) -> io::Result<()> {
         self.records += 1;
         self.rows.add(&record.row);
         let bytes = record.payload.map(<[u8]>::len);
         if bytes != record.row.payload().map(|expected| expected.bytes) {
             let number = self.records;
-            bail_bad!("the payload of record {number} does not fit its row");
+            bail_bad!("the payload of record {number} does not match its row");
         }
         self.payload_bytes += bytes.unwrap_or(0) as u64;
         Ok(())
@@ -158,7 +160,7 @@ impl Tally {
         let found = (self.rows, self.payload_bytes);
         let written = (header.rows, header.payload_bytes);
         if found != written {
-            bail_bad!("the file holds {found:?}, but its header says {written:?}");
+            bail_bad!("the file holds {found:?}, but its header has {written:?}");
         }
         Ok(())
     }
@@ -173,7 +175,7 @@ pub(super) struct Blocks<R> {
     blocks: u64,
 }
 
-/// The records of one block, as they stand in the file.
+/// The encoded records of one block.
 struct Block {
     records: Vec<u8>,
     /// Where the records begin in the file.
@@ -191,7 +193,7 @@ impl<R: Read> Blocks<R> {
             bail_bad!("not a snapshot file");
         }
         if format != FORMAT {
-            bail_bad!("the snapshot has format {format}, this build knows only {FORMAT}");
+            bail_bad!("the snapshot has format {format}, but this build supports only {FORMAT}");
         }
         if length > HEADER_BYTES_MAX {
             bail_bad!("the header is too large: {length} bytes");
@@ -210,8 +212,8 @@ impl<R: Read> Blocks<R> {
         Ok(blocks)
     }
 
-    /// Calls `take` with every record, and with the place in the file where the record ends. Then checks that the
-    /// file holds what its header and its end say. Another thread reads and checks the next blocks meanwhile.
+    /// Calls `take` with every record and its end offset, then checks the totals against the header and the trailer.
+    /// Another thread reads and verifies blocks ahead.
     pub(super) fn each(
         mut self,
         mut take: impl FnMut(Record<'_>, u64) -> io::Result<()>,
@@ -226,7 +228,7 @@ impl<R: Read> Blocks<R> {
             let thread = thread::Builder::new().name("snapshot-reader".into());
             let reads = thread.spawn_scoped(scope, move || -> io::Result<()> {
                 while let Some(block) = input.next()? {
-                    // The loop below ends with the first record that is refused.
+                    // The loop below stops at the first invalid record.
                     if checked.send(block).is_err() {
                         break;
                     }
@@ -237,7 +239,7 @@ impl<R: Read> Blocks<R> {
                 let mut rest: &[u8] = &records;
                 while !rest.is_empty() {
                     let (record, after) = Record::decode(rest)
-                        .map_err(|error| bad(format!("a record cannot be read: {error}")))?;
+                        .map_err(|error| bad(format!("cannot decode a record: {error}")))?;
                     tally.note(&record)?;
                     take(record, at + (records.len() - after.len()) as u64)?;
                     rest = after;
@@ -245,13 +247,13 @@ impl<R: Read> Blocks<R> {
             }
             reads
                 .join()
-                .map_err(|_| io::Error::other("the reading thread has panicked"))?
+                .map_err(|_| io::Error::other("the snapshot reader thread panicked"))?
         })?;
         tally.check(&self.header)?;
         self.end(Some(tally.records))
     }
 
-    /// Reads and checks the next block. Returns nothing at the end mark.
+    /// Reads and verifies the next block. Returns `None` at the end marker.
     fn next(&mut self) -> io::Result<Option<Block>> {
         let mut length = [0; 4];
         self.input.read_exact(&mut length)?;
@@ -272,22 +274,21 @@ impl<R: Read> Blocks<R> {
         Ok(Some(Block { records, at }))
     }
 
-    /// Reads what follows the end mark: the counts and the last hash. Fails if they are wrong or if more
-    /// bytes follow.
+    /// Reads the trailer: the counts and the last hash. Fails if they are wrong or more bytes follow.
     fn end(mut self, records: Option<u64>) -> io::Result<Checked> {
         let mut counts = [0; 16];
         self.input.read_exact(&mut counts)?;
         self.chain = chained(&self.chain, &counts);
-        self.check_hash("the end")?;
+        self.check_hash("the trailer")?;
         let mut counts = &counts[..];
         let (blocks_written, records_written) = (counts.get_u64_le(), counts.get_u64_le());
         if blocks_written != self.blocks
             || records.is_some_and(|records| records != records_written)
         {
-            bail_bad!("the counts at the end do not match the file");
+            bail_bad!("the counts in the trailer do not match the file");
         }
         if self.input.read(&mut [0])? != 0 {
-            bail_bad!("there are bytes behind the end");
+            bail_bad!("unexpected bytes after the trailer");
         }
         let (header, id) = (self.header, id_of(&self.chain));
         Ok(Checked { header, id })
@@ -306,7 +307,7 @@ impl<R: Read> Blocks<R> {
 fn decode_header(bytes: &[u8]) -> io::Result<Header> {
     match postcard::take_from_bytes(bytes) {
         Ok((header, [])) => Ok(header),
-        Ok(_) => Err(bad("the header has bytes left over")),
-        Err(error) => Err(bad(format!("the header cannot be read: {error}"))),
+        Ok(_) => Err(bad("unexpected bytes after the header")),
+        Err(error) => Err(bad(format!("cannot decode the header: {error}"))),
     }
 }

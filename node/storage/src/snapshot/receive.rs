@@ -25,7 +25,7 @@ impl SnapshotReceiver {
         bytes_total: u64,
     ) -> io::Result<SnapshotReceiver> {
         if id.len() != 32 || !id.bytes().all(|b| b.is_ascii_hexdigit()) {
-            let reason = "a snapshot id has 32 hexadecimal digits";
+            let reason = "a snapshot id must have 32 hexadecimal digits";
             return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
         }
         let path = snapshots.dir().join(format!("{RECEIVING}{id}.tmp"));
@@ -68,8 +68,8 @@ impl SnapshotReceiver {
         Ok(())
     }
 
-    /// Verifies the whole file. If it is damaged, it is emptied, and the next try starts from the
-    /// beginning. The received file is removed with its last handle unless it was published.
+    /// Verifies the whole file. A damaged file is truncated, so that the next attempt starts over. The file is removed
+    /// with its last handle unless it is published.
     pub fn finish(mut self, snapshots: &Snapshots) -> io::Result<SnapshotHandle> {
         if self.received != self.bytes_total {
             bail_bad!("{} of {} bytes received", self.received, self.bytes_total);

@@ -1,5 +1,4 @@
-//! Tests that damaged, incomplete and foreign snapshot files are refused, and that the older snapshot
-//! remains.
+//! Tests that damaged, incomplete and foreign snapshot files are rejected, and that the older snapshot remains.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -92,7 +91,7 @@ impl PayloadSource for Held<'_> {
 }
 
 fn folder() -> (tempfile::TempDir, Snapshots) {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let snapshots = open(dir.path());
     (dir, snapshots)
 }
@@ -110,7 +109,7 @@ fn cut(snapshots: &Snapshots, world: &World) -> SnapshotHandle {
 }
 
 #[test]
-fn a_loaded_snapshot_is_the_state_it_was_cut_from_and_goes_on_like_it() {
+fn a_loaded_snapshot_equals_the_original_state_and_behaves_like_it() {
     let (_dir, snapshots) = folder();
     let mut before = world_of_records();
     let handle = cut(&snapshots, &before);
@@ -206,7 +205,7 @@ fn the_same_state_gives_the_same_bytes_also_after_a_load() {
 }
 
 #[test]
-fn the_format_is_the_one_agreed_on() {
+fn the_format_keeps_its_golden_id() {
     let (_dir, snapshots) = folder();
     // Another id means that the format has changed. That needs a new format number or a higher feature
     // level, not just a new id here.
@@ -217,7 +216,7 @@ fn the_format_is_the_one_agreed_on() {
 }
 
 #[test]
-fn every_flipped_bit_every_cut_and_every_added_byte_is_found() {
+fn every_bit_flip_truncation_and_extra_byte_is_detected() {
     let (dir, snapshots) = folder();
     let mut small = World::new();
     small.create("q", vec![task("a"), task("b")]);
@@ -241,7 +240,7 @@ fn every_flipped_bit_every_cut_and_every_added_byte_is_found() {
 }
 
 #[test]
-fn rows_that_do_not_belong_together_are_refused_even_when_their_bytes_are_whole() {
+fn inconsistent_rows_are_rejected_even_with_valid_hashes() {
     let (_dir, snapshots) = folder();
     let whole = world();
     let mut lying = frozen(&whole);
@@ -337,7 +336,7 @@ impl Write for Full {
 }
 
 #[test]
-fn a_full_disk_is_an_error_wherever_it_happens_and_leaves_the_older_snapshot() {
+fn a_full_disk_at_any_offset_is_an_error_and_keeps_the_older_snapshot() {
     let (dir, snapshots) = folder();
     let mut world = world();
     let older = cut(&snapshots, &world);
@@ -364,7 +363,7 @@ fn a_full_disk_is_an_error_wherever_it_happens_and_leaves_the_older_snapshot() {
 }
 
 #[test]
-fn the_ballast_covers_one_snapshot_and_goes_for_one_on_a_full_disk() {
+fn the_ballast_fits_one_snapshot_and_is_released_on_a_full_disk() {
     let (dir, snapshots) = folder();
     let mut world = world();
     let path = dir.path().join(BALLAST);
@@ -389,7 +388,7 @@ fn the_ballast_covers_one_snapshot_and_goes_for_one_on_a_full_disk() {
 }
 
 #[test]
-fn a_broken_transfer_goes_on_where_it_stopped_also_after_a_restart() {
+fn an_interrupted_transfer_resumes_even_after_a_restart() {
     let (_dir, leader) = folder();
     let handle = cut(&leader, &world());
     let (dir, follower) = folder();
@@ -427,7 +426,7 @@ fn a_broken_transfer_goes_on_where_it_stopped_also_after_a_restart() {
 }
 
 #[test]
-fn a_damaged_transfer_is_refused_and_starts_again_from_nothing() {
+fn a_damaged_transfer_is_rejected_and_starts_over() {
     let (_dir, leader) = folder();
     let handle = cut(&leader, &world());
     let (_dir, follower) = folder();
@@ -454,7 +453,7 @@ fn a_damaged_transfer_is_refused_and_starts_again_from_nothing() {
     assert!(SnapshotReceiver::begin(&follower, "../../etc/passwd", 1).is_err());
 }
 
-/// Receives a whole snapshot from another folder without installing it.
+/// Receives a whole snapshot from another directory without installing it.
 fn received(snapshots: &Snapshots, handle: &SnapshotHandle) -> SnapshotHandle {
     let mut receiver = SnapshotReceiver::begin(snapshots, &handle.id, handle.bytes).expect("begun");
     if receiver.received() == 0 {
@@ -476,7 +475,7 @@ fn names(dir: &Path) -> Vec<String> {
 }
 
 #[test]
-fn the_installing_marker_outlives_a_crash_and_goes_when_the_log_is_purged() {
+fn the_installing_marker_survives_a_crash_and_is_cleared_after_the_purge() {
     let (dir, snapshots) = folder();
     let handle = cut(&snapshots, &world());
     let position = handle.position();
@@ -494,7 +493,7 @@ fn the_installing_marker_outlives_a_crash_and_goes_when_the_log_is_purged() {
 }
 
 #[test]
-fn an_install_needs_no_new_file_and_a_snapshot_nobody_needs_leaves_none() {
+fn an_install_needs_no_new_file_and_an_unused_snapshot_leaves_none() {
     let (_dir, leader) = folder();
     let sent = cut(&leader, &world());
     let (dir, follower) = folder();
@@ -518,7 +517,7 @@ fn an_install_needs_no_new_file_and_a_snapshot_nobody_needs_leaves_none() {
 }
 
 #[test]
-fn a_bad_file_is_put_aside_and_two_good_ones_are_kept_beside_it() {
+fn a_damaged_file_is_quarantined_and_two_valid_ones_are_kept() {
     let (dir, snapshots) = folder();
     let mut world = world();
     let damage = |handle: &SnapshotHandle| {
@@ -561,7 +560,7 @@ fn a_bad_file_is_put_aside_and_two_good_ones_are_kept_beside_it() {
 }
 
 #[test]
-fn a_file_that_cannot_be_opened_now_is_not_taken_for_a_bad_one() {
+fn a_transient_open_error_is_not_treated_as_damage() {
     let (dir, snapshots) = folder();
     let path = dir
         .path()

@@ -44,7 +44,7 @@ pub trait PayloadSource {
     fn payload(&mut self, wanted: &PayloadFacts) -> io::Result<Bytes>;
 }
 
-/// Writes a snapshot, and returns the places of its payloads. After an error, the file does not verify.
+/// Writes a snapshot and returns its payload offsets. After an error, the file fails verification.
 pub fn encode(
     frozen: &Frozen,
     payloads: &mut dyn PayloadSource,
@@ -52,11 +52,11 @@ pub fn encode(
     file: impl Write,
 ) -> io::Result<Places> {
     let tables = &frozen.tables;
-    // The hash is computed from the rows, so that a state that no longer matches its kept hash is never
-    // written as good.
+    // Recompute the hash from the rows, so that a state that no longer matches its running hash is never written as
+    // valid.
     let (state_hash, kept) = (tables.rehash(), tables.hash());
     if state_hash != kept {
-        bail_bad!("the rows hash to {state_hash:032x}, the state says {kept:032x}");
+        bail_bad!("the rows hash to {state_hash:032x}, but the state's hash is {kept:032x}");
     }
     let sizes = tables.payloads().map(|payload| payload.bytes as u64);
     let header = Header {

@@ -62,7 +62,7 @@ fn starts(base: Base, install: Install) -> Option<(Base, Install)> {
 }
 
 #[test]
-fn every_row_of_the_start_table_ends_as_it_says() {
+fn every_row_of_the_start_table_gives_its_decision() {
     let (good, bad) = (true, false);
     let finish = Install::Finish(log_id(2, 50));
     let empty = Ok(LogFacts {

@@ -38,7 +38,7 @@ const THROUGH_STEPS: [(&str, &str, usize); 3] = [
     ("log/segment.rs", "disk.sync(", 1),
 ];
 
-/// Collects the sources without their tests. Paths are relative to the storage folder.
+/// Collects the sources without their tests. Paths are relative to the storage directory.
 fn product_sources(folder: &Path, below: &str, into: &mut Vec<(String, String)>) {
     for entry in fs::read_dir(folder).unwrap() {
         let entry = entry.unwrap();
@@ -84,7 +84,7 @@ fn every_change_of_a_file_is_a_step() {
 }
 
 #[test]
-fn every_step_has_one_place() {
+fn every_step_has_one_call_site() {
     let sources = storage();
     let text: String = sources.iter().map(|(_, text)| text.as_str()).collect();
     let words: Vec<&str> = text

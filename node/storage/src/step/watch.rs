@@ -1,5 +1,5 @@
-//! Records which watcher watches which directory. Steps below a watched directory run one at a time, so
-//! that the watcher sees the disk at one moment.
+//! Test hooks for steps, registered per directory. Steps under a watched directory run one at a time, so that the
+//! watcher sees a consistent disk.
 
 use std::io;
 use std::path::{Path, PathBuf};

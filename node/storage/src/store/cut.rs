@@ -1,5 +1,5 @@
-//! Cuts snapshots. No client waits for a snapshot, so the thread has a low priority. The state goes on meanwhile: a
-//! cut works on copies of rows and payloads.
+//! Takes snapshots on a low-priority thread, since no client waits for them. Apply continues meanwhile, because the
+//! snapshot is written from a copy of the state.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,14 +13,14 @@ use crate::types::LogId;
 use state::row::PayloadFacts;
 
 impl Store {
-    /// Cuts a snapshot of the current state. Returns `None` if the newest snapshot already has it, or before the
-    /// first entry. An error leaves the older snapshots as they were. `flushed(log_id)` must return once the local
-    /// log is durable up to that entry, because a snapshot must never hold an entry that the log could still lose.
+    /// Takes a snapshot of the current state. Returns `None` before the first entry, or if the newest snapshot is up to
+    /// date. An error leaves older snapshots intact. `flushed(log_id)` must wait until the local log is durable up to
+    /// that entry, because a snapshot must never contain an entry that the log could still lose.
     pub async fn cut_snapshot<F: Future<Output = io::Result<()>> + Send>(
         &self,
         flushed: impl Fn(LogId) -> F,
     ) -> io::Result<Option<SnapshotHandle>> {
-        // Payloads leave their spill after the next cut but one, so one cut must end before the next begins.
+        // A spill is dropped two snapshots later, so snapshots must not overlap.
         let _alone = self.cutting.lock().await;
         let Some((applied, frozen, payloads)) = self.shared.freeze() else {
             return Ok(None);
@@ -48,7 +48,7 @@ impl Store {
         cut.await.map(Some)
     }
 
-    /// Cuts a snapshot of the state before the first entry. It is never published.
+    /// Takes a snapshot of the state before the first entry. It is never published.
     pub(crate) async fn cut_nothing(&self) -> io::Result<SnapshotHandle> {
         let shared = self.shared.clone();
         let cut = self
@@ -74,14 +74,14 @@ impl Shared {
         };
         let cut = self.snapshots.write(frozen, &mut source);
         if let (Err(error), true) = (&cut, source.failed) {
-            // No later cut would succeed. The next start finds out what is damaged.
+            // No later snapshot could succeed. The next start finds out what is damaged.
             (self.fatal)("reading payloads for a snapshot", error);
         }
         cut
     }
 }
 
-/// The payloads of a cut. A failed write only delays the snapshot, a failed read ends the process.
+/// Distinguishes failed payload reads, which exit the process, from failed writes, which only delay the snapshot.
 struct Source<'a> {
     payloads: Tiers,
     is_ending: &'a AtomicBool,
@@ -91,7 +91,7 @@ struct Source<'a> {
 impl PayloadSource for Source<'_> {
     fn payload(&mut self, wanted: &PayloadFacts) -> io::Result<Bytes> {
         if self.is_ending.load(Ordering::Relaxed) {
-            return Err(io::Error::other("the store is ending"));
+            return Err(io::Error::other("the store is shutting down"));
         }
         let found = self.payloads.payload(wanted);
         self.failed |= found.is_err();

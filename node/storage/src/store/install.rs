@@ -21,7 +21,7 @@ impl Store {
         let installed = blocking(move || {
             let handle = shared.snapshots.adopt(&handle)?;
             if meta_of(&handle.header)? != meta {
-                return Err(bad("the snapshot is not the announced one"));
+                return Err(bad("the snapshot does not match its announced metadata"));
             }
             shared.stamp_feature_level(handle.header.meta.feature_level)?;
             let Loaded { state, snapshot } = load(&handle, shared.bounds)?;

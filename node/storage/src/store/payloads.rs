@@ -1,5 +1,5 @@
-//! Reads payloads for answers, and moves payloads out of memory. No lock on the state is held during either. A read
-//! waits while too many bytes read earlier are still in unfinished answers.
+//! Reads payloads for responses and spills them to disk, without holding the state lock. Reads wait while too many
+//! bytes are in responses still in flight.
 
 use std::io;
 use std::sync::Arc;
@@ -13,13 +13,12 @@ use super::{Shared, Store};
 use limits::PAYLOADS_READ_BYTES_MAX;
 use state::task::show::Shown;
 
-/// Time after which a call into sled counts as hung. The process then ends.
+/// A call into sled that takes longer is considered hung, and the process exits.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// Pause before the next try after the disk was full.
+/// Retry interval while the disk is full.
 const SPACE_RETRY: Duration = Duration::from_secs(1);
 
-/// A payload that was read from the disk. It counts towards the limit on such payloads until its last user
-/// drops it.
+/// A payload read from disk. It counts towards the limit until it is dropped.
 struct Read {
     payload: Bytes,
     _room: Arc<OwnedSemaphorePermit>,
@@ -38,7 +37,7 @@ impl Store {
         tasks: impl ExactSizeIterator<Item = &'a Shown>,
     ) -> io::Result<Vec<Option<Bytes>>> {
         let mut payloads = vec![None; tasks.len()];
-        // The place in the answer, and what to read for it.
+        // Pairs of an index in the result and the payload to read for it.
         let mut wanted = Vec::new();
         let cold = {
             let held = self.shared.held();
@@ -70,8 +69,8 @@ impl Store {
         Ok(payloads)
     }
 
-    /// Moves the oldest payloads to the disk while memory holds too many. On a full disk they stay in memory, until it
-    /// is full, too. Then this waits for space.
+    /// Spills the oldest payloads while memory holds too many. If the disk is full they stay in memory, and once that
+    /// is full too, this waits for disk space.
     pub(crate) async fn spill(&self) -> io::Result<()> {
         loop {
             let excess = self.shared.held_mut().payloads.excess();
@@ -79,12 +78,14 @@ impl Store {
                 return Ok(());
             };
             let shared = self.shared.clone();
-            let doing = "moving payloads out of memory";
+            let doing = "spilling payloads";
             let put = self.shared.on_disk(doing, move || shared.put(excess));
             match put.await? {
                 Some(moved) => self.shared.held_mut().payloads.spilled(&moved),
                 None if self.shared.held().payloads.are_full() => {
-                    tracing::warn!("the disk is full: no entry is applied until there is space");
+                    tracing::warn!(
+                        "the disk is full; not applying entries until space is available"
+                    );
                     tokio::time::sleep(SPACE_RETRY).await;
                 }
                 None => return Ok(()),
@@ -94,7 +95,7 @@ impl Store {
 }
 
 impl Shared {
-    /// Puts payloads into a spill, and returns them. Returns `None` if the disk is full.
+    /// Writes payloads to a spill and returns them, or returns `None` if the disk is full.
     fn put(&self, payloads: Vec<(u64, Bytes)>) -> io::Result<Option<Vec<(u64, Bytes)>>> {
         let checked = self
             .snapshots
@@ -103,7 +104,7 @@ impl Shared {
             Err(error) if error.kind() == io::ErrorKind::StorageFull => return Ok(None),
             checked => checked?,
         }
-        // Only apply calls this, so a spill is made once.
+        // Only apply calls this, so creating the spill cannot race.
         let newest = self.held().payloads.cold.newest_spill();
         let spill = match newest {
             Some(spill) => spill,
@@ -117,8 +118,8 @@ impl Shared {
         Ok(Some(payloads))
     }
 
-    /// Runs `work` off the async threads. An error, a panic of sled and a call that hangs end the process: the next
-    /// start reads what is on the disk anew.
+    /// Runs `work` off the async threads. An error, a panic or a hang exits the process, and the next start re-reads
+    /// the disk.
     async fn on_disk<T: Send + 'static>(
         &self,
         doing: &'static str,

@@ -13,8 +13,7 @@ use limits::SPILL_FREE_BYTES_MIN;
 use state::Bounds;
 
 impl Store {
-    /// Opens a store in a folder of its own, with the state of the snapshot at `from`. Blocks while it
-    /// loads.
+    /// Opens a store in a directory of its own, with the state of the snapshot at `from`. Blocks while it loads.
     pub fn open(
         root: &Path,
         identity: Lineage,

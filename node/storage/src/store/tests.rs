@@ -1,4 +1,4 @@
-//! Tests that every payload is found, wherever it is, and that snapshots are cut while the store goes on.
+//! Tests that payloads are found in every tier, and that snapshots are taken while the store changes.
 
 use std::future::ready;
 use std::io;
@@ -42,10 +42,10 @@ struct Member {
 
 impl Member {
     fn new() -> Member {
-        Member::on(tempfile::tempdir().expect("a folder"), 0)
+        Member::on(tempfile::tempdir().expect("a directory"), 0)
     }
 
-    /// Starts from the newest good snapshot. There is no log to go on with.
+    /// Starts from the newest good snapshot. There is no log to continue with.
     fn on(root: TempDir, free_bytes_min: u64) -> Member {
         let fatal = Arc::new(Mutex::new(Vec::new()));
         let noted = fatal.clone();
@@ -177,7 +177,7 @@ fn payload(n: usize, bytes: usize) -> Bytes {
 }
 
 #[tokio::test]
-async fn payloads_leave_memory_for_the_disk_and_the_disk_when_a_snapshot_has_them() {
+async fn payloads_spill_to_disk_and_leave_the_spill_once_a_snapshot_has_them() {
     let many = PAYLOADS_FRESH_BYTES_MAX / LARGE + 5;
     let mut member = Member::new();
     member.create(0..5, LARGE).await;
@@ -204,7 +204,7 @@ async fn payloads_leave_memory_for_the_disk_and_the_disk_when_a_snapshot_has_the
 
 #[tokio::test]
 async fn on_a_full_disk_payloads_stay_in_memory_until_that_is_full_too() {
-    let mut member = Member::on(tempfile::tempdir().expect("a folder"), u64::MAX);
+    let mut member = Member::on(tempfile::tempdir().expect("a directory"), u64::MAX);
     let room = PAYLOADS_MEMORY_BYTES_MAX / LARGE;
     member.create(0..room - 1, LARGE).await;
     assert_eq!(member.spills(), 0);
@@ -216,8 +216,8 @@ async fn on_a_full_disk_payloads_stay_in_memory_until_that_is_full_too() {
 }
 
 #[tokio::test]
-async fn what_an_earlier_process_has_left_is_removed() {
-    let root = tempfile::tempdir().expect("a folder");
+async fn leftovers_of_an_earlier_process_are_removed() {
+    let root = tempfile::tempdir().expect("a directory");
     let scratch = root.path().join("scratch");
     std::fs::create_dir(&scratch).expect("made");
     std::fs::write(scratch.join("db"), b"rows").expect("written");
@@ -280,7 +280,7 @@ impl UnderWay {
 }
 
 #[tokio::test]
-async fn a_snapshot_is_the_same_whatever_happens_while_it_is_cut() {
+async fn a_snapshot_is_unaffected_by_changes_while_it_is_written() {
     // There are enough tasks that the cut has not read all payloads before its first write.
     const TASKS: usize = 100;
     let (mut quiet, mut busy) = (Member::new(), Member::new());
@@ -306,7 +306,7 @@ async fn a_snapshot_is_the_same_whatever_happens_while_it_is_cut() {
     assert_eq!(busy.fatal(), [""; 0]);
 }
 
-/// Reads this payload of `LARGE` bytes until no other read has room, and returns the unread answers.
+/// Reads this payload of `LARGE` bytes until no other read has room, and returns the unread responses.
 async fn crowded(member: &Member, n: usize) -> Vec<Vec<Option<Bytes>>> {
     let quarter = vec![member.view(n); PAYLOADS_READ_BYTES_MAX / 4 / LARGE];
     let mut answers = Vec::new();
@@ -317,7 +317,7 @@ async fn crowded(member: &Member, n: usize) -> Vec<Vec<Option<Bytes>>> {
 }
 
 #[tokio::test]
-async fn payloads_are_read_no_faster_than_they_are_answered() {
+async fn payload_reads_are_limited_by_unfinished_responses() {
     let mut member = Member::new();
     member.create(0..1, LARGE).await;
     member.cut().await.expect("cut");
@@ -331,7 +331,7 @@ async fn payloads_are_read_no_faster_than_they_are_answered() {
 }
 
 #[tokio::test]
-async fn a_payload_that_was_asked_for_before_an_install_is_read_after_it() {
+async fn a_payload_requested_before_an_install_can_be_read_after_it() {
     let (mut leader, mut member) = (Member::new(), Member::new());
     for member in [&mut leader, &mut member] {
         member.create(0..1, LARGE).await;
@@ -354,8 +354,7 @@ async fn a_payload_that_was_asked_for_before_an_install_is_read_after_it() {
 }
 
 #[tokio::test]
-async fn a_payload_that_the_newest_snapshot_has_lost_ends_the_process_and_the_next_start_is_from_the_older()
- {
+async fn a_payload_lost_from_the_newest_snapshot_is_fatal_and_the_restart_uses_the_older_one() {
     let mut member = Member::new();
     member.create(0..20, 50).await;
     let older = member.cut().await.expect("cut");

@@ -1,4 +1,4 @@
-//! Tells requests that wait what applied entries have changed.
+//! Notifies waiting requests of what the applied entries changed.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use super::{Shared, Store, take};
 use state::State;
 use state::id::{Key, Name};
 
-/// Most changes that are kept one by one. With more, `Touched::all` stands for them.
+/// Limit on individually tracked changes. Beyond it, `Touched::all` replaces them.
 const NAMED_MAX: usize = 100_000;
 
 /// The changes since the last call of `next_touched`.

@@ -1,8 +1,8 @@
-//! What clients asked about one record, when, and what they were told.
+//! One call on a record: the request, its timing and its response.
 
 use std::fmt;
 
-/// A call to the leader. Times are in microseconds since the trial began.
+/// A call to the leader. Times are in microseconds since the test began.
 #[derive(Debug, Clone)]
 pub struct Call {
     pub client: usize,

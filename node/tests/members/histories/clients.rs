@@ -1,4 +1,4 @@
-//! Clients that read, write and lease a few records, and note all that they are told.
+//! Clients that read, write and lease a few records, and record every response.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use super::call::{Call, Condition, Effect, Event, Outcome, Seen, Write};
 use super::history::{History, ReadByAny};
 
 const NAMESPACE: &str = "shop";
-/// A lease is short enough to end during a trial if its holder never releases it.
+/// A lease is short enough to end during a test if its holder never releases it.
 const LEASE_MS: u64 = 1_000;
 /// The longest pause between two calls. Without pauses, a record would be used up before a fault ends.
 const PAUSE_MS_MAX: u64 = 60;
@@ -45,12 +45,12 @@ impl Client {
         }
     }
 
-    /// Makes one call after the other, until the trial is over.
+    /// Makes one call after the other, until the test is over.
     pub async fn run(mut self, mut is_over: watch::Receiver<bool>) {
         while !*is_over.borrow_and_update() {
             let key = self.history.key(&mut self.rng);
             match self.rng.u8(..10) {
-                // A read without an answer tells nothing.
+                // A read without a response tells nothing.
                 0..2 => _ = self.read(&key).await,
                 2..4 => self.read_by_any(&key).await,
                 _ => self.write(&key).await,

@@ -1,5 +1,4 @@
-//! What happens to members during a trial. Each fault lasts until the others have done some writes without
-//! the member.
+//! Fault injection for members. Each fault lasts until the others have completed some writes without the member.
 
 use rustix::process::{Pid, Signal, kill_process};
 

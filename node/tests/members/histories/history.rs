@@ -1,4 +1,4 @@
-//! Records what clients asked and were told, and checks it.
+//! Records the clients' requests and responses, and checks them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -156,7 +156,7 @@ impl Told {
         Ok(())
     }
 
-    /// Whether the answer shows every write up to its revision, and that revision is at least the one that was asked
+    /// Whether the response shows every write up to its revision, and that revision is at least the one that was asked
     /// for.
     fn allows(&self, read: &ReadByAny) -> bool {
         let writes = self.calls.iter().filter_map(Call::done);

@@ -1,5 +1,5 @@
-//! A record with a lease, as the rules say that it behaves. Numbers that no client was told are known only
-//! from below.
+//! The sequential specification of a record with a lease. For numbers that no client has seen, only a lower bound is
+//! known.
 
 use super::call::{Call, Condition, Effect, Event, Outcome, Seen, Write};
 
@@ -52,7 +52,7 @@ impl Record {
 }
 
 impl Register {
-    /// Returns the states that the register can have after this call; none if the answer is wrong at this point.
+    /// Returns the states that the register can have after this call; none if the response is wrong at this point.
     pub fn after(&self, call: &Call) -> impl Iterator<Item = Register> {
         let with_lease = Some(self.clone());
         let states = with_lease

@@ -1,7 +1,7 @@
-//! Carries the connections between members, and can cut them. Nothing then arrives, and neither end is told.
+//! Proxies the connections between members and can partition them, dropping traffic silently.
 //!
-//! Members know each other by the ports of the relays. All connections on a machine's loopback come from one
-//! address, so a relay finds the calling member by the process that owns the socket.
+//! Members know each other by the relays' ports. All loopback connections come from one address, so a relay identifies
+//! the calling member by the process that owns the socket.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -55,7 +55,7 @@ impl Relays {
         *self.processes.lock().unwrap() = processes.collect();
     }
 
-    /// Cuts the connections between these members, and mends all others.
+    /// Partitions these pairs of members, and heals all others.
     pub fn cut(&self, pairs: Vec<Pair>) {
         self.cut.send_replace(pairs);
     }

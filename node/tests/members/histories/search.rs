@@ -1,5 +1,5 @@
-//! Decides whether a history is linearizable: whether all calls can have taken effect one after the other,
-//! each between its sending and its answer.
+//! Decides whether a history is linearizable: whether all calls can have taken effect one after the other, each between
+//! its sending and its response.
 //!
 //! The search of Wing and Gong tries all orders, and no point twice that was reached before with
 //! the same calls and the same state.
@@ -21,7 +21,7 @@ pub fn is_linearizable(calls: &[Call]) -> bool {
 }
 
 struct Search<'a> {
-    /// The calls in the order of their answers. Those without an answer come last.
+    /// The calls in the order of their responses. Those without a response come last.
     calls: Vec<&'a Call>,
     /// For each call whether it has taken effect.
     taken: Vec<bool>,
@@ -35,11 +35,11 @@ impl Search<'_> {
         };
         let until = self.calls[first].until();
         if until == u64::MAX {
-            // The remaining calls have no answer, so they may never have taken effect.
+            // The remaining calls have no response, so they may never have taken effect.
             return true;
         }
         for next in first..self.calls.len() {
-            // A call that was sent after another's answer cannot have come before it.
+            // A call that was sent after another's response cannot have come before it.
             if self.taken[next] || self.calls[next].sent > until {
                 continue;
             }
@@ -81,7 +81,7 @@ pub fn shortest(wrong: &[Call]) -> Vec<Call> {
     shortest
 }
 
-/// Returns what was known at a time. Writes without an answer by then had an unknown outcome.
+/// Returns what was known at a time. Writes without a response by then had an unknown outcome.
 fn beginning(calls: &[Call], end: u64) -> Vec<Call> {
     let sent = calls.iter().filter(|call| call.sent <= end).cloned();
     let known = sent.filter_map(|mut call| {
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn revisions_grow_and_conditions_hold() {
+    fn revisions_increase_and_conditions_are_enforced() {
         let first = done(0, FREE, Effect::Put(1), 5);
         let next = |next: Call| [first.clone(), next];
         let put = Effect::Put(2);

@@ -1,4 +1,4 @@
-//! The append stream: many in flight, answers in order, sessions that do not mix.
+//! The append stream: pipelining, ordered replies and isolated sessions.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -28,7 +28,7 @@ fn option() -> RPCOption {
 }
 
 #[tokio::test]
-async fn many_appends_are_in_flight_before_the_first_is_answered() {
+async fn many_appends_are_in_flight_before_the_first_reply() {
     let (leader, follower) = pair().await;
     follower.raft.shut();
     let mut client = leader.factory().new_client(id(2), &follower.name).await;
@@ -91,7 +91,7 @@ async fn a_conflict_ends_the_stream_and_the_next_one_starts_clean() {
 }
 
 #[tokio::test]
-async fn answers_to_an_abandoned_stream_are_not_taken_for_answers_to_the_next() {
+async fn replies_to_an_abandoned_stream_do_not_reach_the_next_one() {
     let (leader, follower) = pair().await;
     follower.raft.shut();
     let mut client = leader.factory().new_client(id(2), &follower.name).await;
@@ -123,7 +123,7 @@ async fn answers_to_an_abandoned_stream_are_not_taken_for_answers_to_the_next() 
 }
 
 #[tokio::test]
-async fn a_large_entry_passes_and_one_over_the_frame_is_an_error_here() {
+async fn a_large_entry_is_sent_and_an_oversized_one_fails_locally() {
     let (leader, follower) = pair().await;
     let mut client = leader.factory().new_client(id(2), &follower.name).await;
     let largest = Bytes::from(vec![7; limits::ENTRY_BYTES_MAX]);
@@ -175,9 +175,9 @@ async fn a_follower_that_dies_ends_the_stream_with_an_error() {
     assert!(answers.next().await.is_none());
 }
 
-/// openraft waits out its back-off inside the input, which is not read while the peer is away.
+/// openraft applies its backoff inside the input, which is not polled while the peer is down.
 #[tokio::test]
-async fn a_peer_that_is_away_is_not_dialled_in_a_spin() {
+async fn an_unreachable_peer_is_dialled_with_backoff() {
     let (leader, _follower) = pair().await;
     let away = MemberName("127.0.0.1:1".into());
     let mut client = leader.factory().new_client(id(9), &away).await;
@@ -205,7 +205,7 @@ fn commit(index: u64) -> AppendEntriesRequest<TypeConfig> {
 }
 
 #[tokio::test]
-async fn a_commit_leaves_with_the_next_entries_unless_the_follower_awaits_it() {
+async fn a_commit_is_sent_with_the_next_entries_unless_the_follower_waits_for_it() {
     let authority = Authority::new(CLUSTER).unwrap();
     let never = Options {
         commit_delay: 2 * SOON,
@@ -233,7 +233,7 @@ async fn a_commit_leaves_with_the_next_entries_unless_the_follower_awaits_it() {
 }
 
 #[tokio::test]
-async fn a_commit_that_no_entries_follow_leaves_after_a_moment() {
+async fn a_commit_without_further_entries_is_sent_after_a_short_delay() {
     let (leader, follower) = pair().await;
     let mut client = leader.factory().new_client(id(2), &follower.name).await;
     let input = futures::stream::iter([append(0, &Bytes::new()), commit(0)]);
@@ -247,7 +247,7 @@ async fn a_commit_that_no_entries_follow_leaves_after_a_moment() {
 }
 
 #[tokio::test]
-async fn a_follower_without_room_for_entries_takes_them_later() {
+async fn a_follower_with_a_full_log_accepts_entries_later() {
     let (leader, follower) = pair().await;
     follower.raft.is_full.store(true, Ordering::SeqCst);
     let mut client = leader.factory().new_client(id(2), &follower.name).await;

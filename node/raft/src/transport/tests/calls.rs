@@ -32,7 +32,7 @@ fn soon() -> Instant {
 }
 
 #[tokio::test]
-async fn many_forwarded_requests_share_a_connection_and_are_answered_in_any_order() {
+async fn forwarded_requests_share_a_connection_and_complete_in_any_order() {
     let (follower, leader) = pair().await;
     let parked = follower
         .peers
@@ -55,7 +55,7 @@ async fn many_forwarded_requests_share_a_connection_and_are_answered_in_any_orde
 }
 
 #[tokio::test]
-async fn a_request_to_a_member_that_is_not_there_was_not_sent() {
+async fn a_request_to_an_unreachable_member_is_reported_as_not_sent() {
     let (follower, leader) = pair().await;
     // Nothing listens on port 1, and no outgoing connection ever uses it.
     let name = MemberName("127.0.0.1:1".into());
@@ -90,7 +90,7 @@ async fn a_request_to_a_member_that_is_not_there_was_not_sent() {
 }
 
 #[tokio::test]
-async fn a_lost_connection_makes_the_outcome_unknown_and_ends_what_ran() {
+async fn a_lost_connection_makes_the_outcome_unknown_and_cancels_the_request() {
     let (follower, leader) = pair().await;
     let parked = follower
         .peers
@@ -108,7 +108,7 @@ async fn a_lost_connection_makes_the_outcome_unknown_and_ends_what_ran() {
 }
 
 #[tokio::test]
-async fn a_caller_that_goes_away_ends_its_request() {
+async fn dropping_the_caller_cancels_its_request() {
     let (follower, leader) = pair().await;
     {
         let mut parked = Box::pin(follower.peers.forward(
@@ -126,7 +126,7 @@ async fn a_caller_that_goes_away_ends_its_request() {
 }
 
 #[tokio::test]
-async fn a_deadline_that_passes_while_the_request_runs_leaves_it_unknown() {
+async fn a_deadline_during_the_request_makes_the_outcome_unknown() {
     let (follower, leader) = pair().await;
     follower
         .peers
@@ -167,7 +167,7 @@ async fn cable(to: MemberName) -> (MemberName, Arc<tokio::sync::Semaphore>) {
 }
 
 #[tokio::test]
-async fn silence_is_noticed_on_a_parked_request_at_both_ends() {
+async fn both_ends_detect_a_dead_connection_during_a_long_poll() {
     let (follower, leader) = pair().await;
     let (name, pulled) = cable(leader.name.clone()).await;
     let parked = follower
@@ -224,7 +224,7 @@ async fn a_pre_vote_asks_the_peer_and_is_never_granted_on_its_behalf() {
 }
 
 #[tokio::test]
-async fn a_peer_that_cannot_be_reached_grants_nothing() {
+async fn an_unreachable_peer_grants_no_vote() {
     let (candidate, peer) = pair().await;
     peer.stop.cancel();
     let mut client = candidate.factory().new_client(id(2), &peer.name).await;
@@ -238,7 +238,7 @@ async fn a_peer_that_cannot_be_reached_grants_nothing() {
 }
 
 #[tokio::test]
-async fn a_hand_over_reaches_the_peer_and_is_answered() {
+async fn a_leadership_transfer_reaches_the_peer_and_gets_a_reply() {
     let (leader, target) = pair().await;
     let mut client = leader.factory().new_client(id(2), &target.name).await;
     let ask = TransferLeaderRequest::new(vote(1, 1), id(2), Some(log_id(1, 9)));
@@ -251,7 +251,7 @@ async fn a_hand_over_reaches_the_peer_and_is_answered() {
 }
 
 #[tokio::test]
-async fn heartbeats_pass_while_appends_stand_still_and_bring_the_peers_facts() {
+async fn heartbeats_bypass_blocked_appends_and_return_the_peer_status() {
     let (leader, follower) = pair().await;
     follower.raft.shut();
     let mut factory = leader.factory();
@@ -305,7 +305,7 @@ async fn beat(leader: &Member, follower: &Member, (term, number): (u64, u64)) ->
 }
 
 #[tokio::test]
-async fn a_leader_is_one_as_long_as_its_heartbeats_are_accepted() {
+async fn a_leader_is_reported_only_while_its_heartbeats_are_accepted() {
     let authority = Authority::new(CLUSTER).unwrap();
     let follower = Member::start(&authority, 1).await;
     let (old, new) = (
@@ -337,7 +337,7 @@ async fn a_leader_is_one_as_long_as_its_heartbeats_are_accepted() {
 }
 
 #[tokio::test]
-async fn a_dead_process_is_told_apart_from_silence() {
+async fn a_dead_process_is_distinguished_from_an_unresponsive_one() {
     let (survivor, leader) = pair().await;
     let mut events = survivor.peers.events();
     assert!(beat(&leader, &survivor, (1, 2)).await);
@@ -358,7 +358,7 @@ async fn a_dead_process_is_told_apart_from_silence() {
 
 /// Two entries for one member would replace each other's connections forever.
 #[tokio::test]
-async fn a_member_that_was_let_go_while_it_is_used_has_no_second_entry_later() {
+async fn a_removed_member_that_is_still_in_use_gets_no_second_entry() {
     let (caller, server) = pair().await;
     let used = caller.peers.peer(id(2), &server.name);
     caller.peers.retain(|_| false);
@@ -400,7 +400,7 @@ async fn a_member_that_comes_back_is_reached_again_at_once() {
 }
 
 #[tokio::test]
-async fn half_a_frame_from_a_member_that_dies_is_no_answer() {
+async fn a_partial_frame_from_a_dying_member_is_not_a_reply() {
     let (follower, leader) = pair().await;
     let (name, _pulled) = cable(leader.name.clone()).await;
     follower

@@ -308,7 +308,7 @@ fn a_payload_that_arrives_is_a_slice_of_its_frame() {
 }
 
 #[test]
-fn an_append_that_lies_about_its_entries_is_malformed() {
+fn an_append_with_inconsistent_entries_is_malformed() {
     let mut buffer = BytesMut::new();
     put_append(1, &whole_append(), &mut buffer).unwrap();
     let whole = buffer.freeze();

@@ -1,4 +1,4 @@
-//! Tests which peers are accepted and which are refused, and that a refusal affects nobody else.
+//! Tests which peers are accepted and which are rejected, and that a rejection affects no other peer.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -75,7 +75,7 @@ fn hello(from: u64) -> Hello {
     }
 }
 
-/// Returns the cause with which the server refuses a hand-made greeting.
+/// Returns the cause for which the server rejects a hand-made `Hello`.
 async fn refused(server: &Member, issued: &Issued, hello: &Hello) -> RefuseCause {
     let (read, write) = tokio::io::split(raw(server, issued).await.unwrap());
     let mut writer = FrameWriter::new(write, 4096);
@@ -87,7 +87,7 @@ async fn refused(server: &Member, issued: &Issued, hello: &Hello) -> RefuseCause
 }
 
 #[tokio::test]
-async fn a_member_of_the_same_cluster_gets_in() {
+async fn a_member_of_the_same_cluster_is_accepted() {
     let authority = Authority::new(CLUSTER).unwrap();
     let server = Member::start(&authority, 1).await;
     let name = MemberName("127.0.0.1:1".into());
@@ -102,7 +102,7 @@ async fn a_member_of_the_same_cluster_gets_in() {
 }
 
 #[tokio::test]
-async fn strangers_are_refused_with_the_reason() {
+async fn unexpected_peers_are_rejected_with_the_reason() {
     let authority = Authority::new(CLUSTER).unwrap();
     let server = Member::start(&authority, 1).await;
     let two = authority.member(id(2)).unwrap();
@@ -140,7 +140,7 @@ async fn strangers_are_refused_with_the_reason() {
 }
 
 #[tokio::test]
-async fn a_certificate_counts_for_its_own_member_only() {
+async fn a_certificate_is_valid_only_for_its_own_member() {
     let authority = Authority::new(CLUSTER).unwrap();
     let server = Member::start(&authority, 1).await;
     for issued in [
@@ -179,7 +179,7 @@ async fn an_old_incarnation_is_refused_by_certificate_and_by_handshake() {
 }
 
 #[tokio::test]
-async fn a_member_of_a_later_incarnation_is_refused_by_one_that_was_left_behind() {
+async fn a_member_of_an_old_incarnation_rejects_one_of_a_later_incarnation() {
     let authority = Authority::new(CLUSTER).unwrap();
     let left_behind = Member::start(&authority, 1).await;
     let name = MemberName("127.0.0.1:1".into());
@@ -200,7 +200,7 @@ async fn a_member_of_a_later_incarnation_is_refused_by_one_that_was_left_behind(
 }
 
 #[tokio::test]
-async fn another_clusters_ca_opens_nothing_in_either_direction() {
+async fn the_ca_of_another_cluster_is_rejected_in_both_directions() {
     let (ours, theirs) = (
         Authority::new(CLUSTER).unwrap(),
         Authority::new(CLUSTER).unwrap(),
@@ -224,7 +224,7 @@ async fn another_clusters_ca_opens_nothing_in_either_direction() {
 }
 
 #[tokio::test]
-async fn the_dialer_checks_whom_it_met_whatever_the_address() {
+async fn the_dialer_verifies_the_peer_identity_at_any_address() {
     let authority = Authority::new(CLUSTER).unwrap();
     let server = Member::start(&authority, 1).await;
     let name = MemberName("127.0.0.1:1".into());
@@ -247,7 +247,7 @@ async fn closed(stream: &mut (impl AsyncReadExt + Unpin)) {
 }
 
 #[tokio::test]
-async fn garbage_half_frames_and_giant_lengths_close_their_connection_only() {
+async fn garbage_partial_and_oversized_frames_close_only_their_connection() {
     let authority = Authority::new(CLUSTER).unwrap();
     let options = crate::transport::Options {
         handshake_timeout: Duration::from_millis(300),
@@ -271,7 +271,7 @@ async fn garbage_half_frames_and_giant_lengths_close_their_connection_only() {
         // A frame that is not expected first, and a greeting that cannot be decoded.
         b"\x00\x00\x00\x01\x04",
         b"\x00\x00\x00\x03\x01\xff\xff",
-        // A partial frame, which the time-out ends.
+        // A partial frame, which the timeout ends.
         b"\x00\x00\x00\x20\x01half",
     ];
     for bytes in garbage {
@@ -284,7 +284,7 @@ async fn garbage_half_frames_and_giant_lengths_close_their_connection_only() {
 }
 
 #[tokio::test]
-async fn garbage_behind_a_good_handshake_closes_its_connection_only() {
+async fn garbage_after_a_valid_handshake_closes_only_its_connection() {
     let authority = Authority::new(CLUSTER).unwrap();
     let server = Member::start(&authority, 1).await;
     let two = authority.member(id(2)).unwrap();
@@ -332,7 +332,7 @@ fn a_name_without_a_port_means_the_peer_port() {
 }
 
 #[tokio::test]
-async fn a_member_of_an_older_version_is_answered_in_its_own() {
+async fn an_older_member_negotiates_its_own_version() {
     let authority = Authority::new(CLUSTER).unwrap();
     let server = Member::start(&authority, 1).await;
     let older = Hello {

@@ -1,4 +1,4 @@
-//! Real sockets on the loopback, real certificates, and a Raft that does what the test says.
+//! Transport tests with real loopback sockets, real certificates and a scripted Raft.
 
 mod appends;
 mod calls;

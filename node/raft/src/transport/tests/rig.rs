@@ -45,7 +45,7 @@ pub fn me(n: u64, name: &MemberName) -> Me {
     }
 }
 
-/// Options with frequent pings, so that tests do not wait for long time-outs.
+/// Options with frequent pings, so that tests do not wait for long timeouts.
 pub fn options() -> Options {
     Options {
         keep_alive: Duration::from_millis(50),
@@ -116,7 +116,7 @@ impl Drop for Member {
     }
 }
 
-/// Answers as the test says. Appends wait while the gate has no permits.
+/// Replies as the test directs. Appends wait while the gate has no permits.
 pub struct ScriptedRaft {
     pub appended: Mutex<Vec<AppendEntriesRequest<TypeConfig>>>,
     pub append_arrived: Notify,
@@ -125,7 +125,7 @@ pub struct ScriptedRaft {
     pub gate: Semaphore,
     pub conflicts_at: Mutex<Option<u64>>,
     pub is_full: AtomicBool,
-    /// The vote of a later leader. Appends under a lower vote are refused.
+    /// The vote of a later leader. Appends under a lower vote are rejected.
     pub follows: Mutex<Option<Vote>>,
     pub grants: Mutex<bool>,
     pub transfers: Mutex<Vec<u64>>,

@@ -1,5 +1,4 @@
-//! Tests the transfer of snapshots: each chunk has its own time-out, and a broken transfer continues where it
-//! stopped.
+//! Tests the transfer of snapshots: each chunk has its own timeout, and a broken transfer continues where it stopped.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -32,7 +31,7 @@ async fn pair(options: Options) -> (Member, Member) {
 }
 
 #[tokio::test]
-async fn a_snapshot_may_take_longer_than_any_one_time_out() {
+async fn a_snapshot_transfer_may_outlast_the_chunk_timeout() {
     let per_chunk = Duration::from_millis(1500);
     let (leader, follower) = pair(Options {
         chunk_timeout: per_chunk,
@@ -45,7 +44,7 @@ async fn a_snapshot_may_take_longer_than_any_one_time_out() {
         .new_snapshot_client(id(2), &follower.name)
         .await;
     let data = data(4);
-    // openraft's own time-out would have to cover the whole transfer.
+    // openraft's own timeout would have to cover the whole transfer.
     let option = RPCOption::new(Duration::from_millis(100));
     let sent = client.full_snapshot(
         vote(1, 1),
@@ -61,7 +60,7 @@ async fn a_snapshot_may_take_longer_than_any_one_time_out() {
 }
 
 #[tokio::test]
-async fn a_broken_transfer_goes_on_where_it_stopped() {
+async fn an_interrupted_transfer_resumes_where_it_stopped() {
     let (leader, follower) = pair(options()).await;
     follower.raft.sink.fails_at.store(4, Ordering::SeqCst);
     let mut client = leader
@@ -105,7 +104,7 @@ async fn a_broken_transfer_goes_on_where_it_stopped() {
 }
 
 #[tokio::test]
-async fn an_empty_snapshot_and_a_cancelled_one_end_well() {
+async fn empty_and_cancelled_snapshots_end_cleanly() {
     let (leader, follower) = pair(options()).await;
     let mut client = leader
         .factory()

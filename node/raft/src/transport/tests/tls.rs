@@ -16,7 +16,7 @@ fn names_are_bound_to_member_incarnation_and_cluster() {
 }
 
 #[test]
-fn a_reload_takes_a_whole_new_set_and_keeps_the_old_one_else() {
+fn a_reload_takes_a_consistent_set_or_keeps_the_old_one() {
     let authority = Authority::new(CLUSTER).unwrap();
     let dir = tempfile::tempdir().unwrap();
     authority
@@ -56,7 +56,7 @@ fn a_reload_takes_a_whole_new_set_and_keeps_the_old_one_else() {
 }
 
 #[test]
-fn trust_lasts_until_a_ca_is_gone_from_the_bundle() {
+fn trust_lasts_until_a_ca_is_removed_from_the_bundle() {
     let [old, new] = [(); 2].map(|()| Authority::new(CLUSTER).unwrap());
     let dir = tempfile::tempdir().unwrap();
     old.member(id(1)).unwrap().write_to(dir.path()).unwrap();
@@ -72,7 +72,7 @@ fn trust_lasts_until_a_ca_is_gone_from_the_bundle() {
 }
 
 #[test]
-fn a_certificate_that_its_own_bundle_does_not_vouch_for_is_refused() {
+fn a_certificate_not_signed_by_its_own_bundle_is_rejected() {
     let (ours, theirs) = (
         Authority::new(CLUSTER).unwrap(),
         Authority::new(CLUSTER).unwrap(),
