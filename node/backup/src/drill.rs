@@ -65,7 +65,7 @@ pub async fn drill(archive: &Archive, folder: &Path, noted: &Noted) -> Result<Dr
     match restore(&archive.bucket, &from_before, folder, noted).await {
         Ok(replayed) => {
             let object = archive.name_of(&archive.manifest(&newest.name));
-            is_same(&replayed.facts, &newest).map_err(|reason| Error::damaged(object, reason))?;
+            check_same_state(&replayed.facts, &newest, &object)?;
             drilled.compared = Some(before.name);
         }
         Err(Error::Missing { object }) if is_segment(&object) => drilled.gap = Some(object),
@@ -94,8 +94,8 @@ fn is_segment(object: &str) -> bool {
     object.ends_with(".segment")
 }
 
-/// Describes how the replayed state differs from the backup's, if it does.
-pub fn is_same(replayed: &Facts, backup: &Manifest) -> Result<(), String> {
+/// Fails if the replayed state differs from that of the backup, whose manifest is `object`.
+pub fn check_same_state(replayed: &Facts, backup: &Manifest, object: &str) -> Result<(), Error> {
     let found = (&replayed.state_hash, replayed.log_id, replayed.tasks);
     let expected = (
         &backup.snapshot.state_hash,
@@ -104,9 +104,12 @@ pub fn is_same(replayed: &Facts, backup: &Manifest) -> Result<(), String> {
     );
     match found == expected {
         true => Ok(()),
-        false => Err(format!(
-            "replaying the log after {} gives a different state: {found:?} instead of {expected:?}",
-            replayed.backup
+        false => Err(Error::damaged(
+            object,
+            format!(
+                "replaying the log after {} gives a different state: {found:?} instead of {expected:?}",
+                replayed.backup
+            ),
         )),
     }
 }

@@ -197,7 +197,7 @@ impl Manifest {
         if found > known {
             return Err(Error::newer(object, "snapshot format", found, known));
         }
-        manifest.check_parts().map_err(damaged)?;
+        manifest.check_parts(object)?;
         Ok(manifest)
     }
 
@@ -209,23 +209,24 @@ impl Manifest {
         }
     }
 
-    fn check_parts(&self) -> Result<(), String> {
+    fn check_parts(&self, object: &str) -> Result<(), Error> {
+        let damaged = |reason| Err(Error::damaged(object, reason));
         if self.parts.len() > BACKUP_PARTS_MAX {
-            return Err(format!("it lists {} parts", self.parts.len()));
+            return damaged(format!("it lists {} parts", self.parts.len()));
         }
         let mut bytes = 0u64;
         for (number, part) in self.parts.iter().enumerate() {
             if part.name != part_name(&self.snapshot.id, number) {
-                return Err(format!("its part {number} is named {:?}", part.name));
+                return damaged(format!("its part {number} is named {:?}", part.name));
             }
             if part.bytes == 0 || part.bytes > BACKUP_PART_BYTES {
-                return Err(format!("its part {number} has {} bytes", part.bytes));
+                return damaged(format!("its part {number} has {} bytes", part.bytes));
             }
             bytes += part.bytes;
         }
         match bytes == self.snapshot.bytes {
             true => Ok(()),
-            false => Err(format!(
+            false => damaged(format!(
                 "its parts have {bytes} bytes, but its snapshot has {}",
                 self.snapshot.bytes
             )),
@@ -233,14 +234,15 @@ impl Manifest {
     }
 
     /// Checks that the verified parts are the snapshot that this manifest describes.
-    pub fn check_snapshot(&self, checked: &Checked) -> Result<(), String> {
+    pub fn check_snapshot(&self, checked: &Checked, object: &str) -> Result<(), Error> {
+        let damaged = |reason| Err(Error::damaged(object, reason));
         let lineage = &checked.header.identity;
         if *lineage != self.lineage {
-            return Err(format!("its parts belong to {lineage}"));
+            return damaged(format!("its parts belong to {lineage}"));
         }
         let is_encrypted = self.encryption.is_some();
         let of_header = Described::of(&checked.header, is_encrypted);
-        let of_header = of_header.map_err(|error| error.to_string())?;
+        let of_header = of_header.map_err(|error| Error::damaged(object, error.to_string()))?;
         let of_manifest = Described {
             log_id: self.log_id,
             wall_time_ms: self.wall_time_ms,
@@ -250,14 +252,14 @@ impl Manifest {
             counts: self.counts.clone(),
         };
         if of_header != of_manifest {
-            return Err(format!(
+            return damaged(format!(
                 "it describes {of_manifest:?}, but its parts are {of_header:?}"
             ));
         }
         let (named, found) = (&self.snapshot.id, &checked.id);
         match (is_encrypted || named == found) && self.snapshot.format == SNAPSHOT_FORMAT {
             true => Ok(()),
-            false => Err(format!(
+            false => damaged(format!(
                 "it names snapshot {named}, but its parts are {found}"
             )),
         }

@@ -54,10 +54,13 @@ pub async fn prove<W: Write + Send + 'static>(
         return Err(Error::Local(error));
     }
     let object = archive.name_of(&archive.manifest(&manifest.name));
-    checked
-        .map_err(|error| format!("its parts do not form a valid snapshot: {error}"))
-        .and_then(|checked| manifest.check_snapshot(&checked))
-        .map_err(|reason| Error::damaged(object, reason))?;
+    let invalid = |error| {
+        Error::damaged(
+            &object,
+            format!("its parts do not form a valid snapshot: {error}"),
+        )
+    };
+    manifest.check_snapshot(&checked.map_err(invalid)?, &object)?;
     Ok(sink)
 }
 

@@ -126,15 +126,15 @@ impl Config {
     }
 
     /// The error names the first invalid argument and its limit.
-    pub fn validate(&self) -> Result<(), String> {
+    pub fn validate(&self) -> Result<(), ConfigError> {
         let incarnation = self.member.member_id >> 32;
         if self.member.incarnation == 0 {
-            return Err("incarnation must be at least 1".into());
+            return Err(ConfigError::Incarnation);
         }
         if incarnation != u64::from(self.member.incarnation)
             || self.member.member_id & 0xffff_ffff == 0
         {
-            return Err("member-id must be incarnation * 2^32 + n with n of at least 1".into());
+            return Err(ConfigError::MemberId);
         }
         let starts = [
             self.inspect,
@@ -143,43 +143,58 @@ impl Config {
             self.restore.is_some(),
         ];
         if starts.into_iter().filter(|is_asked| *is_asked).count() > 1 {
-            return Err(
-                "inspect, rewrite-from, rewrite-any and restore are mutually exclusive".into(),
-            );
+            return Err(ConfigError::ConflictingModes);
         }
         if let Some(order) = &self.restore
             && order.wanted.lineage.incarnation >= self.member.incarnation
         {
-            return Err(format!(
-                "restore must name a lineage with an incarnation below {}, the incarnation of member-id: fencing \
-                 tokens must only increase",
-                self.member.incarnation
-            ));
+            return Err(ConfigError::RestoreIncarnation(self.member.incarnation));
         }
         if let Some(before) = self.rewrite_from
             && (!(1..incarnation).contains(&(before >> 32)) || before & 0xffff_ffff == 0)
         {
-            return Err(format!(
-                "rewrite-from must be incarnation * 2^32 + n with an incarnation of at least 1 and below \
-                 {incarnation}, the incarnation of member-id, and n of at least 1"
-            ));
+            return Err(ConfigError::RewriteFrom(incarnation));
         }
         if self.raft.election_ms_min < 2 * self.raft.heartbeat_ms {
-            return Err("election-ms-min must be at least twice heartbeat-ms".into());
+            return Err(ConfigError::ElectionMin);
         }
         if self.raft.election_ms_max <= self.raft.election_ms_min {
-            return Err("election-ms-max must be greater than election-ms-min".into());
+            return Err(ConfigError::ElectionMax);
         }
         if self.shutdown_delay_ms > SHUTDOWN_DELAY_MS_MAX {
-            return Err(format!(
-                "shutdown-delay-ms must be at most {SHUTDOWN_DELAY_MS_MAX}"
-            ));
+            return Err(ConfigError::ShutdownDelay);
         }
         if self.log_budget_bytes < LOG_BUDGET_BYTES_MIN {
-            return Err(format!(
-                "log-budget-bytes must be at least {LOG_BUDGET_BYTES_MIN}"
-            ));
+            return Err(ConfigError::LogBudget);
         }
         Ok(())
     }
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum ConfigError {
+    #[error("incarnation must be at least 1")]
+    Incarnation,
+    #[error("member-id must be incarnation * 2^32 + n with n of at least 1")]
+    MemberId,
+    #[error("inspect, rewrite-from, rewrite-any and restore are mutually exclusive")]
+    ConflictingModes,
+    #[error(
+        "restore must name a lineage with an incarnation below {0}, the incarnation of member-id: fencing tokens \
+         must only increase"
+    )]
+    RestoreIncarnation(u16),
+    #[error(
+        "rewrite-from must be incarnation * 2^32 + n with an incarnation of at least 1 and below {0}, the \
+         incarnation of member-id, and n of at least 1"
+    )]
+    RewriteFrom(u64),
+    #[error("election-ms-min must be at least twice heartbeat-ms")]
+    ElectionMin,
+    #[error("election-ms-max must be greater than election-ms-min")]
+    ElectionMax,
+    #[error("shutdown-delay-ms must be at most {SHUTDOWN_DELAY_MS_MAX}")]
+    ShutdownDelay,
+    #[error("log-budget-bytes must be at least {LOG_BUDGET_BYTES_MIN}")]
+    LogBudget,
 }

@@ -31,11 +31,10 @@ impl Running {
         }
     }
 
-    async fn try_begin(&self) -> Result<(), String> {
+    async fn try_begin(&self) -> Result<(), OrderError> {
         if self.leads() {
             let (_, known_by_all) = lowest(self.levels_known())?;
-            let raised = self.raise_feature_level(known_by_all).await;
-            return raised.map_err(|error| error.to_string());
+            return self.raise_feature_level(known_by_all).await;
         }
         let (level, tasks) = self
             .state
@@ -44,7 +43,7 @@ impl Running {
         let is_settled = level > FIRST || tasks > 0;
         match is_settled && !self.consensus.others().is_empty() {
             true => Ok(()),
-            false => Err("no leader has raised the level".into()),
+            false => Err(OrderError::Refused("no leader has raised the level".into())),
         }
     }
 
@@ -56,7 +55,7 @@ impl Running {
         if self.state.read(|state| state.feature_level()) >= level {
             return Ok(());
         }
-        let (id, known) = lowest(self.levels_known()).map_err(OrderError::Refused)?;
+        let (id, known) = lowest(self.levels_known())?;
         if known < level {
             let reason = format!("member {id} supports up to feature level {known}, not {level}");
             return Err(OrderError::Refused(reason));
@@ -116,10 +115,11 @@ impl Running {
 }
 
 /// Returns the member that supports the lowest level, and that level. Fails if a member is unreachable.
-fn lowest(members: Vec<(u64, Option<u32>)>) -> Result<(u64, u32), String> {
+fn lowest(members: Vec<(u64, Option<u32>)>) -> Result<(u64, u32), OrderError> {
     let mut lowest = None;
     for (id, known) in members {
-        let known = known.ok_or_else(|| format!("member {id} has not responded recently"))?;
+        let unreachable = || OrderError::Refused(format!("member {id} has not responded recently"));
+        let known = known.ok_or_else(unreachable)?;
         if lowest.is_none_or(|(_, lowest)| known < lowest) {
             lowest = Some((id, known));
         }
@@ -134,9 +134,9 @@ mod tests {
     #[test]
     fn the_oldest_member_limits_the_level_and_an_unreachable_one_blocks_it() {
         let found = |known: [Option<u32>; 3]| lowest((1..).zip(known).collect());
-        assert_eq!(found([Some(2), Some(3), Some(2)]), Ok((1, 2)));
-        assert_eq!(found([Some(2), Some(2), Some(1)]), Ok((3, 1)));
-        let silent = found([Some(2), None, Some(2)]).unwrap_err();
+        assert_eq!(found([Some(2), Some(3), Some(2)]).unwrap(), (1, 2));
+        assert_eq!(found([Some(2), Some(2), Some(1)]).unwrap(), (3, 1));
+        let silent = found([Some(2), None, Some(2)]).unwrap_err().to_string();
         assert!(silent.contains("member 2 has not responded"), "{silent}");
     }
 }

@@ -75,6 +75,24 @@ pub struct Inspected {
     pub stamped: Option<Identity>,
 }
 
+/// Why a volume could not be formatted or fenced.
+#[derive(Debug, thiserror::Error)]
+pub enum VolumeError {
+    #[error("the member is {0}")]
+    WrongPhase(String),
+    #[error("the format request is for {requested:?}, but this member is {own:?}")]
+    WrongIdentity {
+        requested: v1::Identity,
+        own: v1::Identity,
+    },
+    #[error("the volume is not blank: the member is {0:?}")]
+    NotBlank(Phase),
+    #[error("{0}")]
+    Damaged(String),
+    #[error("cannot write the identity file: {0}")]
+    Stamp(#[from] io::Error),
+}
+
 impl Member {
     pub fn new(config: Config, tls: Arc<TlsStore>) -> Member {
         let begins_with = config.standalone.then(|| config.access.clone());
@@ -191,9 +209,9 @@ impl Member {
 
     /// Sets or lifts the fence, stamping it on disk first. Fails if that write fails or Raft is not running. Calls are
     /// serialized and run to completion even if the caller is cancelled, so that disk and memory agree.
-    pub async fn fence(self: &Arc<Self>, is_fenced: bool) -> Result<(), String> {
+    pub async fn fence(self: &Arc<Self>, is_fenced: bool) -> Result<(), VolumeError> {
         let Some(running) = self.running() else {
-            return Err(format!("the member is {}", self.phase_name()));
+            return Err(VolumeError::WrongPhase(self.phase_name()));
         };
         let member = self.clone();
         let stamped = tokio::task::spawn_blocking(move || {
@@ -203,8 +221,7 @@ impl Member {
             member.set_fenced(is_fenced);
             io::Result::Ok(())
         });
-        let stamped = stamped.await.map_err(|error| error.to_string())?;
-        stamped.map_err(|error| format!("cannot write the identity file: {error}"))
+        Ok(stamped.await.map_err(io::Error::other)??)
     }
 
     fn retell(&self) {
@@ -268,12 +285,11 @@ impl Member {
 
     /// Formats the blank volume, if the request names this member and this volume. Waits for a member that is still
     /// checking its volume.
-    pub async fn format(&self, asked: &v1::Identity) -> Result<(), String> {
+    pub async fn format(&self, asked: &v1::Identity) -> Result<(), VolumeError> {
         let own = self.identity();
         if *asked != own {
-            return Err(format!(
-                "the format request is for {asked:?}, but this member is {own:?}"
-            ));
+            let requested = asked.clone();
+            return Err(VolumeError::WrongIdentity { requested, own });
         }
         let mut phase = self.watch_phase();
         let looked = phase.wait_for(|phase| *phase != Phase::Recovering);
@@ -282,14 +298,14 @@ impl Member {
         match &*phase.borrow_and_update() {
             Phase::Blank => {}
             Phase::Empty => return Ok(()),
-            other => return Err(format!("the volume is not blank: the member is {other:?}")),
+            other => return Err(VolumeError::NotBlank(other.clone())),
         }
         self.format_asked.notify_one();
         let left_blank = phase.wait_for(|phase| *phase != Phase::Blank).await;
         match left_blank.as_deref() {
-            Ok(Phase::Damaged(reason)) => Err(reason.clone()),
+            Ok(Phase::Damaged(reason)) => Err(VolumeError::Damaged(reason.clone())),
             Ok(_) => Ok(()),
-            Err(_) => Err("the member is stopping".into()),
+            Err(_) => Err(VolumeError::WrongPhase(Phase::Stopping.name())),
         }
     }
 

@@ -73,14 +73,14 @@ impl<F: Fn() -> Facts + Send + Sync + 'static> RaftDoor for Door<F> {
         vote: Vote,
         meta: SnapshotMeta,
         data: SnapshotHandle,
-    ) -> Result<SnapshotResponse<C>, String> {
+    ) -> Result<SnapshotResponse<C>, Stopped> {
         let snapshot = Snapshot {
             meta,
             snapshot: data,
         };
         let last_log_id = snapshot.meta.last_log_id;
         let installed = self.raft.install_full_snapshot(vote, snapshot);
-        let installed = installed.await.map_err(|e| e.to_string())?;
+        let installed = installed.await.map_err(stopped)?;
         // The engine skips a snapshot whose entries are already committed here, and responds before they are flushed.
         // An empty append completes only after the flush.
         let flushed = self.raft.append_entries(AppendEntriesRequest {
@@ -89,7 +89,7 @@ impl<F: Fn() -> Facts + Send + Sync + 'static> RaftDoor for Door<F> {
             entries: Vec::new(),
             leader_commit: None,
         });
-        flushed.await.map_err(|e| e.to_string())?;
+        flushed.await.map_err(stopped)?;
         Ok(installed)
     }
 }

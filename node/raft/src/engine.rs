@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use openraft::ConfigError;
+use openraft::errors::Fatal;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -18,6 +20,15 @@ use storage::log::disk::Disk;
 use storage::log_store::LogStore;
 use storage::machine::Machine;
 use storage::store::Store;
+use storage::types::TypeConfig;
+
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    #[error(transparent)]
+    Engine(#[from] Fatal<TypeConfig>),
+}
 
 /// Starts Raft on the log and state that `storage::start` has chosen. It votes immediately and replays the log in the
 /// background. A fenced member does not start elections.
@@ -27,15 +38,13 @@ pub async fn start<D: Disk>(
     log: LogStore<D>,
     store: Arc<Store>,
     fenced: watch::Receiver<bool>,
-) -> Result<Consensus, String> {
+) -> Result<Consensus, StartError> {
     let me = peers.me();
-    let config = config::openraft(&me.cluster_id, timings).map_err(|error| error.to_string())?;
+    let config = config::openraft(&me.cluster_id, timings)?;
     let network = NetworkFactory::new(peers.clone());
     let budget = log.budget().clone();
     let (log, machine) = (log.replayed_later(), Machine::new(store));
-    let raft = Raft::new(me.member_id, config, network, log, machine)
-        .await
-        .map_err(|error| error.to_string())?;
+    let raft = Raft::new(me.member_id, config, network, log, machine).await?;
     tokio::spawn(succession::watch(
         raft.clone(),
         peers.events(),

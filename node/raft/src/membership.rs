@@ -59,7 +59,7 @@ pub async fn change(
     if done_already(&change, before.membership()) && *before.log_id() == guard.membership {
         return settled(raft, before, guard).await;
     }
-    if let Err(reason) = check(&change, before.membership()) {
+    if let Some(reason) = invalid_reason(&change, before.membership()) {
         // The change may have been valid for the configuration that it was planned on.
         return Err(match *before.log_id() == guard.membership {
             true => ChangeError::Refused(reason),
@@ -126,29 +126,23 @@ fn done_already(change: &Change, membership: &Membership) -> bool {
 }
 
 /// Returns why a change is invalid, where openraft would silently accept it or give an unclear error.
-fn check(change: &Change, membership: &Membership) -> Result<(), String> {
-    let voters: BTreeSet<u64> = membership.voter_ids().collect();
+fn invalid_reason(change: &Change, membership: &Membership) -> Option<String> {
     match change {
-        Change::AddLearners(learners) => match learners
+        Change::AddLearners(learners) => learners
             .iter()
             .find(|(id, name)| membership.get_node(id).is_some_and(|known| known != *name))
-        {
-            Some((id, name)) => Err(format!("member {id} already has a name other than {name}")),
-            None => Ok(()),
-        },
+            .map(|(id, name)| format!("member {id} already has a name other than {name}")),
         Change::SetVoters(set) if set.is_empty() => {
-            Err("a cluster needs at least one voter".into())
+            Some("a cluster needs at least one voter".into())
         }
-        Change::SetVoters(set) => match set.iter().find(|id| membership.get_node(id).is_none()) {
-            Some(id) => Err(format!("{id} is not a member: add it as a learner first")),
-            None => Ok(()),
-        },
-        Change::RemoveLearners(ids) => match ids.iter().find(|id| voters.contains(id)) {
-            Some(id) => Err(format!(
-                "{id} is a voter: remove it from the voters instead"
-            )),
-            None => Ok(()),
-        },
+        Change::SetVoters(set) => set
+            .iter()
+            .find(|id| membership.get_node(id).is_none())
+            .map(|id| format!("{id} is not a member: add it as a learner first")),
+        Change::RemoveLearners(ids) => membership
+            .voter_ids()
+            .find(|id| ids.contains(id))
+            .map(|id| format!("{id} is a voter: remove it from the voters instead")),
     }
 }
 
@@ -168,7 +162,8 @@ async fn settled(
             guard.term
         )));
     }
-    read::confirm(raft).await.map_err(ChangeError::Unknown)?;
+    let confirmed = read::confirm(raft).await;
+    confirmed.map_err(|error| ChangeError::Unknown(error.to_string()))?;
     let committed = raft
         .with_raft_state(|state| state.membership_state.committed().log_id().to_owned())
         .await

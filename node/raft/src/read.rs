@@ -1,15 +1,23 @@
 //! Linearizable reads.
 
 use openraft::ReadPolicy;
-use openraft::metrics::Metric;
+use openraft::errors::{LinearizableReadError, RaftError};
+use openraft::metrics::{Metric, WaitError};
 
 use super::consensus::Raft;
-use storage::types::LogId;
+use storage::types::{LogId, TypeConfig};
+
+#[derive(Debug, thiserror::Error)]
+pub enum ReadError {
+    #[error(transparent)]
+    NotConfirmed(#[from] RaftError<TypeConfig, LinearizableReadError<TypeConfig>>),
+    #[error(transparent)]
+    NotApplied(#[from] WaitError),
+}
 
 /// Returns once a quorum has confirmed this member's leadership and everything committed before the call is applied.
-pub async fn confirm(raft: &Raft) -> Result<(), String> {
-    let read = raft.get_read_linearizer(ReadPolicy::ReadIndex).await;
-    let read = read.map_err(|error| error.to_string())?;
+pub async fn confirm(raft: &Raft) -> Result<(), ReadError> {
+    let read = raft.get_read_linearizer(ReadPolicy::ReadIndex).await?;
     let needed = *read.read_log_id().log_id();
     match read.applied() >= Some(&needed) {
         true => Ok(()),
@@ -19,10 +27,10 @@ pub async fn confirm(raft: &Raft) -> Result<(), String> {
 
 /// Waits until `needed` is applied, or an entry of a later leader, which may have replaced it at a lower index.
 /// openraft's own wait compares only indexes, so it would block until the next write.
-async fn applied(raft: &Raft, needed: LogId) -> Result<(), String> {
+async fn applied(raft: &Raft, needed: LogId) -> Result<(), ReadError> {
     let wait = raft.wait(None);
-    let applied = wait.ge(Metric::Applied(Some(needed)), "a read").await;
-    applied.map(drop).map_err(|error| error.to_string())
+    wait.ge(Metric::Applied(Some(needed)), "a read").await?;
+    Ok(())
 }
 
 #[cfg(test)]

@@ -94,7 +94,7 @@ impl Decision {
 pub fn decide(
     stamp: &Stamp,
     expected: &Identity,
-    log: Result<LogFacts, String>,
+    log: Result<LogFacts, Damage>,
     found: FoundOnDisk,
 ) -> Decision {
     if let Some(difference) = stamp.identity.difference(expected) {
@@ -109,7 +109,7 @@ pub fn decide(
     }
     let LogFacts { frames, range } = match log {
         Ok(log) => log,
-        Err(reason) => return Decision::Damaged(reason),
+        Err(Damage(reason)) => return Decision::Damaged(reason),
     };
     let snapshots = &found.snapshots;
     if frames == 0 && stamp.is_initialized {
@@ -201,21 +201,30 @@ pub struct StartOptions<D> {
     pub hooks: LogHooks,
 }
 
-/// The recovered log, or the reason why it is damaged.
-pub type LogRead<D> = Result<Recovered<D>, String>;
+/// What is wrong with a damaged log.
+#[derive(Debug, Clone)]
+pub struct Damage(pub String);
+
+impl From<Damage> for StartError {
+    fn from(Damage(reason): Damage) -> StartError {
+        StartError::Damaged(reason)
+    }
+}
+
+pub type LogRead<D> = Result<Recovered<D>, Damage>;
 
 /// Reads the log. Damage is reported in the inner result.
 pub async fn read_log<D: Disk>(home: &Home, disk: D) -> Result<LogRead<D>, StartError> {
     let stamp = home.stamp();
     let (directory, geometry, salt) = (home.log_directory(), stamp.log, stamp.identity.salt());
     match blocking(move || recover(&directory, geometry, salt, disk)).await {
-        Err(LogError::Damage(reason)) => Ok(Err(reason)),
+        Err(LogError::Damage(reason)) => Ok(Err(Damage(reason))),
         recovered => Ok(Ok(recovered?)),
     }
 }
 
-pub fn facts_of<D: Disk>(read: &LogRead<D>) -> Result<LogFacts, String> {
-    let recovered = read.as_ref().map_err(String::clone)?;
+pub fn facts_of<D: Disk>(read: &LogRead<D>) -> Result<LogFacts, Damage> {
+    let recovered = read.as_ref().map_err(Damage::clone)?;
     Ok(LogFacts {
         frames: recovered.frames,
         range: recovered.range,
@@ -254,7 +263,7 @@ pub async fn begin_log<D: Disk>(
         Decision::Removed => return Err(StartError::Removed),
         Decision::Start { base, install } => (base, install),
     };
-    let recovered = read.map_err(StartError::Damaged)?;
+    let recovered = read?;
     let (torn_frames, range) = (recovered.torn_frames, recovered.range);
     let mut log = LogStore::start(recovered, options, hooks)?;
     if let Install::Finish(id) = install {

@@ -15,7 +15,7 @@ use crate::lab::{Lab, scratch};
 use crate::member::Rig;
 use crate::restores::{Written, is_restored, lineage};
 use crate::rewrites::NEW_MEMBER;
-use backup::drill::{Drilled, drill, is_same};
+use backup::drill::{Drilled, check_same_state, drill};
 use backup::error::Error;
 use backup::layout::{self, BackupName};
 use backup::log::replay::Upto;
@@ -362,7 +362,7 @@ fn a_log_that_gives_a_different_state_is_detected() {
         .block_on(rig.restore(volume.path(), &named))
         .unwrap();
     let backup = &written.backups[1];
-    assert_eq!(is_same(&facts, backup), Ok(()));
+    check_same_state(&facts, backup, "b-2").unwrap();
     for change in [
         |facts: &mut Facts| facts.tasks += 1,
         |facts: &mut Facts| facts.log_id.term += 1,
@@ -370,7 +370,9 @@ fn a_log_that_gives_a_different_state_is_detected() {
     ] {
         let mut other = facts.clone();
         change(&mut other);
-        let told = is_same(&other, backup).unwrap_err();
+        let told = check_same_state(&other, backup, "b-2")
+            .unwrap_err()
+            .to_string();
         assert!(
             told.contains("the log after b-1 gives a different state"),
             "{told}"
@@ -433,7 +435,7 @@ async fn a_member_reports_its_restore_also_after_a_restart() {
         assert!(facts.is_claimed);
     }
     config.restore.as_mut().unwrap().wanted.lineage = layout::lineage("c", 2).unwrap();
-    let same = config.validate().unwrap_err();
+    let same = config.validate().unwrap_err().to_string();
     assert!(same.contains("an incarnation below 2"), "{same}");
     assert_eq!(lineage().incarnation, 1);
 }

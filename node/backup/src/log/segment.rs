@@ -120,7 +120,7 @@ pub fn decode(
         let reason = format!("it starts at entry {}", head.first_index());
         return Err(damaged(&reason));
     }
-    let entries = decode_entries(from, &head).map_err(|reason| damaged(&reason))?;
+    let entries = decode_entries(from, &head, object)?;
     Ok(Segment {
         head,
         entries,
@@ -130,14 +130,15 @@ pub fn decode(
 
 /// Decodes the entries. They must be gapless from the first index to the last, and their terms must never
 /// decrease.
-fn decode_entries(mut from: Bytes, head: &Head) -> Result<Vec<Entry>, String> {
+fn decode_entries(mut from: Bytes, head: &Head, object: &str) -> Result<Vec<Entry>, Error> {
+    let damaged = |reason: String| Error::damaged(object, reason);
     let mut entries = Vec::new();
     let mut before = head.after;
     while !from.is_empty() {
-        let entry = get_entry(&mut from).map_err(|error| error.to_string())?;
+        let entry = get_entry(&mut from).map_err(|error| damaged(error.to_string()))?;
         let at = position(entry.log_id);
         if at.index != before.index + 1 || at.term < before.term {
-            return Err(format!("entry {at:?} follows {before:?}"));
+            return Err(damaged(format!("entry {at:?} follows {before:?}")));
         }
         before = at;
         entries.push(entry);
@@ -145,9 +146,9 @@ fn decode_entries(mut from: Bytes, head: &Head) -> Result<Vec<Entry>, String> {
     let (found, named) = (entries.len() as u64, head.entries);
     match before == head.last && found == named && found > 0 {
         true => Ok(entries),
-        false => Err(format!(
+        false => Err(damaged(format!(
             "it has {found} entries up to {before:?}, but its header has {named} up to {:?}",
             head.last
-        )),
+        ))),
     }
 }

@@ -66,7 +66,7 @@ pub trait RaftDoor: Send + Sync + 'static {
         vote: Vote,
         meta: SnapshotMeta,
         data: <Self::Sink as SnapshotSink>::Data,
-    ) -> impl Future<Output = Result<SnapshotResponse<TypeConfig>, String>> + Send;
+    ) -> impl Future<Output = Answer<SnapshotResponse<TypeConfig>>> + Send;
 }
 
 /// Handles client requests forwarded by other members. The future is dropped if the caller cancels.

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use openraft::errors::MembershipError;
 use openraft::raft::TransferLeaderError::{LogNotFlushed, VoteChanged};
 use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse};
 use serde::{Deserialize, Serialize};
@@ -270,12 +271,13 @@ impl From<&types::Membership> for Membership {
 }
 
 impl TryFrom<Membership> for types::Membership {
-    type Error = String;
+    type Error = MembershipError<u64>;
 
-    fn try_from(Membership { configs, members }: Membership) -> Result<types::Membership, String> {
+    fn try_from(
+        Membership { configs, members }: Membership,
+    ) -> Result<types::Membership, Self::Error> {
         let members = members.into_iter().map(|(id, name)| (id, MemberName(name)));
         types::Membership::new(configs, BTreeMap::from_iter(members))
-            .map_err(|error| format!("invalid membership: {error}"))
     }
 }
 

@@ -30,7 +30,7 @@ fn stamp() -> Stamp {
 }
 
 /// Returns the facts of a log with the entries `(purged, last]`, all of term 2.
-fn log(purged: Option<u64>, last: u64) -> Result<LogFacts, String> {
+fn log(purged: Option<u64>, last: u64) -> Result<LogFacts, Damage> {
     let mut range = LogRange::default();
     purged
         .into_iter()
@@ -228,7 +228,7 @@ fn every_row_of_the_start_table_gives_its_decision() {
         (
             "log damage",
             stamp(),
-            Err("bad".into()),
+            Err(Damage("bad".into())),
             found(snapshot(50, good), None, None),
             None,
         ),

@@ -256,7 +256,7 @@ impl RaftDoor for ScriptedRaft {
         vote: Vote,
         meta: SnapshotMeta,
         data: Bytes,
-    ) -> Result<SnapshotResponse<TypeConfig>, String> {
+    ) -> Result<SnapshotResponse<TypeConfig>, Stopped> {
         self.installed.lock().unwrap().push((vote, meta, data));
         Ok(SnapshotResponse::new(vote))
     }
