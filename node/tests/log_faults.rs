@@ -26,7 +26,7 @@ use start::start;
 use storage::codec::log_id;
 use storage::identity::{Identity, Volume};
 use storage::log::disk::SystemDisk;
-use storage::log::frame::{Found, check, sectors_at};
+use storage::log::frame::{FrameCheck, check, sectors_at};
 use storage::log::recovery::recover;
 use storage::log::sector::{SECTOR_BYTES, SECTOR_DATA_BYTES, Sector, classify};
 use storage::log::{Geometry, LogHooks};
@@ -145,7 +145,7 @@ fn frames(image: &Image) -> Vec<At> {
                 break;
             };
             let sectors = sectors_at(rest, SALT);
-            let Found::Frame { header, .. } =
+            let FrameCheck::Frame { header, .. } =
                 check(&rest[..sectors * SECTOR_BYTES], SALT, *generation, sequence)
             else {
                 break;

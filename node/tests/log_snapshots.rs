@@ -28,7 +28,7 @@ use storage::machine::with_meta;
 use storage::types::{Entry, MemberName, Membership};
 use tempfile::TempDir;
 use tokio::sync::watch;
-use volume::{Opened, PATIENCE, blanks};
+use volume::{Opened, TIMEOUT, blanks};
 
 const GEOMETRY: Geometry = Geometry {
     segment_bytes: 8 << 10,
@@ -72,9 +72,9 @@ impl Member {
 
     async fn open(directory: TempDir) -> Member {
         let fatal = Arc::new(Mutex::new(Vec::new()));
-        let noted = fatal.clone();
+        let reporter = fatal.clone();
         let hook = Arc::new(move |what: &'static str, error: &std::io::Error| {
-            noted.lock().unwrap().push(format!("{what}: {error}"));
+            reporter.lock().unwrap().push(format!("{what}: {error}"));
         });
         // The log writes no frames except those that a test asks for.
         let options = LogOptions {
@@ -115,12 +115,12 @@ async fn after_a_restart_snapshots_and_installs_do_not_wait_for_an_append() {
     assert_eq!(member.cut().await, Some(log_id(1, 19)));
     let mut machine = member.machine();
     let install = machine.install_snapshot(&sent.meta, sent.snapshot);
-    let installed = tokio::time::timeout(PATIENCE, install).await;
+    let installed = tokio::time::timeout(TIMEOUT, install).await;
     installed.expect("no wait").unwrap();
     assert_eq!(member.applied(), Some(log_id(2, 39)));
     member.log.purge(log_id(2, 39)).await.unwrap();
     let flushed = member.log.flushed(log_id(2, 39));
-    let flushed = tokio::time::timeout(PATIENCE, flushed).await;
+    let flushed = tokio::time::timeout(TIMEOUT, flushed).await;
     flushed.expect("what an install covers is durable").unwrap();
 }
 
@@ -139,7 +139,7 @@ async fn a_snapshot_waiting_for_its_flush_does_not_block_an_install() {
     let (begun, mut waits) = tokio::sync::mpsc::unbounded_channel();
     let cut = tokio::spawn(async move {
         store
-            .cut_snapshot(|log_id| {
+            .take_snapshot(|log_id| {
                 begun.send(()).unwrap();
                 log.flushed(log_id)
             })
@@ -148,10 +148,10 @@ async fn a_snapshot_waiting_for_its_flush_does_not_block_an_install() {
     waits.recv().await.unwrap();
     let mut machine = member.machine();
     let install = machine.install_snapshot(&sent.meta, sent.snapshot);
-    let installed = tokio::time::timeout(PATIENCE, install).await;
+    let installed = tokio::time::timeout(TIMEOUT, install).await;
     installed.expect("no wait").unwrap();
     member.append(blanks(1, 0..20)).await.unwrap();
-    let cut = tokio::time::timeout(PATIENCE, cut).await.expect("no wait");
+    let cut = tokio::time::timeout(TIMEOUT, cut).await.expect("no wait");
     assert!(
         cut.unwrap().unwrap().is_none(),
         "what was installed is newer"
@@ -168,16 +168,12 @@ async fn waiting_for_a_flush_fails_if_the_log_closes_and_ignores_truncated_entri
     let (log, waited_for) = (member.log.clone(), log_id(2, 10));
     let waits = tokio::spawn(async move { log.flushed(waited_for).await });
     member.append(blanks(2, 10..11)).await.unwrap();
-    let flushed = tokio::time::timeout(PATIENCE, waits)
-        .await
-        .expect("no wait");
+    let flushed = tokio::time::timeout(TIMEOUT, waits).await.expect("no wait");
     flushed.unwrap().unwrap();
     let log = member.log.clone();
     let waits = tokio::spawn(async move { log.flushed(log_id(2, 11)).await });
     member.log.close();
-    let ended = tokio::time::timeout(PATIENCE, waits)
-        .await
-        .expect("no wait");
+    let ended = tokio::time::timeout(TIMEOUT, waits).await.expect("no wait");
     assert!(ended.unwrap().is_err(), "the log is closed");
 }
 
@@ -229,7 +225,7 @@ async fn full() -> (Member, u64) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_log_is_compacted_at_startup() {
     let (mut member, next) = full().await;
-    member.make_room().await;
+    member.compact_if_full().await;
     assert!(!member.log.disk().unwrap().is_high());
     // The last one or two entries were not yet known to be committed.
     let applied = member.applied().unwrap().index;
@@ -246,7 +242,7 @@ async fn a_full_log_is_compacted_at_startup() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_store_of_one_member_whose_log_was_full_leads_again() {
     let (mut member, _) = full().await;
-    member.make_room().await;
+    member.compact_if_full().await;
     let tls = member.directory.path().join("tls");
     let authority = Authority::new("c").unwrap();
     authority.member(ALONE).unwrap().write_to(&tls).unwrap();
@@ -265,7 +261,7 @@ async fn a_store_of_one_member_whose_log_was_full_leads_again() {
         .unwrap();
     let mut role = consensus.watch_role();
     let leads = role.wait_for(|role| matches!(role, Role::Leads { .. }));
-    let leads = tokio::time::timeout(PATIENCE, leads).await;
+    let leads = tokio::time::timeout(TIMEOUT, leads).await;
     assert!(leads.is_ok_and(|role| role.is_ok()));
     consensus.shutdown().await;
     assert_eq!(*member.fatal.lock().unwrap(), [""; 0]);
@@ -286,7 +282,7 @@ async fn on_a_full_disk_a_full_log_is_still_purged_to_the_newest_snapshot() {
     let mut member = member.restarted().await;
     // This directory takes the name of the temporary file, so the next snapshot fails.
     std::fs::create_dir(member.store.snapshots().dir().join("cut.tmp")).unwrap();
-    member.make_room().await;
+    member.compact_if_full().await;
     let state = member.log.get_log_state().await.unwrap();
     assert_eq!(state.last_purged_log_id, Some(log_id(1, 49)));
 }
@@ -295,7 +291,7 @@ async fn on_a_full_disk_a_full_log_is_still_purged_to_the_newest_snapshot() {
 async fn a_log_with_free_space_is_not_compacted() {
     let mut member = Member::new().await;
     member.append(blanks(1, 0..50)).await.unwrap();
-    member.make_room().await;
+    member.compact_if_full().await;
     assert_eq!(member.applied(), None);
     assert!(member.store.snapshots().newest().is_none());
 }
@@ -310,7 +306,7 @@ async fn log_usage_is_published_by_the_frame_that_changes_it() {
         member.append(blanks(1, next..next + 1)).await.unwrap();
         next += 1;
     }
-    let told = tokio::time::timeout(PATIENCE, told).await.expect("told");
+    let told = tokio::time::timeout(TIMEOUT, told).await.expect("told");
     assert!(told.unwrap());
     let left = GEOMETRY.usable_bytes() - member.log.disk().unwrap().used_bytes;
     assert!(
@@ -320,6 +316,6 @@ async fn log_usage_is_published_by_the_frame_that_changes_it() {
     member.log.purge(log_id(1, next - 1)).await.unwrap();
     let mut used = member.log.watch_used_percent();
     let freed = used.wait_for(|percent| *percent < 80);
-    let freed = tokio::time::timeout(PATIENCE, freed).await;
+    let freed = tokio::time::timeout(TIMEOUT, freed).await;
     assert!(freed.expect("told").is_ok());
 }

@@ -14,7 +14,7 @@ use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
 use start::start;
 use storage::codec::log_id;
-use storage::identity::{Content, Home, Identity, Volume};
+use storage::identity::{Content, Identity, StoreDir, Volume};
 use storage::log::disk::SystemDisk;
 use storage::log::{FatalHook, Geometry, LogHooks};
 use storage::log_store::{LogOptions, LogStore};
@@ -52,7 +52,7 @@ fn options(ring_bytes_max: usize) -> StartOptions<SystemDisk> {
     }
 }
 
-fn home(root: &Path) -> Home {
+fn home(root: &Path) -> StoreDir {
     let volume = Volume::open(root).unwrap();
     match volume.content().unwrap() {
         Content::Blank => volume.format(identity(), GEOMETRY).unwrap(),
@@ -60,7 +60,7 @@ fn home(root: &Path) -> Home {
     }
 }
 
-async fn started(home: &Home, found: FoundOnDisk) -> Started<SystemDisk> {
+async fn started(home: &StoreDir, found: FoundOnDisk) -> Started<SystemDisk> {
     start(home, &identity(), found, options(64 << 20))
         .await
         .unwrap()
@@ -222,9 +222,9 @@ async fn hooks_report_the_purge_point_and_the_duration_of_each_flush() {
     let root = TempDir::new().unwrap();
     let home = home(root.path());
     let told = Arc::new(Mutex::new(Vec::new()));
-    let noted = told.clone();
+    let reporter = told.clone();
     let purged = Arc::new(move |to| {
-        noted.lock().unwrap().push(to);
+        reporter.lock().unwrap().push(to);
         Ok(())
     });
     let flushes = Arc::new(AtomicU64::new(0));

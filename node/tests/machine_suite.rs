@@ -71,7 +71,7 @@ impl RaftStateMachine<TypeConfig> for ReopeningMachine {
     {
         self.machine().apply(entries).await?;
         let (_, store) = self.open.as_ref().expect("it is open");
-        store.cut_snapshot(|_| std::future::ready(Ok(()))).await?;
+        store.take_snapshot(|_| std::future::ready(Ok(()))).await?;
         self.reopen()
     }
 

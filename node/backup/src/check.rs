@@ -3,39 +3,39 @@
 
 use object_store::path::Path;
 
-use super::bucket::Created;
-use super::error::{Access, Error};
-use super::layout::Archive;
+use crate::bucket::Created;
+use crate::error::{Access, Error};
+use crate::layout::Archive;
 
 const CONTENT: &str = "A backup will be written here.\n";
 const OTHER: &str = "This must never be seen.\n";
 
 #[derive(Debug, thiserror::Error)]
-pub enum Unfit {
+pub enum CheckError {
     /// A permission is missing, or the object store lacks a feature. Retries fail until that is fixed.
     #[error("backups need permission to {missing}: {reason}")]
-    Lacks { missing: Access, reason: String },
+    MissingPermission { missing: Access, reason: String },
     /// Permissions could not be checked: a field of the destination is invalid, or the object store is unreachable.
     #[error(transparent)]
     Failed(Error),
 }
 
 /// Leaves no object behind unless the delete fails. `unique` distinguishes the canary from those of concurrent checks.
-pub async fn check(archive: &Archive, unique: &str) -> Result<(), Unfit> {
+pub async fn check(archive: &Archive, unique: &str) -> Result<(), CheckError> {
     archive.bucket.newest_key().await?;
     let canary = archive.folder().join(format!("check-{unique}"));
     let checked = try_all(archive, &canary).await;
     checked.map_err(|unfit| match unfit {
         // Name the directory instead of the canary, so that the same problem always gives the same message.
-        Unfit::Failed(Error::Unavailable { access, reason, .. }) => {
+        CheckError::Failed(Error::Unavailable { access, reason, .. }) => {
             let folder = archive.name_of(&archive.folder());
-            Unfit::Failed(Error::unavailable(access, folder, reason))
+            CheckError::Failed(Error::unavailable(access, folder, reason))
         }
         unfit => unfit,
     })
 }
 
-async fn try_all(archive: &Archive, canary: &Path) -> Result<(), Unfit> {
+async fn try_all(archive: &Archive, canary: &Path) -> Result<(), CheckError> {
     let checked = write_and_read(archive, canary).await;
     let deleted = archive.bucket.delete(canary).await;
     checked?;
@@ -48,7 +48,7 @@ async fn try_all(archive: &Archive, canary: &Path) -> Result<(), Unfit> {
     }
 }
 
-async fn write_and_read(archive: &Archive, canary: &Path) -> Result<(), Unfit> {
+async fn write_and_read(archive: &Archive, canary: &Path) -> Result<(), CheckError> {
     let bucket = &archive.bucket;
     bucket.put(canary, CONTENT.into()).await?;
     if bucket.get(canary, CONTENT.len() as u64).await? != CONTENT {
@@ -66,15 +66,15 @@ async fn write_and_read(archive: &Archive, canary: &Path) -> Result<(), Unfit> {
     Ok(())
 }
 
-fn lacks(missing: Access, reason: impl Into<String>) -> Unfit {
-    Unfit::Lacks {
+fn lacks(missing: Access, reason: impl Into<String>) -> CheckError {
+    CheckError::MissingPermission {
         missing,
         reason: reason.into(),
     }
 }
 
-impl From<Error> for Unfit {
-    fn from(error: Error) -> Unfit {
+impl From<Error> for CheckError {
+    fn from(error: Error) -> CheckError {
         match error {
             Error::Forbidden { access, reason, .. } | Error::Unsupported { access, reason, .. } => {
                 lacks(access, reason)
@@ -82,7 +82,7 @@ impl From<Error> for Unfit {
             Error::Invalid { .. }
             | Error::Unavailable { .. }
             | Error::Behind(_)
-            | Error::Local(_) => Unfit::Failed(error),
+            | Error::Local(_) => CheckError::Failed(error),
             // The object that was just written is missing or different.
             error => lacks(Access::Read, error.to_string()),
         }

@@ -4,21 +4,21 @@
 //! reverse order would leave a manifest without parts, which only a restore would notice. Deleting again finishes the
 //! job.
 
-use super::claims::reading_since_ms;
-use super::error::Error;
-use super::gone;
-use super::layout::{Archive, BackupName};
-use super::list::{Listed, State, backups};
-use super::log::ship;
-use super::retention::{Held, Keep, expendable, expendable_segments};
-use super::verify::read_manifest;
+use crate::error::Error;
+use crate::layout::{Archive, BackupName};
+use crate::list::{Listed, State, backups};
+use crate::log::ship;
+use crate::restore::reservations::reading_since_ms;
+use crate::retention::{Candidate, RetentionPolicy, expendable, expendable_segments};
+use crate::tombstone;
+use crate::verify::read_manifest;
 use limits::{BACKUP_SEGMENTS_DELETED_MAX, BACKUP_SEGMENTS_KNOWN_MAX, RESTORE_MS_MAX};
 
 /// Deletes everything under this name, even if the backup is damaged or unfinished. A complete backup leaves a
 /// tombstone.
 pub async fn delete(archive: &Archive, name: &BackupName) -> Result<(), Error> {
     match read_manifest(archive, name).await {
-        Ok(manifest) => gone::keep(archive, &manifest).await?,
+        Ok(manifest) => tombstone::write(archive, &manifest).await?,
         // Without a readable manifest there is no tombstone.
         Err(error) if error.is_final() || matches!(error, Error::Forbidden { .. }) => {}
         Err(error) => return Err(error),
@@ -27,7 +27,10 @@ pub async fn delete(archive: &Archive, name: &BackupName) -> Result<(), Error> {
     let found = archive.bucket.objects(&archive.backup(name)).await?;
     let paths = found.into_iter().map(|found| found.path).collect();
     archive.bucket.delete_all(paths).await?;
-    archive.bucket.delete_folders(&archive.backup(name)).await;
+    archive
+        .bucket
+        .delete_directories(&archive.backup(name))
+        .await;
     Ok(())
 }
 
@@ -43,13 +46,17 @@ pub struct Pruned {
 /// Deletes the backups that retention does not keep, oldest first, then the log segments that no backup needs. Deletes
 /// nothing while a restore may be reading. Only the bucket can show that, because the restore may run in another
 /// Kubernetes cluster.
-pub async fn prune(archive: &Archive, keep: &Keep, now_ms: u64) -> Result<Pruned, Error> {
+pub async fn prune(
+    archive: &Archive,
+    policy: &RetentionPolicy,
+    now_ms: u64,
+) -> Result<Pruned, Error> {
     let listed = backups(archive).await?;
-    delete_left_folders(archive, &listed).await?;
-    let held: Vec<Held> = listed.iter().filter_map(held).collect();
+    delete_leftover_directories(archive, &listed).await?;
+    let held: Vec<Candidate> = listed.iter().filter_map(held).collect();
     let mut deleted = Vec::new();
     let mut is_put_off = may_be_read(archive, now_ms).await?;
-    for name in needless(archive, &listed, &held, keep, now_ms).await? {
+    for name in needless(archive, &listed, &held, policy, now_ms).await? {
         if is_put_off {
             break;
         }
@@ -72,15 +79,15 @@ pub async fn prune(archive: &Archive, keep: &Keep, now_ms: u64) -> Result<Pruned
 }
 
 /// Deletes the empty directories that earlier versions left when they deleted a backup.
-async fn delete_left_folders(archive: &Archive, listed: &[Listed]) -> Result<(), Error> {
-    if !archive.bucket.keeps_folders {
+async fn delete_leftover_directories(archive: &Archive, listed: &[Listed]) -> Result<(), Error> {
+    if !archive.bucket.has_empty_directories {
         return Ok(());
     }
     let folders = archive.bucket.folders(&archive.backups()).await?;
     let is_left = |name: &&String| listed.iter().all(|listed| listed.name.as_str() != *name);
     for name in folders.iter().filter(is_left) {
         let folder = archive.backups().join(name.as_str());
-        archive.bucket.delete_folders(&folder).await;
+        archive.bucket.delete_directories(&folder).await;
     }
     Ok(())
 }
@@ -96,11 +103,11 @@ async fn may_be_read(archive: &Archive, now_ms: u64) -> Result<bool, Error> {
 async fn needless<'a>(
     archive: &Archive,
     listed: &[Listed],
-    held: &'a [Held],
-    keep: &Keep,
+    held: &'a [Candidate],
+    policy: &RetentionPolicy,
     now_ms: u64,
 ) -> Result<Vec<&'a BackupName>, Error> {
-    let expendable = expendable(held, keep, now_ms);
+    let expendable = expendable(held, policy, now_ms);
     let kept = held
         .iter()
         .filter(|held| held.is_complete && !expendable.contains(held));
@@ -111,7 +118,7 @@ async fn needless<'a>(
     let oldest = oldest.unwrap_or(u64::MAX);
     let mut needless = Vec::new();
     for held in expendable {
-        let is_link = held.index > oldest && begins_anew(archive, held.index + 1).await?;
+        let is_link = held.index > oldest && starts_chain(archive, held.index + 1).await?;
         if !is_link {
             needless.push(&held.name);
         }
@@ -121,9 +128,9 @@ async fn needless<'a>(
 
 /// Whether a chain starts at this segment. Assumed true if the segment is unreadable, so that the backup before it is
 /// kept.
-async fn begins_anew(archive: &Archive, first_index: u64) -> Result<bool, Error> {
+async fn starts_chain(archive: &Archive, first_index: u64) -> Result<bool, Error> {
     match ship::read(archive, first_index).await {
-        Ok(segment) => Ok(segment.begins_anew()),
+        Ok(segment) => Ok(segment.starts_chain()),
         Err(Error::Missing { .. }) => Ok(false),
         Err(Error::Forbidden { .. }) => Ok(true),
         Err(error) if error.is_final() => Ok(true),
@@ -154,7 +161,7 @@ async fn prune_log(archive: &Archive, kept: impl Iterator<Item = &Listed>) -> Re
     Ok(())
 }
 
-fn held(listed: &Listed) -> Option<Held> {
+fn held(listed: &Listed) -> Option<Candidate> {
     let (index, at_ms, is_complete) = match &listed.state {
         State::Complete(manifest) => {
             let at_ms = manifest.created_at_ms.max(manifest.wall_time_ms);
@@ -163,7 +170,7 @@ fn held(listed: &Listed) -> Option<Held> {
         State::Unfinished { modified_ms } => (0, *modified_ms, false),
         State::Unreadable(_) => return None,
     };
-    Some(Held {
+    Some(Candidate {
         name: listed.name.clone(),
         index,
         at_ms,

@@ -4,13 +4,13 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter};
 use std::path::{Path, PathBuf};
 
-use super::error::Error;
-use super::layout::{Archive, BackupName};
-use super::manifest::Manifest;
-use super::pace::Pace;
-use super::parts::prove;
-use super::progress::Noted;
-use super::verify::read_manifest;
+use crate::error::Error;
+use crate::layout::{Archive, BackupName};
+use crate::manifest::Manifest;
+use crate::parts::verify_parts;
+use crate::progress::ProgressReporter;
+use crate::rate_limit::RateLimit;
+use crate::verify::read_manifest;
 use storage::background::blocking;
 use storage::snapshot::SnapshotHandle;
 
@@ -22,7 +22,7 @@ pub async fn download(
     archive: &Archive,
     name: &BackupName,
     to: &Path,
-    noted: &Noted,
+    reporter: &ProgressReporter,
 ) -> Result<Manifest, Error> {
     let manifest = read_manifest(archive, name).await?;
     if to.try_exists()? {
@@ -32,7 +32,7 @@ pub async fn download(
     let file = File::create_new(&partial).map_err(named(&partial))?;
     let file = BufWriter::with_capacity(BUFFER_BYTES, file);
     let placed = async {
-        let file = prove(archive, &manifest, file, &Pace::new(None), noted).await?;
+        let file = verify_parts(archive, &manifest, file, &RateLimit::new(None), reporter).await?;
         let (partial, to, lineage) = (partial.clone(), to.to_owned(), archive.lineage.clone());
         let placed = blocking(move || {
             let file = file.into_inner().map_err(io::IntoInnerError::into_error)?;

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::io;
 
-use super::answer::{self, Meaning, shortened};
+use crate::bucket::classify::{self, ErrorClass, shortened};
 use storage::identity::Lineage;
 
 /// An operation on the object store, and the permission that it needs.
@@ -169,26 +169,28 @@ impl Error {
 
     /// `object` is the object's full name.
     pub fn of_store(access: Access, object: String, error: &object_store::Error) -> Error {
-        let (meaning, reason) = answer::read(access, error);
-        match meaning {
-            Meaning::Again | Meaning::Conflict => Error::unavailable(access, object, reason),
-            Meaning::Clock => {
+        let (class, reason) = classify::classify(access, error);
+        match class {
+            ErrorClass::Transient | ErrorClass::Conflict => {
+                Error::unavailable(access, object, reason)
+            }
+            ErrorClass::Clock => {
                 let clocks = "the clocks of this machine and the object store differ";
                 Error::unavailable(access, object, format!("{clocks}: {reason}"))
             }
-            Meaning::Forbidden => Error::Forbidden {
+            ErrorClass::Forbidden => Error::Forbidden {
                 access,
                 object,
                 reason,
             },
-            Meaning::Missing => Error::Missing { object },
-            Meaning::Taken => Error::Taken { object, reason },
-            Meaning::Unsupported => Error::Unsupported {
+            ErrorClass::Missing => Error::Missing { object },
+            ErrorClass::Taken => Error::Taken { object, reason },
+            ErrorClass::Unsupported => Error::Unsupported {
                 access,
                 object,
                 reason,
             },
-            Meaning::Invalid(field, what) => Error::invalid(field, format!("{what}: {reason}")),
+            ErrorClass::Invalid(field, what) => Error::invalid(field, format!("{what}: {reason}")),
         }
     }
 }

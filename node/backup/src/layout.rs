@@ -4,8 +4,8 @@ use derive_more::Display;
 use object_store::path::Path;
 use serde::{Deserialize, Serialize};
 
-use super::bucket::Bucket;
-use super::error::Error;
+use crate::bucket::Bucket;
+use crate::error::Error;
 use limits::{BACKUP_CLUSTER_ID_CHARS_MAX, BACKUP_NAME_CHARS_MAX};
 use storage::identity::Lineage;
 

@@ -17,31 +17,23 @@
 //! incarnation) has its own directory, which only its members write to. With encryption `keys`, every part and log
 //! segment is encrypted before it leaves the member; the manifest is not.
 
-mod answer;
 pub mod bucket;
 pub mod check;
-pub mod claims;
-mod connect;
-pub mod credentials;
 pub mod delete;
-pub mod destination;
 pub mod download;
-pub mod drill;
 pub mod encryption;
 pub mod error;
-mod gone;
-mod http;
-pub mod keys;
 pub mod layout;
 pub mod list;
 pub mod log;
 pub mod manifest;
-mod pace;
 pub mod parts;
-mod profile;
 pub mod progress;
+mod rate_limit;
 pub mod restore;
+pub mod restore_test;
 pub mod retention;
+mod tombstone;
 pub mod verify;
 pub mod write;
 

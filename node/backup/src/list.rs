@@ -3,11 +3,11 @@
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 
-use super::bucket::Bucket;
-use super::error::Error;
-use super::layout::{Archive, BackupName, lineage};
-use super::manifest::Manifest;
-use super::verify::read_manifest;
+use crate::bucket::Bucket;
+use crate::error::Error;
+use crate::layout::{Archive, BackupName, lineage};
+use crate::manifest::Manifest;
+use crate::verify::read_manifest;
 use limits::BACKUP_MANIFESTS_IN_FLIGHT;
 
 /// One name in a lineage's directory of backups.
@@ -77,13 +77,13 @@ pub async fn backups(archive: &Archive) -> Result<Vec<Listed>, Error> {
 }
 
 /// Returns the complete backups of a lineage, oldest first.
-pub async fn whole(archive: &Archive) -> Result<Vec<Manifest>, Error> {
+pub async fn complete(archive: &Archive) -> Result<Vec<Manifest>, Error> {
     let listed = backups(archive).await?.into_iter();
-    let whole = listed.filter_map(|listed| match listed.state {
+    let complete = listed.filter_map(|listed| match listed.state {
         State::Complete(manifest) => Some(*manifest),
         _ => None,
     });
-    Ok(whole.collect())
+    Ok(complete.collect())
 }
 
 /// Returns `None` if the backup was deleted after it was listed.

@@ -9,9 +9,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::encryption::added_bytes;
-use super::error::Error;
-use super::layout::{BackupName, part_name};
+use crate::encryption::added_bytes;
+use crate::error::Error;
+use crate::layout::{BackupName, part_name};
 use limits::{BACKUP_PART_BYTES, BACKUP_PARTS_MAX};
 use raft::transport::tls::sha256_hex;
 use storage::codec::{CodecError, get_stored_membership};

@@ -8,11 +8,11 @@ use futures::{StreamExt, TryStreamExt};
 use taskstore_api::v1::BackupPhase;
 use tokio::sync::mpsc;
 
-use super::error::{Access, Error};
-use super::layout::Archive;
-use super::manifest::{Manifest, Part};
-use super::pace::Pace;
-use super::progress::Noted;
+use crate::error::{Access, Error};
+use crate::layout::Archive;
+use crate::manifest::{Manifest, Part};
+use crate::progress::ProgressReporter;
+use crate::rate_limit::RateLimit;
 use limits::BACKUP_PARTS_READ_AHEAD;
 use raft::transport::tls::sha256_hex;
 use storage::background;
@@ -20,14 +20,14 @@ use storage::snapshot::audit;
 
 /// Reads every part and checks its size and hash. Together they must form the snapshot that the manifest describes,
 /// with rows that match its state hash. Writes the bytes to `sink` and returns it. An error names the faulty object.
-pub async fn prove<W: Write + Send + 'static>(
+pub async fn verify_parts<W: Write + Send + 'static>(
     archive: &Archive,
     manifest: &Manifest,
     sink: W,
-    pace: &Pace,
-    noted: &Noted,
+    rate_limit: &RateLimit,
+    reporter: &ProgressReporter,
 ) -> Result<W, Error> {
-    noted.enter(BackupPhase::Verifying, manifest.snapshot.bytes);
+    reporter.enter(BackupPhase::Verifying, manifest.snapshot.bytes);
     let (sender, parts) = mpsc::channel(1);
     let audit = background::run(move || {
         let mut input = Assembled {
@@ -40,10 +40,10 @@ pub async fn prove<W: Write + Send + 'static>(
         (checked, input.failed, input.sink)
     });
     let mut fetched = futures::stream::iter(0..manifest.parts.len())
-        .map(|number| fetch(archive, manifest, &manifest.parts[number], pace))
+        .map(|number| fetch(archive, manifest, &manifest.parts[number], rate_limit))
         .buffered(BACKUP_PARTS_READ_AHEAD);
     while let Some(part) = fetched.try_next().await? {
-        noted.add(part.len() as u64);
+        reporter.add(part.len() as u64);
         if sender.send(part).await.is_err() {
             break;
         }
@@ -68,9 +68,9 @@ async fn fetch(
     archive: &Archive,
     manifest: &Manifest,
     part: &Part,
-    pace: &Pace,
+    rate_limit: &RateLimit,
 ) -> Result<Bytes, Error> {
-    pace.turn(part.bytes).await;
+    rate_limit.acquire(part.bytes).await;
     let path = archive.part(&manifest.name, &part.name);
     let bytes = manifest.object_bytes(part);
     let content = archive.bucket.get(&path, bytes).await?;

@@ -5,17 +5,17 @@ use tokio::sync::watch;
 
 /// Publishes progress to watchers.
 #[derive(Debug, Clone)]
-pub struct Noted(watch::Sender<BackupProgress>);
+pub struct ProgressReporter(watch::Sender<BackupProgress>);
 
-impl Default for Noted {
-    fn default() -> Noted {
-        let noted = Noted(watch::Sender::default());
-        noted.enter(BackupPhase::Uploading, 0);
-        noted
+impl Default for ProgressReporter {
+    fn default() -> ProgressReporter {
+        let reporter = ProgressReporter(watch::Sender::default());
+        reporter.enter(BackupPhase::Uploading, 0);
+        reporter
     }
 }
 
-impl Noted {
+impl ProgressReporter {
     pub fn watch(&self) -> watch::Receiver<BackupProgress> {
         self.0.subscribe()
     }

@@ -7,11 +7,11 @@
 
 use std::collections::BTreeSet;
 
-use super::layout::BackupName;
+use crate::layout::BackupName;
 use limits::{BACKUP_SEGMENTS_BESIDE_MAX, BACKUP_UNFINISHED_AGE_MS_MIN};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Keep {
+pub struct RetentionPolicy {
     /// `None` keeps any number.
     pub count: Option<usize>,
     /// `None` keeps any age.
@@ -21,7 +21,7 @@ pub struct Keep {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Held {
+pub struct Candidate {
     pub name: BackupName,
     /// Index of the backup's last log entry; 0 if it is unfinished.
     pub index: u64,
@@ -32,8 +32,12 @@ pub struct Held {
 }
 
 /// Returns the backups to delete, oldest first, so that an interrupted deletion has kept the newest.
-pub fn expendable<'a>(held: &'a [Held], keep: &Keep, now_ms: u64) -> Vec<&'a Held> {
-    let mut newest_first: Vec<&Held> = held.iter().collect();
+pub fn expendable<'a>(
+    held: &'a [Candidate],
+    policy: &RetentionPolicy,
+    now_ms: u64,
+) -> Vec<&'a Candidate> {
+    let mut newest_first: Vec<&Candidate> = held.iter().collect();
     newest_first.sort_by_key(|held| std::cmp::Reverse((held.index, held.at_ms, held.name.clone())));
     // Backups that only start a log chain must not displace requested ones.
     let (mut complete_newer, mut chains_newer) = (0, 0);
@@ -48,8 +52,8 @@ pub fn expendable<'a>(held: &'a [Held], keep: &Keep, now_ms: u64) -> Vec<&'a Hel
                     true => chains_newer.max(complete_newer),
                     false => complete_newer,
                 };
-                let beyond = keep.count.is_some_and(|count| newer >= count)
-                    || keep.age_ms.is_some_and(|most_ms| age_ms > most_ms);
+                let beyond = policy.count.is_some_and(|count| newer >= count)
+                    || policy.age_ms.is_some_and(|most_ms| age_ms > most_ms);
                 match begins_chain {
                     true => chains_newer += 1,
                     false => complete_newer += 1,
@@ -58,7 +62,7 @@ pub fn expendable<'a>(held: &'a [Held], keep: &Keep, now_ms: u64) -> Vec<&'a Hel
             }
             false => age_ms > BACKUP_UNFINISHED_AGE_MS_MIN,
         };
-        if may_go && !keep.in_use.contains(&held.name) {
+        if may_go && !policy.in_use.contains(&held.name) {
             expendable.push(held);
         }
     }
@@ -83,12 +87,12 @@ mod tests {
     const NOW_MS: u64 = 100 * DAY_MS;
 
     /// Parses a list of backups: `b3` is a complete one of three days ago, `u3` an unfinished one.
-    fn held(words: &str) -> Vec<Held> {
+    fn held(words: &str) -> Vec<Candidate> {
         let one = |word: &str| {
             let days = word.trim_start_matches(|letter: char| !letter.is_ascii_digit());
             let days: u64 = days.parse().expect("days");
             let is_complete = !word.starts_with('u');
-            Held {
+            Candidate {
                 name: BackupName::parse(word).expect("a name"),
                 index: if is_complete { 1_000 - days } else { 0 },
                 at_ms: NOW_MS - days * DAY_MS,
@@ -98,7 +102,7 @@ mod tests {
         words.split_whitespace().map(one).collect()
     }
 
-    fn names(held: &[&Held]) -> String {
+    fn names(held: &[&Candidate]) -> String {
         let names: Vec<&str> = held.iter().map(|held| held.name.as_str()).collect();
         names.join(" ")
     }
@@ -127,28 +131,28 @@ mod tests {
             ("u30", None, None, "u30", ""),
         ];
         for (words, count, days, in_use, expected) in rows {
-            let keep = Keep {
+            let policy = RetentionPolicy {
                 count,
                 age_ms: days.map(|days: u64| days * DAY_MS),
                 in_use: held(in_use).into_iter().map(|held| held.name).collect(),
             };
             let held = held(words);
-            let deleted = names(&expendable(&held, &keep, NOW_MS));
-            assert_eq!(deleted, expected, "{words} with {keep:?}");
+            let deleted = names(&expendable(&held, &policy, NOW_MS));
+            assert_eq!(deleted, expected, "{words} with {policy:?}");
         }
     }
 
     #[test]
     fn a_backup_from_a_clock_ahead_is_kept_and_deletes_nothing_by_age() {
-        let ahead = Held {
+        let ahead = Candidate {
             at_ms: NOW_MS + DAY_MS,
             ..held("b0").remove(0)
         };
-        let keep = Keep {
+        let policy = RetentionPolicy {
             age_ms: Some(DAY_MS),
-            ..Keep::default()
+            ..RetentionPolicy::default()
         };
-        assert_eq!(names(&expendable(&[ahead], &keep, NOW_MS)), "");
+        assert_eq!(names(&expendable(&[ahead], &policy, NOW_MS)), "");
     }
 
     #[test]
@@ -156,11 +160,11 @@ mod tests {
         let mut all = held("b1 b2 b3");
         all[2].at_ms = NOW_MS + DAY_MS;
         for (count, expected) in [(1, "b3 b2"), (2, "b3")] {
-            let keep = Keep {
+            let policy = RetentionPolicy {
                 count: Some(count),
-                ..Keep::default()
+                ..RetentionPolicy::default()
             };
-            let deleted = names(&expendable(&all, &keep, NOW_MS));
+            let deleted = names(&expendable(&all, &policy, NOW_MS));
             assert_eq!(deleted, expected, "{count}");
         }
     }

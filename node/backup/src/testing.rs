@@ -17,17 +17,17 @@ use object_store::{
 };
 
 use crate::bucket::Bucket;
+use crate::encryption::keys::Keys;
 use crate::error::Access;
-use crate::keys::Keys;
 
 /// Delay before each object of a slow listing.
 pub const SLOW: Duration = Duration::from_millis(20);
 /// Timeout for an object store that never responds. Real responses come from memory immediately.
-pub const PATIENCE: Duration = Duration::from_millis(50);
+pub const TIMEOUT: Duration = Duration::from_millis(50);
 
 impl Bucket {
-    pub fn with_patience(mut self, patience: Duration) -> Bucket {
-        self.patience = patience;
+    pub fn with_timeout(mut self, timeout: Duration) -> Bucket {
+        self.timeout = timeout;
         self
     }
 
@@ -38,30 +38,35 @@ impl Bucket {
 }
 
 pub fn bucket_over(store: Arc<dyn ObjectStore>) -> Bucket {
-    Bucket::new(store, Path::from("team/a"), "s3://bucket/team/a").with_patience(PATIENCE)
+    Bucket::new(store, Path::from("team/a"), "s3://bucket/team/a").with_timeout(TIMEOUT)
 }
 
 /// Returns a function that picks the fault for each request. On average one in `one_in` fails.
-pub fn fates(seed: u64, one_in: u8) -> impl FnMut(Access) -> Fate + Send {
+pub fn random_faults(seed: u64, one_in: u8) -> impl FnMut(Access) -> Fault + Send {
     let mut rng = fastrand::Rng::with_seed(seed);
     move |access| {
         if rng.u8(..one_in) != 0 {
-            return Fate::Fine;
+            return Fault::Fine;
         }
-        let fates: &[Fate] = match access {
-            Access::Read => &[Fate::Refused, Fate::Silent, Fate::Truncated, Fate::Stuck],
-            Access::List => &[Fate::Refused, Fate::Silent, Fate::Stale],
+        let random_faults: &[Fault] = match access {
+            Access::Read => &[
+                Fault::Refused,
+                Fault::Silent,
+                Fault::Truncated,
+                Fault::Stuck,
+            ],
+            Access::List => &[Fault::Refused, Fault::Silent, Fault::Stale],
             Access::Write | Access::Create | Access::Delete => {
-                &[Fate::Refused, Fate::Silent, Fate::Unanswered]
+                &[Fault::Refused, Fault::Silent, Fault::Unanswered]
             }
         };
-        fates[rng.usize(..fates.len())]
+        random_faults[rng.usize(..random_faults.len())]
     }
 }
 
 /// The fault injected into one request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fate {
+pub enum Fault {
     Fine,
     /// The server rejects the request without acting, because it is busy or has an error.
     Refused,
@@ -87,20 +92,20 @@ pub enum Fate {
     Unconditional,
 }
 
-type Plan = dyn Fn(Access, &Path) -> Fate + Send + Sync;
+type Plan = dyn Fn(Access, &Path) -> Fault + Send + Sync;
 
 /// An in-memory object store that injects the planned fault into each request.
-pub struct Fated {
+pub struct FaultyStore {
     pub inner: Arc<InMemory>,
     plan: Box<Plan>,
 }
 
-impl Fated {
+impl FaultyStore {
     pub fn new(
         inner: Arc<InMemory>,
-        plan: impl Fn(Access, &Path) -> Fate + Send + Sync + 'static,
-    ) -> Arc<Fated> {
-        Arc::new(Fated {
+        plan: impl Fn(Access, &Path) -> Fault + Send + Sync + 'static,
+    ) -> Arc<FaultyStore> {
+        Arc::new(FaultyStore {
             inner,
             plan: Box::new(plan),
         })
@@ -115,20 +120,20 @@ impl Fated {
     ) -> Result<T> {
         let fate = (self.plan)(access, path);
         match fate {
-            Fate::Refused | Fate::Forbidden | Fate::Immutable | Fate::NoBucket => {
+            Fault::Refused | Fault::Forbidden | Fault::Immutable | Fault::NoBucket => {
                 Err(refused(fate, access, path))
             }
-            Fate::Unanswered => {
+            Fault::Unanswered => {
                 let _ = request.await;
                 Err(failed("the connection was reset"))
             }
-            Fate::Silent => std::future::pending().await,
-            Fate::Fine
-            | Fate::Truncated
-            | Fate::Stuck
-            | Fate::Stale
-            | Fate::Slow
-            | Fate::Unconditional => request.await,
+            Fault::Silent => std::future::pending().await,
+            Fault::Fine
+            | Fault::Truncated
+            | Fault::Stuck
+            | Fault::Stale
+            | Fault::Slow
+            | Fault::Unconditional => request.await,
         }
     }
 }
@@ -141,15 +146,15 @@ pub fn failed(reason: &str) -> object_store::Error {
 }
 
 /// The error that the S3 client reports for a denial. It has its own kind only for single-object requests.
-fn refused(fate: Fate, access: Access, path: &Path) -> object_store::Error {
+fn refused(fate: Fault, access: Access, path: &Path) -> object_store::Error {
     let (status, code) = match fate {
-        Fate::Forbidden => ("403 Forbidden", "AccessDenied"),
-        Fate::Immutable => ("409 Conflict", "BlobImmutableDueToPolicy"),
-        Fate::NoBucket => ("404 Not Found", "NoSuchBucket"),
+        Fault::Forbidden => ("403 Forbidden", "AccessDenied"),
+        Fault::Immutable => ("409 Conflict", "BlobImmutableDueToPolicy"),
+        Fault::NoBucket => ("404 Not Found", "NoSuchBucket"),
         _ => ("503 Service Unavailable", "SlowDown"),
     };
     let path = path.to_string();
-    if let (Access::Delete, Fate::Forbidden) = (access, fate) {
+    if let (Access::Delete, Fault::Forbidden) = (access, fate) {
         let key = format!("DeleteObjects request failed for key {path}");
         return failed(&format!("{key}: Access Denied (code: {code})"));
     }
@@ -157,27 +162,27 @@ fn refused(fate: Fate, access: Access, path: &Path) -> object_store::Error {
     let answer = format!("{answer}: <Error><Code>{code}</Code><Message>No.</Message></Error>");
     let source = answer.as_str().into();
     match (access, fate) {
-        (Access::List, _) | (_, Fate::Refused) => failed(&answer),
-        (_, Fate::Forbidden) => object_store::Error::PermissionDenied { path, source },
-        (_, Fate::Immutable) => object_store::Error::AlreadyExists { path, source },
+        (Access::List, _) | (_, Fault::Refused) => failed(&answer),
+        (_, Fault::Forbidden) => object_store::Error::PermissionDenied { path, source },
+        (_, Fault::Immutable) => object_store::Error::AlreadyExists { path, source },
         _ => object_store::Error::NotFound { path, source },
     }
 }
 
-impl fmt::Debug for Fated {
+impl fmt::Debug for FaultyStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Fated")
     }
 }
 
-impl fmt::Display for Fated {
+impl fmt::Display for FaultyStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Fated")
     }
 }
 
 #[async_trait]
-impl ObjectStore for Fated {
+impl ObjectStore for FaultyStore {
     async fn put_opts(
         &self,
         location: &Path,
@@ -188,7 +193,7 @@ impl ObjectStore for Fated {
             PutMode::Create => Access::Create,
             _ => Access::Write,
         };
-        if (self.plan)(access, location) == Fate::Unconditional {
+        if (self.plan)(access, location) == Fault::Unconditional {
             options.mode = PutMode::Overwrite;
         }
         let put = self.inner.put_opts(location, payload, options);
@@ -205,13 +210,13 @@ impl ObjectStore for Fated {
 
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
         let fate = (self.plan)(Access::Read, location);
-        if matches!(fate, Fate::Truncated | Fate::Stuck) {
+        if matches!(fate, Fault::Truncated | Fault::Stuck) {
             let mut got = self.inner.get_opts(location, options).await?;
             let kept = got.meta.size / 2;
             let bytes = Bytes::from(vec![0; kept as usize]);
             let half = futures::stream::once(async move { Ok(bytes) });
             got.payload = GetResultPayload::Stream(match fate {
-                Fate::Stuck => half.chain(futures::stream::pending()).boxed(),
+                Fault::Stuck => half.chain(futures::stream::pending()).boxed(),
                 _ => half.boxed(),
             });
             return Ok(got);
@@ -227,23 +232,23 @@ impl ObjectStore for Fated {
         // Each delete has its own fault. They are all drawn now, because the stream outlives this borrow.
         let inner = self.inner.clone();
         let mut locations = locations;
-        let mut fates = Vec::new();
+        let mut random_faults = Vec::new();
         while let Some(Some(Ok(location))) = futures::FutureExt::now_or_never(locations.next()) {
-            fates.push(((self.plan)(Access::Delete, &location), location));
+            random_faults.push(((self.plan)(Access::Delete, &location), location));
         }
-        futures::stream::iter(fates)
+        futures::stream::iter(random_faults)
             .then(move |(fate, location)| {
                 let inner = inner.clone();
                 async move {
                     match fate {
-                        Fate::Refused | Fate::Forbidden | Fate::NoBucket | Fate::Immutable => {
+                        Fault::Refused | Fault::Forbidden | Fault::NoBucket | Fault::Immutable => {
                             Err(refused(fate, Access::Delete, &location))
                         }
-                        Fate::Silent => std::future::pending().await,
+                        Fault::Silent => std::future::pending().await,
                         fate => {
                             inner.delete(&location).await?;
                             match fate {
-                                Fate::Unanswered => Err(failed("the connection was reset")),
+                                Fault::Unanswered => Err(failed("the connection was reset")),
                                 _ => Ok(location),
                             }
                         }
@@ -256,13 +261,13 @@ impl ObjectStore for Fated {
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
         let path = prefix.cloned().unwrap_or_default();
         match (self.plan)(Access::List, &path) {
-            Fate::Stale => futures::stream::empty().boxed(),
-            fate @ (Fate::Refused | Fate::Unanswered | Fate::NoBucket | Fate::Forbidden) => {
+            Fault::Stale => futures::stream::empty().boxed(),
+            fate @ (Fault::Refused | Fault::Unanswered | Fault::NoBucket | Fault::Forbidden) => {
                 let refused = refused(fate, Access::List, &path);
                 futures::stream::once(async { Err(refused) }).boxed()
             }
-            Fate::Silent => futures::stream::pending().boxed(),
-            Fate::Slow => {
+            Fault::Silent => futures::stream::pending().boxed(),
+            Fault::Slow => {
                 let late = |found| async {
                     tokio::time::sleep(SLOW).await;
                     found
@@ -275,7 +280,7 @@ impl ObjectStore for Fated {
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
         let path = prefix.cloned().unwrap_or_default();
-        if (self.plan)(Access::List, &path) == Fate::Stale {
+        if (self.plan)(Access::List, &path) == Fault::Stale {
             return Ok(ListResult {
                 common_prefixes: Vec::new(),
                 objects: Vec::new(),

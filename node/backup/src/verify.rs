@@ -2,12 +2,12 @@
 
 use std::io;
 
-use super::error::Error;
-use super::layout::{Archive, BackupName};
-use super::manifest::Manifest;
-use super::pace::Pace;
-use super::parts::prove;
-use super::progress::Noted;
+use crate::error::Error;
+use crate::layout::{Archive, BackupName};
+use crate::manifest::Manifest;
+use crate::parts::verify_parts;
+use crate::progress::ProgressReporter;
+use crate::rate_limit::RateLimit;
 use limits::BACKUP_MANIFEST_BYTES_MAX;
 
 /// Reads the manifest of this name and checks it, but not the parts.
@@ -21,9 +21,16 @@ pub async fn read_manifest(archive: &Archive, name: &BackupName) -> Result<Manif
 pub async fn verify(
     archive: &Archive,
     name: &BackupName,
-    noted: &Noted,
+    reporter: &ProgressReporter,
 ) -> Result<Manifest, Error> {
     let manifest = read_manifest(archive, name).await?;
-    prove(archive, &manifest, io::sink(), &Pace::new(None), noted).await?;
+    verify_parts(
+        archive,
+        &manifest,
+        io::sink(),
+        &RateLimit::new(None),
+        reporter,
+    )
+    .await?;
     Ok(manifest)
 }

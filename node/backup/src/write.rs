@@ -12,24 +12,24 @@ use taskstore_api::v1::BackupPhase;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use super::error::{Access, Error};
-use super::gone;
-use super::keys::Key;
-use super::layout::{Archive, BackupName, part_name};
-use super::manifest::{Creator, Described, Encryption, Manifest, ManifestRef, Part, Snapshot};
-use super::pace::Pace;
-use super::parts::prove;
-use super::progress::Noted;
-use super::verify::read_manifest;
+use crate::encryption::keys::Key;
+use crate::error::{Access, Error};
+use crate::layout::{Archive, BackupName, part_name};
+use crate::manifest::{Creator, Described, Encryption, Manifest, ManifestRef, Part, Snapshot};
+use crate::parts::verify_parts;
+use crate::progress::ProgressReporter;
+use crate::rate_limit::RateLimit;
+use crate::tombstone;
+use crate::verify::read_manifest;
 use limits::{BACKUP_MS_MAX, BACKUP_PART_BYTES, BACKUP_PARTS_IN_FLIGHT, BACKUP_PARTS_MAX};
 use raft::transport::tls::sha256_hex;
 use storage::background;
-use storage::files::bad;
+use storage::files::corrupt;
 use storage::snapshot::SnapshotHandle;
 use storage::snapshot::format::FORMAT as SNAPSHOT_FORMAT;
 
 #[derive(Debug, Clone)]
-pub struct Order {
+pub struct BackupSpec {
     pub name: BackupName,
     /// UID of the Kubernetes object that requests the backup. An existing backup with the same name and another UID is
     /// an error.
@@ -66,28 +66,28 @@ pub async fn find(
 pub async fn write(
     archive: &Archive,
     snapshot: &SnapshotHandle,
-    order: &Order,
-    noted: &Noted,
+    spec: &BackupSpec,
+    reporter: &ProgressReporter,
 ) -> Result<Manifest, Error> {
     let written = async {
         snapshot.header.check_identity(&archive.lineage)?;
-        if let Some(manifest) = find(archive, &order.name, order.asked_by.as_ref()).await? {
+        if let Some(manifest) = find(archive, &spec.name, spec.asked_by.as_ref()).await? {
             return Ok(manifest);
         }
-        gone::refuse(archive, &order.name).await?;
-        let pace = Pace::new(order.bytes_per_second_max);
+        tombstone::check_name_is_free(archive, &spec.name).await?;
+        let rate_limit = RateLimit::new(spec.bytes_per_second_max);
         let key = archive.bucket.newest_key().await?;
-        let manifest = describe(snapshot, order, key.as_ref())?;
-        let parts = upload(archive, &manifest, snapshot, key, &pace, noted).await?;
+        let manifest = describe(snapshot, spec, key.as_ref())?;
+        let parts = upload(archive, &manifest, snapshot, key, &rate_limit, reporter).await?;
         let manifest = Manifest { parts, ..manifest }.sealed();
-        prove(archive, &manifest, io::sink(), &pace, noted).await?;
+        verify_parts(archive, &manifest, io::sink(), &rate_limit, reporter).await?;
         finish(archive, manifest).await
     };
     let longest = Duration::from_millis(BACKUP_MS_MAX);
     timeout(longest, written).await.unwrap_or_else(|_| {
         let hours = longest.as_secs() / 3600;
         let reason = format!("it did not finish within {hours} hours");
-        let name = order.name.as_str();
+        let name = spec.name.as_str();
         Err(Error::unavailable(Access::Write, name, reason))
     })
 }
@@ -97,15 +97,15 @@ async fn upload(
     manifest: &Manifest,
     snapshot: &SnapshotHandle,
     key: Option<Key>,
-    pace: &Pace,
-    noted: &Noted,
+    rate_limit: &RateLimit,
+    reporter: &ProgressReporter,
 ) -> Result<Vec<Part>, Error> {
     let count = usize::try_from(snapshot.bytes.div_ceil(BACKUP_PART_BYTES)).unwrap_or(usize::MAX);
     if count > BACKUP_PARTS_MAX {
         let bound = format!("would have {count} parts, but the limit is {BACKUP_PARTS_MAX}");
         return Err(Error::invalid("snapshot", bound));
     }
-    noted.enter(BackupPhase::Uploading, snapshot.bytes);
+    reporter.enter(BackupPhase::Uploading, snapshot.bytes);
     futures::stream::iter(0..count)
         .map(|number| {
             let name = part_name(&manifest.snapshot.id, number);
@@ -123,9 +123,9 @@ async fn upload(
             };
             async move {
                 let (bytes, sha256, object) = background::run(read).await??;
-                pace.turn(bytes).await;
+                rate_limit.acquire(bytes).await;
                 archive.bucket.put(&path, object).await?;
-                noted.add(bytes);
+                reporter.add(bytes);
                 Ok(Part {
                     name,
                     bytes,
@@ -141,10 +141,10 @@ async fn upload(
 /// Returns the manifest without its parts and checksum.
 fn describe(
     snapshot: &SnapshotHandle,
-    order: &Order,
+    spec: &BackupSpec,
     key: Option<&Key>,
 ) -> Result<Manifest, Error> {
-    let described = Described::of(&snapshot.header, key.is_some()).map_err(bad)?;
+    let described = Described::of(&snapshot.header, key.is_some()).map_err(corrupt)?;
     let id = match key {
         None => snapshot.id.clone(),
         // The same snapshot encrypted again gives different bytes, so each attempt needs its own parts. The
@@ -155,11 +155,11 @@ fn describe(
         key_id: key.id.clone(),
     });
     Ok(Manifest {
-        format: Manifest::format_of(encryption.as_ref(), order.asked_by.as_ref()),
-        name: order.name.clone(),
+        format: Manifest::format_of(encryption.as_ref(), spec.asked_by.as_ref()),
+        name: spec.name.clone(),
         lineage: snapshot.header.identity.clone(),
-        created_at_ms: order.created_at_ms,
-        created_by: order.created_by.clone(),
+        created_at_ms: spec.created_at_ms,
+        created_by: spec.created_by.clone(),
         log_id: described.log_id,
         wall_time_ms: described.wall_time_ms,
         membership: described.membership,
@@ -173,8 +173,8 @@ fn describe(
         counts: described.counts,
         parts: Vec::new(),
         encryption,
-        asked_by: order.asked_by.clone(),
-        previous: order.previous.clone(),
+        asked_by: spec.asked_by.clone(),
+        previous: spec.previous.clone(),
         checksum: String::new(),
     })
 }

@@ -12,20 +12,20 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::log_id;
 use super::running::Running;
-use backup::credentials::Credentials;
-use backup::destination::Destination;
+use backup::bucket::credentials::Credentials;
+use backup::bucket::destination::Destination;
 use backup::error::Error;
 use backup::layout::{Archive, lineage};
 use backup::manifest::Manifest;
-use backup::progress::Noted;
-use backup::write::{Order, find, write};
+use backup::progress::ProgressReporter;
+use backup::write::{BackupSpec, find, write};
 use service::clock::now_ms;
 use storage::identity::Identity;
 
 /// Minimum interval between progress reports.
-const REPORT_PAUSE: Duration = Duration::from_millis(500);
+const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a backup waits for this member to catch up before it fails, so that another member can be tried.
-const CATCH_UP_PATIENCE: Duration = Duration::from_secs(30);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Allows one backup at a time, which bounds the memory that backups take.
 #[derive(Debug, Clone)]
@@ -66,18 +66,18 @@ impl Backups {
         &self,
         running: Arc<Running>,
         target: Target,
-        order: Order,
+        spec: BackupSpec,
     ) -> Option<impl Stream<Item = Result<v1::BackupProgress, Error>> + use<>> {
         let permit = self.0.clone().try_acquire_owned().ok()?;
-        let noted = Noted::default();
-        let progress = noted.watch();
+        let reporter = ProgressReporter::default();
+        let progress = reporter.watch();
         let first = progress.borrow().clone();
-        let work = tokio::spawn(make(permit, running, target, order, noted));
+        let work = tokio::spawn(make(permit, running, target, spec, reporter));
         let under_way = Some((AbortOnDropHandle::new(work), progress));
         let later = stream::unfold(under_way, |under_way| async move {
             let (mut work, mut progress) = under_way?;
             let moved = async {
-                tokio::time::sleep(REPORT_PAUSE).await;
+                tokio::time::sleep(REPORT_INTERVAL).await;
                 progress.changed().await
             };
             tokio::select! {
@@ -101,18 +101,18 @@ async fn make(
     _permit: OwnedSemaphorePermit,
     running: Arc<Running>,
     target: Target,
-    mut order: Order,
-    noted: Noted,
+    mut spec: BackupSpec,
+    reporter: ProgressReporter,
 ) -> Result<Manifest, Error> {
-    let archive = target.archive(&running.home.stamp().identity).await?;
-    if let Some(manifest) = find(&archive, &order.name, order.asked_by.as_ref()).await? {
+    let archive = target.archive(&running.store_dir.stamp().identity).await?;
+    if let Some(manifest) = find(&archive, &spec.name, spec.asked_by.as_ref()).await? {
         running.service.note_backup(manifest.created_at_ms);
         return Ok(manifest);
     }
     // The bucket may have been slow to respond. The backup will contain everything acknowledged up to now.
-    order.created_at_ms = now_ms();
+    spec.created_at_ms = now_ms();
     // A member that has just started has the whole log long before it has applied it.
-    let caught_up = running.service.catch_up(Instant::now() + CATCH_UP_PATIENCE);
+    let caught_up = running.service.catch_up(Instant::now() + CATCH_UP_TIMEOUT);
     caught_up
         .await
         .map_err(|reason| Error::Behind(reason.to_string()))?;
@@ -120,7 +120,7 @@ async fn make(
     // The file stays open until the upload ends, so it can be read even after newer snapshots have replaced
     // it.
     let snapshot = cut.map_err(io::Error::other)?;
-    let manifest = write(&archive, &snapshot, &order, &noted).await?;
+    let manifest = write(&archive, &snapshot, &spec, &reporter).await?;
     running.service.note_backup(manifest.created_at_ms);
     tracing::info!(
         name = %manifest.name,

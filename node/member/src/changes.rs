@@ -7,13 +7,13 @@ use tokio::sync::watch;
 
 use super::{Member, Phase};
 use raft::consensus::MetricsWatch;
-use raft::transport::wire::Facts;
+use raft::transport::wire::MemberReport;
 
 /// One watcher's subscription. Keep it for the watcher's lifetime, so that no change is missed or reported twice.
 pub struct Changes {
     member: Arc<Member>,
     phase: watch::Receiver<Phase>,
-    own: watch::Receiver<Facts>,
+    own: watch::Receiver<MemberReport>,
     fenced: watch::Receiver<bool>,
     restore: watch::Receiver<Option<v1::RestoreStatus>>,
     /// `None` until Raft runs. The start of Raft is a change of phase, so it is noticed.

@@ -3,9 +3,9 @@
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
-use backup::credentials::Credentials;
-use backup::destination::Destination;
-use backup::restore::Wanted;
+use backup::bucket::credentials::Credentials;
+use backup::bucket::destination::Destination;
+use backup::restore::RestoreSource;
 use limits::{LOG_BUDGET_BYTES_MIN, SHUTDOWN_DELAY_MS_MAX};
 use raft::config::Timings;
 use state::access::row::AccessRow;
@@ -34,10 +34,10 @@ impl Default for Ports {
 
 /// A restore into a blank volume.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RestoreOrder {
+pub struct RestoreRequest {
     pub from: Destination,
     pub credentials: Credentials,
-    pub wanted: Wanted,
+    pub wanted: RestoreSource,
     /// Whether to reserve the incarnation in the bucket, so that no other restore can take it. Unnecessary for a store
     /// that is restored only for inspection.
     pub claims_incarnation: bool,
@@ -85,7 +85,7 @@ pub struct Config {
     pub rewrite_any: bool,
     /// The restore that fills a blank volume, for the only voter of a later incarnation. The member then
     /// reports on the volume as with `inspect`.
-    pub restore: Option<RestoreOrder>,
+    pub restore: Option<RestoreRequest>,
     /// Whether to format a blank volume and initialize a single-member cluster without the operator.
     pub standalone: bool,
     /// How long the member keeps serving clients after it is told to stop.

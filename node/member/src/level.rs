@@ -7,7 +7,7 @@
 use std::time::{Duration, Instant};
 
 use super::Member;
-use super::running::{OrderError, Running, SILENT_FOR};
+use super::running::{AdminError, Running, SILENT_FOR};
 use service::level::FIRST;
 use service::request::Error;
 use state::access::row::AccessRow;
@@ -15,23 +15,23 @@ use state::command::{Command, Rejection};
 use storage::version::feature_level_known;
 
 /// How long a new store waits to reach the level that its members support. An unreachable member prevents it.
-const BEGIN_PATIENCE: Duration = Duration::from_secs(5);
-const BEGIN_PAUSE: Duration = Duration::from_millis(20);
+const INITIAL_LEVEL_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Running {
     /// Waits until the leader has raised a new store to the highest feature level that all members support.
-    pub async fn begin_at_known_level(&self) {
-        let deadline = Instant::now() + BEGIN_PATIENCE;
-        while let Err(reason) = self.try_begin().await {
+    pub async fn wait_for_initial_level(&self) {
+        let deadline = Instant::now() + INITIAL_LEVEL_TIMEOUT;
+        while let Err(reason) = self.try_initial_level().await {
             if Instant::now() >= deadline {
                 tracing::warn!(%reason, "the store is starting at a lower feature level");
                 return;
             }
-            tokio::time::sleep(BEGIN_PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn try_begin(&self) -> Result<(), OrderError> {
+    async fn try_initial_level(&self) -> Result<(), AdminError> {
         if self.leads() {
             let (_, known_by_all) = lowest(self.levels_known())?;
             return self.raise_feature_level(known_by_all).await;
@@ -43,14 +43,16 @@ impl Running {
         let is_settled = level > FIRST || tasks > 0;
         match is_settled && !self.consensus.others().is_empty() {
             true => Ok(()),
-            false => Err(OrderError::Refused("no leader has raised the level".into())),
+            false => Err(AdminError::Rejected(
+                "no leader has raised the level".into(),
+            )),
         }
     }
 
     /// Fails, naming the member, if a voter or learner is unreachable or does not support the level.
-    pub async fn raise_feature_level(&self, level: u32) -> Result<(), OrderError> {
+    pub async fn raise_feature_level(&self, level: u32) -> Result<(), AdminError> {
         if !self.leads() {
-            return Err(OrderError::Refused("this member is not the leader".into()));
+            return Err(AdminError::Rejected("this member is not the leader".into()));
         }
         if self.state.read(|state| state.feature_level()) >= level {
             return Ok(());
@@ -58,7 +60,7 @@ impl Running {
         let (id, known) = lowest(self.levels_known())?;
         if known < level {
             let reason = format!("member {id} supports up to feature level {known}, not {level}");
-            return Err(OrderError::Refused(reason));
+            return Err(AdminError::Rejected(reason));
         }
         self.propose(Command::SetLevel(level)).await?;
         tracing::info!(level, "raised the feature level");
@@ -66,15 +68,15 @@ impl Running {
     }
 
     /// Sets the access rules. Requires leadership and feature level 5.
-    pub async fn set_access(&self, access: Option<AccessRow>) -> Result<(), OrderError> {
+    pub async fn set_access(&self, access: Option<AccessRow>) -> Result<(), AdminError> {
         if !self.leads() {
-            return Err(OrderError::Refused("this member is not the leader".into()));
+            return Err(AdminError::Rejected("this member is not the leader".into()));
         }
         match self.propose(Command::SetAccess(access.map(Box::new))).await {
             Ok(_) => Ok(()),
             Err(Error::Rejected(Rejection::FeatureNotActive { level })) => {
                 let reason = format!("access rules require feature level {level}");
-                Err(OrderError::Refused(reason))
+                Err(AdminError::Rejected(reason))
             }
             Err(error) => Err(error.into()),
         }
@@ -82,8 +84,8 @@ impl Running {
 
     /// Waits until a new store has the initial access rules that this member was given. No client is served before
     /// then.
-    pub async fn begin_with_rules(&self, member: &Member) {
-        while let Some(wanted) = member.begins_with() {
+    pub async fn wait_for_initial_access(&self, member: &Member) {
+        while let Some(wanted) = member.initial_access() {
             let found = self.state.read(|state| state.access().cloned());
             let is_there = match (&found, &wanted) {
                 (Some(found), Some(wanted)) => found.access == wanted.access,
@@ -95,7 +97,7 @@ impl Running {
             if let Err(reason) = self.set_access(wanted).await {
                 tracing::debug!(%reason, "the initial access rules are not applied yet");
             }
-            tokio::time::sleep(BEGIN_PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -106,7 +108,7 @@ impl Running {
         let members = metrics.membership_config.nodes().map(|(id, _)| {
             let known = match *id == metrics.id {
                 true => Some(feature_level_known()),
-                false => heard.get(id).map(|heard| heard.facts.feature_level_max),
+                false => heard.get(id).map(|heard| heard.report.feature_level_max),
             };
             (*id, known)
         });
@@ -115,10 +117,11 @@ impl Running {
 }
 
 /// Returns the member that supports the lowest level, and that level. Fails if a member is unreachable.
-fn lowest(members: Vec<(u64, Option<u32>)>) -> Result<(u64, u32), OrderError> {
+fn lowest(members: Vec<(u64, Option<u32>)>) -> Result<(u64, u32), AdminError> {
     let mut lowest = None;
     for (id, known) in members {
-        let unreachable = || OrderError::Refused(format!("member {id} has not responded recently"));
+        let unreachable =
+            || AdminError::Rejected(format!("member {id} has not responded recently"));
         let known = known.ok_or_else(unreachable)?;
         if lowest.is_none_or(|(_, lowest)| known < lowest) {
             lowest = Some((id, known));

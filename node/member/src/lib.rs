@@ -28,11 +28,11 @@ use tokio::sync::{Notify, watch};
 
 use self::backups::Backups;
 pub use self::phase::{Phase, Readiness};
-use self::running::{OrderError, Running};
+use self::running::{AdminError, Running};
 use self::shipping::Shipping;
 use crate::config::Config;
 use raft::transport::tls::TlsStore;
-use raft::transport::wire::Facts;
+use raft::transport::wire::MemberReport;
 use service::metrics::Metrics;
 use state::access::row::AccessRow;
 use storage::identity::Identity;
@@ -41,7 +41,7 @@ use storage::snapshot::Position;
 use storage::version::feature_level_known;
 
 /// How long a format request waits for a member that is still checking its volume.
-const FORMAT_PATIENCE: Duration = Duration::from_secs(10);
+const FORMAT_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub struct Member {
     pub config: Config,
@@ -49,7 +49,7 @@ pub struct Member {
     pub backups: Backups,
     pub shipping: Shipping,
     phase: watch::Sender<Phase>,
-    own: watch::Sender<Facts>,
+    own: watch::Sender<MemberReport>,
     /// Whether the member has caught up since startup. Only its removal clears this.
     has_caught_up: AtomicBool,
     fenced: watch::Sender<bool>,
@@ -58,12 +58,12 @@ pub struct Member {
     log_disk: watch::Sender<Option<LogDisk>>,
     running: OnceLock<Arc<Running>>,
     inspected: OnceLock<Inspected>,
-    format_asked: Notify,
+    format_request: Notify,
     restore: watch::Sender<Option<v1::RestoreStatus>>,
     /// The id of the last signing key that a token named and that no issuer has.
     pub unknown_key: watch::Sender<String>,
     /// The initial access rules: `None` until they are set, `Some(None)` for an open store.
-    begins_with: watch::Sender<Option<Option<AccessRow>>>,
+    initial_access: watch::Sender<Option<Option<AccessRow>>>,
 }
 
 /// The findings of a member that only inspects its volume.
@@ -95,8 +95,8 @@ pub enum VolumeError {
 
 impl Member {
     pub fn new(config: Config, tls: Arc<TlsStore>) -> Member {
-        let begins_with = config.standalone.then(|| config.access.clone());
-        let own = Facts {
+        let initial_access = config.standalone.then(|| config.access.clone());
+        let own = MemberReport {
             ready: false,
             disk_high_water: false,
             feature_level_max: feature_level_known(),
@@ -116,27 +116,27 @@ impl Member {
             log_disk: watch::Sender::default(),
             running: OnceLock::new(),
             inspected: OnceLock::new(),
-            format_asked: Notify::new(),
+            format_request: Notify::new(),
             restore: watch::channel(None).0,
             unknown_key: watch::Sender::default(),
-            begins_with: watch::Sender::new(begins_with),
+            initial_access: watch::Sender::new(initial_access),
         }
     }
 
     /// Sets the access rules now, or as the initial rules if the store is not initialized yet.
-    pub async fn set_access(&self, access: Option<AccessRow>) -> Result<(), OrderError> {
+    pub async fn set_access(&self, access: Option<AccessRow>) -> Result<(), AdminError> {
         match self.running().filter(|running| running.initialized()) {
             Some(running) => running.set_access(access).await,
             None => {
-                self.begins_with.send_replace(Some(access));
+                self.initial_access.send_replace(Some(access));
                 Ok(())
             }
         }
     }
 
     /// `None` if no initial access rules were set.
-    pub fn begins_with(&self) -> Option<Option<AccessRow>> {
-        self.begins_with.borrow().clone()
+    pub fn initial_access(&self) -> Option<Option<AccessRow>> {
+        self.initial_access.borrow().clone()
     }
 
     pub fn phase(&self) -> Phase {
@@ -150,7 +150,7 @@ impl Member {
     pub fn enter(&self, phase: Phase) {
         tracing::info!(?phase, "entering phase");
         self.phase.send_replace(phase);
-        self.tell_readiness();
+        self.publish_readiness();
     }
 
     /// Readiness as reported to the probe and the operator: caught up, not fenced and not stopping.
@@ -158,7 +158,7 @@ impl Member {
         self.own.borrow().ready && *self.phase.borrow() != Phase::Stopping
     }
 
-    fn tell_readiness(&self) {
+    fn publish_readiness(&self) {
         self.readiness.send_replace(match self.is_ready() {
             true => Readiness::Ready,
             false => Readiness::NotReady(match *self.fenced.borrow() {
@@ -179,8 +179,8 @@ impl Member {
 
     /// The status reported to peers. A stopping member is not ready, so that it is never the target of a leadership
     /// transfer.
-    pub fn facts(&self) -> Facts {
-        Facts {
+    pub fn report(&self) -> MemberReport {
+        MemberReport {
             ready: self.is_ready(),
             ..self.own.borrow().clone()
         }
@@ -188,13 +188,13 @@ impl Member {
 
     /// The status for this member's own use. Here `ready` stays set while it is stopping, because it serves until it
     /// closes.
-    pub fn watch_own(&self) -> watch::Receiver<Facts> {
+    pub fn watch_own(&self) -> watch::Receiver<MemberReport> {
         self.own.subscribe()
     }
 
     pub fn set_ready(&self, ready: bool) {
         self.has_caught_up.store(ready, Ordering::Relaxed);
-        self.retell();
+        self.refresh_readiness();
     }
 
     pub fn watch_fenced(&self) -> watch::Receiver<bool> {
@@ -204,7 +204,7 @@ impl Member {
     /// Applies a fence that is already stamped on the disk.
     pub fn set_fenced(&self, is_fenced: bool) {
         self.fenced.send_replace(is_fenced);
-        self.retell();
+        self.refresh_readiness();
     }
 
     /// Sets or lifts the fence, stamping it on disk first. Fails if that write fails or Raft is not running. Calls are
@@ -216,7 +216,7 @@ impl Member {
         let member = self.clone();
         let stamped = tokio::task::spawn_blocking(move || {
             let _one = member.fencing.lock();
-            running.home.mark_fenced(is_fenced)?;
+            running.store_dir.mark_fenced(is_fenced)?;
             tracing::info!(is_fenced, "changed the fence");
             member.set_fenced(is_fenced);
             io::Result::Ok(())
@@ -224,11 +224,11 @@ impl Member {
         Ok(stamped.await.map_err(io::Error::other)??)
     }
 
-    fn retell(&self) {
+    fn refresh_readiness(&self) {
         let ready = self.has_caught_up.load(Ordering::Relaxed) && !*self.fenced.borrow();
         self.own
             .send_if_modified(|own| std::mem::replace(&mut own.ready, ready) != ready);
-        self.tell_readiness();
+        self.publish_readiness();
     }
 
     pub fn note_disk(&self, disk: LogDisk, is_high: bool) {
@@ -285,22 +285,22 @@ impl Member {
 
     /// Formats the blank volume, if the request names this member and this volume. Waits for a member that is still
     /// checking its volume.
-    pub async fn format(&self, asked: &v1::Identity) -> Result<(), VolumeError> {
+    pub async fn format(&self, requested: &v1::Identity) -> Result<(), VolumeError> {
         let own = self.identity();
-        if *asked != own {
-            let requested = asked.clone();
+        if *requested != own {
+            let requested = requested.clone();
             return Err(VolumeError::WrongIdentity { requested, own });
         }
         let mut phase = self.watch_phase();
         let looked = phase.wait_for(|phase| *phase != Phase::Recovering);
         // A member that is still recovering after the timeout has a log, so its volume is not blank.
-        let _ = tokio::time::timeout(FORMAT_PATIENCE, looked).await;
+        let _ = tokio::time::timeout(FORMAT_TIMEOUT, looked).await;
         match &*phase.borrow_and_update() {
             Phase::Blank => {}
             Phase::Empty => return Ok(()),
             other => return Err(VolumeError::NotBlank(other.clone())),
         }
-        self.format_asked.notify_one();
+        self.format_request.notify_one();
         let left_blank = phase.wait_for(|phase| *phase != Phase::Blank).await;
         match left_blank.as_deref() {
             Ok(Phase::Damaged(reason)) => Err(VolumeError::Damaged(reason.clone())),
@@ -310,8 +310,8 @@ impl Member {
     }
 
     /// Waits for a `format` request.
-    pub async fn format_ordered(&self) {
-        self.format_asked.notified().await;
+    pub async fn format_requested(&self) {
+        self.format_request.notified().await;
     }
 
     pub fn identity(&self) -> v1::Identity {
@@ -399,14 +399,14 @@ mod tests {
     #[tokio::test]
     async fn a_format_request_waits_until_the_volume_is_checked() {
         let member = Arc::new(member());
-        let asked = member.identity();
+        let requested = member.identity();
         let order = {
             let member = member.clone();
-            tokio::spawn(async move { member.format(&asked).await })
+            tokio::spawn(async move { member.format(&requested).await })
         };
         tokio::task::yield_now().await;
         member.enter(Phase::Blank);
-        member.format_ordered().await;
+        member.format_requested().await;
         member.enter(Phase::Empty);
         order.await.expect("no panic").expect("formatted");
     }
@@ -423,7 +423,7 @@ mod tests {
         let reason = "the member is stopping".to_string();
         assert_eq!(*readiness.borrow(), Readiness::NotReady(reason));
         assert!(!member.status().ready);
-        assert!(!member.facts().ready, "nobody hands over to it");
+        assert!(!member.report().ready, "nobody hands over to it");
         assert!(member.watch_own().borrow().ready, "it still serves");
     }
 

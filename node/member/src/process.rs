@@ -41,7 +41,7 @@ pub fn raise_open_files() {
 
 /// Disables transparent huge pages for this process and its children. The kernel zeroes 2 MiB for each, and log entry
 /// memory is freed too soon for that to pay off: a follower would spend a tenth of its time on it.
-pub fn refuse_huge_pages() {
+pub fn disable_huge_pages() {
     if let Err(error) = disable_transparent_huge_pages(true) {
         tracing::debug!(%error, "cannot disable transparent huge pages");
     }

@@ -17,7 +17,7 @@ use service::snapshots::Snapshots;
 use service::{Service, recent};
 use state::State;
 use state::command::{Command, Outcome, ReserveMembers};
-use storage::identity::Home;
+use storage::identity::StoreDir;
 use storage::log_store::LogStore;
 use storage::store::Store;
 use storage::types::LogId;
@@ -27,22 +27,22 @@ const LAG_ENTRIES_MAX: u64 = 1_000;
 /// After this much silence a follower is reported as unreachable, and a leader is no longer reported.
 pub const SILENT_FOR: Duration = Duration::from_millis(1_500);
 /// Commit timeout for admin requests.
-const ORDER_PATIENCE: Duration = Duration::from_secs(5);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a leadership transfer waits for its target to catch up.
-const SUCCESSOR_PATIENCE: Duration = Duration::from_secs(1);
-const SUCCESSOR_PAUSE: Duration = Duration::from_millis(20);
+const SUCCESSOR_TIMEOUT: Duration = Duration::from_secs(1);
+const SUCCESSOR_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Why an admin request failed, or why its outcome is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum OrderError {
+pub enum AdminError {
     /// Nothing was started.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     #[error(transparent)]
     NotCommitted(#[from] Error),
     #[error("leadership transfer to member {0} timed out")]
-    NotInTime(u64),
+    TransferTimeout(u64),
 }
 
 /// The parts of a member that run once its volume is accepted.
@@ -50,7 +50,7 @@ pub struct Running {
     pub consensus: Consensus,
     pub service: Arc<Service>,
     pub state: Arc<Store>,
-    pub home: Home,
+    pub store_dir: StoreDir,
     pub log: LogStore,
     pub peers: Arc<Peers>,
     pub snapshots: Snapshots,
@@ -61,7 +61,7 @@ pub struct Running {
 impl Running {
     /// Returns whether this member has ever written to its log: it has voted, or a leader has reached it.
     pub fn initialized(&self) -> bool {
-        self.home.stamp().is_initialized
+        self.store_dir.stamp().is_initialized
     }
 
     pub fn leads(&self) -> bool {
@@ -69,14 +69,14 @@ impl Running {
     }
 
     pub(super) async fn propose(&self, command: Command) -> Result<Outcome, Error> {
-        let deadline = Instant::now() + ORDER_PATIENCE;
+        let deadline = Instant::now() + COMMIT_TIMEOUT;
         self.service.propose(command, deadline).await
     }
 
     /// This member, as recorded in backup manifests.
     pub fn creator(&self) -> Creator {
         Creator {
-            member_id: self.home.stamp().identity.member_id,
+            member_id: self.store_dir.stamp().identity.member_id,
             version: env!("CARGO_PKG_VERSION").into(),
         }
     }
@@ -106,27 +106,31 @@ impl Running {
     /// Transfers leadership to `to`, or to the voter with the longest log, and waits until this member has stepped
     /// down. The target must be reachable and have the whole log, because the engine accepts no proposals during the
     /// transfer.
-    pub async fn hand_over(&self, to: Option<u64>, patience: Duration) -> Result<u64, OrderError> {
-        let deadline = Instant::now() + SUCCESSOR_PATIENCE;
+    pub async fn transfer_leadership(
+        &self,
+        to: Option<u64>,
+        timeout: Duration,
+    ) -> Result<u64, AdminError> {
+        let deadline = Instant::now() + SUCCESSOR_TIMEOUT;
         let at_least = self.consensus.metrics().last_log_index.unwrap_or(0);
         let successor = loop {
             // A fenced member is not ready, and would only transfer leadership again.
             let heard = self.peers.heard(SILENT_FOR).into_iter();
-            let heard = heard.filter(|(id, heard)| to == Some(*id) || heard.facts.ready);
+            let heard = heard.filter(|(id, heard)| to == Some(*id) || heard.report.ready);
             let heard = heard.map(|(id, _)| id).collect();
             match self.consensus.successor(to, &heard, at_least) {
                 Ok(successor) => break successor,
                 Err(NoSuccessor::NotYet(_)) if Instant::now() < deadline => {
-                    tokio::time::sleep(SUCCESSOR_PAUSE).await;
+                    tokio::time::sleep(SUCCESSOR_POLL_INTERVAL).await;
                 }
                 Err(NoSuccessor::NotYet(reason) | NoSuccessor::Never(reason)) => {
-                    return Err(OrderError::Refused(reason));
+                    return Err(AdminError::Rejected(reason));
                 }
             }
         };
-        match self.consensus.hand_over(successor, patience).await {
+        match self.consensus.transfer_leadership(successor, timeout).await {
             true => Ok(successor),
-            false => Err(OrderError::NotInTime(successor)),
+            false => Err(AdminError::TransferTimeout(successor)),
         }
     }
 
@@ -231,8 +235,8 @@ impl Running {
             .map(|(id, matched)| {
                 let behind =
                     last.saturating_sub(matched.as_ref().map_or(0, |log_id| log_id.index()));
-                let said = heard.get(id);
-                let health = match (said, behind > LAG_ENTRIES_MAX) {
+                let last_report = heard.get(id);
+                let health = match (last_report, behind > LAG_ENTRIES_MAX) {
                     (None, _) => v1::PeerHealth::Unreachable,
                     (Some(_), true) => v1::PeerHealth::Lagging,
                     (Some(_), false) => v1::PeerHealth::CaughtUp,
@@ -241,8 +245,9 @@ impl Running {
                     member_id: *id,
                     health: health.into(),
                     lag_entries: rounded_lag(behind),
-                    ready: said.is_some_and(|heard| heard.facts.ready),
-                    feature_level_max: said.map_or(0, |heard| heard.facts.feature_level_max),
+                    ready: last_report.is_some_and(|heard| heard.report.ready),
+                    feature_level_max: last_report
+                        .map_or(0, |heard| heard.report.feature_level_max),
                 }
             })
             .collect()

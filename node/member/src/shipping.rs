@@ -16,8 +16,8 @@ use super::log_id;
 use super::running::Running;
 use backup::error::Error;
 use backup::layout::Archive;
-use backup::log::chain::{self, Maker, Tail};
-use backup::log::ship::{End, Source, Step, another_history, round};
+use backup::log::chain::{self, ChainBackup, Tail};
+use backup::log::ship::{End, Source, Step, diverged, round};
 use limits::BACKUP_SEGMENT_BYTES;
 use service::clock::now_ms;
 use service::snapshots::Hold;
@@ -28,7 +28,7 @@ use storage::types::{Entry, wall_time_ms_of};
 const SHIP_EVERY: Duration = Duration::from_secs(4);
 /// How long a member that takes over shipping may need to apply what the bucket already has. A store that was rolled
 /// back never gets there.
-const REACH_PATIENCE: Duration = Duration::from_secs(10);
+const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Exponential backoff after a failure, reset once something is shipped.
 const RETRY_PAUSE_MIN: Duration = Duration::from_secs(2);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(300);
@@ -38,7 +38,7 @@ const MINUTE_MS: u64 = 60_000;
 const GIVE_UP_PAUSE: Duration = Duration::from_secs(64);
 
 #[derive(Debug, Clone, PartialEq)]
-pub struct Order {
+pub struct ShippingSpec {
     pub target: Target,
     /// Upload rate limit for the backup that starts a chain; 0 for none. Segments are never limited.
     pub bytes_per_second_max: u64,
@@ -49,7 +49,7 @@ pub struct Order {
 pub struct Shipping(Mutex<Option<Job>>);
 
 struct Job {
-    order: Order,
+    spec: ShippingSpec,
     shipped: watch::Receiver<LogShipped>,
     /// The job ends when this is dropped.
     _work: AbortOnDropHandle<()>,
@@ -57,20 +57,20 @@ struct Job {
 
 impl Shipping {
     /// Starts shipping, or stops it for `None`. Repeating the current request only returns its progress.
-    pub fn order(
+    pub fn configure(
         &self,
         running: Arc<Running>,
         backups: &Backups,
-        order: Option<Order>,
+        spec: Option<ShippingSpec>,
     ) -> Option<watch::Receiver<LogShipped>> {
         let mut job = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let (Some(job), Some(order)) = (&*job, &order)
-            && job.order == *order
+        if let (Some(job), Some(spec)) = (&*job, &spec)
+            && job.spec == *spec
         {
             return Some(job.shipped.clone());
         }
         *job = None;
-        let order = order?;
+        let spec = spec?;
         let (sender, shipped) = watch::channel(LogShipped {
             starting: true,
             ..LogShipped::default()
@@ -78,11 +78,11 @@ impl Shipping {
         let shipper = Shipper {
             running,
             backups: backups.clone(),
-            order: order.clone(),
+            spec: spec.clone(),
             shipped: sender,
         };
         *job = Some(Job {
-            order,
+            spec,
             shipped: shipped.clone(),
             _work: AbortOnDropHandle::new(tokio::spawn(shipper.run())),
         });
@@ -122,7 +122,7 @@ impl Source for Running {
 struct Shipper {
     running: Arc<Running>,
     backups: Backups,
-    order: Order,
+    spec: ShippingSpec,
     shipped: watch::Sender<LogShipped>,
 }
 
@@ -149,15 +149,18 @@ impl Shipper {
     /// Ships until an error occurs. With `is_given_up`, an unreadable chain in the bucket is left behind and
     /// a new one is started.
     async fn ship(&self, is_given_up: bool, hold: &Hold) -> Result<Infallible, Error> {
-        let identity = self.running.home.stamp().identity;
-        let archive = self.order.target.archive(&identity).await?;
+        let identity = self.running.store_dir.stamp().identity;
+        let archive = self.spec.target.archive(&identity).await?;
         // If the bucket's outage was shorter than the log reaches back, its newest segment starts within the log.
         let near = self.running.log.index_within(u64::MAX);
-        let bound = Some(self.order.bytes_per_second_max);
+        let rate_limit = Some(self.spec.bytes_per_second_max);
         let mut at = match chain::tail(&archive, near, is_given_up).await? {
-            Tail::Open(end) => self.go_on_behind(&archive, end).await?,
-            Tail::Nothing => self.start_chain(&archive, None, bound, hold).await?,
-            Tail::Unreadable(end) => self.start_chain(&archive, Some(end), bound, hold).await?,
+            Tail::Open(end) => self.check_history(&archive, end).await?,
+            Tail::Nothing => self.start_chain(&archive, None, rate_limit, hold).await?,
+            Tail::Unreadable(end) => {
+                self.start_chain(&archive, Some(end), rate_limit, hold)
+                    .await?
+            }
         };
         let mut progress = self.running.state.progress();
         let mut waits_since = None;
@@ -167,7 +170,7 @@ impl Shipper {
             match is_idle {
                 // The pending entries may already be purged, in which case a full backup must come first. So do not
                 // report shipping as healthy yet.
-                false => self.tell(|shipped| place(shipped, &at)),
+                false => self.publish(|shipped| set_position(shipped, &at)),
                 true => self.note(&at, None),
             }
             let news = progress.wait_for(|progress| {
@@ -190,8 +193,10 @@ impl Shipper {
                 hold.behind(u64::MAX);
                 // If the entries after the last backup were purged before that backup was complete, the next
                 // one runs without a limit.
-                let bound = bound.filter(|_| !at.begins_chain());
-                at = self.start_chain(&archive, Some(at), bound, hold).await?;
+                let rate_limit = rate_limit.filter(|_| !at.begins_chain());
+                at = self
+                    .start_chain(&archive, Some(at), rate_limit, hold)
+                    .await?;
                 continue;
             }
             let is_full = |progress: &Progress| {
@@ -205,11 +210,11 @@ impl Shipper {
     }
 
     /// Returns `end` if this store wrote the log up to there, and an error if another history did.
-    async fn go_on_behind(&self, archive: &Archive, end: End) -> Result<End, Error> {
+    async fn check_history(&self, archive: &Archive, end: End) -> Result<End, Error> {
         let index = end.last.index;
         let mut progress = self.running.state.progress();
         let has_it = |progress: &Progress| progress.applied.is_some_and(|at| at.index >= index);
-        let reached = timeout(REACH_PATIENCE, progress.wait_for(has_it));
+        let reached = timeout(APPLY_TIMEOUT, progress.wait_for(has_it));
         if reached.await.is_err() {
             let (applied, _) = self.running.applied();
             let reason =
@@ -227,7 +232,7 @@ impl Shipper {
         if position(own.log_id) == end.last && !is_later {
             return Ok(end);
         }
-        Err(another_history(archive, end.last))
+        Err(diverged(archive, end.last))
     }
 
     /// Records that the bucket has everything up to `at`. Later entries have been waiting since `waits_since` at the
@@ -239,15 +244,15 @@ impl Shipper {
             true => behind_ms(wall_time_ms, at.wall_time_ms, waits_since),
             false => 0,
         };
-        self.tell(|shipped| {
-            place(shipped, at);
+        self.publish(|shipped| {
+            set_position(shipped, at);
             shipped.starting = false;
             shipped.behind_ms = behind_ms - behind_ms % MINUTE_MS;
             shipped.problem.clear();
         });
     }
 
-    fn tell(&self, change: impl FnOnce(&mut LogShipped)) {
+    fn publish(&self, change: impl FnOnce(&mut LogShipped)) {
         self.shipped.send_if_modified(|shipped| {
             let before = shipped.clone();
             change(shipped);
@@ -262,20 +267,20 @@ impl Shipper {
         bytes_per_second_max: Option<u64>,
         hold: &Hold,
     ) -> Result<End, Error> {
-        self.tell(|shipped| {
+        self.publish(|shipped| {
             shipped.starting = true;
             shipped.problem.clear();
         });
         let source = self.running.as_ref();
         let start = match chain::resume(archive, ended, source).await? {
             Some(start) => {
-                self.go_on_behind(archive, start.end).await?;
+                self.check_history(archive, start.end).await?;
                 start
             }
             None => {
                 // A backup that this member is still writing may be the one to continue from, so wait for it.
                 let _permit = self.backups.permit().await;
-                let maker = Maker {
+                let maker = ChainBackup {
                     by: self.running.creator(),
                     now_ms: now_ms(),
                     bytes_per_second_max,
@@ -300,7 +305,7 @@ impl Shipper {
     }
 }
 
-fn place(shipped: &mut LogShipped, at: &End) {
+fn set_position(shipped: &mut LogShipped, at: &End) {
     shipped.shipped_to = Some(log_id(at.last));
     shipped.wall_time_ms = at.wall_time_ms;
 }

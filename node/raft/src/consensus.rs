@@ -26,13 +26,13 @@ pub type Raft = openraft::Raft<TypeConfig, Machine>;
 /// All of the engine's metrics. They change several times per entry.
 pub type RaftMetrics = openraft::RaftMetrics<TypeConfig>;
 /// The leader and the membership, which change only with an election or a new configuration.
-pub type RaftStanding = openraft::metrics::RaftServerMetrics<TypeConfig>;
+pub type ServerMetrics = openraft::metrics::RaftServerMetrics<TypeConfig>;
 
 /// How long a founder waits for the configuration from another founder that was initialized first.
-const INITIALIZE_PATIENCE: Duration = Duration::from_secs(3);
+const INITIALIZE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long the engine may take to register a new snapshot.
-const LEARN_PATIENCE: Duration = Duration::from_secs(1);
+const REGISTER_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
@@ -64,7 +64,7 @@ pub struct EngineWatch<T: openraft::OptionalSend + openraft::OptionalSync + Clon
     WatchReceiverOf<TypeConfig, T>,
 );
 pub type MetricsWatch = EngineWatch<RaftMetrics>;
-pub type StandingWatch = EngineWatch<RaftStanding>;
+pub type ServerMetricsWatch = EngineWatch<ServerMetrics>;
 
 impl<T: openraft::OptionalSend + openraft::OptionalSync + Clone + 'static> EngineWatch<T> {
     /// Returns the current value and marks it as seen.
@@ -113,7 +113,7 @@ impl Consensus {
 
     /// Whether this member is no longer the leader, or has other voters and no quorum has acknowledged it for
     /// `silence`.
-    pub fn is_left_by_quorum(&self, silence: Duration) -> bool {
+    pub fn has_lost_quorum(&self, silence: Duration) -> bool {
         let Ok(leader) = self.raft.as_leader() else {
             return true;
         };
@@ -128,7 +128,7 @@ impl Consensus {
     }
 
     /// Sets whether this member starts elections. It grants votes either way.
-    pub fn stand_for_election(&self, stands: bool) {
+    pub fn enable_elections(&self, stands: bool) {
         self.raft.runtime_config().elect(stands);
     }
 
@@ -142,7 +142,7 @@ impl Consensus {
     }
 
     /// Watches the leader and the membership. Wakes far less often than `watch_metrics`.
-    pub fn watch_standing(&self) -> StandingWatch {
+    pub fn watch_server_metrics(&self) -> ServerMetricsWatch {
         EngineWatch(self.raft.server_metrics())
     }
 
@@ -183,24 +183,24 @@ impl Consensus {
             .map_err(|_| ProposeError::NotLeader)
     }
 
-    /// Returns true once this member has been leader for `timeout` without applying the first entry of its term, which
+    /// Returns true once this member has been leader for `limit` without applying the first entry of its term, which
     /// it needs to serve. Returns false if the engine has stopped.
-    pub async fn leads_without_serving(&self, patience: Duration) -> bool {
-        let (mut standing, mut role) = (self.watch_standing(), self.watch_role());
+    pub async fn leads_without_serving(&self, limit: Duration) -> bool {
+        let (mut server, mut role) = (self.watch_server_metrics(), self.watch_role());
         let mut since: Option<Instant> = None;
         loop {
-            let leads = standing.current().state.is_leader();
+            let leads = server.current().state.is_leader();
             let serves = matches!(*role.borrow_and_update(), Role::Leads { .. });
             since = (leads && !serves).then(|| since.unwrap_or_else(Instant::now));
             let changed = async {
                 tokio::select! {
-                    runs = standing.changed() => runs,
+                    runs = server.changed() => runs,
                     changed = role.changed() => changed.is_ok(),
                 }
             };
             let changed = match since {
-                Some(since) if since.elapsed() >= patience => return true,
-                Some(since) => timeout_at(since + patience, changed).await,
+                Some(since) if since.elapsed() >= limit => return true,
+                Some(since) => timeout_at(since + limit, changed).await,
                 None => Ok(changed.await),
             };
             if changed == Ok(false) {
@@ -217,13 +217,13 @@ impl Consensus {
 
     /// Registers a new snapshot, up to `index`, with the engine, which otherwise purges no further. This fails only
     /// during shutdown, so errors are ignored.
-    pub async fn learn_of_snapshot(&self, index: u64) {
+    pub async fn register_snapshot(&self, index: u64) {
         let is_known = |metrics: &RaftMetrics| {
             let known = metrics.snapshot.as_ref();
             known.is_some_and(|known| known.index >= index)
         };
         if self.raft.trigger().snapshot().await.is_ok() {
-            let wait = self.raft.wait(Some(LEARN_PATIENCE));
+            let wait = self.raft.wait(Some(REGISTER_TIMEOUT));
             let _ = wait.metrics(is_known, "a new snapshot").await;
         }
     }
@@ -237,8 +237,8 @@ impl Consensus {
 
     /// Waits until the engine stops, through `shutdown` or a storage failure, and returns the reason.
     pub async fn ended(&self) -> String {
-        let mut standing = self.watch_standing();
-        while standing.changed().await {}
+        let mut server = self.watch_server_metrics();
+        while server.changed().await {}
         match &self.raft.metrics().borrow_watched().running_state {
             Err(fatal) => fatal.to_string(),
             Ok(()) => "the Raft engine has stopped".into(),
@@ -253,13 +253,13 @@ impl Consensus {
 
     /// Transfers leadership to `to`, a result of `successor`, and waits until this member has stepped down. The engine
     /// stops accepting proposals and sending heartbeats at once. If `to` fails, the other voters elect a leader.
-    pub async fn hand_over(&self, to: u64, patience: Duration) -> bool {
+    pub async fn transfer_leadership(&self, to: u64, limit: Duration) -> bool {
         if self.raft.trigger().transfer_leader(to).await.is_err() {
             return false;
         }
         let mut role = self.watch_role();
         let gone = role.wait_for(|role| !matches!(role, Role::Leads { .. }));
-        tokio::time::timeout(patience, gone)
+        tokio::time::timeout(limit, gone)
             .await
             .is_ok_and(|role| role.is_ok())
     }
@@ -276,12 +276,12 @@ impl Consensus {
                 // Another founder was initialized first. Its configuration has arrived, or will follow its vote
                 // request.
                 let has_one = |metrics: &RaftMetrics| metrics.membership_config.log_id().is_some();
-                let wait = self.raft.wait(Some(INITIALIZE_PATIENCE));
+                let wait = self.raft.wait(Some(INITIALIZE_TIMEOUT));
                 let known = wait.metrics(has_one, "the first configuration").await;
                 let same = known.is_ok_and(|known| known.membership_config.nodes().eq(&members));
                 match same {
                     true => Ok(()),
-                    false => Err(ChangeError::Refused(error.to_string())),
+                    false => Err(ChangeError::Rejected(error.to_string())),
                 }
             }
             Err(RaftError::Fatal(fatal)) => Err(ChangeError::Unknown(fatal.to_string())),
@@ -324,7 +324,7 @@ impl Consensus {
     pub fn successor(
         &self,
         to: Option<u64>,
-        heard: &BTreeSet<u64>,
+        reachable: &BTreeSet<u64>,
         at_least: u64,
     ) -> Result<u64, NoSuccessor> {
         let metrics = self.metrics();
@@ -338,7 +338,7 @@ impl Consensus {
         let mut voters: BTreeSet<u64> =
             metrics.membership_config.membership().voter_ids().collect();
         voters.remove(&metrics.id);
-        successor_of(&voters, &matched, to, heard, at_least)
+        successor_of(&voters, &matched, to, reachable, at_least)
     }
 }
 
@@ -347,7 +347,7 @@ fn successor_of(
     voters: &BTreeSet<u64>,
     matched: &BTreeMap<u64, u64>,
     to: Option<u64>,
-    heard: &BTreeSet<u64>,
+    reachable: &BTreeSet<u64>,
     at_least: u64,
 ) -> Result<u64, NoSuccessor> {
     let matched = |voter: u64| matched.get(&voter).copied().unwrap_or(0);
@@ -356,7 +356,7 @@ fn successor_of(
             let reason = format!("member {to} is not one of the other voters");
             return Err(NoSuccessor::Never(reason));
         }
-        Some(to) if !heard.contains(&to) => {
+        Some(to) if !reachable.contains(&to) => {
             let reason = format!("member {to} has not responded recently");
             return Err(NoSuccessor::NotYet(reason));
         }
@@ -366,7 +366,7 @@ fn successor_of(
             return Err(NoSuccessor::Never(reason));
         }
         None => voters
-            .intersection(heard)
+            .intersection(reachable)
             .copied()
             .max_by_key(|voter| matched(*voter))
             .ok_or_else(|| NoSuccessor::NotYet("no other voter has responded recently".into()))?,
@@ -382,19 +382,19 @@ fn successor_of(
 
 /// Publishes the engine's state as a `Role` until the engine stops.
 async fn follow_role(raft: Raft, sender: watch::Sender<Role>) {
-    let (mut standing, mut progress) = (raft.server_metrics(), raft.data_metrics());
+    let (mut server, mut progress) = (raft.server_metrics(), raft.data_metrics());
     loop {
-        let leads = standing.borrow_and_update().clone();
+        let leads = server.borrow_and_update().clone();
         let applied = progress.borrow_and_update().last_applied;
         let role = role_of(&leads, applied.as_ref());
         sender.send_if_modified(|old| std::mem::replace(old, role) != role);
         let changed = match (leads.state.is_leader(), role) {
             // A new leader starts serving once its first entry is applied.
             (true, Role::Follows { .. }) => tokio::select! {
-                changed = standing.changed() => changed,
+                changed = server.changed() => changed,
                 changed = progress.changed() => changed,
             },
-            _ => standing.changed().await,
+            _ => server.changed().await,
         };
         if changed.is_err() {
             sender.send_replace(Role::Follows { leader: None });
@@ -403,14 +403,14 @@ async fn follow_role(raft: Raft, sender: watch::Sender<Role>) {
     }
 }
 
-fn role_of(standing: &RaftStanding, applied: Option<&LogId>) -> Role {
-    if !standing.state.is_leader() {
-        let leader = standing.current_leader;
+fn role_of(server: &ServerMetrics, applied: Option<&LogId>) -> Role {
+    if !server.state.is_leader() {
+        let leader = server.current_leader;
         return Role::Follows {
-            leader: leader.filter(|leader| *leader != standing.id),
+            leader: leader.filter(|leader| *leader != server.id),
         };
     }
-    let term = standing.vote.leader_id.term;
+    let term = server.vote.leader_id.term;
     match applied.map(log_term) == Some(term) {
         true => Role::Leads { term },
         false => Role::Follows { leader: None },
@@ -430,8 +430,8 @@ mod tests {
     fn a_successor_is_another_reachable_voter_with_the_whole_log() {
         let set = |ids: &[u64]| ids.iter().copied().collect::<BTreeSet<_>>();
         let matched = BTreeMap::from([(1, 50), (2, 48), (3, 50), (4, 50)]);
-        let choose = |to: Option<u64>, heard: &[u64], at_least| {
-            successor_of(&set(&[2, 3]), &matched, to, &set(heard), at_least)
+        let choose = |to: Option<u64>, reachable: &[u64], at_least| {
+            successor_of(&set(&[2, 3]), &matched, to, &set(reachable), at_least)
         };
         assert_eq!(choose(None, &[2, 3, 4], 50), Ok(3));
         assert_eq!(choose(Some(2), &[2, 3], 48), Ok(2));
@@ -445,12 +445,12 @@ mod tests {
             matches!(none, Err(NoSuccessor::Never(_))),
             "one voter alone"
         );
-        for (to, heard, why) in [
+        for (to, reachable, why) in [
             (Some(2), &[2, 3][..], "it lags"),
             (Some(3), &[2], "silent"),
             (None, &[], "all are silent"),
         ] {
-            let refused = choose(to, heard, 50);
+            let refused = choose(to, reachable, 50);
             assert!(matches!(refused, Err(NoSuccessor::NotYet(_))), "{why}");
         }
     }

@@ -10,12 +10,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::config::{self, Timings};
 use super::consensus::{Consensus, Raft};
-use super::door::Door;
+use super::failover;
+use super::handler::EngineHandler;
 use super::network::NetworkFactory;
-use super::succession;
 use super::transport::peers::Peers;
 use super::transport::server::{Forwarded, PeerServer};
-use super::transport::wire::Facts;
+use super::transport::wire::MemberReport;
 use storage::log::disk::Disk;
 use storage::log_store::LogStore;
 use storage::machine::Machine;
@@ -43,22 +43,22 @@ pub async fn start<D: Disk>(
     let config = config::openraft(&me.cluster_id, timings)?;
     let network = NetworkFactory::new(peers.clone());
     let budget = log.budget().clone();
-    let (log, machine) = (log.replayed_later(), Machine::new(store));
+    let (log, machine) = (log.with_deferred_replay(), Machine::new(store));
     let raft = Raft::new(me.member_id, config, network, log, machine).await?;
-    tokio::spawn(succession::watch(
+    tokio::spawn(failover::watch(
         raft.clone(),
         peers.events(),
         fenced.clone(),
     ));
     let consensus = Consensus::new(raft, budget);
-    consensus.stand_for_election(!*fenced.borrow());
+    consensus.enable_elections(!*fenced.borrow());
     tokio::spawn(keep_members(consensus.clone(), peers.clone()));
     Ok(consensus)
 }
 
 /// Maintains connections to exactly the members of the newest configuration, until the engine stops.
 pub async fn keep_members(consensus: Consensus, peers: Arc<Peers>) {
-    let mut watch = consensus.watch_standing();
+    let mut watch = consensus.watch_server_metrics();
     let mut known = None;
     loop {
         let membership = watch.current().membership_config;
@@ -78,15 +78,15 @@ pub fn serve_peers<F: Forwarded>(
     peers: Arc<Peers>,
     consensus: &Consensus,
     store: Arc<Store>,
-    facts: impl Fn() -> Facts + Send + Sync + 'static,
+    report: impl Fn() -> MemberReport + Send + Sync + 'static,
     forwarded: Arc<F>,
     stop: CancellationToken,
 ) -> tokio::task::JoinHandle<()> {
-    let raft = Arc::new(Door {
+    let raft = Arc::new(EngineHandler {
         raft: consensus.raft().clone(),
         sink: store,
         budget: consensus.budget().clone(),
-        facts,
+        report,
     });
     let server = PeerServer {
         peers,

@@ -15,8 +15,9 @@
 pub mod certs;
 pub mod config;
 pub mod consensus;
-pub mod door;
 pub mod engine;
+mod failover;
+pub mod handler;
 pub mod inspect;
 pub mod leader;
 pub mod loopback;
@@ -24,7 +25,6 @@ pub mod membership;
 pub mod network;
 pub mod read;
 mod snapshots;
-mod succession;
 pub mod transport;
 pub mod view;
 

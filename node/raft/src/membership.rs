@@ -43,7 +43,7 @@ pub enum ChangeError {
     Outdated(String),
     /// Nothing was appended: the change is invalid, or an earlier one is not committed yet.
     #[error("rejected: {0}")]
-    Refused(String),
+    Rejected(String),
     /// An entry was appended, and its outcome is unknown.
     #[error("the outcome is unknown: {0}")]
     Unknown(String),
@@ -56,13 +56,13 @@ pub async fn change(
     guard: Guard,
 ) -> Result<StoredMembership, ChangeError> {
     let before = effective(raft).await?;
-    if done_already(&change, before.membership()) && *before.log_id() == guard.membership {
+    if is_no_op(&change, before.membership()) && *before.log_id() == guard.membership {
         return settled(raft, before, guard).await;
     }
     if let Some(reason) = invalid_reason(&change, before.membership()) {
         // The change may have been valid for the configuration that it was planned on.
         return Err(match *before.log_id() == guard.membership {
-            true => ChangeError::Refused(reason),
+            true => ChangeError::Rejected(reason),
             false => ChangeError::Outdated(reason),
         });
     }
@@ -77,7 +77,7 @@ pub async fn change(
         let confirmed = read::confirm(raft).await;
         confirmed.map_err(|reason| {
             let what = "the leader has not committed an entry in its term";
-            ChangeError::Refused(format!("{what}: {reason}"))
+            ChangeError::Rejected(format!("{what}: {reason}"))
         })?;
     }
     match raft
@@ -112,7 +112,7 @@ async fn effective(raft: &Raft) -> Result<StoredMembership, ChangeError> {
 }
 
 /// Whether the change is a no-op.
-fn done_already(change: &Change, membership: &Membership) -> bool {
+fn is_no_op(change: &Change, membership: &Membership) -> bool {
     if membership.get_joint_config().len() != 1 {
         return false;
     }
@@ -171,7 +171,7 @@ async fn settled(
     if committed >= *membership.log_id() {
         return Ok(membership);
     }
-    Err(ChangeError::Refused(
+    Err(ChangeError::Rejected(
         "the last membership is not committed yet".into(),
     ))
 }
@@ -202,7 +202,7 @@ async fn failed(
             leader: forward.leader_id,
         },
         ClientWriteError::PreconditionFailed(failed) => ChangeError::Outdated(failed.to_string()),
-        ClientWriteError::ChangeMembershipError(error) => ChangeError::Refused(error.to_string()),
+        ClientWriteError::ChangeMembershipError(error) => ChangeError::Rejected(error.to_string()),
         ClientWriteError::LogEntryDiscarded(forward) => ChangeError::Unknown(forward.to_string()),
     })
 }

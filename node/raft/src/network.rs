@@ -31,9 +31,9 @@ use super::transport::mux::CallError;
 use super::transport::peers::{Peer, Peers};
 use super::transport::snapshot::{SendError, SnapshotSource};
 use super::transport::wire::{
-    Heartbeat, HeartbeatAnswer, TransferAnswer, TransferAsk, VoteAnswer, VoteAsk,
+    Heartbeat, HeartbeatReply, TransferArgs, TransferReply, VoteArgs, VoteReply,
 };
-use super::transport::{pauses, snapshot};
+use super::transport::{backoff_delays, snapshot};
 use storage::types::{MemberName, TypeConfig, Vote};
 
 type C = TypeConfig;
@@ -90,10 +90,10 @@ impl<S: SnapshotSource> Network<S> {
         &self,
         tag: Tag,
         action: RPCTypes,
-        ask: &A,
+        args: &A,
         ttl: Duration,
     ) -> Result<B, RPCError<C>> {
-        let body = encoded(tag, ask).map_err(network)?;
+        let body = encoded(tag, args).map_err(network)?;
         let deadline = Instant::now() + ttl;
         match self
             .peer
@@ -101,7 +101,7 @@ impl<S: SnapshotSource> Network<S> {
             .call(tag, Bytes::new(), body, deadline)
             .await
         {
-            Ok(answer) => decode_whole(tag, answer).map_err(network),
+            Ok(reply) => decode_whole(tag, reply).map_err(network),
             Err(_) if Instant::now() >= deadline => Err(self.timeout(action, ttl).into()),
             Err(error @ CallError::NotSent(_)) => Err(Unreachable::new(&error).into()),
             Err(error @ CallError::Unknown(_)) => Err(NetworkError::new(&error).into()),
@@ -118,15 +118,15 @@ impl<S: SnapshotSource> Network<S> {
     }
 
     /// Requests a vote or a pre-vote.
-    async fn ask_for(
+    async fn request_vote(
         &self,
         tag: Tag,
         rpc: &VoteRequest<C>,
         option: RPCOption,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
-        let (ask, ttl) = (VoteAsk::from(rpc), option.soft_ttl());
-        let answer: VoteAnswer = self.control(tag, RPCTypes::Vote, &ask, ttl).await?;
-        Ok(answer.into())
+        let (args, ttl) = (VoteArgs::from(rpc), option.soft_ttl());
+        let reply: VoteReply = self.control(tag, RPCTypes::Vote, &args, ttl).await?;
+        Ok(reply.into())
     }
 
     async fn heartbeat(
@@ -139,11 +139,11 @@ impl<S: SnapshotSource> Network<S> {
             prev: request.prev_log_id.map(Into::into),
             leader_commit: request.leader_commit.map(Into::into),
         };
-        let answer: HeartbeatAnswer = self
+        let reply: HeartbeatReply = self
             .control(Tag::Heartbeat, RPCTypes::AppendEntries, &beat, ttl)
             .await?;
-        self.peers.note_heard(self.peer.link.to, answer.facts);
-        Ok(outcome_in(answer.outcome))
+        self.peers.record_report(self.peer.link.to, reply.report);
+        Ok(outcome_in(reply.outcome))
     }
 }
 
@@ -153,7 +153,7 @@ fn network(error: FrameError) -> RPCError<C> {
 
 impl<S: SnapshotSource> NetBackoff<C> for Network<S> {
     fn backoff(&self) -> Option<Backoff> {
-        Some(Backoff::new(pauses(self.peers.options())))
+        Some(Backoff::new(backoff_delays(self.peers.options())))
     }
 }
 
@@ -181,14 +181,14 @@ impl<S: SnapshotSource> NetStreamAppend<C> for Network<S> {
                     // unreachable.
                     let pause = self
                         .retries
-                        .get_or_insert_with(|| Box::new(pauses(self.peers.options())))
+                        .get_or_insert_with(|| Box::new(backoff_delays(self.peers.options())))
                         .next();
                     tokio::time::sleep(pause.unwrap_or(self.peers.options().retry_longest)).await;
                     return Err(Unreachable::new(&error).into());
                 }
             };
             self.retries = None;
-            let answers = append_stream::answers(stream).map(|item| match item {
+            let replies = append_stream::replies(stream).map(|item| match item {
                 Ok(outcome) => Ok(outcome_in(outcome)),
                 Err(append_stream::AppendError::Timeout(after)) => {
                     Err(self.timeout(RPCTypes::AppendEntries, after).into())
@@ -198,8 +198,8 @@ impl<S: SnapshotSource> NetStreamAppend<C> for Network<S> {
                     Err(NetworkError::new(&error).into())
                 }
             });
-            let answers: BoxStream<'s, _> = Box::pin(answers);
-            Ok(answers)
+            let replies: BoxStream<'s, _> = Box::pin(replies);
+            Ok(replies)
         })
     }
 }
@@ -210,7 +210,7 @@ impl<S: SnapshotSource> NetVote<C> for Network<S> {
         rpc: VoteRequest<C>,
         option: RPCOption,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
-        self.ask_for(Tag::Vote, &rpc, option).await
+        self.request_vote(Tag::Vote, &rpc, option).await
     }
 
     async fn pre_vote(
@@ -218,7 +218,7 @@ impl<S: SnapshotSource> NetVote<C> for Network<S> {
         rpc: VoteRequest<C>,
         option: RPCOption,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
-        self.ask_for(Tag::PreVote, &rpc, option).await
+        self.request_vote(Tag::PreVote, &rpc, option).await
     }
 }
 
@@ -228,11 +228,11 @@ impl<S: SnapshotSource> NetTransferLeader<C> for Network<S> {
         req: TransferLeaderRequest<C>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<C>, RPCError<C>> {
-        let (ask, ttl) = (TransferAsk::from(&req), option.hard_ttl());
-        let answer: TransferAnswer = self
-            .control(Tag::TransferLeader, RPCTypes::TransferLeader, &ask, ttl)
+        let (args, ttl) = (TransferArgs::from(&req), option.hard_ttl());
+        let reply: TransferReply = self
+            .control(Tag::TransferLeader, RPCTypes::TransferLeader, &args, ttl)
             .await?;
-        Ok(answer.into())
+        Ok(reply.into())
     }
 }
 
@@ -258,7 +258,7 @@ impl<S: SnapshotSource> NetSnapshot<C> for Network<S> {
                 Ok(vote) => Ok(SnapshotResponse::new(vote)),
                 Err(SendError::Timeout(after)) => Err(self.timeout(RPCTypes::InstallSnapshot, after).into()),
                 Err(SendError::Frame(error)) => Err(NetworkError::new(&error).into()),
-                Err(error @ (SendError::Dial(_) | SendError::Read(_) | SendError::Refused(_))) => {
+                Err(error @ (SendError::Dial(_) | SendError::Read(_) | SendError::Rejected(_))) => {
                     Err(Unreachable::new(&error).into())
                 }
             },

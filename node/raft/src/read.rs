@@ -46,9 +46,9 @@ mod tests {
         let cluster = Cluster::start(1).await;
         let raft = &cluster.member(1).raft;
         let written = cluster.write(1, "t").await;
-        assert_eq!(confirm(raft).await, Ok(()));
+        confirm(raft).await.expect("a single voter is a quorum");
         let replaced = log_id(0, written + 100);
         let read = timeout(SOON, applied(raft, replaced)).await;
-        assert_eq!(read.expect("nobody writes any more"), Ok(()));
+        read.expect("the read does not wait").expect("applied");
     }
 }

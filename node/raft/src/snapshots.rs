@@ -22,22 +22,22 @@ impl SnapshotSource for SnapshotHandle {
 }
 
 impl SnapshotSink for Store {
-    type Arrival = SnapshotReceiver;
+    type Transfer = SnapshotReceiver;
     type Data = SnapshotHandle;
 
     fn begin(&self, id: &str, bytes: u64) -> io::Result<SnapshotReceiver> {
         SnapshotReceiver::begin(self.snapshots(), id, bytes)
     }
 
-    fn received(&self, arrival: &SnapshotReceiver) -> u64 {
-        arrival.received()
+    fn received(&self, transfer: &SnapshotReceiver) -> u64 {
+        transfer.received()
     }
 
-    fn write(&self, arrival: &mut SnapshotReceiver, offset: u64, chunk: &[u8]) -> io::Result<()> {
-        arrival.write(offset, chunk)
+    fn write(&self, transfer: &mut SnapshotReceiver, offset: u64, chunk: &[u8]) -> io::Result<()> {
+        transfer.write(offset, chunk)
     }
 
-    fn finish(&self, arrival: SnapshotReceiver) -> io::Result<SnapshotHandle> {
-        arrival.finish(self.snapshots())
+    fn finish(&self, transfer: SnapshotReceiver) -> io::Result<SnapshotHandle> {
+        transfer.finish(self.snapshots())
     }
 }

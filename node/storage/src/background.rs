@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 /// delay snapshots too long, because the log cannot be purged before one is done and a full log rejects writes.
 const NICENESS: i32 = 5;
 /// Niceness of backups and restores: about a fifteenth of a normal thread's CPU time.
-const NICENESS_OF_BACKUPS: i32 = 12;
+const BACKUP_NICENESS: i32 = 12;
 
 /// Runs work that may block on the disk or takes milliseconds.
 pub async fn blocking<T, E>(work: impl FnOnce() -> Result<T, E> + Send + 'static) -> Result<T, E>
@@ -29,7 +29,7 @@ pub fn run<T: Send + 'static>(
 ) -> impl Future<Output = io::Result<T>> {
     let (reply, done) = oneshot::channel();
     let work = move || {
-        lower(NICENESS_OF_BACKUPS);
+        lower(BACKUP_NICENESS);
         // The receiver is gone if the caller no longer waits.
         let _ = reply.send(work());
     };
@@ -43,7 +43,7 @@ pub fn run<T: Send + 'static>(
 }
 
 /// Permanently lowers the priority of the calling thread. On Linux, niceness is per thread.
-pub fn give_way() {
+pub fn lower_priority() {
     lower(NICENESS);
 }
 
@@ -67,7 +67,7 @@ mod tests {
     #[tokio::test]
     async fn only_the_background_thread_has_a_lower_priority() {
         let before = niceness();
-        let lowered = (before + NICENESS_OF_BACKUPS).min(NICENESS_MAX);
+        let lowered = (before + BACKUP_NICENESS).min(NICENESS_MAX);
         assert_eq!(run(niceness).await.expect("it runs"), lowered);
         assert_eq!(niceness(), before);
     }

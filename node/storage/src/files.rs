@@ -10,11 +10,11 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate, statvfs};
 
-use super::step::{Act, Step, take};
+use super::step::{FileOp, Step, run_step};
 
 /// A file that is open for writing.
 #[derive(Debug)]
-pub struct ChangedFile {
+pub struct WritableFile {
     path: PathBuf,
     file: File,
 }
@@ -25,25 +25,25 @@ fn options() -> OpenOptions {
     options
 }
 
-impl ChangedFile {
+impl WritableFile {
     /// Creates the file, or empties an existing one.
-    pub fn create(step: Step, path: &Path) -> io::Result<ChangedFile> {
-        ChangedFile::open(step, path, options().create(true).truncate(true))
+    pub fn create(step: Step, path: &Path) -> io::Result<WritableFile> {
+        WritableFile::open(step, path, options().create(true).truncate(true))
     }
 
     /// Creates the file. Fails if it exists.
-    pub fn create_new(step: Step, path: &Path) -> io::Result<ChangedFile> {
-        ChangedFile::open(step, path, options().create_new(true))
+    pub fn create_new(step: Step, path: &Path) -> io::Result<WritableFile> {
+        WritableFile::open(step, path, options().create_new(true))
     }
 
     /// Opens the file and keeps its content, or creates an empty one.
-    pub fn open_or_create(step: Step, path: &Path) -> io::Result<ChangedFile> {
-        ChangedFile::open(step, path, options().create(true).truncate(false))
+    pub fn open_or_create(step: Step, path: &Path) -> io::Result<WritableFile> {
+        WritableFile::open(step, path, options().create(true).truncate(false))
     }
 
-    fn open(step: Step, path: &Path, how: &OpenOptions) -> io::Result<ChangedFile> {
-        let file = take(step, Act::Create(path), || how.open(path))?;
-        Ok(ChangedFile {
+    fn open(step: Step, path: &Path, how: &OpenOptions) -> io::Result<WritableFile> {
+        let file = run_step(step, FileOp::Create(path), || how.open(path))?;
+        Ok(WritableFile {
             path: path.into(),
             file,
         })
@@ -54,7 +54,7 @@ impl ChangedFile {
     }
 
     pub fn write_at(&self, step: Step, bytes: &[u8], offset_bytes: u64) -> io::Result<()> {
-        take(step, Act::Write(&self.path), || {
+        run_step(step, FileOp::Write(&self.path), || {
             self.file.write_all_at(bytes, offset_bytes)
         })
     }
@@ -65,24 +65,26 @@ impl ChangedFile {
             step,
             to: self,
             written_bytes: 0,
-            begun_bytes: 0,
+            written_back_bytes: 0,
         }
     }
 
     pub fn resize(&self, step: Step, bytes: u64) -> io::Result<()> {
-        take(step, Act::Resize(&self.path), || self.file.set_len(bytes))
+        run_step(step, FileOp::Resize(&self.path), || {
+            self.file.set_len(bytes)
+        })
     }
 
     /// Reserves disk space for this many bytes from the start of the file.
     pub fn reserve(&self, step: Step, bytes: u64) -> io::Result<()> {
-        take(step, Act::Reserve(&self.path), || {
+        run_step(step, FileOp::Reserve(&self.path), || {
             Ok(fallocate(&self.file, FallocateFlags::empty(), 0, bytes)?)
         })
     }
 
     /// Syncs the file's content. A new file's name is durable only after a sync of its directory.
     pub fn sync(&self, step: Step) -> io::Result<()> {
-        take(step, Act::Sync(&self.path), || self.file.sync_all())
+        run_step(step, FileOp::Sync(&self.path), || self.file.sync_all())
     }
 }
 
@@ -92,24 +94,24 @@ const WRITE_OUT_BYTES: u64 = 1 << 20;
 
 struct StepWriter<'a> {
     step: Step,
-    to: &'a ChangedFile,
+    to: &'a WritableFile,
     written_bytes: u64,
     /// Write-back has been started for everything before this offset.
-    begun_bytes: u64,
+    written_back_bytes: u64,
 }
 
 impl Write for StepWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let written = take(self.step, Act::Write(&self.to.path), || {
+        let written = run_step(self.step, FileOp::Write(&self.to.path), || {
             (&self.to.file).write(bytes)
         })?;
         self.written_bytes += written as u64;
-        let (file, waiting) = (&self.to.file, self.written_bytes - self.begun_bytes);
+        let (file, waiting) = (&self.to.file, self.written_bytes - self.written_back_bytes);
         if waiting >= WRITE_OUT_BYTES {
             // The kernel cannot drop dirty pages, so this advice makes it start writing them.
             let length = NonZeroU64::new(waiting);
-            fadvise(file, self.begun_bytes, length, Advice::DontNeed)?;
-            self.begun_bytes = self.written_bytes;
+            fadvise(file, self.written_back_bytes, length, Advice::DontNeed)?;
+            self.written_back_bytes = self.written_bytes;
         }
         Ok(written)
     }
@@ -129,17 +131,17 @@ pub fn replace(step: Step, directory: &Path, name: &str, bytes: &[u8]) -> io::Re
 
 /// Writes and syncs a file. A new file's name is durable only after a sync of its directory.
 pub fn write_synced(step: Step, path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let file = ChangedFile::create(step, path)?;
+    let file = WritableFile::create(step, path)?;
     file.write_at(step, bytes, 0)?;
     file.sync(step)
 }
 
 pub fn rename(step: Step, from: &Path, to: &Path) -> io::Result<()> {
-    take(step, Act::Rename(to), || fs::rename(from, to))
+    run_step(step, FileOp::Rename(to), || fs::rename(from, to))
 }
 
 pub fn sync_directory(step: Step, directory: &Path) -> io::Result<()> {
-    take(step, Act::SyncDirectory(directory), || {
+    run_step(step, FileOp::SyncDirectory(directory), || {
         File::open(directory)?.sync_all()
     })
 }
@@ -150,7 +152,7 @@ pub fn create_directory(step: Step, directory: &Path) -> io::Result<()> {
         .ancestors()
         .take_while(|ancestor| !ancestor.as_os_str().is_empty() && !ancestor.exists())
         .collect();
-    take(step, Act::MakeDirectory(directory), || {
+    run_step(step, FileOp::MakeDirectory(directory), || {
         fs::create_dir_all(directory)
     })?;
     for made in missing {
@@ -162,20 +164,20 @@ pub fn create_directory(step: Step, directory: &Path) -> io::Result<()> {
     Ok(())
 }
 
-pub fn remove_if_there(step: Step, path: &Path) -> io::Result<()> {
-    let removed = take(step, Act::Remove(path), || fs::remove_file(path));
-    if_there(removed).map(drop)
+pub fn remove_if_exists(step: Step, path: &Path) -> io::Result<()> {
+    let removed = run_step(step, FileOp::Remove(path), || fs::remove_file(path));
+    if_exists(removed).map(drop)
 }
 
 /// Removes a directory with its content, if it exists.
-pub fn remove_tree_if_there(step: Step, path: &Path) -> io::Result<()> {
-    let removed = take(step, Act::Remove(path), || fs::remove_dir_all(path));
-    if_there(removed).map(drop)
+pub fn remove_tree_if_exists(step: Step, path: &Path) -> io::Result<()> {
+    let removed = run_step(step, FileOp::Remove(path), || fs::remove_dir_all(path));
+    if_exists(removed).map(drop)
 }
 
 /// Removes everything in a directory, but not the directory itself.
 pub fn empty_directory(step: Step, path: &Path) -> io::Result<()> {
-    take(step, Act::Remove(path), || {
+    run_step(step, FileOp::Remove(path), || {
         for entry in fs::read_dir(path)? {
             let entry = entry?;
             match entry.file_type()?.is_dir() {
@@ -188,7 +190,7 @@ pub fn empty_directory(step: Step, path: &Path) -> io::Result<()> {
 }
 
 /// Maps `NotFound` to `None`.
-pub fn if_there<T>(done: io::Result<T>) -> io::Result<Option<T>> {
+pub fn if_exists<T>(done: io::Result<T>) -> io::Result<Option<T>> {
     match done {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         done => done.map(Some),
@@ -206,17 +208,17 @@ pub fn free_bytes(path: &Path) -> io::Result<u64> {
 }
 
 /// Returns an error for corrupt data, which `is_damage` recognizes.
-pub fn bad(reason: impl Into<Box<dyn Error + Send + Sync>>) -> io::Error {
+pub fn corrupt(reason: impl Into<Box<dyn Error + Send + Sync>>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)
 }
 
 /// Returns a `corrupt` error early. Takes `format!` arguments.
-macro_rules! bail_bad {
+macro_rules! bail_corrupt {
     ($($reason:tt)+) => {
-        return Err($crate::files::bad(format!($($reason)+)))
+        return Err($crate::files::corrupt(format!($($reason)+)))
     };
 }
-pub(crate) use bail_bad;
+pub(crate) use bail_corrupt;
 
 /// Whether a read failed because data is wrong, missing or unreadable. Other errors may be transient.
 pub fn is_damage(error: &io::Error) -> bool {
@@ -243,7 +245,7 @@ mod tests {
     #[test]
     fn only_errors_about_stored_data_are_damage() {
         let damage = [
-            bad("wrong"),
+            corrupt("wrong"),
             io::ErrorKind::UnexpectedEof.into(),
             rustix::io::Errno::IO.into(),
         ];

@@ -20,7 +20,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use rustix::fs::{FlockOperation, flock};
 
 use super::files::{
-    ChangedFile, create_directory, if_there, remove_if_there, remove_tree_if_there, rename,
+    WritableFile, create_directory, if_exists, remove_if_exists, remove_tree_if_exists, rename,
     replace, sync_directory,
 };
 use super::log::segment::{self, Space};
@@ -46,20 +46,20 @@ pub const RESTORING: &str = "restoring";
 #[derive(Debug)]
 pub struct Volume {
     root: PathBuf,
-    _lock: ChangedFile,
+    _lock: WritableFile,
 }
 
 #[derive(Debug)]
 pub enum Content {
     Blank,
-    Stamped(Home),
+    Stamped(StoreDir),
 }
 
 impl Volume {
     /// Opens the volume and locks it, so that no other process can open it.
     pub fn open(root: &Path) -> io::Result<Volume> {
         create_directory(Step::VolumeDirectory, root)?;
-        let lock = ChangedFile::open_or_create(Step::VolumeLock, &root.join(LOCK))?;
+        let lock = WritableFile::open_or_create(Step::VolumeLock, &root.join(LOCK))?;
         flock(lock.file(), FlockOperation::NonBlockingLockExclusive).map_err(|error| {
             let reason = format!("{} is in use by another process: {error}", root.display());
             io::Error::new(io::ErrorKind::ResourceBusy, reason)
@@ -88,15 +88,15 @@ impl Volume {
             }
             bail_damage!("{CURRENT} names {name}, which is missing");
         }
-        let home = Home::open(directory)?;
+        let store_dir = StoreDir::open(directory)?;
         sync_directory(Step::VolumeSync, &self.root)?;
-        home.sync_names()?;
-        Ok(Content::Stamped(home))
+        store_dir.sync_names()?;
+        Ok(Content::Stamped(store_dir))
     }
 
     /// Returns the name of the directory in use, or `None` if there is no `CURRENT` file.
     fn current(&self) -> Result<Option<String>, LogError> {
-        let current = if_there(fs::read_to_string(self.root.join(CURRENT)));
+        let current = if_exists(fs::read_to_string(self.root.join(CURRENT)));
         let Some(current) = current.map_err(|error| LogError::of_read(CURRENT, error))? else {
             return Ok(None);
         };
@@ -122,11 +122,11 @@ impl Volume {
     }
 
     /// Stamps a blank volume and preallocates its log, durably.
-    pub fn format(&self, identity: Identity, log: Geometry) -> Result<Home, LogError> {
-        if let Content::Stamped(home) = self.content()? {
+    pub fn format(&self, identity: Identity, log: Geometry) -> Result<StoreDir, LogError> {
+        if let Content::Stamped(store_dir) = self.content()? {
             let reason = format!(
                 "the volume is already formatted as {:?}",
-                home.stamp().identity
+                store_dir.stamp().identity
             );
             return Err(io::Error::new(io::ErrorKind::AlreadyExists, reason).into());
         }
@@ -135,24 +135,24 @@ impl Volume {
     }
 
     /// Creates the first directory of a blank volume, which is not in use yet.
-    fn begin_first(&self, stamp: Stamp) -> Result<Home, LogError> {
+    fn begin_first(&self, stamp: Stamp) -> Result<StoreDir, LogError> {
         let making = self.root.join(FORMATTING);
-        self.forget_current()?;
+        self.remove_current()?;
         make(&making, &stamp, Space::All)?;
-        Home::open(making)
+        StoreDir::open(making)
     }
 
     /// Must precede the removal of an unfinished directory, or `CURRENT` would name a missing one.
-    fn forget_current(&self) -> io::Result<()> {
-        remove_if_there(Step::UnusedCurrentRemove, &self.root.join(CURRENT))?;
+    fn remove_current(&self) -> io::Result<()> {
+        remove_if_exists(Step::UnusedCurrentRemove, &self.root.join(CURRENT))?;
         sync_directory(Step::UnusedCurrentSync, &self.root)
     }
 
-    fn use_first(&self) -> Result<Home, LogError> {
+    fn use_first(&self) -> Result<StoreDir, LogError> {
         self.use_directory(FIRST)?;
-        let home = self.root.join(FIRST);
-        self.name_directory(&self.root.join(FORMATTING), &home)?;
-        Home::open(home)
+        let store_dir = self.root.join(FIRST);
+        self.name_directory(&self.root.join(FORMATTING), &store_dir)?;
+        StoreDir::open(store_dir)
     }
 
     fn use_directory(&self, name: &str) -> io::Result<()> {
@@ -160,9 +160,9 @@ impl Volume {
         replace(Step::CurrentReplace, &self.root, CURRENT, line.as_bytes())
     }
 
-    fn name_directory(&self, making: &Path, home: &Path) -> io::Result<()> {
-        rename(Step::HomeRename, making, home)?;
-        sync_directory(Step::HomeSync, &self.root)
+    fn name_directory(&self, making: &Path, store_dir: &Path) -> io::Result<()> {
+        rename(Step::StoreDirRename, making, store_dir)?;
+        sync_directory(Step::StoreDirSync, &self.root)
     }
 }
 
@@ -175,24 +175,24 @@ fn make(making: &Path, stamp: &Stamp, space: Space) -> io::Result<()> {
 }
 
 fn remove_unfinished(directory: &Path) -> io::Result<()> {
-    remove_tree_if_there(Step::UnfinishedRemove, directory)
+    remove_tree_if_exists(Step::UnfinishedRemove, directory)
 }
 
 /// A store directory and its stamp.
 #[derive(Debug, Clone)]
-pub struct Home {
+pub struct StoreDir {
     directory: PathBuf,
     stamp: Arc<Mutex<Stamp>>,
 }
 
-impl Home {
-    fn open(directory: PathBuf) -> Result<Home, LogError> {
-        let stamp = match if_there(fs::read(directory.join(STAMP))) {
+impl StoreDir {
+    fn open(directory: PathBuf) -> Result<StoreDir, LogError> {
+        let stamp = match if_exists(fs::read(directory.join(STAMP))) {
             Ok(Some(bytes)) => Stamp::decode(&bytes)?,
             Ok(None) => bail_damage!("the identity file is missing"),
             Err(error) => return Err(LogError::of_read("the identity file", error)),
         };
-        Ok(Home {
+        Ok(StoreDir {
             directory,
             stamp: Arc::new(Mutex::new(stamp)),
         })
@@ -201,7 +201,7 @@ impl Home {
     /// Syncs the directory entries, which after a kill may exist only in the page cache. Otherwise a power loss could
     /// remove a snapshot after the log that it covers was purged.
     fn sync_names(&self) -> io::Result<()> {
-        sync_directory(Step::HomeNamesSync, &self.directory)?;
+        sync_directory(Step::StoreDirNamesSync, &self.directory)?;
         let snapshots = self.snapshots_directory();
         match snapshots.try_exists()? {
             true => sync_directory(Step::SnapshotNamesSync, &snapshots),
@@ -225,7 +225,7 @@ impl Home {
     /// Lets a copy start although it lacks the newest frames because the store was running while it was copied. Only
     /// safe for a single-member store: a member with peers must never forget a frame.
     pub fn accept_copy(&self) -> io::Result<()> {
-        segment::forget_mark(&self.log_directory())
+        segment::clear_mark(&self.log_directory())
     }
 
     pub fn snapshots_directory(&self) -> PathBuf {
@@ -302,13 +302,13 @@ mod tests {
             io::ErrorKind::ResourceBusy
         );
         assert!(matches!(volume.content().unwrap(), Content::Blank));
-        let home = volume.format(identity(), LOG).unwrap();
+        let store_dir = volume.format(identity(), LOG).unwrap();
         assert!(volume.format(identity(), LOG).is_err());
-        home.mark_initialized().unwrap();
-        home.mark_removed().unwrap();
-        home.mark_lost_log().unwrap();
-        home.raise_feature_level(3).unwrap();
-        home.raise_feature_level(2).unwrap();
+        store_dir.mark_initialized().unwrap();
+        store_dir.mark_removed().unwrap();
+        store_dir.mark_lost_log().unwrap();
+        store_dir.raise_feature_level(3).unwrap();
+        store_dir.raise_feature_level(2).unwrap();
         let Content::Stamped(again) = volume.content().unwrap() else {
             panic!("not stamped")
         };
@@ -319,7 +319,10 @@ mod tests {
             feature_level: 3,
             ..Stamp::new(identity(), LOG)
         };
-        assert_eq!((again.stamp(), home.stamp()), (expected.clone(), expected));
+        assert_eq!(
+            (again.stamp(), store_dir.stamp()),
+            (expected.clone(), expected)
+        );
         let other = Identity {
             volume_uid: "w".into(),
             ..identity()

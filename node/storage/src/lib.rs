@@ -12,6 +12,7 @@
 
 pub mod background;
 pub mod codec;
+pub mod compaction;
 pub mod files;
 pub mod identity;
 pub mod log;
@@ -19,7 +20,6 @@ pub mod log_store;
 pub mod machine;
 pub mod on_panic;
 pub mod rewrite;
-pub mod room;
 pub mod snapshot;
 pub mod spill;
 pub mod start;

@@ -151,7 +151,7 @@ impl<D: Disk> LogStore<D> {
     /// Returns the log to start openraft with. openraft applies all entries it knows to be committed before it votes or
     /// stops, which can block forever on a full disk. With this log it learns the commit index from the leader instead,
     /// and applies the entries while running.
-    pub fn replayed_later(self) -> LogStore<D> {
+    pub fn with_deferred_replay(self) -> LogStore<D> {
         LogStore {
             hides_committed: true,
             ..self
@@ -232,7 +232,7 @@ impl<D: Disk> LogStore<D> {
         loop {
             let plan = self.owner.shared.lock().plan(range.clone(), bytes_max);
             let plan = plan.map_err(invalid_data)?;
-            if plan.stretches.is_empty() {
+            if plan.spans.is_empty() {
                 return Ok(plan.recent);
             }
             let (start, segments) = (plan.start, self.owner.segments.clone());

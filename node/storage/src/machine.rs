@@ -15,14 +15,14 @@ use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::storage::{EntryResponder, RaftStateMachine, Snapshot};
 use openraft::{EntryPayload, RaftSnapshotBuilder};
 
-use super::files::bad;
+use super::files::corrupt;
 use super::snapshot::SnapshotHandle;
-use super::store::{Decoded, Step, Store};
+use super::store::{Decoded, DecodedEntry, Store};
 use super::types::{Entry, LogId, Outcomes, StoredMembership, TypeConfig};
 
 /// Limits on the entries applied per lock acquisition, which bound how long readers wait.
-pub(super) const ENTRIES_A_LOCK: usize = 64;
-const BYTES_A_LOCK: usize = 256 << 10;
+pub(super) const ENTRIES_PER_LOCK: usize = 64;
+const BYTES_PER_LOCK: usize = 256 << 10;
 
 pub struct Machine {
     store: Arc<Store>,
@@ -58,7 +58,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 }
                 steps.push(decode(entry)?);
                 responders.push(responder);
-                if steps.len() < ENTRIES_A_LOCK && bytes < BYTES_A_LOCK {
+                if steps.len() < ENTRIES_PER_LOCK && bytes < BYTES_PER_LOCK {
                     next = entries.next().now_or_never().flatten();
                 }
             }
@@ -122,7 +122,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
         }
         let cut = self
             .store
-            .cut_snapshot(|_| std::future::ready(Ok(())))
+            .take_snapshot(|_| std::future::ready(Ok(())))
             .await;
         match (cut, self.store.snapshots().newest()) {
             (Ok(Some(cut)), _) => with_meta(cut),
@@ -131,7 +131,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
             // The log was purged and there is no snapshot. `start::decide` rejects such a member, so only the
             // conformance suite gets here. This snapshot is never published.
             (Ok(None), None) => {
-                let snapshot = self.store.cut_nothing().await?;
+                let snapshot = self.store.take_empty_snapshot().await?;
                 Ok(Snapshot {
                     meta: Default::default(),
                     snapshot,
@@ -152,12 +152,12 @@ pub fn with_meta(handle: SnapshotHandle) -> io::Result<SnapshotOf<TypeConfig, Sn
 
 /// Decodes an entry. An entry that cannot be decoded was written by a newer build. Skipping it would make
 /// this member's state differ from the others', so it is an error.
-pub(super) fn decode(entry: Entry) -> io::Result<Step> {
+pub(super) fn decode(entry: Entry) -> io::Result<DecodedEntry> {
     let content = match entry.payload {
         EntryPayload::Blank => Decoded::Blank,
         EntryPayload::Membership(membership) => Decoded::Membership(membership),
         EntryPayload::Normal(bytes) => {
-            let unknown = |what| bad(format!("cannot decode entry {}: {what}", entry.log_id));
+            let unknown = |what| corrupt(format!("cannot decode entry {}: {what}", entry.log_id));
             match postcard::take_from_bytes(&bytes.0) {
                 Ok((commands, [])) => Decoded::Commands(commands),
                 Ok((_, rest)) => {
@@ -167,7 +167,7 @@ pub(super) fn decode(entry: Entry) -> io::Result<Step> {
             }
         }
     };
-    Ok(Step {
+    Ok(DecodedEntry {
         log_id: entry.log_id,
         content,
     })

@@ -15,15 +15,15 @@ use std::sync::Arc;
 
 use openraft::storage::RaftLogStorage;
 
+mod free_space;
 pub mod payloads;
 pub mod replay;
-mod spare;
 
-pub use spare::spare;
+pub use free_space::free_space;
 
 use super::background::blocking;
-use super::files::bad;
-use super::identity::{Home, Identity, Volume};
+use super::files::corrupt;
+use super::identity::{Identity, StoreDir, Volume};
 use super::log::disk::SystemDisk;
 use super::log::recovery::recover;
 use super::log::{FatalHook, Geometry, LogError, LogHooks};
@@ -41,7 +41,7 @@ pub struct Successor {
 }
 
 /// The state with which a new incarnation begins.
-pub struct Rescued {
+pub struct RecoveredState {
     /// The state after the last entry, still under the previous incarnation.
     pub state: State,
     pub last: LogId,
@@ -54,7 +54,7 @@ pub struct Rescued {
 pub async fn rewrite(
     volume: &Arc<Volume>,
     successor: Successor,
-    rescued: Rescued,
+    rescued: RecoveredState,
     payloads: impl PayloadSource + Send + 'static,
     fatal: FatalHook,
 ) -> io::Result<()> {
@@ -62,7 +62,7 @@ pub async fn rewrite(
     let written = write(volume, successor, rescued, payloads, fatal).await;
     if written.is_err() {
         let volume = volume.clone();
-        if let Err(error) = blocking(move || volume.abandon_home(&identity)).await {
+        if let Err(error) = blocking(move || volume.abandon_store_dir(&identity)).await {
             tracing::warn!(%error, "cannot remove unfinished files; the next attempt will");
         }
     }
@@ -72,29 +72,29 @@ pub async fn rewrite(
 async fn write(
     volume: &Arc<Volume>,
     successor: Successor,
-    rescued: Rescued,
+    rescued: RecoveredState,
     mut payloads: impl PayloadSource + Send + 'static,
     fatal: FatalHook,
 ) -> io::Result<()> {
-    let Rescued { state, last, term } = rescued;
+    let RecoveredState { state, last, term } = rescued;
     let frozen = frozen(state, last, &successor);
     let Successor { identity, log, .. } = successor;
     let vote = Vote::new(term + 1, identity.member_id);
     let lineage = identity.lineage();
     let begun = volume.clone();
-    let home = blocking(move || {
-        let home = begun.begin_home(identity, log).map_err(of_log)?;
-        home.raise_feature_level(frozen.tables.meta.feature_level)?;
-        let dir = home.snapshots_directory();
+    let store_dir = blocking(move || {
+        let store_dir = begun.begin_store_dir(identity, log).map_err(of_log)?;
+        store_dir.raise_feature_level(frozen.tables.meta.feature_level)?;
+        let dir = store_dir.snapshots_directory();
         let snapshots = Snapshots::open(&dir, lineage, Vec::new())?;
         let cut = snapshots.write(&frozen, &mut payloads)?;
         snapshots.publish(cut)?;
-        io::Result::Ok(home)
+        io::Result::Ok(store_dir)
     });
-    let home = home.await?;
-    begin_log(&home, last, vote, fatal).await?;
+    let store_dir = store_dir.await?;
+    begin_log(&store_dir, last, vote, fatal).await?;
     let volume = volume.clone();
-    blocking(move || volume.switch_to(home).map(drop).map_err(of_log)).await
+    blocking(move || volume.switch_to(store_dir).map(drop).map_err(of_log)).await
 }
 
 fn frozen(mut state: State, last: LogId, successor: &Successor) -> Frozen {
@@ -109,9 +109,14 @@ fn frozen(mut state: State, last: LogId, successor: &Successor) -> Frozen {
 
 /// Writes a log of two frames. The first one purges everything up to the last entry, which only the
 /// snapshot holds. The second one records the vote.
-async fn begin_log(home: &Home, last: LogId, vote: Vote, fatal: FatalHook) -> io::Result<()> {
-    let stamp = home.stamp();
-    let (directory, salt) = (home.log_directory(), stamp.identity.salt());
+async fn begin_log(
+    store_dir: &StoreDir,
+    last: LogId,
+    vote: Vote,
+    fatal: FatalHook,
+) -> io::Result<()> {
+    let stamp = store_dir.stamp();
+    let (directory, salt) = (store_dir.log_directory(), stamp.identity.salt());
     let recovered =
         blocking(move || recover(&directory, stamp.log, salt, SystemDisk).map_err(of_log));
     let hooks = LogHooks::only_fatal(fatal);
@@ -129,6 +134,6 @@ async fn begin_log(home: &Home, last: LogId, vote: Vote, fatal: FatalHook) -> io
 fn of_log(error: LogError) -> io::Error {
     match error {
         LogError::Io(error) => error,
-        damage => bad(damage),
+        damage => corrupt(damage),
     }
 }

@@ -28,15 +28,15 @@ mod write;
 
 pub use audit::audit;
 pub use format::{Header, Position};
-use handle::Arrived;
-pub use handle::{Look, SnapshotHandle};
+use handle::ReceivedFiles;
+pub use handle::{SnapshotHandle, Verification};
 pub use read::{Checked, Loaded, load};
 pub use receive::SnapshotReceiver;
 pub use write::{Frozen, PayloadSource};
 
 use super::files::{
-    ChangedFile, bad, create_directory, if_there, is_damage, paths_in, remove_if_there, rename,
-    replace, sync_directory, write_synced,
+    WritableFile, corrupt, create_directory, if_exists, is_damage, paths_in, remove_if_exists,
+    rename, replace, sync_directory, write_synced,
 };
 use super::identity::Lineage;
 use super::step::Step;
@@ -58,7 +58,7 @@ pub struct SnapshotFile {
 /// Lists the snapshots of a directory, newest first. A missing directory has none.
 pub fn list(dir: &Path) -> io::Result<Vec<SnapshotFile>> {
     let mut files = Vec::new();
-    for path in if_there(paths_in(dir))?.unwrap_or_default() {
+    for path in if_exists(paths_in(dir))?.unwrap_or_default() {
         if let Some(position) = position_in(&path) {
             files.push(SnapshotFile { position, path });
         }
@@ -78,7 +78,7 @@ fn file_name(position: Position) -> String {
 
 /// One of the two newest files in the directory.
 #[derive(Debug, Clone)]
-pub struct Surveyed {
+pub struct ScannedSnapshot {
     pub file: SnapshotFile,
     /// `None` if the file does not verify.
     pub good: Option<SnapshotHandle>,
@@ -86,19 +86,23 @@ pub struct Surveyed {
 
 /// Checks the two newest files, newest first, without changing anything. Damage is reported in the result, not as an
 /// error.
-pub fn survey(dir: &Path, identity: &Lineage, look: Look) -> io::Result<Vec<Surveyed>> {
-    let surveyed = |file: SnapshotFile| {
+pub fn scan(
+    dir: &Path,
+    identity: &Lineage,
+    look: Verification,
+) -> io::Result<Vec<ScannedSnapshot>> {
+    let scanned = |file: SnapshotFile| {
         let looked = SnapshotHandle::look(&file.path, identity, look);
         let looked = looked.and_then(|handle| match handle.position() == file.position {
             true => Ok(handle),
             // `start::decide` relies on the position in the name.
-            false => Err(bad("its position does not match its file name")),
+            false => Err(corrupt("its position does not match its file name")),
         });
         let good = unless_damaged(&file.path, looked)?;
-        Ok(Surveyed { file, good })
+        Ok(ScannedSnapshot { file, good })
     };
     let newest = list(dir)?.into_iter().take(SNAPSHOTS_KEPT);
-    newest.map(surveyed).collect()
+    newest.map(scanned).collect()
 }
 
 fn unless_damaged(
@@ -129,18 +133,22 @@ pub struct Snapshots {
 impl Snapshots {
     /// Opens the directory with the result of `scan`. Removes partly written files from an earlier run, but keeps a
     /// partly received one so that its transfer can resume.
-    pub fn open(dir: &Path, identity: Lineage, surveyed: Vec<Surveyed>) -> io::Result<Snapshots> {
-        create_directory(Step::SnapshotsFolder, dir)?;
+    pub fn open(
+        dir: &Path,
+        identity: Lineage,
+        scanned: Vec<ScannedSnapshot>,
+    ) -> io::Result<Snapshots> {
+        create_directory(Step::SnapshotsOpen, dir)?;
         for path in paths_in(dir)? {
             if name_of(&path).ends_with(".tmp") && !name_of(&path).starts_with(RECEIVING) {
-                remove_if_there(Step::HalfCutRemove, &path)?;
+                remove_if_exists(Step::HalfCutRemove, &path)?;
             }
         }
         let mut kept = Vec::new();
-        for Surveyed { file, good } in surveyed {
+        for ScannedSnapshot { file, good } in scanned {
             match good {
-                Some(handle) => kept.push(handle.without_places()),
-                None => put_aside(dir, &file.path)?,
+                Some(handle) => kept.push(handle.without_offsets()),
+                None => quarantine(dir, &file.path)?,
             }
         }
         Ok(Snapshots {
@@ -185,7 +193,7 @@ impl Snapshots {
                 Some(verified) => kept[place] = verified,
                 None => {
                     kept.remove(place);
-                    put_aside(&self.dir, &handle.path)?;
+                    quarantine(&self.dir, &handle.path)?;
                 }
             }
         }
@@ -214,21 +222,21 @@ impl Snapshots {
         payloads: &mut dyn PayloadSource,
     ) -> io::Result<SnapshotHandle> {
         let path = self.dir.join(CUT_TEMPORARY);
-        let checked = ChangedFile::create(Step::CutCreate, &path).and_then(|file| {
+        let checked = WritableFile::create(Step::CutCreate, &path).and_then(|file| {
             let writer = file.writer(Step::CutWrite);
-            let places = write::encode(frozen, payloads, &self.identity, writer)?;
+            let payload_offsets = write::encode(frozen, payloads, &self.identity, writer)?;
             file.sync(Step::CutSync)?;
             // Drops the cached pages, so that the check below reads from the disk and not from memory.
             rustix::fs::fadvise(file.file(), 0, None, rustix::fs::Advice::DontNeed)?;
             drop(file);
             Ok(SnapshotHandle {
-                places: Arc::new(places),
+                payload_offsets: Arc::new(payload_offsets),
                 ..SnapshotHandle::open(&path, &self.identity)?
             })
         });
         if checked.is_err() {
             // Frees the space on a full disk.
-            remove_if_there(Step::CutRemove, &path)?;
+            remove_if_exists(Step::CutRemove, &path)?;
         }
         checked
     }
@@ -251,7 +259,7 @@ impl Snapshots {
         };
         let mut kept = self.kept();
         kept.retain(|kept| kept.path != handle.path);
-        kept.push(handle.clone().without_places());
+        kept.push(handle.clone().without_offsets());
         kept.sort_by_key(|kept| std::cmp::Reverse(kept.position()));
         kept.truncate(SNAPSHOTS_KEPT);
         let paths: Vec<_> = kept.iter().map(|kept| kept.path.clone()).collect();
@@ -259,7 +267,7 @@ impl Snapshots {
         drop(kept);
         for file in list(&self.dir)? {
             if !paths.iter().any(|kept| **kept == *file.path) {
-                remove_if_there(Step::OldSnapshotRemove, &file.path)?;
+                remove_if_exists(Step::OldSnapshotRemove, &file.path)?;
             }
         }
         if let Err(error) = self.reserve_ballast(handle.bytes) {
@@ -274,7 +282,7 @@ impl Snapshots {
             return Ok(handle.clone());
         }
         let path = self.dir.join(format!("adopt-{}.tmp", handle.id));
-        let copy = ChangedFile::create(Step::CopyCreate, &path)?;
+        let copy = WritableFile::create(Step::CopyCreate, &path)?;
         let mut writer = copy.writer(Step::CopyWrite);
         io::copy(&mut read::FileAt::new(&handle.file), &mut writer)?;
         copy.sync(Step::CopySync)?;
@@ -300,13 +308,13 @@ impl Snapshots {
     /// Takes over a received file, and writes the marker of its install in advance.
     fn arrived(&self, path: &Path, handle: SnapshotHandle) -> io::Result<SnapshotHandle> {
         let number = self.arrivals.fetch_add(1, Ordering::Relaxed);
-        let arrived = Arrived {
+        let arrived = ReceivedFiles {
             content: self.dir.join(format!("arrived-{number}.tmp")),
             marker: self.dir.join(format!("arrived-{number}-{INSTALLING}.tmp")),
         };
         let text = marker_text(handle.position());
-        write_synced(Step::ArrivedMarkerWrite, &arrived.marker, &text)?;
-        rename(Step::ArrivedRename, path, &arrived.content)?;
+        write_synced(Step::ReceivedMarkerWrite, &arrived.marker, &text)?;
+        rename(Step::ReceivedRename, path, &arrived.content)?;
         Ok(SnapshotHandle {
             path: arrived.content.as_path().into(),
             arrived: Some(Arc::new(arrived)),
@@ -322,7 +330,7 @@ impl Snapshots {
 
 /// Removes the `installing` marker from a directory that is not open as `Snapshots`.
 pub fn clear_installing_in(dir: &Path) -> io::Result<()> {
-    remove_if_there(Step::MarkerRemove, &dir.join(INSTALLING))?;
+    remove_if_exists(Step::MarkerRemove, &dir.join(INSTALLING))?;
     sync_directory(Step::MarkerRemoveSync, dir)
 }
 
@@ -332,19 +340,19 @@ fn marker_text(position: Position) -> Vec<u8> {
 
 /// Returns the position of the snapshot whose install is unfinished, if there is one.
 pub fn installing(dir: &Path) -> io::Result<Option<Position>> {
-    let Some(text) = if_there(fs::read_to_string(dir.join(INSTALLING)))? else {
+    let Some(text) = if_exists(fs::read_to_string(dir.join(INSTALLING)))? else {
         return Ok(None);
     };
     let position = Position::parse(&text);
-    let unreadable = || bad(format!("invalid installing marker: {text:?}"));
+    let unreadable = || corrupt(format!("invalid installing marker: {text:?}"));
     position.map(Some).ok_or_else(unreadable)
 }
 
 /// Keeps a damaged file for inspection. It replaces the previous one.
-fn put_aside(dir: &Path, path: &Path) -> io::Result<()> {
+fn quarantine(dir: &Path, path: &Path) -> io::Result<()> {
     for other in paths_in(dir)? {
         if other.extension().is_some_and(|is| is == BAD_EXTENSION) {
-            remove_if_there(Step::OlderBadRemove, &other)?;
+            remove_if_exists(Step::OlderBadRemove, &other)?;
         }
     }
     tracing::warn!(path = %path.display(), "quarantining a damaged snapshot");

@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::{Bytes, BytesMut};
 
-use super::files::{free_bytes, remove_tree_if_there};
+use super::files::{free_bytes, remove_tree_if_exists};
 use super::step::Step;
 use limits::SPILL_CACHE_BYTES;
 
@@ -40,7 +40,7 @@ pub struct Scratch {
 impl Scratch {
     /// Removes what an earlier process has left.
     pub fn open(dir: &Path, free_bytes_min: u64) -> io::Result<Scratch> {
-        remove_tree_if_there(Step::ScratchRemove, dir)?;
+        remove_tree_if_exists(Step::ScratchRemove, dir)?;
         Ok(Scratch {
             dir: dir.to_owned(),
             free_bytes_min,

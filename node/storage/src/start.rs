@@ -25,7 +25,7 @@ use std::io;
 use openraft::storage::RaftLogStorage;
 
 use super::background::blocking;
-use super::identity::{Home, Identity, Stamp};
+use super::identity::{Identity, Stamp, StoreDir};
 use super::log::disk::Disk;
 use super::log::index::LogRange;
 use super::log::recovery::{Recovered, recover};
@@ -214,9 +214,9 @@ impl From<Damage> for StartError {
 pub type LogRead<D> = Result<Recovered<D>, Damage>;
 
 /// Reads the log. Damage is reported in the inner result.
-pub async fn read_log<D: Disk>(home: &Home, disk: D) -> Result<LogRead<D>, StartError> {
-    let stamp = home.stamp();
-    let (directory, geometry, salt) = (home.log_directory(), stamp.log, stamp.identity.salt());
+pub async fn read_log<D: Disk>(store_dir: &StoreDir, disk: D) -> Result<LogRead<D>, StartError> {
+    let stamp = store_dir.stamp();
+    let (directory, geometry, salt) = (store_dir.log_directory(), stamp.log, stamp.identity.salt());
     match blocking(move || recover(&directory, geometry, salt, disk)).await {
         Err(LogError::Damage(reason)) => Ok(Err(Damage(reason))),
         recovered => Ok(Ok(recovered?)),
@@ -233,7 +233,7 @@ pub fn facts_of<D: Disk>(read: &LogRead<D>) -> Result<LogFacts, Damage> {
 
 /// Carries out the decision.
 pub async fn begin<D: Disk>(
-    home: &Home,
+    store_dir: &StoreDir,
     read: LogRead<D>,
     decision: Decision,
     options: StartOptions<D>,
@@ -241,11 +241,11 @@ pub async fn begin<D: Disk>(
     let StartOptions { log, mut hooks, .. } = options;
     match (&decision, &read) {
         (Decision::Start { .. }, Ok(recovered)) if recovered.frames > 0 => {
-            home.mark_initialized()?
+            store_dir.mark_initialized()?
         }
         _ => {
-            let home = home.clone();
-            hooks.first_frame = Some(Box::new(move || home.mark_initialized()));
+            let store_dir = store_dir.clone();
+            hooks.first_frame = Some(Box::new(move || store_dir.mark_initialized()));
         }
     }
     begin_log(read, decision, log, hooks).await

@@ -7,7 +7,7 @@
 use std::path::Path;
 
 #[cfg(any(test, feature = "testing"))]
-pub use watch::take;
+pub use watch::run_step;
 
 #[cfg(test)]
 mod tests;
@@ -31,7 +31,7 @@ steps! {
     VolumeDirectory,
     VolumeLock,
     VolumeSync,
-    HomeNamesSync,
+    StoreDirNamesSync,
     SnapshotNamesSync,
     UnusedCurrentRemove,
     UnusedCurrentSync,
@@ -39,15 +39,15 @@ steps! {
     SnapshotsDirectory,
     StampWrite,
     CurrentReplace,
-    HomeRename,
-    HomeSync,
+    StoreDirRename,
+    StoreDirSync,
     StampChange,
     // Cleanup before and after an identity rewrite.
-    SpareScratchRemove,
-    SpareFileRemove,
-    OldHomeEmpty,
-    OldHomeRemove,
-    OldHomeSync,
+    FreeScratchRemove,
+    FreeFileRemove,
+    OldStoreDirEmpty,
+    OldStoreDirRemove,
+    OldStoreDirSync,
     // Creation of the log's files.
     LogDirectory,
     SegmentCreate,
@@ -64,7 +64,7 @@ steps! {
     MarkSync,
     LogNamesSync,
     // Log recovery.
-    LogForgetCached,
+    LogDropCache,
     TornCut,
     TornSync,
     LogTailSync,
@@ -77,7 +77,7 @@ steps! {
     LogMarkWrite,
     LogMarkSync,
     // Opening the snapshot directory.
-    SnapshotsFolder,
+    SnapshotsOpen,
     HalfCutRemove,
     OlderBadRemove,
     BadRename,
@@ -100,9 +100,9 @@ steps! {
     ChunkWrite,
     TransferSync,
     TransferRestart,
-    ArrivedMarkerWrite,
-    ArrivedRename,
-    ArrivedRemove,
+    ReceivedMarkerWrite,
+    ReceivedRename,
+    ReceivedRemove,
     // Installing a snapshot.
     CopyCreate,
     CopyWrite,
@@ -118,7 +118,7 @@ steps! {
 
 /// The kind of an operation, and the path that it changes.
 #[derive(Debug, Clone, Copy)]
-pub enum Act<'a> {
+pub enum FileOp<'a> {
     Create(&'a Path),
     Write(&'a Path),
     Resize(&'a Path),
@@ -130,27 +130,27 @@ pub enum Act<'a> {
     SyncDirectory(&'a Path),
 }
 
-impl Act<'_> {
+impl FileOp<'_> {
     pub fn path(&self) -> &Path {
         match self {
-            Act::Create(path)
-            | Act::Write(path)
-            | Act::Resize(path)
-            | Act::Reserve(path)
-            | Act::Sync(path)
-            | Act::Rename(path)
-            | Act::Remove(path)
-            | Act::MakeDirectory(path)
-            | Act::SyncDirectory(path) => path,
+            FileOp::Create(path)
+            | FileOp::Write(path)
+            | FileOp::Resize(path)
+            | FileOp::Reserve(path)
+            | FileOp::Sync(path)
+            | FileOp::Rename(path)
+            | FileOp::Remove(path)
+            | FileOp::MakeDirectory(path)
+            | FileOp::SyncDirectory(path) => path,
         }
     }
 }
 
 #[cfg(not(any(test, feature = "testing")))]
 #[inline(always)]
-pub fn take<T>(
+pub fn run_step<T>(
     _: Step,
-    _: Act<'_>,
+    _: FileOp<'_>,
     operation: impl FnOnce() -> std::io::Result<T>,
 ) -> std::io::Result<T> {
     operation()

@@ -11,21 +11,21 @@ use openraft::alias::SnapshotMetaOf;
 use openraft::storage::SnapshotMeta;
 use tokio::sync::{Semaphore, watch};
 
-mod cut;
-mod held;
+mod applied;
 mod install;
 mod payloads;
+mod snapshots;
 #[cfg(any(test, feature = "testing"))]
 mod testing;
 #[cfg(test)]
 mod tests;
 mod touched;
 
-pub use self::held::Held;
+pub use self::applied::AppliedState;
 pub use self::touched::Touched;
 use super::codec::{self, get_stored_membership};
-use super::files::bad;
-use super::identity::Home;
+use super::files::corrupt;
+use super::identity::StoreDir;
 use super::log::FatalHook;
 use super::snapshot::{Header, Position, Snapshots};
 use super::spill::Scratch;
@@ -41,20 +41,20 @@ use state::{Bounds, State};
 
 pub struct Store {
     // The thread must end before the data that it writes is dropped.
-    cutter: Worker,
+    snapshot_thread: Worker,
     /// Held while a snapshot is being taken.
-    cutting: tokio::sync::Mutex<()>,
+    snapshot_lock: tokio::sync::Mutex<()>,
     shared: Arc<Shared>,
 }
 
 struct Shared {
-    held: RwLock<Held>,
+    held: RwLock<AppliedState>,
     scratch: Scratch,
     snapshots: Snapshots,
     bounds: Bounds,
     fatal: FatalHook,
     /// Aborts a snapshot in progress.
-    is_ending: AtomicBool,
+    is_closing: AtomicBool,
     progress: watch::Sender<Progress>,
     rules: watch::Sender<Option<Arc<AccessRow>>>,
     gained: watch::Sender<BTreeSet<(Name, Name)>>,
@@ -62,7 +62,7 @@ struct Shared {
     /// Limits the payload bytes that were read from disk for responses still in flight.
     payload_room: Arc<Semaphore>,
     /// The directory whose stamp gets a new feature level before any data of that level is written.
-    home: OnceLock<Home>,
+    store_dir: OnceLock<StoreDir>,
 }
 
 /// The last applied entry, and the times at which the leader should propose a tick.
@@ -73,7 +73,7 @@ pub struct Progress {
 }
 
 /// A decoded log entry.
-pub struct Step {
+pub struct DecodedEntry {
     pub log_id: LogId,
     pub content: Decoded,
 }
@@ -89,7 +89,7 @@ impl Store {
     pub fn with(
         snapshots: Snapshots,
         scratch: Scratch,
-        held: Held,
+        held: AppliedState,
         bounds: Bounds,
         fatal: FatalHook,
     ) -> io::Result<Arc<Store>> {
@@ -97,8 +97,12 @@ impl Store {
         // sled panics when it finds its own file damaged.
         let panicked = move || ended("snapshot writer", &io::Error::other("it panicked"));
         Ok(Arc::new(Store {
-            cutter: Worker::start("snapshot-writer", background::give_way, panicked)?,
-            cutting: tokio::sync::Mutex::default(),
+            snapshot_thread: Worker::start(
+                "snapshot-writer",
+                background::lower_priority,
+                panicked,
+            )?,
+            snapshot_lock: tokio::sync::Mutex::default(),
             shared: Arc::new(Shared {
                 progress: watch::Sender::new(held.progress()),
                 rules: watch::Sender::new(held.state.access().cloned()),
@@ -107,19 +111,19 @@ impl Store {
                 snapshots,
                 bounds,
                 fatal,
-                is_ending: AtomicBool::default(),
+                is_closing: AtomicBool::default(),
                 gained: watch::Sender::default(),
                 touched: watch::Sender::default(),
                 payload_room: Arc::new(Semaphore::new(PAYLOADS_READ_BYTES_MAX)),
-                home: OnceLock::new(),
+                store_dir: OnceLock::new(),
             }),
         }))
     }
 
-    /// From now on, every new feature level of the state is first stamped in `home`. This includes levels
+    /// From now on, every new feature level of the state is first stamped in `store_dir`. This includes levels
     /// that this build does not know, so that the next start can report them.
-    pub fn stamp_feature_level_in(&self, home: Home) {
-        let _ = self.shared.home.set(home);
+    pub fn stamp_feature_level_in(&self, store_dir: StoreDir) {
+        let _ = self.shared.store_dir.set(store_dir);
     }
 
     /// Reads a consistent view of the state. This blocks apply, so `read` must be short.
@@ -151,7 +155,7 @@ impl Store {
         &self.shared.snapshots
     }
 
-    pub(super) fn apply(&self, steps: Vec<Step>) -> io::Result<Vec<Vec<Outcome>>> {
+    pub(super) fn apply(&self, steps: Vec<DecodedEntry>) -> io::Result<Vec<Vec<Outcome>>> {
         let shared = &self.shared;
         for step in &steps {
             if let Decoded::Commands(entry) = &step.content
@@ -171,7 +175,7 @@ impl Store {
         let progress = held.progress();
         let rules = held.state.access().cloned();
         drop(held);
-        shared.tell_rules(rules);
+        shared.publish_rules(rules);
         shared.progress.send_replace(progress);
         shared.touch(touched);
         if !gained.is_empty() {
@@ -184,19 +188,19 @@ impl Store {
 impl Drop for Store {
     /// Aborts a snapshot in progress, because dropping its thread waits for it.
     fn drop(&mut self) {
-        self.shared.is_ending.store(true, Ordering::Relaxed);
+        self.shared.is_closing.store(true, Ordering::Relaxed);
     }
 }
 
 impl Shared {
     fn stamp_feature_level(&self, level: u32) -> io::Result<()> {
-        match self.home.get() {
-            Some(home) => home.raise_feature_level(level),
+        match self.store_dir.get() {
+            Some(store_dir) => store_dir.raise_feature_level(level),
             None => Ok(()),
         }
     }
 
-    fn tell_rules(&self, rules: Option<Arc<AccessRow>>) {
+    fn publish_rules(&self, rules: Option<Arc<AccessRow>>) {
         self.rules.send_if_modified(|before| {
             let is_same = before.as_ref().map(Arc::as_ptr) == rules.as_ref().map(Arc::as_ptr);
             if !is_same {
@@ -206,11 +210,11 @@ impl Shared {
         });
     }
 
-    fn held(&self) -> RwLockReadGuard<'_, Held> {
+    fn held(&self) -> RwLockReadGuard<'_, AppliedState> {
         self.held.read().expect("apply does not panic")
     }
 
-    fn held_mut(&self) -> RwLockWriteGuard<'_, Held> {
+    fn held_mut(&self) -> RwLockWriteGuard<'_, AppliedState> {
         self.held.write().expect("apply does not panic")
     }
 }
@@ -231,7 +235,7 @@ pub(super) fn meta_of(header: &Header) -> io::Result<SnapshotMetaOf<TypeConfig>>
     let Position { term, index } = header.position;
     Ok(SnapshotMeta {
         last_log_id: Some(codec::log_id(term, index)),
-        last_membership: get_stored_membership(&mut &header.membership[..]).map_err(bad)?,
+        last_membership: get_stored_membership(&mut &header.membership[..]).map_err(corrupt)?,
     })
 }
 

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::files::bad;
+use super::files::corrupt;
 use super::snapshot::SnapshotHandle;
 use super::spill::Spill;
 use limits::{PAYLOADS_FRESH_BYTES_MAX, PAYLOADS_MEMORY_BYTES_MAX, PAYLOADS_SPILL_BYTES};
@@ -115,7 +115,7 @@ impl Tiers {
 
     /// Reads payloads from this snapshot from now on, if it is newer. Returns the obsolete tiers: dropping them removes
     /// large files, which must not happen under a lock.
-    pub fn rest_on(&mut self, snapshot: SnapshotHandle) -> Option<Cold> {
+    pub fn rebase(&mut self, snapshot: SnapshotHandle) -> Option<Cold> {
         let before = self.cold.snapshot.as_ref().map(SnapshotHandle::position);
         let is_newer = before < Some(snapshot.position());
         is_newer.then(|| {
@@ -137,7 +137,7 @@ impl Tiers {
 
 /// Fails if the payload is missing or does not match its hash.
 pub fn checked(wanted: &PayloadFacts, found: Option<Bytes>) -> io::Result<Bytes> {
-    let missing = || bad(format!("the payload of task {} is missing", wanted.seq));
+    let missing = || corrupt(format!("the payload of task {} is missing", wanted.seq));
     let payload = found.ok_or_else(missing)?;
     wanted.check(&payload)?;
     Ok(payload)

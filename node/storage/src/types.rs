@@ -8,7 +8,7 @@ use bytes::Bytes;
 use derive_more::Display;
 use openraft::impls::leader_id_std;
 
-use super::files::bad;
+use super::files::corrupt;
 use state::command::Outcome;
 
 openraft::declare_raft_types!(
@@ -55,6 +55,6 @@ pub fn wall_time_ms_of(entry: &Entry) -> std::io::Result<Option<u64>> {
         return Ok(None);
     };
     let clocks = state::command::Entry::clocks(&bytes.0);
-    let (_, wall_time_ms) = clocks.map_err(|error| bad(error.to_string()))?;
+    let (_, wall_time_ms) = clocks.map_err(|error| corrupt(error.to_string()))?;
     Ok(Some(wall_time_ms))
 }

@@ -26,7 +26,7 @@ pub fn bounds() -> Bounds {
 
 /// Makes this process support one more feature level, which the commands selected by `starts` require. Only
 /// `src/bin/next_version.rs` may call this, before anything else.
-pub fn play_next(starts: Starts) {
+pub fn simulate_next_version(starts: Starts) {
     let _ = NEXT.set(starts);
 }
 

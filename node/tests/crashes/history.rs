@@ -221,7 +221,7 @@ pub async fn apply(machine: &mut Machine, entries: Vec<Entry>) {
 
 async fn cut(store: &Arc<Store>) -> Option<SnapshotHandle> {
     store
-        .cut_snapshot(|_| std::future::ready(Ok(())))
+        .take_snapshot(|_| std::future::ready(Ok(())))
         .await
         .unwrap()
 }

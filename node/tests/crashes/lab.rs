@@ -14,7 +14,7 @@ use super::member::{Driver, Rig};
 use super::promises::{Found, Life, Promises};
 use super::recorder::{Moment, Recorded, Recorder};
 use super::volume::{End, Left, LeftId, ModelDisk, Tree};
-use storage::snapshot::{Look, SnapshotHandle, survey};
+use storage::snapshot::{SnapshotHandle, Verification, scan};
 use storage::step::Step;
 use storage::step::watch::Watching;
 use storage::types::LogId;
@@ -265,10 +265,10 @@ impl<'a> Lab<'a> {
         promises: Arc<Mutex<Promises>>,
     ) -> Result<(Found, Option<Driver>), String> {
         let life = self.rig.format_if_blank(root)?;
-        let surveyed = survey(
+        let surveyed = scan(
             &root.join(SNAPSHOTS),
             &self.rig.snapshot_identity(),
-            Look::Whole,
+            Verification::Full,
         )
         .map_err(|error| error.to_string())?;
         let good = surveyed.iter().filter_map(|one| one.good.as_ref());

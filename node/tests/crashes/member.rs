@@ -244,7 +244,7 @@ impl Driver {
         let two = [cut].into_iter().chain(before.first().copied()).collect();
         let (log, store) = (self.disk.log.clone(), self.disk.store.clone());
         promise!(self, snapshots, [before, two], {
-            let cut = store.cut_snapshot(|log_id| log.flushed(log_id));
+            let cut = store.take_snapshot(|log_id| log.flushed(log_id));
             match cut.await {
                 Ok(_) => Ok(()),
                 Err(error) => {

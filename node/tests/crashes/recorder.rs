@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use super::promises::Promises;
 use super::volume::{ENDS, End, Left, LeftId, ModelDisk, Tree};
 use storage::step::watch::{Watcher, Watching, watch};
-use storage::step::{Act, Step};
+use storage::step::{FileOp, Step};
 
 /// Environment variable that names steps whose fsyncs are ignored, to see whether a test notices.
 const WITHOUT_SYNC: &str = "CRASH_WITHOUT_SYNC";
@@ -145,7 +145,7 @@ impl Model {
 }
 
 impl Watcher for Recorder {
-    fn before(&self, step: Step, act: Act<'_>) -> io::Result<()> {
+    fn before(&self, step: Step, act: FileOp<'_>) -> io::Result<()> {
         if let Some(kind) = self.fails.lock().unwrap().remove(&step) {
             return Err(kind.into());
         }
@@ -158,8 +158,8 @@ impl Watcher for Recorder {
         Ok(())
     }
 
-    fn after(&self, step: Step, act: Act<'_>, is_done: bool) {
-        let is_left_out = matches!(act, Act::Sync(_) | Act::SyncDirectory(_))
+    fn after(&self, step: Step, act: FileOp<'_>, is_done: bool) {
+        let is_left_out = matches!(act, FileOp::Sync(_) | FileOp::SyncDirectory(_))
             && self.without_sync.contains(&format!("{step:?}"));
         let promises = self.promises.lock().unwrap().clone();
         let mut model = self.model();

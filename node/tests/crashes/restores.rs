@@ -12,17 +12,17 @@ use super::lab::{Lab, Report, scratch};
 use super::member::{GEOMETRY, Rig};
 use super::rewrites::{NEW_MEMBER, is_begun};
 use super::volume::Left;
-use backup::credentials::Credentials;
-use backup::destination::Destination;
+use backup::bucket::credentials::Credentials;
+use backup::bucket::destination::Destination;
 use backup::error::Error;
 use backup::layout::{self, Archive, BackupName};
-use backup::log::replay::Upto;
+use backup::log::replay::RecoveryTarget;
 use backup::log::ship::{End, Source, Step, step};
 use backup::manifest::{Creator, Manifest};
-use backup::progress::Noted;
-use backup::restore::{Facts, Wanted};
-use backup::write::{Order, write};
-use member::config::RestoreOrder;
+use backup::progress::ProgressReporter;
+use backup::restore::{RestoreSource, RestoreSummary};
+use backup::write::{BackupSpec, write};
+use member::config::RestoreRequest;
 use storage::identity::{Content, Lineage, Volume};
 use storage::types::Entry;
 use taskstore::app::disk;
@@ -72,7 +72,7 @@ impl Written {
         for (n, index) in backups.iter().enumerate() {
             let folder = scratch();
             let snapshot = history.snapshot(folder.path(), *index).await;
-            let order = Order {
+            let order = BackupSpec {
                 name: BackupName::parse(&format!("b-{}", n + 1)).unwrap(),
                 asked_by: None,
                 previous: None,
@@ -83,7 +83,7 @@ impl Written {
                 },
                 bytes_per_second_max: None,
             };
-            let manifest = write(&archive, &snapshot, &order, &Noted::default()).await;
+            let manifest = write(&archive, &snapshot, &order, &ProgressReporter::default()).await;
             written.backups.push(manifest.unwrap());
         }
         written.ship_behind(history, 0, last).await;
@@ -102,7 +102,7 @@ impl Written {
     }
 
     pub async fn archive(&self) -> Archive {
-        let order = self.order(Upto::Latest);
+        let order = self.order(RecoveryTarget::Latest);
         Archive {
             bucket: order.from.connect(&order.credentials).await.unwrap(),
             lineage: order.wanted.lineage,
@@ -113,15 +113,15 @@ impl Written {
         self.folder.path()
     }
 
-    pub fn order(&self, upto: Upto) -> RestoreOrder {
-        RestoreOrder {
+    pub fn order(&self, upto: RecoveryTarget) -> RestoreRequest {
+        RestoreRequest {
             from: Destination {
                 url: format!("file://{}", self.path().display()),
                 encryption_keys: self.encryption_keys.clone(),
                 ..Destination::default()
             },
             credentials: Credentials::Environment,
-            wanted: Wanted {
+            wanted: RestoreSource {
                 lineage: lineage(),
                 backup: None,
                 upto,
@@ -134,11 +134,15 @@ impl Written {
 
 impl Rig {
     /// Restores to a blank volume as the process does, but with a small log.
-    pub async fn restore(&self, root: &Path, order: &RestoreOrder) -> Result<Facts, Error> {
+    pub async fn restore(
+        &self,
+        root: &Path,
+        order: &RestoreRequest,
+    ) -> Result<RestoreSummary, Error> {
         let volume = Arc::new(Volume::open(root)?);
         let config = self.config_of(root, NEW_MEMBER);
         let successor = disk::successor(&config, GEOMETRY);
-        fill(&volume, successor, order, &Noted::default()).await
+        fill(&volume, successor, order, &ProgressReporter::default()).await
     }
 }
 
@@ -152,7 +156,7 @@ pub async fn restore(rig: &Rig, report: &mut Report) {
     let written = Written::new(&rig.history, &[20], 41).await;
     let mut lab = Lab::blank(rig, "restore");
     lab.watch();
-    let order = written.order(Upto::Latest);
+    let order = written.order(RecoveryTarget::Latest);
     rig.restore(lab.root(), &order).await.unwrap();
     let recorded = lab.recorded();
     report.scenarios += 1;
@@ -167,7 +171,7 @@ pub async fn restore(rig: &Rig, report: &mut Report) {
 async fn go_on(
     rig: &Rig,
     left: &Left,
-    order: &RestoreOrder,
+    order: &RestoreRequest,
     report: &mut Report,
 ) -> Result<(), String> {
     let volume = scratch();

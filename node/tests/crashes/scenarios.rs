@@ -67,7 +67,7 @@ async fn format_of_a_half_made_volume(rig: &Rig, report: &mut Report) {
     first.watch();
     rig.format_if_blank(first.root()).unwrap();
     let recorded = first.recorded();
-    let half = recorded.tree(Step::HomeRename, false);
+    let half = recorded.tree(Step::StoreDirRename, false);
     let ordered = Promises {
         lives: vec![Life::Blank, Life::Member],
         ..Promises::of(Life::Blank)

@@ -10,7 +10,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use storage::step::Act;
+use storage::step::FileOp;
 
 /// A file's bytes, shared by all moments at which they were the same.
 #[derive(Clone)]
@@ -207,14 +207,14 @@ impl ModelDisk {
     }
 
     /// Prepares for a step. The disk need not be read, because only steps change it.
-    pub fn before(&mut self, act: Act<'_>) {
+    pub fn before(&mut self, act: FileOp<'_>) {
         self.is_new = !act.path().exists();
     }
 
     /// Records the effect of a step. Returns whether anything has changed.
-    pub fn after(&mut self, act: Act<'_>, is_done: bool) -> bool {
+    pub fn after(&mut self, act: FileOp<'_>, is_done: bool) -> bool {
         let before = self.state.clone();
-        if !matches!(act, Act::Sync(_) | Act::SyncDirectory(_)) {
+        if !matches!(act, FileOp::Sync(_) | FileOp::SyncDirectory(_)) {
             self.state.now = Content::read(&self.root, &before.now);
             self.note_names(&before.now);
         }
@@ -248,20 +248,20 @@ impl ModelDisk {
         }
     }
 
-    fn make_durable(&mut self, act: Act<'_>, inode: u64) {
+    fn make_durable(&mut self, act: FileOp<'_>, inode: u64) {
         let State { now, durable, .. } = &mut self.state;
         match act {
             // The inode's number may have belonged to another file before.
-            Act::Create(_) if self.is_new => drop(durable.files.remove(&inode)),
-            Act::MakeDirectory(_) if self.is_new => {
+            FileOp::Create(_) if self.is_new => drop(durable.files.remove(&inode)),
+            FileOp::MakeDirectory(_) if self.is_new => {
                 durable.directories.insert(inode, BTreeMap::new());
             }
-            Act::Sync(_) => {
+            FileOp::Sync(_) => {
                 if let Some(bytes) = now.files.get(&inode) {
                     durable.files.insert(inode, bytes.clone());
                 }
             }
-            Act::SyncDirectory(_) => {
+            FileOp::SyncDirectory(_) => {
                 // The directory that contains the volume is not part of the model.
                 if let Some(names) = now.directories.get(&inode) {
                     durable.directories.insert(inode, names.clone());

@@ -9,7 +9,7 @@ use server::callers::signer::Signer;
 use service::clock::now_ms;
 use taskstore_api::{CallError, Endpoints, Identity, Pem, TaskStoreClient, Trust, v1};
 
-use crate::harness::{ASK_AGAIN, Cluster, SERVER_NAME};
+use crate::harness::{Cluster, POLL_INTERVAL, SERVER_NAME};
 use crate::tasks::{claim, claim_one, create};
 
 const ISSUER: &str = "https://kubernetes.default.svc";
@@ -155,7 +155,7 @@ async fn until_rules_hold(cluster: &Cluster, member: usize) {
     let stranger = cluster.client(&[member]);
     let list = v1::ListMembersRequest {};
     while stranger.list_members(list).await.is_ok() {
-        tokio::time::sleep(ASK_AGAIN).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -210,7 +210,7 @@ async fn a_stream_continues_with_a_new_token() {
     fs::copy(issuer.mount("web", 600), &file).unwrap();
     while let Err(refused) = client.create(create("new")).await {
         assert_eq!(refused.reason(), "NOT_ALLOWED");
-        tokio::time::sleep(ASK_AGAIN).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     // The claim was made with the token from before, on the same connection.
     assert_eq!(waiting.await.unwrap().unwrap().tasks.len(), 1);
@@ -279,7 +279,7 @@ async fn callers_authenticate_with_a_certificate_or_a_revocable_token() {
     fs::create_dir(&tokens).unwrap();
     fs::copy(&shown, tokens.join("on-call")).unwrap();
     while on_call.create(create("b")).await.is_err() {
-        tokio::time::sleep(ASK_AGAIN).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     // If a caller presents both, the token takes precedence.
     let both = known.with_token_file(&shown);
@@ -290,7 +290,7 @@ async fn callers_authenticate_with_a_certificate_or_a_revocable_token() {
     );
     fs::remove_dir_all(&tokens).unwrap();
     while on_call.create(create("b")).await.is_ok() {
-        tokio::time::sleep(ASK_AGAIN).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     assert_eq!(reason(on_call.create(create("b")).await), "TOKEN_INVALID");
 }

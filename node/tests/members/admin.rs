@@ -21,7 +21,7 @@ pub async fn change_at(cluster: &Cluster, leader: usize, change: Change) -> v1::
     };
     let answer = cluster.admin(leader).await.change_membership(request).await;
     answer
-        .unwrap_or_else(|error| panic!("{error}\n{}", cluster.last_words()))
+        .unwrap_or_else(|error| panic!("{error}\n{}", cluster.log_tails()))
         .into_inner()
         .membership
         .unwrap()

@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep};
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
 use crate::backup::{applied_index, ordered, shipped, text};
-use crate::harness::{ASK_AGAIN, Cluster, PATIENCE};
+use crate::harness::{Cluster, POLL_INTERVAL, TIMEOUT};
 use crate::tasks::create;
 
 const ACCOUNT: &str = "acme";
@@ -134,10 +134,10 @@ fn emulator(cluster: &Cluster, address: Ipv4Addr, key: &str) -> Emulator {
 /// Creates the container with a token that the emulator accepts: it reads who signed a token but checks no
 /// signature.
 async fn make_container(cluster: &Cluster, address: Ipv4Addr) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while TcpStream::connect((address, PORT)).await.is_err() {
         assert!(Instant::now() < deadline, "the emulator does not listen");
-        sleep(ASK_AGAIN).await;
+        sleep(POLL_INTERVAL).await;
     }
     let mut roots = rustls::RootCertStore::empty();
     let ca = CertificateDer::from_pem_slice(cluster.authority.ca_pem().as_bytes());

@@ -11,7 +11,7 @@ use taskstore_api::v1;
 use tonic::{Code, Status};
 
 use crate::damage::{dev, dev_client};
-use crate::harness::{CLUSTER, Cluster, PATIENCE};
+use crate::harness::{CLUSTER, Cluster, TIMEOUT};
 use crate::tasks::{claim_one, create};
 
 pub fn request(url: &str, name: &str) -> v1::BackupRequest {
@@ -303,9 +303,9 @@ pub async fn heard(
             }
         }
     };
-    match tokio::time::timeout(PATIENCE, listen).await {
+    match tokio::time::timeout(TIMEOUT, listen).await {
         Ok(heard) => heard,
-        Err(_) => panic!("entry {entry} never came\n{}", cluster.last_words()),
+        Err(_) => panic!("entry {entry} never came\n{}", cluster.log_tails()),
     }
 }
 
@@ -370,7 +370,7 @@ async fn a_store_whose_disk_was_rolled_back_stops_shipping() {
     let mut cluster = Cluster::serving(1).await;
     let bucket = tempfile::tempdir().unwrap();
     let url = format!("file://{}", bucket.path().display());
-    let client = cluster.client(&[0]).with_deadline(PATIENCE);
+    let client = cluster.client(&[0]).with_deadline(TIMEOUT);
     let create_some = async |name: &str, count: u64| {
         for n in 0..count {
             client.create(create(&format!("{name}-{n}"))).await.unwrap();
@@ -412,8 +412,8 @@ async fn a_store_whose_disk_was_rolled_back_stops_shipping() {
                 .contains(words)
             {}
         };
-        let heard = tokio::time::timeout(PATIENCE, hears).await;
-        heard.unwrap_or_else(|_| panic!("nobody says {words}\n{}", cluster.last_words()));
+        let heard = tokio::time::timeout(TIMEOUT, hears).await;
+        heard.unwrap_or_else(|_| panic!("nobody says {words}\n{}", cluster.log_tails()));
     };
     until_told("the member's log ends at").await;
     create_some("further", 30).await;

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use crate::backup::{applied_index, heard, ordered, request, shipped, taskstore, text};
-use crate::harness::{Cluster, PATIENCE};
+use crate::harness::{Cluster, TIMEOUT};
 use crate::tasks::{claim_one, create};
 use limits::{LOG_BUDGET_BYTES_MIN, PAYLOAD_BYTES_MAX};
 use taskstore_api::{TaskStoreClient, v1};
@@ -70,7 +70,7 @@ async fn outage(
     bucket: &Path,
     (before, meanwhile): (usize, usize),
 ) -> (v1::LogShipped, Vec<v1::LogShipped>) {
-    let client = cluster.client(&[0]).with_deadline(PATIENCE);
+    let client = cluster.client(&[0]).with_deadline(TIMEOUT);
     let aside = bucket.with_extension("aside");
     let destination = request(url, "").destination;
     client.create(create("before")).await.unwrap();

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use taskstore_api::{TaskStoreClient, v1};
 
-use crate::harness::{Cluster, PATIENCE};
+use crate::harness::{Cluster, TIMEOUT};
 use crate::tasks::{claim_one, create};
 
 async fn settle(client: &TaskStoreClient, count: usize) {
@@ -33,7 +33,7 @@ pub async fn stats(client: &TaskStoreClient) -> (u64, u64) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_leader_and_a_kill_of_all_lose_nothing_acknowledged() {
     let mut cluster = Cluster::serving(3).await;
-    let client = cluster.client(&[0, 1, 2]).with_deadline(PATIENCE);
+    let client = cluster.client(&[0, 1, 2]).with_deadline(TIMEOUT);
     let leader = cluster.leader().await;
     let load = client.clone();
     let (halfway, reached) = tokio::sync::oneshot::channel();
@@ -109,7 +109,7 @@ async fn a_waiting_claim_neither_delays_a_stop_nor_is_lost() {
     assert!(
         cluster.output(leader).contains("leadership handed over"),
         "{}",
-        cluster.last_words()
+        cluster.log_tails()
     );
     let elsewhere = cluster.client(&[other]);
     elsewhere.create(create("late")).await.unwrap();

@@ -10,13 +10,13 @@ use member::config::Ports;
 use raft::loopback::own_address;
 use taskstore_api::{Endpoints, TaskStoreClient, Trust, v1};
 
-use crate::harness::{ASK_AGAIN, Cluster, PATIENCE};
+use crate::harness::{Cluster, POLL_INTERVAL, TIMEOUT};
 use crate::tasks::create;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn foreign_wiped_and_damaged_volumes_are_reported_without_starting_raft() {
     let mut cluster = Cluster::serving(3).await;
-    let client = cluster.client(&[0, 1, 2]).with_deadline(PATIENCE);
+    let client = cluster.client(&[0, 1, 2]).with_deadline(TIMEOUT);
     for number in 0..50 {
         client.create(create(&format!("d{number}"))).await.unwrap();
     }
@@ -81,7 +81,7 @@ fn copy(from: &Path, to: &Path) {
 #[tokio::test(flavor = "multi_thread")]
 async fn leader_heartbeats_detect_a_disk_that_was_rolled_back() {
     let mut cluster = Cluster::serving(3).await;
-    let client = cluster.client(&[0, 1, 2]).with_deadline(PATIENCE);
+    let client = cluster.client(&[0, 1, 2]).with_deadline(TIMEOUT);
     client.create(create("before")).await.unwrap();
     let leader = cluster.leader().await;
     let back = (leader + 1) % 3;
@@ -114,8 +114,8 @@ async fn leader_heartbeats_detect_a_disk_that_was_rolled_back() {
     fs::remove_dir_all(&data).unwrap();
     fs::rename(&older, &data).unwrap();
     cluster.start(back);
-    let ended = cluster.exit(back, PATIENCE).await;
-    assert_eq!(ended.code(), Some(74), "{}", cluster.last_words());
+    let ended = cluster.exit(back, TIMEOUT).await;
+    assert_eq!(ended.code(), Some(74), "{}", cluster.log_tails());
     cluster.start(back);
     let status = cluster
         .until(back, |status| status.phase() == v1::MemberPhase::Damaged)
@@ -142,7 +142,7 @@ pub fn dev_client(address: Ipv4Addr) -> TaskStoreClient {
         addresses,
         trust: Trust::Plain,
     });
-    client.unwrap().with_deadline(PATIENCE)
+    client.unwrap().with_deadline(TIMEOUT)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -187,7 +187,7 @@ async fn a_copy_of_a_running_store_has_what_was_acknowledged_before() {
     let (mark, copied_mark) = (mark(&data), mark(&copied));
     let before = fs::read(&copied_mark).unwrap();
     while fs::read(&mark).unwrap() == before {
-        tokio::time::sleep(ASK_AGAIN).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     fs::copy(&mark, &copied_mark).unwrap();
     process.kill().unwrap();

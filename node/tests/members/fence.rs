@@ -13,7 +13,7 @@ async fn fence(cluster: &Cluster, index: usize, fenced: bool) {
         .await
         .set_fenced(request)
         .await
-        .unwrap_or_else(|error| panic!("{error}\n{}", cluster.last_words()));
+        .unwrap_or_else(|error| panic!("{error}\n{}", cluster.log_tails()));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -77,7 +77,7 @@ async fn a_fenced_member_never_transfers_leadership_to_another_fenced_one() {
     let leader = cluster.leader().await;
     if leader != last {
         let handed = cluster.admin(leader).await.transfer_leader(request).await;
-        handed.unwrap_or_else(|error| panic!("{error}\n{}", cluster.last_words()));
+        handed.unwrap_or_else(|error| panic!("{error}\n{}", cluster.log_tails()));
     }
     fence(&cluster, second, true).await;
     cluster.until(second, |status| status.fenced).await;

@@ -18,10 +18,10 @@ use tokio::time::{Instant, sleep};
 
 pub const CLUSTER: &str = "6b6cbf1e-6f58-4a3c-9d0c-0d4f3c1c2d11";
 /// The limit for every wait. It is generous, because the machine may be busy with other work.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 /// The name in the certificates of the client ports.
 pub const SERVER_NAME: &str = "localhost";
-pub const ASK_AGAIN: Duration = Duration::from_millis(20);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub struct Cluster {
     pub dir: TempDir,
@@ -249,8 +249,8 @@ impl Cluster {
         self.start_with(index, &[format!("--rewrite-from={from}")]);
     }
 
-    pub async fn exit(&mut self, index: usize, patience: Duration) -> ExitStatus {
-        let deadline = Instant::now() + patience;
+    pub async fn exit(&mut self, index: usize, limit: Duration) -> ExitStatus {
+        let deadline = Instant::now() + limit;
         loop {
             if let Some(status) = self.members[index].child.try_wait().unwrap() {
                 return status;
@@ -258,9 +258,9 @@ impl Cluster {
             assert!(
                 Instant::now() < deadline,
                 "the process still runs\n{}",
-                self.last_words()
+                self.log_tails()
             );
-            sleep(ASK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 

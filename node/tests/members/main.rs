@@ -1,8 +1,8 @@
 //! End-to-end tests of real members: processes of the real binary, with real ports and TLS.
 
 mod access;
+mod access_file;
 mod admin;
-mod asked;
 mod azure;
 mod backup;
 mod bucket;
@@ -12,11 +12,10 @@ mod damage;
 mod environment;
 mod errors;
 mod fence;
-mod guarded;
 mod harness;
 mod histories;
 mod levels;
-mod listed;
+mod lists;
 mod lock_command;
 mod queue_command;
 mod recipes;
@@ -24,6 +23,7 @@ mod record_command;
 mod records;
 mod recovery;
 mod removed;
+mod reports;
 mod schedules;
 mod search_proxy;
 mod small_disk;

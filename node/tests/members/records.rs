@@ -13,13 +13,13 @@ use crate::harness::Cluster;
 use crate::tasks::{claim_one, create};
 
 /// A response over HTTP.
-pub struct Answer {
+pub struct HttpResponse {
     pub status: u16,
     etag: String,
     body: Vec<u8>,
 }
 
-impl Answer {
+impl HttpResponse {
     pub fn json(&self) -> Value {
         serde_json::from_slice(&self.body)
             .unwrap_or_else(|_| panic!("{}", String::from_utf8_lossy(&self.body)))
@@ -27,13 +27,19 @@ impl Answer {
 }
 
 /// Sends a request to `/v1/namespaces/n/` and `path`. Each header is a whole line.
-pub fn ask(store: &Store, method: &str, path: &str, headers: &[&str], body: &[u8]) -> Answer {
+pub fn ask(store: &Store, method: &str, path: &str, headers: &[&str], body: &[u8]) -> HttpResponse {
     let path = format!("/v1/namespaces/n/{path}");
     send(store, method, &path, headers, body)
 }
 
 /// Sends a request to an absolute path, with the host `s`.
-pub fn send(store: &Store, method: &str, path: &str, headers: &[&str], body: &[u8]) -> Answer {
+pub fn send(
+    store: &Store,
+    method: &str,
+    path: &str,
+    headers: &[&str],
+    body: &[u8],
+) -> HttpResponse {
     let mut stream = TcpStream::connect(&store.address).unwrap();
     let headers: String = headers.iter().map(|line| format!("{line}\r\n")).collect();
     let bytes = body.len();
@@ -52,7 +58,7 @@ pub fn send(store: &Store, method: &str, path: &str, headers: &[&str], body: &[u
         .unwrap();
     let head = String::from_utf8(answer[..end].to_vec()).unwrap();
     let etag = head.lines().find_map(|line| line.strip_prefix("etag: "));
-    Answer {
+    HttpResponse {
         status: head[9..12].parse().unwrap(),
         etag: etag.unwrap_or_default().to_owned(),
         body: answer[end + 4..].to_vec(),

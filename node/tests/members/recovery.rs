@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 use tonic::Code;
 
 use crate::admin::change_at;
-use crate::harness::{Cluster, PATIENCE};
+use crate::harness::{Cluster, TIMEOUT};
 use crate::tasks::{claim_one, create};
 
 const NEW: u64 = 2 << 32;
@@ -125,13 +125,13 @@ async fn grow(cluster: &mut Cluster, first: usize) -> Vec<usize> {
 /// Waits until the member has applied this entry. The status stream does not report progress alone, so this
 /// asks again and again.
 async fn applied(cluster: &Cluster, index: usize, at_least: u64) -> u64 {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let raft = cluster.status(index).await.raft.unwrap();
         if raft.applied_index >= at_least {
             return raft.applied_index;
         }
-        assert!(Instant::now() < deadline, "{}", cluster.last_words());
+        assert!(Instant::now() < deadline, "{}", cluster.log_tails());
     }
 }
 
@@ -214,7 +214,7 @@ async fn recovery_from_quorum_loss_under_load_loses_nothing_acknowledged() {
     let status = cluster.until(survivor, leads).await;
     println!("leads after {:?}", started.elapsed());
     assert!(status.raft.unwrap().term > raft.term);
-    let client = cluster.client(&[survivor]).with_deadline(PATIENCE);
+    let client = cluster.client(&[survivor]).with_deadline(TIMEOUT);
     is_all_there(&client, &all).await;
     let token = held.lease_token;
     let stale = v1::CompleteRequest {
@@ -229,16 +229,16 @@ async fn recovery_from_quorum_loss_under_load_loses_nothing_acknowledged() {
     // A member of the old incarnation that comes back finds no peer.
     cluster.start(leader);
     let refused = || cluster.output(survivor).contains("peer rejected");
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !refused() {
-        assert!(Instant::now() < deadline, "{}", cluster.last_words());
+        assert!(Instant::now() < deadline, "{}", cluster.log_tails());
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     let alone = cluster.status(leader).await;
     assert!(!alone.ready && !alone.raft.unwrap().leads);
     // The new members hold everything, even without the survivor.
     cluster.kill(survivor);
-    let client = cluster.client(&added).with_deadline(PATIENCE);
+    let client = cluster.client(&added).with_deadline(TIMEOUT);
     client.create(create("after")).await.unwrap();
     is_all_there(&client, &all).await;
 }

@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
 
 use crate::admin::change_at;
-use crate::harness::{ASK_AGAIN, Cluster, PATIENCE};
+use crate::harness::{Cluster, POLL_INTERVAL, TIMEOUT};
 use crate::tasks::create;
 
 /// openraft logs this when a member without a leader asks the others for a pre-vote.
@@ -37,10 +37,10 @@ fn start_again(cluster: &mut Cluster, index: usize) {
 /// Waits until the member has asked for votes a few more times.
 async fn asks_for_votes(cluster: &Cluster, index: usize) {
     let asked = || cluster.output(index).matches(ASKS).count();
-    let (before, deadline) = (asked(), Instant::now() + PATIENCE);
+    let (before, deadline) = (asked(), Instant::now() + TIMEOUT);
     while asked() < before + 4 {
-        assert!(Instant::now() < deadline, "{}", cluster.last_words());
-        sleep(ASK_AGAIN).await;
+        assert!(Instant::now() < deadline, "{}", cluster.log_tails());
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -55,10 +55,10 @@ async fn serves_nobody(cluster: &Cluster, index: usize) {
 
 async fn closes_its_peer_port(cluster: &Cluster, index: usize) {
     let address = (cluster.members[index].address, Ports::default().peer);
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while TcpStream::connect(address).await.is_ok() {
-        assert!(Instant::now() < deadline, "{}", cluster.last_words());
-        sleep(ASK_AGAIN).await;
+        assert!(Instant::now() < deadline, "{}", cluster.log_tails());
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -72,7 +72,7 @@ async fn a_member_that_learned_of_its_removal_never_starts_again() {
     cluster.until(removed, knows).await;
     closes_its_peer_port(&cluster, removed).await;
     cluster.until(removed, knows).await;
-    let client = cluster.client(&stay).with_deadline(PATIENCE);
+    let client = cluster.client(&stay).with_deadline(TIMEOUT);
     client.create(create("without-it")).await.unwrap();
 
     cluster.kill(removed);
@@ -92,7 +92,7 @@ async fn a_former_quorum_that_never_learned_of_its_removal_elects_nobody() {
     cluster.kill(removed[0]);
     set_voters(&cluster, stays, &[stays]).await;
     cluster.kill(removed[1]);
-    let client = cluster.client(&[stays]).with_deadline(PATIENCE);
+    let client = cluster.client(&[stays]).with_deadline(TIMEOUT);
     client.create(create("without-them")).await.unwrap();
     // The leader may still be trying to reach a member that it has just removed. After a start it knows no such member.
     cluster.kill(stays);

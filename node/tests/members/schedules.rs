@@ -8,7 +8,7 @@ use taskstore_api::{TaskStoreClient, v1};
 use tokio::time::{Instant, sleep};
 
 use crate::command_line::Store;
-use crate::harness::{ASK_AGAIN, Cluster, PATIENCE};
+use crate::harness::{Cluster, POLL_INTERVAL, TIMEOUT};
 
 const EVERY_MS: u64 = 1_000;
 
@@ -32,10 +32,10 @@ async fn often(client: &TaskStoreClient) -> v1::Schedule {
 
 /// Waits until the schedule has created a task for a tick after this moment.
 async fn ticked_after(client: &TaskStoreClient, ms: u64) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while often(client).await.last_ms <= ms {
         assert!(Instant::now() < deadline, "the schedule has stopped");
-        sleep(ASK_AGAIN).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -62,7 +62,7 @@ async fn ticks(client: &TaskStoreClient) -> Vec<(u64, u64)> {
 #[tokio::test(flavor = "multi_thread")]
 async fn each_tick_has_one_task_while_leaders_die_and_one_comes_back_as_the_next_version() {
     let mut cluster = Cluster::serving(3).await;
-    let client = cluster.client(&[0, 1, 2]).with_deadline(PATIENCE);
+    let client = cluster.client(&[0, 1, 2]).with_deadline(TIMEOUT);
     let set = client.set_schedule(schedule("often", EVERY_MS));
     let first_ms = set.await.unwrap().next_ms;
     // The leader is killed before a tick, while the tick's entry is written and sent, and after that.

@@ -9,7 +9,7 @@ use std::process::Command;
 use taskstore_api::v1;
 use tokio::time::{Duration, Instant, sleep};
 
-use crate::harness::{Cluster, PATIENCE};
+use crate::harness::{Cluster, TIMEOUT};
 use crate::tasks::create;
 
 const NEW: u64 = (2 << 32) + 2;
@@ -54,7 +54,7 @@ fn payload(number: usize) -> Vec<u8> {
 /// Prepares the volume of one member: a snapshot, a log that continues behind it, and scratch data.
 async fn prepared() -> (Cluster, PathBuf) {
     let mut cluster = Cluster::serving(1).await;
-    let client = cluster.client(&[0]).with_deadline(PATIENCE);
+    let client = cluster.client(&[0]).with_deadline(TIMEOUT);
     for number in 0..TASKS {
         let mut request = create(&id(number));
         request.task.as_mut().unwrap().payload = payload(number).into();
@@ -98,9 +98,9 @@ fn bytes(directory: &Path) -> u64 {
 }
 
 async fn until_output(cluster: &Cluster, words: &str) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !cluster.output(0).contains(words) {
-        assert!(Instant::now() < deadline, "{}", cluster.last_words());
+        assert!(Instant::now() < deadline, "{}", cluster.log_tails());
         sleep(Duration::from_millis(20)).await;
     }
 }
@@ -127,7 +127,7 @@ async fn rewritten(cluster: &mut Cluster, prepared: &Path, is_too_small: bool) {
     fs::write(&go, "").unwrap();
     let status = cluster.until(0, |status| status.ready).await;
     assert!(status.raft.unwrap().leads);
-    let client = cluster.client(&[0]).with_deadline(PATIENCE);
+    let client = cluster.client(&[0]).with_deadline(TIMEOUT);
     for number in 0..TASKS {
         let get = v1::GetRequest {
             namespace: "shop".into(),
@@ -136,7 +136,7 @@ async fn rewritten(cluster: &mut Cluster, prepared: &Path, is_too_small: bool) {
             ..Default::default()
         };
         let task = client.get(get).await;
-        let task = task.unwrap_or_else(|error| panic!("{error}\n{}", cluster.last_words()));
+        let task = task.unwrap_or_else(|error| panic!("{error}\n{}", cluster.log_tails()));
         assert!(task.payload[..] == payload(number), "task {number}");
     }
     // Only the process and its children see the mounted disk.

@@ -5,8 +5,8 @@ use ring::hmac::{self, HMAC_SHA256};
 use serde_json::{Value, json};
 use taskstore_api::tls::sha256_hex;
 
+use crate::access_file::{ask, begin, token};
 use crate::command_line::Store;
-use crate::guarded::{ask, begin, token};
 use crate::records::send;
 
 const ALL: [&str; 4] = ["Create", "Work", "Read", "Manage"];

@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use crate::harness::{Cluster, PATIENCE, SERVER_NAME};
+use crate::harness::{Cluster, SERVER_NAME, TIMEOUT};
 use crate::removed::set_voters;
 
 const TASKS: &str = "/v1/namespaces/shop/queues/mail/tasks";
@@ -62,7 +62,7 @@ async fn a_stopping_member_keeps_serving_until_clients_are_routed_elsewhere() {
             expected_term: 0,
         };
         let handed = cluster.admin(leader).await.transfer_leader(request).await;
-        handed.unwrap_or_else(|error| panic!("{error}\n{}", cluster.last_words()));
+        handed.unwrap_or_else(|error| panic!("{error}\n{}", cluster.log_tails()));
     }
     let claim = format!("{TASKS}:claim");
     let wait = r#"{"wait_ms": 60000}"#;
@@ -93,12 +93,12 @@ async fn a_stopping_member_keeps_serving_until_clients_are_routed_elsewhere() {
     assert!(claimed.contains(r#""id":"late""#), "{claimed}");
 
     cluster.terminate(stopping);
-    assert_eq!(cluster.exit(stopping, PATIENCE).await.code(), Some(0));
+    assert_eq!(cluster.exit(stopping, TIMEOUT).await.code(), Some(0));
 
     cluster.start_with(stopping, &["--shutdown-delay-ms=100".into()]);
     cluster.until(stopping, |status| status.ready).await;
     cluster.terminate(stopping);
-    assert_eq!(cluster.exit(stopping, PATIENCE).await.code(), Some(0));
+    assert_eq!(cluster.exit(stopping, TIMEOUT).await.code(), Some(0));
 }
 
 /// The removed member learns neither of its removal nor of a later leader.
@@ -116,7 +116,7 @@ async fn a_removed_member_keeps_serving_until_clients_are_routed_elsewhere() {
         expected_term: 0,
     };
     let handed = cluster.admin(leader).await.transfer_leader(to_next).await;
-    handed.unwrap_or_else(|error| panic!("{error}\n{}", cluster.last_words()));
+    handed.unwrap_or_else(|error| panic!("{error}\n{}", cluster.log_tails()));
     // A request that came before the member was told to stop is answered once it has been told.
     let (waited, ()) = tokio::join!(
         post(&cluster, removed, TASKS, r#"{"id": "early"}"#),
@@ -127,7 +127,7 @@ async fn a_removed_member_keeps_serving_until_clients_are_routed_elsewhere() {
         assert!(created.starts_with("HTTP/1.1 201"), "{created}");
     }
     cluster.terminate(removed);
-    assert_eq!(cluster.exit(removed, PATIENCE).await.code(), Some(0));
+    assert_eq!(cluster.exit(removed, TIMEOUT).await.code(), Some(0));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -137,5 +137,5 @@ async fn a_member_without_others_does_not_wait_for_them() {
     cluster.start_with(0, &["--shutdown-delay-ms=600000".into()]);
     cluster.until(0, |status| status.ready).await;
     cluster.terminate(0);
-    assert_eq!(cluster.exit(0, PATIENCE).await.code(), Some(0));
+    assert_eq!(cluster.exit(0, TIMEOUT).await.code(), Some(0));
 }

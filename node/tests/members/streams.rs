@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use futures::future::join_all;
 use taskstore_api::{TaskStoreClient, v1};
 
-use crate::harness::{Cluster, PATIENCE};
+use crate::harness::{Cluster, TIMEOUT};
 use crate::tasks::{claim_one, create};
 
 const TASKS: usize = 32;
@@ -38,7 +38,7 @@ async fn calls_that_share_a_stream_outlive_the_stop_and_the_death_of_each_member
     let working: Vec<_> = working.collect();
     for index in 0..3 {
         cluster.terminate(index);
-        assert_eq!(cluster.exit(index, PATIENCE).await.code(), Some(0));
+        assert_eq!(cluster.exit(index, TIMEOUT).await.code(), Some(0));
         cluster.start(index);
         cluster.until(index, |status| status.ready).await;
         cluster.kill(index);

@@ -12,7 +12,7 @@ use taskstore_api::v1;
 use uuid::Uuid;
 
 use crate::crashes::stats;
-use crate::harness::{Cluster, PATIENCE};
+use crate::harness::{Cluster, TIMEOUT};
 use crate::levels::{hand_over, raise};
 
 const PACE: Pace = Pace {
@@ -53,8 +53,8 @@ async fn each_leads(cluster: &Cluster, work: &Work) {
         hand_over(cluster, index).await;
         let wanted = progress.borrow().completed + 30;
         let more = progress.wait_for(|now| now.completed >= wanted);
-        let is_done = tokio::time::timeout(PATIENCE, more).await.is_ok();
-        assert!(is_done, "the work stands still\n{}", cluster.last_words());
+        let is_done = tokio::time::timeout(TIMEOUT, more).await.is_ok();
+        assert!(is_done, "the work stands still\n{}", cluster.log_tails());
     }
 }
 
@@ -72,7 +72,7 @@ async fn clients_without_a_token_keep_working_during_a_rolling_update() {
         let queue = |first: usize| Queue {
             client: cluster
                 .client(&[first, (first + 1) % 3, (first + 2) % 3])
-                .with_deadline(PATIENCE),
+                .with_deadline(TIMEOUT),
             namespace: "shop".into(),
             name: "mail".into(),
         };
@@ -82,7 +82,7 @@ async fn clients_without_a_token_keep_working_during_a_rolling_update() {
     each_leads(&cluster, &work).await;
     for index in 0..3 {
         cluster.terminate(index);
-        assert!(cluster.exit(index, PATIENCE).await.success());
+        assert!(cluster.exit(index, TIMEOUT).await.success());
         cluster.start(index);
         cluster.until(index, |status| status.ready).await;
         each_leads(&cluster, &work).await;

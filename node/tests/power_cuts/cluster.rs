@@ -11,7 +11,7 @@ use storage::start::StartError;
 use crate::member::{CLUSTER, Machine, Member};
 
 /// How long a member may take to win an election before the test asks another one.
-const ELECTION_PATIENCE: Duration = Duration::from_millis(100);
+const ELECTION_TIMEOUT: Duration = Duration::from_millis(100);
 
 pub struct Cluster {
     machines: Vec<Machine>,
@@ -95,11 +95,11 @@ impl Cluster {
                 })
             });
             let first = futures::future::select_all(leads);
-            let Ok((leader, ..)) = tokio::time::timeout(ELECTION_PATIENCE, first).await else {
+            let Ok((leader, ..)) = tokio::time::timeout(ELECTION_TIMEOUT, first).await else {
                 continue;
             };
             let confirmed = self.running[&leader].consensus.confirm_leadership();
-            if let Ok(Ok(())) = tokio::time::timeout(ELECTION_PATIENCE, confirmed).await {
+            if let Ok(Ok(())) = tokio::time::timeout(ELECTION_TIMEOUT, confirmed).await {
                 return leader;
             }
         }

@@ -18,7 +18,7 @@ use crate::ledger::{Ledger, name, namespace, payload_of};
 
 /// A lease outlasts any run, so that none expires.
 const LEASE_MS: u64 = 3_600_000;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The running clients, which end when this is dropped.
 pub struct Load(Vec<JoinHandle<()>>);
@@ -36,7 +36,7 @@ pub async fn get(service: &Service, id: &str) -> Result<Task, Error> {
         id: TaskId::parse(id).unwrap(),
         with_payload: true,
     };
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     match service.serve(get, Origin::Client, deadline).await? {
         Response::Task(shown) => Ok(shown.task),
         other => panic!("{other:?}"),
@@ -84,7 +84,7 @@ impl Client {
     }
 
     async fn ask(&self, request: Request) -> Option<Response> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         let answer = self.service.serve(request, Origin::Client, deadline).await;
         if answer.is_err() {
             // The cluster has no leader, or its power is off.

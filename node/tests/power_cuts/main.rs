@@ -32,9 +32,9 @@ use load::Load;
 use taskstore_api::v1::TaskState;
 
 /// The limit for every wait, far longer than any step takes. Only a cluster that never elects a leader uses it up.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a power loss waits for an install that it could hit.
-const INSTALL_PATIENCE: Duration = Duration::from_millis(300);
+const INSTALL_TIMEOUT: Duration = Duration::from_millis(300);
 /// After each power loss the rows of all tasks are checked, but only this many payloads.
 const PAYLOADS_READ: usize = 20;
 
@@ -70,7 +70,7 @@ struct Trial {
     cluster: Cluster,
     ledger: Arc<Mutex<Ledger>>,
     numbers: Arc<AtomicU64>,
-    patience: Duration,
+    limit: Duration,
     seen: Seen,
 }
 
@@ -83,7 +83,7 @@ impl Trial {
             ledger: Arc::default(),
             numbers: Arc::default(),
             // A cluster whose lying disks lost data may never elect a leader.
-            patience: if is_lying { PATIENCE / 30 } else { PATIENCE },
+            limit: if is_lying { TIMEOUT / 30 } else { TIMEOUT },
             seen: Seen::default(),
         };
         let ended = trial.cut_and_check(cuts).await;
@@ -107,9 +107,7 @@ impl Trial {
                 // The member that was away may need a snapshot. The power should fail during its install.
                 1..4 if is_back => {
                     let installing = self.cluster.installing();
-                    tokio::time::timeout(INSTALL_PATIENCE, installing)
-                        .await
-                        .ok();
+                    tokio::time::timeout(INSTALL_TIMEOUT, installing).await.ok();
                 }
                 _ => {
                     self.check().await?;
@@ -161,7 +159,7 @@ impl Trial {
         let mut acknowledged = self.ledger.lock().unwrap().acknowledged.subscribe();
         let upto = *acknowledged.borrow() + more;
         let reached = acknowledged.wait_for(|count| *count >= upto);
-        let reached = tokio::time::timeout(self.patience, reached).await;
+        let reached = tokio::time::timeout(self.limit, reached).await;
         reached
             .map(drop)
             .map_err(|_| "clients are not answered".into())
@@ -170,7 +168,7 @@ impl Trial {
     /// Checks that the leader holds what was acknowledged, and that all running members hold the same state.
     async fn check(&mut self) -> Result<(), String> {
         let leader = self.cluster.leader(&mut self.rng);
-        let leader = tokio::time::timeout(self.patience, leader).await;
+        let leader = tokio::time::timeout(self.limit, leader).await;
         let leader = leader.map_err(|_| format!("nobody leads: {}", self.cluster.views()))?;
         let leader = &self.cluster.running[&leader];
         let ids = {
@@ -188,7 +186,7 @@ impl Trial {
                 return Err(format!("{id} has another payload"));
             }
         }
-        let hashes = tokio::time::timeout(self.patience, self.cluster.hashes()).await;
+        let hashes = tokio::time::timeout(self.limit, self.cluster.hashes()).await;
         let hashes = hashes.map_err(|_| "not all catch up")?;
         if hashes.iter().any(|hash| *hash != hashes[0]) {
             return Err(format!("the members differ: {hashes:x?}"));

@@ -15,7 +15,7 @@ use raft::loopback::own_address;
 use raft::transport::peers::Peers;
 use raft::transport::server::Forwarded;
 use raft::transport::tls::TlsStore;
-use raft::transport::wire::Facts;
+use raft::transport::wire::MemberReport;
 use raft::transport::{Me, Options, PEER_PORT};
 use service::Service;
 use service::metrics::Metrics;
@@ -69,7 +69,7 @@ pub struct Member {
     peers: Arc<Peers>,
     stop: CancellationToken,
     server: JoinHandle<()>,
-    _ready: watch::Sender<Facts>,
+    _ready: watch::Sender<MemberReport>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -154,7 +154,7 @@ impl Machine {
             volume::open(self.volume.path(), &identity, disk.clone(), options, ignore).await?;
         let mut opened = opened.expect("the volume was formatted");
         // A real member makes room before it starts Raft, and verifies its snapshots before it serves.
-        opened.make_room().await;
+        opened.compact_if_full().await;
         opened.store.snapshots().verify()?;
         let (mut log, store) = (opened.log, opened.store);
         let log_end = log.get_log_state().await?.last_log_id;
@@ -174,9 +174,9 @@ impl Machine {
         )
         .await;
         let consensus = consensus.unwrap();
-        let (ready, facts) = watch::channel(Facts {
+        let (ready, facts) = watch::channel(MemberReport {
             ready: true,
-            ..Facts::default()
+            ..MemberReport::default()
         });
         let service = Arc::new(Service::new(
             consensus.clone(),
@@ -254,10 +254,10 @@ impl Member {
             (self.log.clone(), self.store.clone(), self.consensus.clone());
         tokio::spawn(async move {
             let flushed = async |log_id| log.flushed(log_id).await;
-            let Ok(Some(cut)) = store.cut_snapshot(flushed).await else {
+            let Ok(Some(cut)) = store.take_snapshot(flushed).await else {
                 return;
             };
-            consensus.learn_of_snapshot(cut.position().index).await;
+            consensus.register_snapshot(cut.position().index).await;
             let kept = store.snapshots().positions();
             if let Some(upto) = kept.get(usize::from(!is_nearly_full)) {
                 consensus.purge(upto.index).await;

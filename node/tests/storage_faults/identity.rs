@@ -1,19 +1,19 @@
 //! Damage to the identity file, and to `CURRENT`, which names the directory in use.
 
+use crate::case::{self, Row, name};
 use crate::damage::{DAMAGES, Damage};
 use crate::scene::{HOME, Kind, Scene, current_path, identity_path};
 use crate::tally::Tally;
-use crate::trial::{self, Row, name};
 
 pub async fn trials(scenes: &[Scene], rng: &mut fastrand::Rng) -> Tally {
     let mut tally = Tally::default();
     for scene in scenes {
         let what = "untouched";
-        trial::run(
+        case::run(
             &mut tally,
             scene,
             &scene.files,
-            trial::untouched(scene),
+            case::untouched(scene),
             what,
         )
         .await;
@@ -37,7 +37,7 @@ async fn stamp(tally: &mut Tally, scene: &Scene, damage: Damage, rng: &mut fastr
         _ => Row::Damaged("the identity file"),
     };
     let what = name(&[&"identity", &damage]);
-    trial::run(tally, scene, &files, expected, &what).await;
+    case::run(tally, scene, &files, expected, &what).await;
 }
 
 async fn current(tally: &mut Tally, scene: &Scene, damage: Damage, rng: &mut fastrand::Rng) {
@@ -50,11 +50,11 @@ async fn current(tally: &mut Tally, scene: &Scene, damage: Damage, rng: &mut fas
         .map(|bytes| std::str::from_utf8(bytes));
     let expected = match text {
         // White space at the end does not change the meaning.
-        Some(Ok(text)) if text.trim_end() == HOME => trial::untouched(scene),
+        Some(Ok(text)) if text.trim_end() == HOME => case::untouched(scene),
         _ => Row::Damaged("CURRENT"),
     };
     let what = name(&[&"CURRENT", &damage, &text]);
-    trial::run(tally, scene, &files, expected, &what).await;
+    case::run(tally, scene, &files, expected, &what).await;
 }
 
 /// Removes whole directories.
@@ -65,15 +65,15 @@ async fn directories(tally: &mut Tally, scene: &Scene) {
         files
     };
     let lost_home = Row::Damaged("CURRENT names store-1, which is missing");
-    trial::run(tally, scene, &without(HOME), lost_home, "no home").await;
-    trial::run(tally, scene, &without(""), Row::Blank, "an empty volume").await;
+    case::run(tally, scene, &without(HOME), lost_home, "no home").await;
+    case::run(tally, scene, &without(""), Row::Blank, "an empty volume").await;
     let no_log = Row::Damaged("missing");
-    trial::run(tally, scene, &without("store-1/log"), no_log, "no log").await;
+    case::run(tally, scene, &without("store-1/log"), no_log, "no log").await;
     if scene.kind == Kind::Fresh {
         let mut files = scene.files.clone();
         let path = crate::scene::snapshot_path(crate::scene::NEWEST);
         files.insert(path, b"anything".to_vec());
         let row = Row::Damaged("there is a snapshot but no log");
-        trial::run(tally, scene, &files, row, "a snapshot without a log").await;
+        case::run(tally, scene, &files, row, "a snapshot without a log").await;
     }
 }

@@ -10,12 +10,12 @@ mod tally;
 #[allow(dead_code, reason = "the power cuts use the rest")]
 mod volume;
 
+mod case;
 mod damage;
 mod identity;
 mod running;
 mod scene;
 mod snapshots;
-mod trial;
 
 use scene::{KINDS, Scene};
 use tally::Tally;

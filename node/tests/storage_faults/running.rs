@@ -12,6 +12,7 @@ use storage::machine::{Machine, with_meta};
 use storage::snapshot::{SnapshotHandle, SnapshotReceiver};
 use tempfile::TempDir;
 
+use crate::case::{self, Row, name};
 use crate::damage::{DAMAGES, Damage};
 use crate::faults::scratch;
 use crate::scene::{
@@ -20,7 +21,6 @@ use crate::scene::{
 };
 use crate::snapshots::{Fates, Snapshot, kept, row};
 use crate::tally::Tally;
-use crate::trial::{self, Row, name};
 use crate::volume::Opened;
 
 const CHUNK_BYTES: usize = 5_000;
@@ -91,18 +91,18 @@ async fn kept_ones(tally: &mut Tally, scene: &Scene, damage: Damage, rng: &mut f
                 true => Snapshot::Bad,
                 false => Snapshot::Whole,
             };
-            let fates = Fates {
+            let random_faults = Fates {
                 newest: fate(hits[0], &newest),
                 older: fate(hits[1], &older),
                 ..Fates::default()
             };
-            if cuts && fates.newest == Snapshot::Bad {
+            if cuts && random_faults.newest == Snapshot::Bad {
                 // The cut would read payloads from the damaged snapshot, and end the process. The next start would then
                 // be the same as in the test without a cut.
                 continue;
             }
             grow(&mut member, END + 1..=LATER).await;
-            let mut expected = row(scene.kind, fates);
+            let mut expected = row(scene.kind, random_faults);
             if let Row::Starts { end, .. } = &mut expected {
                 *end = Some(LATER);
             }
@@ -116,8 +116,8 @@ async fn kept_ones(tally: &mut Tally, scene: &Scene, damage: Damage, rng: &mut f
                 };
             }
             let files = ended(&root, member);
-            let what = name(&[&"running", &damage, &fates, &cuts]);
-            trial::run(tally, scene, &files, expected, &what).await;
+            let what = name(&[&"running", &damage, &random_faults, &cuts]);
+            case::run(tally, scene, &files, expected, &what).await;
         }
     }
 }
@@ -181,7 +181,7 @@ async fn sent(tally: &mut Tally, (lagging, scene): (&Scene, &Scene), rng: &mut f
     let is_taken = receive(&bad, &member).is_ok();
     let files = ended(&root, member);
     let what = name(&[&"sent", &damage, &is_taken]);
-    trial::run(tally, scene, &files, unmoved(), &what).await;
+    case::run(tally, scene, &files, unmoved(), &what).await;
     refused(tally, !is_taken, &what);
 
     grow(&mut leader, SENT + 1..=SENT_END).await;
@@ -195,7 +195,7 @@ async fn sent(tally: &mut Tally, (lagging, scene): (&Scene, &Scene), rng: &mut f
         .ends
         .insert(SENT_END, (good.header.state_hash, good.id.clone()));
     let files = ended(&root, member);
-    trial::run(tally, &scene, &files, installed(SENT_END), "sent again").await;
+    case::run(tally, &scene, &files, installed(SENT_END), "sent again").await;
 }
 
 /// Damages a snapshot that has partly arrived, while the follower is down.
@@ -217,7 +217,7 @@ async fn arriving(tally: &mut Tally, (lagging, scene): (&Scene, &Scene), rng: &m
     let damage = damages[rng.usize(0..damages.len())];
     damage.hit(&half, &mut files, scene, rng);
     let what = name(&[&"arriving", &damage]);
-    trial::run(tally, scene, &files, unmoved(), &what).await;
+    case::run(tally, scene, &files, unmoved(), &what).await;
 
     let (root, member) = running(&files).await;
     // Data that differs from the leader's is only detected at the end of the transfer, which is then repeated.
@@ -225,7 +225,7 @@ async fn arriving(tally: &mut Tally, (lagging, scene): (&Scene, &Scene), rng: &m
     let arrived = arrived.expect("a good transfer is taken");
     install(&member, arrived).await.unwrap();
     let files = ended(&root, member);
-    trial::run(tally, scene, &files, installed(SENT), &what).await;
+    case::run(tally, scene, &files, installed(SENT), &what).await;
 }
 
 /// Damages a snapshot that has arrived and was verified, before it is installed.
@@ -241,7 +241,7 @@ async fn arrived(tally: &mut Tally, (lagging, scene): (&Scene, &Scene), rng: &mu
     let what = name(&[&"arrived", &damage]);
     let is_installed = install(&member, arrived).await.is_ok();
     let files = ended(&root, member);
-    trial::run(tally, scene, &files, unmoved(), &what).await;
+    case::run(tally, scene, &files, unmoved(), &what).await;
     refused(tally, !is_installed, &what);
 }
 
@@ -260,6 +260,6 @@ async fn stamp(tally: &mut Tally, scene: &Scene) {
             false => Row::Damaged("the identity file"),
         };
         let files = ended(&root, member);
-        trial::run(tally, scene, &files, expected, "the stamp is lost").await;
+        case::run(tally, scene, &files, expected, "the stamp is lost").await;
     }
 }

@@ -1,11 +1,11 @@
 //! Damage to the kept snapshots, and to the marker of an install.
 
+use crate::case::{self, Row, name};
 use crate::damage::{DAMAGES, Damage};
 use crate::scene::{
     END, Files, Kind, NEWEST, OLDER, SENT, SENT_END, Scene, marker_path, snapshot_path,
 };
 use crate::tally::Tally;
-use crate::trial::{self, Row, name};
 
 /// What happened to a snapshot.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub struct Fates {
 }
 
 /// Returns the expected outcome of a start, by what happened to which file. This is the start table once more.
-pub fn row(kind: Kind, fates: Fates) -> Row {
+pub fn row(kind: Kind, random_faults: Fates) -> Row {
     let starts = |base, end| Row::Starts {
         base,
         end: Some(end),
@@ -43,7 +43,7 @@ pub fn row(kind: Kind, fates: Fates) -> Row {
         newest,
         older,
         marker,
-    } = fates;
+    } = random_faults;
     let (has_newest, has_older) = (newest == Snapshot::Whole, older == Snapshot::Whole);
     match kind {
         Kind::Fresh => Row::Starts {
@@ -111,16 +111,16 @@ async fn files(tally: &mut Tally, scene: &Scene, rng: &mut fastrand::Rng) {
                     false => Snapshot::Whole,
                 }
             };
-            let fates = Fates {
+            let random_faults = Fates {
                 newest: fate(hits[0], newest),
                 older: fate(hits[1], older),
                 marker: Marker::Whole,
             };
-            if fates.newest == Snapshot::Whole && fates.older == Snapshot::Whole {
+            if random_faults.newest == Snapshot::Whole && random_faults.older == Snapshot::Whole {
                 continue;
             }
-            let what = name(&[&damage, &fates]);
-            trial::run(tally, scene, &files, row(scene.kind, fates), &what).await;
+            let what = name(&[&damage, &random_faults]);
+            case::run(tally, scene, &files, row(scene.kind, random_faults), &what).await;
         }
     }
 }
@@ -141,12 +141,12 @@ async fn places(tally: &mut Tally, scene: &Scene) {
         (&older, &older, both(Snapshot::Bad, Snapshot::Whole)),
         (&newest, &newest, both(Snapshot::Whole, Snapshot::Bad)),
     ];
-    for (as_newest, as_older, fates) in rows {
+    for (as_newest, as_older, random_faults) in rows {
         let mut files = scene.files.clone();
         files.insert(newest.clone(), scene.files[as_newest].clone());
         files.insert(older.clone(), scene.files[as_older].clone());
-        let what = name(&[&"misplaced", &fates]);
-        trial::run(tally, scene, &files, row(scene.kind, fates), &what).await;
+        let what = name(&[&"misplaced", &random_faults]);
+        case::run(tally, scene, &files, row(scene.kind, random_faults), &what).await;
     }
 }
 
@@ -165,13 +165,13 @@ async fn markers(tally: &mut Tally, scene: &Scene, rng: &mut fastrand::Rng) {
                 Some(_) => Marker::Unreadable,
             };
             hit_newest(&mut files, scene, newest, rng);
-            let fates = Fates {
+            let random_faults = Fates {
                 newest,
                 older: Snapshot::Whole,
                 marker,
             };
-            let what = name(&[&damage, &fates]);
-            trial::run(tally, scene, &files, row(scene.kind, fates), &what).await;
+            let what = name(&[&damage, &random_faults]);
+            case::run(tally, scene, &files, row(scene.kind, random_faults), &what).await;
         }
     }
 }
@@ -213,6 +213,6 @@ async fn bystanders(tally: &mut Tally, scene: &Scene, rng: &mut fastrand::Rng) {
         let path = marker_path().with_file_name(file);
         files.insert(path, (0..rng.usize(0..9_000)).map(|_| rng.u8(..)).collect());
         let what = name(&[&"beside", &file]);
-        trial::run(tally, scene, &files, trial::untouched(scene), &what).await;
+        case::run(tally, scene, &files, case::untouched(scene), &what).await;
     }
 }

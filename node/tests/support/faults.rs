@@ -304,7 +304,7 @@ impl Disk for FaultDisk {
         Ok(())
     }
 
-    fn forget_cached(&self, file: &SegmentFile) -> io::Result<()> {
+    fn drop_cache(&self, file: &SegmentFile) -> io::Result<()> {
         let mut inner = self.0.lock().unwrap();
         inner.unsynced.retain(|lost| lost.slot != file.slot);
         let (gone, others) = std::mem::take(&mut inner.clean_but_lost)

@@ -141,9 +141,9 @@ impl Driver {
     ) -> Driver {
         let recovered = recover(directory, geometry, SALT, disk.clone()).unwrap();
         let fatal = Arc::new(Mutex::new(Vec::new()));
-        let noted = fatal.clone();
+        let reporter = fatal.clone();
         let hooks = LogHooks::only_fatal(Arc::new(move |what, error| {
-            noted.lock().unwrap().push(format!("{what}: {error}"));
+            reporter.lock().unwrap().push(format!("{what}: {error}"));
         }));
         let log = LogStore::start(recovered, options, hooks).unwrap();
         Driver {

@@ -1,13 +1,13 @@
 //! Starts a member's log with what the test says was found beside it.
 
-use storage::identity::{Home, Identity};
+use storage::identity::{Identity, StoreDir};
 use storage::log::disk::Disk;
 use storage::start::{
     FoundOnDisk, StartError, StartOptions, Started, begin, decide, facts_of, read_log,
 };
 
 pub async fn start<D: Disk>(
-    home: &Home,
+    home: &StoreDir,
     expected: &Identity,
     found: FoundOnDisk,
     options: StartOptions<D>,

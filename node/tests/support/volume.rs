@@ -9,19 +9,19 @@ use openraft::EntryPayload;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage, RaftStateMachine};
 use openraft::type_config::TypeConfigExt;
 use storage::codec::log_id;
-use storage::identity::{Content, Home, Identity, Volume};
+use storage::compaction::compact_if_full;
+use storage::identity::{Content, Identity, StoreDir, Volume};
 use storage::log::disk::Disk;
 use storage::log::{FatalHook, Geometry, LogHooks};
 use storage::log_store::{LogOptions, LogStore};
 use storage::machine::Machine;
-use storage::room::make_room;
 use storage::start::{Base, StartError, StartOptions};
 use storage::store::Store;
 use storage::types::{Entry, LogId, TypeConfig};
 use taskstore::app::disk::{clears_marker, load};
 
 /// The limit for every wait, far longer than any step takes. Only a deadlock uses it up.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub fn format(root: &Path, identity: &Identity, geometry: Geometry) {
     let volume = Volume::open(root).unwrap();
@@ -30,7 +30,7 @@ pub fn format(root: &Path, identity: &Identity, geometry: Geometry) {
 
 /// The parts of a member that Raft works with.
 pub struct Opened<D: Disk> {
-    pub home: Home,
+    pub home: StoreDir,
     pub log: LogStore<D>,
     pub store: Arc<Store>,
     pub base: Base,
@@ -92,15 +92,15 @@ impl<D: Disk> Opened<D> {
 
     /// Takes a snapshot as the service does. Returns its last log id, or `None` if there is nothing new.
     pub async fn cut(&self) -> Option<LogId> {
-        let cut = self.store.cut_snapshot(|log_id| self.log.flushed(log_id));
-        let cut = tokio::time::timeout(PATIENCE, cut).await;
+        let cut = self.store.take_snapshot(|log_id| self.log.flushed(log_id));
+        let cut = tokio::time::timeout(TIMEOUT, cut).await;
         let position = cut.expect("no wait").unwrap()?.position();
         Some(log_id(position.term, position.index))
     }
 
     /// Makes room in the log as a member does before Raft starts.
-    pub async fn make_room(&mut self) {
-        make_room(&mut self.log, &self.store).await.unwrap();
+    pub async fn compact_if_full(&mut self) {
+        compact_if_full(&mut self.log, &self.store).await.unwrap();
     }
 
     /// Applies the whole log after the state. Returns false if there is a gap between the two.

@@ -4,13 +4,13 @@
 use std::io;
 
 use super::ship::{self, End, Source, end};
-use crate::check::{Unfit, check};
+use crate::check::{CheckError, check};
 use crate::error::{Access, Error};
 use crate::layout::{Archive, BackupName};
-use crate::list::whole;
+use crate::list::complete;
 use crate::manifest::{Creator, Manifest};
-use crate::progress::Noted;
-use crate::write::{Order, write};
+use crate::progress::ProgressReporter;
+use crate::write::{BackupSpec, write};
 use storage::snapshot::{Position, SnapshotHandle};
 
 /// The end of the log in the bucket.
@@ -31,9 +31,9 @@ pub async fn tail(archive: &Archive, near: u64, is_given_up: bool) -> Result<Tai
         Err(error) if is_given_up && error.is_unreadable() => {
             tracing::warn!(%error, "cannot continue the shipped log");
             let index = ship::newest(archive, near).await?.unwrap_or_default();
-            let whole = whole(archive).await?;
+            let complete = complete(archive).await?;
             // Entries up to that segment may be unreadable too, so only the time of the last backup is certain.
-            let wall_time_ms = whole.last().map_or(0, |backup| backup.wall_time_ms);
+            let wall_time_ms = complete.last().map_or(0, |backup| backup.wall_time_ms);
             let at_least = Position { term: 0, index };
             Ok(Tail::Unreadable(End::of_backup(at_least, wall_time_ms)))
         }
@@ -53,7 +53,7 @@ pub struct Start {
 }
 
 impl Start {
-    fn behind(end: End, ended: Option<End>) -> Start {
+    fn after(end: End, ended: Option<End>) -> Start {
         Start {
             end,
             gap_ms: ended.map(|ended| (ended.wall_time_ms, end.wall_time_ms)),
@@ -64,7 +64,7 @@ impl Start {
 
 /// Parameters for the backup that starts a chain.
 #[derive(Debug, Clone)]
-pub struct Maker {
+pub struct ChainBackup {
     pub by: Creator,
     pub now_ms: u64,
     /// Upload rate limit. If the entries after the backup are purged before the upload ends, another backup is needed.
@@ -78,24 +78,24 @@ pub async fn resume(
     ended: Option<End>,
     source: &impl Source,
 ) -> Result<Option<Start>, Error> {
-    let whole = whole(archive).await?;
-    resume_behind(&whole, ended, source).await
+    let complete = complete(archive).await?;
+    resume_after(&complete, ended, source).await
 }
 
-async fn resume_behind(
-    whole: &[Manifest],
+async fn resume_after(
+    complete: &[Manifest],
     ended: Option<End>,
     source: &impl Source,
 ) -> Result<Option<Start>, Error> {
     let ended_index = ended.map_or(0, |ended| ended.last.index);
-    let newest = whole.last().map(end_of);
+    let newest = complete.last().map(end_of);
     let Some(newest) = newest.filter(|newest| newest.last.index >= ended_index) else {
         return Ok(None);
     };
     let next = source.committed(newest.last.index + 1, 0).await?;
     // If no log was shipped before, nothing between the backups can be restored.
-    let oldest = whole.first().filter(|_| whole.len() > 1).map(end_of);
-    Ok(next.map(|_| Start::behind(newest, ended.or(oldest))))
+    let oldest = complete.first().filter(|_| complete.len() > 1).map(end_of);
+    Ok(next.map(|_| Start::after(newest, ended.or(oldest))))
 }
 
 /// Like `resume`, but if needed first writes a new backup from `take_snapshot`. Any member may call it again after any
@@ -104,36 +104,36 @@ pub async fn start(
     archive: &Archive,
     ended: Option<End>,
     source: &impl Source,
-    maker: Maker,
-    cut: impl AsyncFnOnce() -> io::Result<SnapshotHandle>,
+    chain_backup: ChainBackup,
+    take_snapshot: impl AsyncFnOnce() -> io::Result<SnapshotHandle>,
 ) -> Result<Start, Error> {
-    let whole = whole(archive).await?;
-    if let Some(start) = resume_behind(&whole, ended, source).await? {
+    let complete = complete(archive).await?;
+    if let Some(start) = resume_after(&complete, ended, source).await? {
         return Ok(start);
     }
-    let gap_from = ended.or(whole.first().map(end_of));
+    let gap_from = ended.or(complete.first().map(end_of));
     // A chain may consist of a backup without any segment.
-    let ended = ended.or(whole.last().map(end_of));
-    prove_rights(archive, maker.by.member_id).await?;
-    let snapshot = cut().await?;
+    let ended = ended.or(complete.last().map(end_of));
+    check_permissions(archive, chain_backup.by.member_id).await?;
+    let snapshot = take_snapshot().await?;
     if let Some(ended) = ended.filter(|ended| ended.last.index > snapshot.position().index) {
         let reason = format!("the bucket has entry {}", ended.last.index);
         return Err(Error::Behind(reason));
     }
-    let order = Order {
+    let spec = BackupSpec {
         name: BackupName::of_chain(snapshot.position().index),
         asked_by: None,
-        previous: whole.last().map(Manifest::reference),
-        created_at_ms: maker.now_ms,
-        created_by: maker.by,
-        bytes_per_second_max: maker.bytes_per_second_max,
+        previous: complete.last().map(Manifest::reference),
+        created_at_ms: chain_backup.now_ms,
+        created_by: chain_backup.by,
+        bytes_per_second_max: chain_backup.bytes_per_second_max,
     };
-    let manifest = write(archive, &snapshot, &order, &Noted::default()).await?;
+    let manifest = write(archive, &snapshot, &spec, &ProgressReporter::default()).await?;
     // Another member may have started a chain while the backup was written. A second one beside it would be
     // useless.
     match end(archive, snapshot.position().index).await {
         Ok(Some(found)) if ended.is_none_or(|ended| found.last > ended.last) => {
-            return Ok(Start::behind(found, None));
+            return Ok(Start::after(found, None));
         }
         Err(error) if !error.is_unreadable() => return Err(error),
         _ => {}
@@ -141,17 +141,17 @@ pub async fn start(
     tracing::warn!(name = %manifest.name, "starting a new chain of the shipped log");
     Ok(Start {
         is_new: true,
-        ..Start::behind(end_of(&manifest), gap_from)
+        ..Start::after(end_of(&manifest), gap_from)
     })
 }
 
 /// Checks permissions before a whole snapshot is taken and uploaded in vain. Shipping deletes nothing, so the delete
 /// permission is optional; without it, one small object per member stays in the bucket.
-async fn prove_rights(archive: &Archive, member_id: u64) -> Result<(), Error> {
+async fn check_permissions(archive: &Archive, member_id: u64) -> Result<(), Error> {
     match check(archive, &format!("member-{member_id}")).await {
         Ok(()) => Ok(()),
-        Err(Unfit::Failed(error)) => Err(error),
-        Err(Unfit::Lacks { missing, reason }) => match missing {
+        Err(CheckError::Failed(error)) => Err(error),
+        Err(CheckError::MissingPermission { missing, reason }) => match missing {
             Access::Delete => Ok(()),
             access => Err(Error::Forbidden {
                 access,

@@ -21,7 +21,7 @@ use storage::types::{Entry, wall_time_ms_of};
 
 /// The recovery target: where a replay stops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Upto {
+pub enum RecoveryTarget {
     /// Up to the end of the log in the bucket.
     Latest,
     /// Up to and including this entry. It is an error if the log ends earlier.
@@ -32,7 +32,7 @@ pub enum Upto {
 
 /// The result of a replay.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Reached {
+pub struct ReplaySummary {
     pub last: Position,
     pub segments: u64,
     /// The highest time of the replayed entries; 0 if none has a time.
@@ -40,7 +40,7 @@ pub struct Reached {
     /// The replay reached the end of the log, so the target time may be later.
     pub is_end: bool,
     /// The first index of the next chain, if the log has a gap here.
-    pub begins_anew: Option<u64>,
+    pub starts_chain: Option<u64>,
 }
 
 /// Passes every entry after the backup's last one to `each`, in order, with the first index of its segment. Only a
@@ -48,34 +48,34 @@ pub struct Reached {
 pub async fn replay(
     archive: &Archive,
     after: Position,
-    upto: Upto,
+    target: RecoveryTarget,
     each: impl FnMut(u64, Entry) -> Result<(), Error>,
-) -> Result<Reached, Error> {
-    let walk = Walk::new(archive, WINDOW);
-    replay_by(walk, after, upto, each).await
+) -> Result<ReplaySummary, Error> {
+    let cursor = Cursor::new(archive, WINDOW);
+    replay_by(cursor, after, target, each).await
 }
 
 async fn replay_by(
-    mut walk: Walk<'_>,
+    mut cursor: Cursor<'_>,
     after: Position,
-    upto: Upto,
+    target: RecoveryTarget,
     mut each: impl FnMut(u64, Entry) -> Result<(), Error>,
-) -> Result<Reached, Error> {
-    let archive = walk.archive;
-    let mut reached = Reached {
+) -> Result<ReplaySummary, Error> {
+    let archive = cursor.archive;
+    let mut reached = ReplaySummary {
         last: after,
-        ..Reached::default()
+        ..ReplaySummary::default()
     };
-    match upto {
-        Upto::Index(index) if index < after.index => {
+    match target {
+        RecoveryTarget::Index(index) if index < after.index => {
             let bound = format!("must be at least {}, where the backup ends", after.index);
             return Err(Error::invalid("index", bound));
         }
-        Upto::Index(index) if index == after.index => return Ok(reached),
+        RecoveryTarget::Index(index) if index == after.index => return Ok(reached),
         _ => {}
     }
-    walk.begin(after).await?;
-    while let Some(segment) = walk.step().await? {
+    cursor.begin(after).await?;
+    while let Some(segment) = cursor.step().await? {
         reached.segments += 1;
         let first_index = segment.head.first_index();
         let ours = |at: Position| {
@@ -93,25 +93,25 @@ async fn replay_by(
                 continue;
             }
             let wall_time_ms = wall_time_ms_of(&entry)?.unwrap_or(reached.wall_time_ms);
-            if matches!(upto, Upto::WallTimeMs(moment_ms) if wall_time_ms > moment_ms) {
+            if matches!(target, RecoveryTarget::WallTimeMs(moment_ms) if wall_time_ms > moment_ms) {
                 return Ok(reached);
             }
             each(first_index, entry)?;
             reached.last = at;
             reached.wall_time_ms = reached.wall_time_ms.max(wall_time_ms);
             // Later segments are not needed, so they may be damaged or missing.
-            if upto == Upto::Index(at.index) {
+            if target == RecoveryTarget::Index(at.index) {
                 return Ok(reached);
             }
         }
     }
-    match upto {
-        Upto::Index(_) => Err(Error::Missing {
+    match target {
+        RecoveryTarget::Index(_) => Err(Error::Missing {
             object: archive.segment_name(reached.last.index + 1),
         }),
-        Upto::Latest | Upto::WallTimeMs(_) => Ok(Reached {
+        RecoveryTarget::Latest | RecoveryTarget::WallTimeMs(_) => Ok(ReplaySummary {
             is_end: true,
-            begins_anew: walk.begins_anew,
+            starts_chain: cursor.starts_chain,
             ..reached
         }),
     }
@@ -121,19 +121,19 @@ async fn replay_by(
 #[derive(Debug, Clone, Copy)]
 struct Window {
     /// How many entries before the next one a listing starts. No segment that contains the next entry starts earlier.
-    behind: u64,
+    lookback: u64,
     /// Segments per listing. Must exceed `lookback`, or the next segment may not be among them.
     segments: usize,
 }
 
 const WINDOW: Window = Window {
-    behind: (BACKUP_SEGMENT_BYTES_MAX / ENTRY_HEAD_BYTES) as u64,
+    lookback: (BACKUP_SEGMENT_BYTES_MAX / ENTRY_HEAD_BYTES) as u64,
     segments: BACKUP_SEGMENTS_KNOWN_MAX,
 };
-const _: () = assert!(WINDOW.segments as u64 > WINDOW.behind);
+const _: () = assert!(WINDOW.segments as u64 > WINDOW.lookback);
 
 /// Iterates from the segment that continues a backup to the end, checking each against the previous one.
-struct Walk<'a> {
+struct Cursor<'a> {
     archive: &'a Archive,
     window: Window,
     /// First indexes from the last listing, which may be outdated. The log ends where no object of the next name
@@ -147,12 +147,12 @@ struct Walk<'a> {
     /// Prefetched segments.
     ahead: BTreeMap<u64, AbortOnDropHandle<Result<Segment, Error>>>,
     /// The first index of the next chain after a gap.
-    begins_anew: Option<u64>,
+    starts_chain: Option<u64>,
 }
 
-impl<'a> Walk<'a> {
-    fn new(archive: &'a Archive, window: Window) -> Walk<'a> {
-        Walk {
+impl<'a> Cursor<'a> {
+    fn new(archive: &'a Archive, window: Window) -> Cursor<'a> {
+        Cursor {
             archive,
             window,
             listed: Vec::new(),
@@ -161,7 +161,7 @@ impl<'a> Walk<'a> {
             next_index: 0,
             before: None,
             ahead: BTreeMap::new(),
-            begins_anew: None,
+            starts_chain: None,
         }
     }
 
@@ -177,7 +177,7 @@ impl<'a> Walk<'a> {
     }
 
     async fn list(&mut self) -> Result<(), Error> {
-        let from = self.next_index.saturating_sub(self.window.behind);
+        let from = self.next_index.saturating_sub(self.window.lookback);
         let count_max = self.window.segments;
         self.listed = first_indexes(self.archive, from, count_max).await?;
         self.visited = self.visited.split_off(&from);
@@ -190,15 +190,15 @@ impl<'a> Walk<'a> {
             self.list().await?;
         }
         let segment = match self.next().await {
-            Ok(segment) if self.goes_on(&segment).await? => segment,
+            Ok(segment) if self.continues(&segment).await? => segment,
             Ok(_) => return Err(not_continued(self.archive, self.next_index)),
-            Err(Error::Missing { object }) => match self.beside().await? {
+            Err(Error::Missing { object }) => match self.parallel_segment().await? {
                 Some(segment) => segment,
                 None => {
                     let later = self.listed.iter().find(|later| **later > self.next_index);
-                    self.begins_anew = later.copied();
+                    self.starts_chain = later.copied();
                     return match later {
-                        Some(later) if !self.begins_anew_at(*later).await? => {
+                        Some(later) if !self.starts_chain_at(*later).await? => {
                             Err(Error::Missing { object })
                         }
                         _ => Ok(None),
@@ -234,9 +234,9 @@ impl<'a> Walk<'a> {
     }
 
     /// Whether a chain starts at this segment. If not, or if it is unreadable, segments before it are missing.
-    async fn begins_anew_at(&self, later: u64) -> Result<bool, Error> {
+    async fn starts_chain_at(&self, later: u64) -> Result<bool, Error> {
         match read(self.archive, later).await {
-            Ok(segment) => Ok(segment.begins_anew()),
+            Ok(segment) => Ok(segment.starts_chain()),
             Err(error) if error.is_final() => Ok(false),
             Err(error) => Err(error),
         }
@@ -245,7 +245,7 @@ impl<'a> Walk<'a> {
     /// Returns a segment of a parallel chain that continues where this one ends. Two members that start a chain at the
     /// same time leave overlapping segments. The wanted one contains the last entry and later ones, and may start
     /// before the first segment that was read.
-    async fn beside(&self) -> Result<Option<Segment>, Error> {
+    async fn parallel_segment(&self) -> Result<Option<Segment>, Error> {
         let Some(before) = self.before else {
             return Ok(None);
         };
@@ -271,7 +271,7 @@ impl<'a> Walk<'a> {
 
     /// Whether the segment continues the log. It must start right after the last entry, and must either start a chain
     /// or contain the hash of a segment that ends with that entry, which may be another member's.
-    async fn goes_on(&self, segment: &Segment) -> Result<bool, Error> {
+    async fn continues(&self, segment: &Segment) -> Result<bool, Error> {
         let Some(before) = self.before else {
             return Ok(true);
         };
@@ -327,7 +327,7 @@ mod tests {
             end = next;
         }
         let window = Window {
-            behind: 7,
+            lookback: 7,
             segments: 16,
         };
         let reading = async |after: u64| {
@@ -340,8 +340,8 @@ mod tests {
                 read.push(entry);
                 Ok(())
             };
-            let walk = Walk::new(&archive, window);
-            let reached = replay_by(walk, after, Upto::Latest, each).await;
+            let cursor = Cursor::new(&archive, window);
+            let reached = replay_by(cursor, after, RecoveryTarget::Latest, each).await;
             reached.map(|_| read)
         };
         for after in [0, 1, 16, 50, 99, 100] {

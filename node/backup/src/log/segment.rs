@@ -45,7 +45,7 @@ pub struct Segment {
 
 impl Segment {
     /// Whether the segment starts a chain, and so follows a backup instead of another segment.
-    pub fn begins_anew(&self) -> bool {
+    pub fn starts_chain(&self) -> bool {
         self.head.previous.is_none()
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BinaryHeap;
 use std::io;
 
 use super::segment::{Encoded, Hash, Head, Segment, decode, encode};
-use crate::bucket::{Created, Found};
+use crate::bucket::{Created, ObjectInfo};
 use crate::encryption::added_bytes;
 use crate::error::{Access, Error};
 use crate::layout::Archive;
@@ -146,7 +146,7 @@ pub async fn step(archive: &Archive, end: &End, source: &impl Source) -> Result<
         // a different segment that ends there, two chains have merged.
         let mut both = entries.iter().zip(&other.entries);
         if let Some((own, _)) = both.find(|(own, theirs)| own != theirs) {
-            return Err(another_history(archive, position(own.log_id)));
+            return Err(diverged(archive, position(own.log_id)));
         }
         return match other.head.after == end.last {
             true => Ok(Step::Shipped(End::of_segment(&other))),
@@ -168,7 +168,7 @@ pub(super) fn not_continued(archive: &Archive, first_index: u64) -> Error {
 /// The error for a bucket whose log has diverged from this store's. That happens if the store's disks were rolled back,
 /// or if a copy of the store also ships there. Shipping must stop, because a restore could not separate two histories
 /// in one log.
-pub fn another_history(archive: &Archive, own: Position) -> Error {
+pub fn diverged(archive: &Archive, own: Position) -> Error {
     let Position { term, index } = own;
     Error::Foreign {
         object: archive.name_of(&archive.folder()),
@@ -236,7 +236,7 @@ pub async fn first_indexes(
 
 async fn each(archive: &Archive, from: u64, mut each: impl FnMut(u64)) -> Result<(), Error> {
     let behind = from.checked_sub(1).map(|before| archive.segment(before));
-    let first_index = |found: Found| -> Option<u64> {
+    let first_index = |found: ObjectInfo| -> Option<u64> {
         let name = found.path.filename()?.strip_suffix(".segment")?;
         name.parse().ok()
     };

@@ -15,8 +15,8 @@ use percent_encoding::percent_decode_str;
 use tokio::net::TcpListener;
 
 use crate::bucket::Bucket;
-use crate::credentials::Credentials;
-use crate::destination::Destination;
+use crate::bucket::credentials::Credentials;
+use crate::bucket::destination::Destination;
 use crate::error::Access;
 use raft::loopback::own_address;
 
@@ -120,7 +120,7 @@ pub async fn connect(destination: &Destination, secret: &[(&str, &str)]) -> Buck
     for (name, value) in secret {
         std::fs::write(folder.path().join(name), value).expect("written");
     }
-    let credentials = Credentials::Folder(folder.path().to_owned());
+    let credentials = Credentials::Directory(folder.path().to_owned());
     destination.connect(&credentials).await.expect("connected")
 }
 

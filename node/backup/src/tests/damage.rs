@@ -15,14 +15,14 @@ use super::entries::log;
 use super::rig::{bucket_over, cut, keys, name, objects, order, ours};
 use crate::bucket::Bucket;
 use crate::download::download;
+use crate::encryption::keys::Keys;
 use crate::error::Error;
-use crate::keys::Keys;
-use crate::log::replay::{Upto, replay};
+use crate::log::replay::{RecoveryTarget, replay};
 use crate::log::ship::{End, Step, step};
 use crate::manifest::Manifest;
-use crate::progress::Noted;
+use crate::progress::ProgressReporter;
 use crate::verify::verify;
-use crate::write::{Order, write};
+use crate::write::{BackupSpec, write};
 use state::testing::START_MS;
 use storage::snapshot::Position;
 
@@ -92,7 +92,7 @@ async fn read_log(bucket: &Bucket, manifest: &Manifest, upto: Position) -> Resul
         term: 1,
         index: manifest.log_id.index,
     };
-    let upto = Upto::Index(upto.index);
+    let upto = RecoveryTarget::Index(upto.index);
     replay(&ours(bucket), after, upto, |_, _| Ok(()))
         .await
         .map(drop)
@@ -122,11 +122,17 @@ async fn damage_all(what: &str, keys: Keys) {
         ("b-2", &newest, START_MS + 1),
         ("b-3", &newest, START_MS + 2),
     ] {
-        let asked = Order {
+        let asked = BackupSpec {
             created_at_ms,
             ..order(text)
         };
-        let written = write(&ours(&bucket), &cut.handle, &asked, &Noted::default()).await;
+        let written = write(
+            &ours(&bucket),
+            &cut.handle,
+            &asked,
+            &ProgressReporter::default(),
+        )
+        .await;
         written.expect("written");
     }
     let behind = ship_all(&bucket, newest.handle.position()).await;
@@ -149,18 +155,18 @@ async fn damage_all(what: &str, keys: Keys) {
                 }
                 None => store.delete(&harm.object).await.expect("deleted"),
             }
-            let (noted, at) = (Noted::default(), name("b-3"));
+            let (reporter, at) = (ProgressReporter::default(), name("b-3"));
             // Every tenth case downloads the backup, as a restore does.
             let read = match trials % 10 {
                 0 => {
                     let to = dir.path().join("b-3.snapshot");
-                    let read = download(&ours(&bucket), &at, &to, &noted).await;
+                    let read = download(&ours(&bucket), &at, &to, &reporter).await;
                     let left = std::fs::read_dir(dir.path()).expect("a directory").count();
                     assert_eq!(left, usize::from(read.is_ok()), "a file is left behind");
                     let _ = std::fs::remove_file(&to);
                     read
                 }
-                _ => verify(&ours(&bucket), &at, &noted).await,
+                _ => verify(&ours(&bucket), &at, &reporter).await,
             };
             let read = match read {
                 Ok(manifest) => read_log(&bucket, &manifest, behind).await,
@@ -187,7 +193,7 @@ async fn damage_all(what: &str, keys: Keys) {
             store.put(object, payload).await.expect("put back");
         }
     }
-    verify(&ours(&bucket), &name("b-3"), &Noted::default())
+    verify(&ours(&bucket), &name("b-3"), &ProgressReporter::default())
         .await
         .expect("undamaged, it is good");
     // Printed to stderr, because the test's own output is shown only on failure.

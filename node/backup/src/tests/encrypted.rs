@@ -14,20 +14,26 @@ use crate::delete::{delete, prune};
 use crate::error::Error;
 use crate::list::{State, backups};
 use crate::log::ship::{End, Step, first_indexes, read, step};
-use crate::progress::Noted;
-use crate::retention::Keep;
+use crate::progress::ProgressReporter;
+use crate::retention::RetentionPolicy;
 use crate::verify::verify;
 use crate::write::{find, write};
 use storage::snapshot::Position;
 
 async fn write_as(bucket: &Bucket, text: &str, salt: &str) {
     let cut = cut(salt, 5);
-    let written = write(&ours(bucket), &cut.handle, &order(text), &Noted::default()).await;
+    let written = write(
+        &ours(bucket),
+        &cut.handle,
+        &order(text),
+        &ProgressReporter::default(),
+    )
+    .await;
     written.expect("written");
 }
 
 async fn read_back(bucket: &Bucket, text: &str) -> Result<(), Error> {
-    let read = verify(&ours(bucket), &name(text), &Noted::default()).await;
+    let read = verify(&ours(bucket), &name(text), &ProgressReporter::default()).await;
     read.map(drop)
 }
 
@@ -52,8 +58,8 @@ async fn the_bucket_reveals_nothing_about_the_content_of_a_backup() {
     let (_folder, keys) = keys(&["a"]);
     let bucket = bucket_over(store.clone()).with_keys(keys);
     let cut = cut("salt-that-is-in-every-row", 5);
-    let noted = Noted::default();
-    let manifest = write(&ours(&bucket), &cut.handle, &order("b-1"), &noted).await;
+    let reporter = ProgressReporter::default();
+    let manifest = write(&ours(&bucket), &cut.handle, &order("b-1"), &reporter).await;
     let manifest = manifest.expect("written");
     let state_hash = format!("{:032x}", cut.handle.header.state_hash);
     for (path, content) in objects(&store).await {
@@ -67,7 +73,7 @@ async fn the_bucket_reveals_nothing_about_the_content_of_a_backup() {
         }
     }
     // A retry finds the existing backup, also on another member with the same snapshot.
-    let again = write(&ours(&bucket), &cut.handle, &order("b-1"), &noted).await;
+    let again = write(&ours(&bucket), &cut.handle, &order("b-1"), &reporter).await;
     assert_eq!(again.expect("there"), manifest);
 }
 
@@ -120,7 +126,7 @@ async fn a_new_key_applies_at_once_and_old_backups_stay_readable_with_theirs() {
         &ours(&bucket),
         &cut.handle,
         &order("none"),
-        &Noted::default(),
+        &ProgressReporter::default(),
     )
     .await;
     let refused = refused.expect_err("it must not be written without a key");
@@ -153,9 +159,9 @@ async fn without_keys_backups_can_be_listed_and_deleted_but_not_read() {
     is_locked(read_back(&bucket, "b-1").await, "/b-1/", "a");
     let segment = read(&ours(&bucket), 1).await.map(drop);
     is_locked(segment, "/log/00000000000000000001.segment", "a");
-    let keep = Keep {
+    let keep = RetentionPolicy {
         count: Some(1),
-        ..Keep::default()
+        ..RetentionPolicy::default()
     };
     let pruned = prune(&ours(&bucket), &keep, 0).await.expect("pruned");
     assert_eq!(pruned.deleted.len(), 1);

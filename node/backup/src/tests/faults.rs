@@ -7,8 +7,8 @@ use object_store::memory::InMemory;
 
 use super::rig::{Cut, cut, objects, order, ours, proven};
 use crate::error::Error;
-use crate::progress::Noted;
-use crate::testing::{Fated, bucket_over, fates};
+use crate::progress::ProgressReporter;
+use crate::testing::{FaultyStore, bucket_over, random_faults};
 use crate::write::write;
 
 const RUNS: u64 = 120;
@@ -16,9 +16,9 @@ const RUNS: u64 = 120;
 const ORDERS_MAX: usize = 60;
 
 /// Returns a store that fails one request in six, in a way that fits the kind of request.
-pub fn unreliable(memory: &Arc<InMemory>, seed: u64) -> Arc<Fated> {
-    let fate = Mutex::new(fates(seed, 6));
-    Fated::new(memory.clone(), move |access, _| {
+pub fn unreliable(memory: &Arc<InMemory>, seed: u64) -> Arc<FaultyStore> {
+    let fate = Mutex::new(random_faults(seed, 6));
+    FaultyStore::new(memory.clone(), move |access, _| {
         fate.lock().expect("no panic under it")(access)
     })
 }
@@ -26,14 +26,14 @@ pub fn unreliable(memory: &Arc<InMemory>, seed: u64) -> Arc<Fated> {
 async fn run(seed: u64, cuts: [&Cut; 2]) {
     let memory = Arc::new(InMemory::new());
     let archive = ours(&bucket_over(unreliable(&memory, seed)));
-    let (asked, noted) = (order("b-1"), Noted::default());
+    let (asked, reporter) = (order("b-1"), ProgressReporter::default());
     let mut ordered = 0;
     let manifest = loop {
         assert!(ordered < ORDERS_MAX, "seed {seed}: never done");
         // Two members work at once, as if the operator had lost sight of the first.
         let (one, two) = tokio::join!(
-            write(&archive, &cuts[ordered % 2].handle, &asked, &noted),
-            write(&archive, &cuts[(ordered + 1) % 2].handle, &asked, &noted),
+            write(&archive, &cuts[ordered % 2].handle, &asked, &reporter),
+            write(&archive, &cuts[(ordered + 1) % 2].handle, &asked, &reporter),
         );
         ordered += 1;
         let listed = proven(&memory).await;
@@ -53,7 +53,7 @@ async fn run(seed: u64, cuts: [&Cut; 2]) {
         &ours(&bucket_over(memory.clone())),
         &cuts[0].handle,
         &asked,
-        &noted,
+        &reporter,
     )
     .await;
     assert_eq!(again.expect("there is one"), manifest, "seed {seed}");

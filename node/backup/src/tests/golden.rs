@@ -7,13 +7,13 @@ use object_store::path::Path;
 
 use super::entries::log;
 use super::rig::{bucket_over, cut, lineage, name, order, ours};
-use crate::encryption::{Fresh, added_bytes, decrypt, encrypt};
+use crate::encryption::keys::Key;
+use crate::encryption::{ObjectSecrets, added_bytes, decrypt, encrypt};
 use crate::error::Error;
-use crate::keys::Key;
 use crate::log::segment::{Head, decode, encode};
 use crate::manifest::{Encryption, Manifest, ManifestRef};
-use crate::progress::Noted;
-use crate::write::{Order, write};
+use crate::progress::ProgressReporter;
+use crate::write::{BackupSpec, write};
 use state::testing::START_MS;
 use storage::snapshot::Position;
 use storage::store::position;
@@ -26,7 +26,7 @@ const OBJECT: &str = include_str!("encrypted.hex");
 
 #[tokio::test]
 async fn a_manifest_keeps_its_golden_text() {
-    let asked = Order {
+    let asked = BackupSpec {
         previous: Some(ManifestRef {
             name: name("b-0"),
             checksum: "00".repeat(32),
@@ -35,7 +35,13 @@ async fn a_manifest_keeps_its_golden_text() {
     };
     let bucket = bucket_over(Arc::new(InMemory::new()));
     let cut = cut("golden", 0);
-    let written = write(&ours(&bucket), &cut.handle, &asked, &Noted::default()).await;
+    let written = write(
+        &ours(&bucket),
+        &cut.handle,
+        &asked,
+        &ProgressReporter::default(),
+    )
+    .await;
     let text = String::from_utf8(written.expect("written").encode()).expect("text");
     assert!(text == GOLDEN, "the manifest now is:\n{text}");
 }
@@ -68,7 +74,7 @@ fn the_manifest_of_an_encrypted_backup_keeps_its_golden_text() {
 #[test]
 fn an_encrypted_object_keeps_its_golden_bytes_and_any_change_is_detected() {
     let key = Key::new("2026-01", &[7; 32]);
-    let fresh = Fresh {
+    let fresh = ObjectSecrets {
         data_key: [8; 32],
         nonce: [9; 12],
     };

@@ -8,15 +8,17 @@ use object_store::memory::InMemory;
 
 use super::entries::{Log, log, time_at};
 use super::faults::unreliable;
-use super::rig::{Cut, Fate, Fated, SLOW, bucket_over, cut, keys, name, objects, order, ours};
+use super::rig::{
+    Cut, Fault, FaultyStore, SLOW, bucket_over, cut, keys, name, objects, order, ours,
+};
 use crate::bucket::Bucket;
 use crate::delete::prune;
 use crate::error::{Access, Error};
-use crate::log::chain::{Maker, Tail, resume, start, tail};
-use crate::log::replay::{Reached, Upto, replay};
+use crate::log::chain::{ChainBackup, Tail, resume, start, tail};
+use crate::log::replay::{RecoveryTarget, ReplaySummary, replay};
 use crate::log::ship::{End, Step, end, first_indexes, round, step};
-use crate::progress::Noted;
-use crate::retention::Keep;
+use crate::progress::ProgressReporter;
+use crate::retention::RetentionPolicy;
 use crate::write::write;
 use storage::snapshot::Position;
 use storage::store::position;
@@ -45,8 +47,8 @@ fn in_segments_of(segment_entries: usize, entries: u64) -> Log {
 async fn read(
     bucket: &Bucket,
     after: Position,
-    upto: Upto,
-) -> Result<(Vec<Entry>, Reached), Error> {
+    upto: RecoveryTarget,
+) -> Result<(Vec<Entry>, ReplaySummary), Error> {
     let mut entries = Vec::new();
     let each = |_, entry| {
         entries.push(entry);
@@ -100,17 +102,21 @@ async fn a_replay_to_any_index_or_time_gives_the_committed_entries() {
             0 => NOTHING,
             after => at(&log, after),
         };
-        let (entries, reached) = read(&bucket, from, Upto::Latest).await.expect("good");
+        let (entries, reached) = read(&bucket, from, RecoveryTarget::Latest)
+            .await
+            .expect("good");
         assert_eq!(entries, log.entries[after as usize..]);
         assert_eq!(reached.last, at(&log, 100));
         for upto in [after.max(1), 66, 100]
             .into_iter()
             .filter(|upto| *upto >= after)
         {
-            let (entries, _) = read(&bucket, from, Upto::Index(upto)).await.expect("good");
+            let (entries, _) = read(&bucket, from, RecoveryTarget::Index(upto))
+                .await
+                .expect("good");
             assert_eq!(entries, log.entries[after as usize..upto as usize]);
             // Raft's own entries have no time, so a replay takes them together with the entry before.
-            let moment = Upto::WallTimeMs(time_at(upto) + 999);
+            let moment = RecoveryTarget::WallTimeMs(time_at(upto) + 999);
             let (entries, _) = read(&bucket, from, moment).await.expect("good");
             let next = entries.last().map_or(after, |last| last.log_id.index);
             assert!(
@@ -123,7 +129,7 @@ async fn a_replay_to_any_index_or_time_gives_the_committed_entries() {
             );
         }
     }
-    let beyond = read(&bucket, NOTHING, Upto::Index(101)).await;
+    let beyond = read(&bucket, NOTHING, RecoveryTarget::Index(101)).await;
     let Err(Error::Missing { object }) = beyond else {
         panic!("{beyond:?}");
     };
@@ -140,7 +146,7 @@ async fn a_log_that_diverges_from_the_backup_is_rejected() {
     ship(&bucket, &log, End::of_backup(NOTHING, 0)).await;
     for index in [3, 7, 14, 20, 40] {
         let other = Position { term: 9, index };
-        let refused = read(&bucket, other, Upto::Latest).await;
+        let refused = read(&bucket, other, RecoveryTarget::Latest).await;
         assert!(
             matches!(refused, Err(Error::Damaged { .. })),
             "{index}: {refused:?}"
@@ -160,13 +166,15 @@ async fn after_a_gap_a_new_chain_starts_from_a_backup() {
     assert_eq!(stopped, Step::Gap);
     let backup = End::of_backup(at(&log, 80), time_at(80));
     ship(&bucket, &log, backup).await;
-    let (entries, _) = read(&bucket, at(&log, 80), Upto::Latest)
+    let (entries, _) = read(&bucket, at(&log, 80), RecoveryTarget::Latest)
         .await
         .expect("good");
     assert_eq!(entries, log.entries[80..]);
-    let (entries, _) = read(&bucket, NOTHING, Upto::Index(50)).await.expect("good");
+    let (entries, _) = read(&bucket, NOTHING, RecoveryTarget::Index(50))
+        .await
+        .expect("good");
     assert_eq!(entries, log.entries[..50]);
-    let refused = read(&bucket, NOTHING, Upto::Index(90)).await;
+    let refused = read(&bucket, NOTHING, RecoveryTarget::Index(90)).await;
     let Err(Error::Missing { object }) = refused else {
         panic!("{refused:?}");
     };
@@ -174,13 +182,15 @@ async fn after_a_gap_a_new_chain_starts_from_a_backup() {
         object.ends_with("/00000000000000000051.segment"),
         "{object}"
     );
-    let (entries, reached) = read(&bucket, NOTHING, Upto::Latest).await.expect("good");
+    let (entries, reached) = read(&bucket, NOTHING, RecoveryTarget::Latest)
+        .await
+        .expect("good");
     assert_eq!(entries, log.entries[..50]);
-    assert_eq!((reached.is_end, reached.begins_anew), (true, Some(81)));
+    assert_eq!((reached.is_end, reached.starts_chain), (true, Some(81)));
     // If the segment after the gap is missing too, nothing shows that the log starts over there.
     let begins = ours(&bucket).segment(81);
     bucket.delete(&begins).await.expect("deleted");
-    let refused = read(&bucket, NOTHING, Upto::Latest).await;
+    let refused = read(&bucket, NOTHING, RecoveryTarget::Latest).await;
     assert!(matches!(refused, Err(Error::Missing { .. })), "{refused:?}");
 }
 
@@ -207,7 +217,7 @@ async fn parallel_chains_are_read_as_one_whichever_ends_first() {
         let last = ends[survivor].last.index;
         assert!(last > 50);
         for backup in [20, 24] {
-            let (entries, _) = read(&bucket, at(&log, backup), Upto::Index(last))
+            let (entries, _) = read(&bucket, at(&log, backup), RecoveryTarget::Index(last))
                 .await
                 .expect("good");
             assert_eq!(
@@ -235,11 +245,11 @@ async fn an_outage_during_a_replay_is_neither_damage_nor_the_end_of_the_log() {
     ship(&sound, &log, end.expect("shipped")).await;
     for unreachable in objects(&memory).await.into_keys() {
         let name = unreachable.to_string();
-        let outage = Fated::new(memory.clone(), move |_, path| match *path == unreachable {
-            true => Fate::Refused,
-            false => Fate::Fine,
+        let outage = FaultyStore::new(memory.clone(), move |_, path| match *path == unreachable {
+            true => Fault::Refused,
+            false => Fault::Fine,
         });
-        let refused = read(&bucket_over(outage), at(&log, 20), Upto::Latest).await;
+        let refused = read(&bucket_over(outage), at(&log, 20), RecoveryTarget::Latest).await;
         assert!(
             matches!(refused, Err(Error::Unavailable { .. })),
             "{name}: {refused:?}"
@@ -266,7 +276,7 @@ async fn two_chains_that_meet_at_one_entry_merge() {
         "the second goes on behind the first's"
     );
     for from in [20, 24, 26, 40] {
-        let (entries, _) = read(&bucket, at(&log, from), Upto::Latest)
+        let (entries, _) = read(&bucket, at(&log, from), RecoveryTarget::Latest)
             .await
             .expect("good");
         assert_eq!(entries, log.entries[from as usize..]);
@@ -284,7 +294,7 @@ async fn an_ended_chain_continues_in_an_overlapping_one() {
         small.committed.store(38, Ordering::Relaxed);
         ship(&bucket, &small, backup(&small, 24)).await;
         for from in [20, 24, 31, 38, 40] {
-            let (entries, _) = read(&bucket, at(&small, from), Upto::Latest)
+            let (entries, _) = read(&bucket, at(&small, from), RecoveryTarget::Latest)
                 .await
                 .expect("good");
             assert_eq!(
@@ -303,11 +313,11 @@ async fn damage_before_a_backup_does_not_block_its_replay() {
     ship(&bucket, &log, End::of_backup(NOTHING, 0)).await;
     let older = ours(&bucket).segment(15);
     bucket.put(&older, "bad".into()).await.expect("put");
-    let (entries, _) = read(&bucket, at(&log, 30), Upto::Latest)
+    let (entries, _) = read(&bucket, at(&log, 30), RecoveryTarget::Latest)
         .await
         .expect("good");
     assert_eq!(entries, log.entries[30..]);
-    let refused = read(&bucket, at(&log, 10), Upto::Latest).await;
+    let refused = read(&bucket, at(&log, 10), RecoveryTarget::Latest).await;
     assert!(matches!(refused, Err(Error::Damaged { .. })), "{refused:?}");
 }
 
@@ -326,11 +336,11 @@ async fn a_key_used_only_before_a_backup_can_be_removed() {
     log.committed.store(60, Ordering::Relaxed);
     ship(&bucket, &log, end).await;
     let (_new, bucket) = with_keys(&["b"]);
-    let (entries, _) = read(&bucket, at(&log, 30), Upto::Latest)
+    let (entries, _) = read(&bucket, at(&log, 30), RecoveryTarget::Latest)
         .await
         .expect("good");
     assert_eq!(entries, log.entries[30..]);
-    let refused = read(&bucket, at(&log, 20), Upto::Latest).await;
+    let refused = read(&bucket, at(&log, 20), RecoveryTarget::Latest).await;
     assert!(matches!(refused, Err(Error::Locked { .. })), "{refused:?}");
 }
 
@@ -341,7 +351,13 @@ async fn without_a_shipped_log_the_time_between_backups_is_a_gap() {
     let log = log(late.handle.position().index + 5);
     let mut whole = Vec::new();
     for (cut, name) in [(&early, "b-1"), (&late, "b-2")] {
-        let written = write(&ours(&bucket), &cut.handle, &order(name), &Noted::default()).await;
+        let written = write(
+            &ours(&bucket),
+            &cut.handle,
+            &order(name),
+            &ProgressReporter::default(),
+        )
+        .await;
         whole.push(written.expect("written").wall_time_ms);
         let begun = resume(&ours(&bucket), None, &log).await;
         let begun = begun.expect("listed").expect("the log has what comes next");
@@ -363,7 +379,7 @@ async fn shipping_continues_after_an_unreadable_last_segment() {
         &ours(&before),
         &early.handle,
         &order("b-1"),
-        &Noted::default(),
+        &ProgressReporter::default(),
     )
     .await;
     written.expect("written");
@@ -378,13 +394,13 @@ async fn shipping_continues_after_an_unreadable_last_segment() {
         panic!("{found:?}");
     };
     let begin = async |of: &Cut| {
-        let maker = Maker {
+        let chain_backup = ChainBackup {
             by: order("any").created_by,
             now_ms: 0,
             bytes_per_second_max: None,
         };
         let cut = async || Ok(of.handle.clone());
-        start(&ours(&bucket), Some(ended), &log, maker, cut).await
+        start(&ours(&bucket), Some(ended), &log, chain_backup, cut).await
     };
     let behind = begin(&early).await;
     assert!(matches!(behind, Err(Error::Behind(_))), "{behind:?}");
@@ -392,11 +408,11 @@ async fn shipping_continues_after_an_unreadable_last_segment() {
     assert!(begun.is_new && begun.gap_ms.is_some(), "{begun:?}");
     log.committed.store(u64::MAX, Ordering::Relaxed);
     ship(&bucket, &log, begun.end).await;
-    let (entries, _) = read(&bucket, begun.end.last, Upto::Latest)
+    let (entries, _) = read(&bucket, begun.end.last, RecoveryTarget::Latest)
         .await
         .expect("good");
     assert_eq!(entries, log.entries[late_index as usize..]);
-    let refused = read(&bucket, NOTHING, Upto::Latest).await;
+    let refused = read(&bucket, NOTHING, RecoveryTarget::Latest).await;
     assert!(matches!(refused, Err(Error::Locked { .. })), "{refused:?}");
 }
 
@@ -413,7 +429,9 @@ async fn a_returning_member_continues_after_what_others_shipped() {
     let found = step(&ours(&bucket), &away, &log).await.expect("asked");
     assert_eq!(found, Step::Shipped(others));
     ship(&bucket, &log, others).await;
-    let (entries, _) = read(&bucket, NOTHING, Upto::Latest).await.expect("good");
+    let (entries, _) = read(&bucket, NOTHING, RecoveryTarget::Latest)
+        .await
+        .expect("good");
     assert_eq!(entries, log.entries);
 }
 
@@ -423,16 +441,16 @@ async fn a_long_listing_may_exceed_the_request_timeout() {
     let log = in_segments_of(1, 30);
     let bucket = bucket_over(memory.clone());
     ship(&bucket, &log, End::of_backup(NOTHING, 0)).await;
-    let slow = Fated::new(memory, |access, _| match access {
-        Access::List => Fate::Slow,
-        _ => Fate::Fine,
+    let slow = FaultyStore::new(memory, |access, _| match access {
+        Access::List => Fault::Slow,
+        _ => Fault::Fine,
     });
-    let patience = 15 * SLOW;
-    let bucket = bucket_over(slow).with_patience(patience);
+    let timeout = 15 * SLOW;
+    let bucket = bucket_over(slow).with_timeout(timeout);
     let began = Instant::now();
     let found = first_indexes(&ours(&bucket), 0, 99).await;
     assert_eq!(found.expect("listed"), (1..=30).collect::<Vec<u64>>());
-    assert!(began.elapsed() > patience, "it was not slow");
+    assert!(began.elapsed() > timeout, "it was not slow");
 }
 
 /// Two members ship to a store that fails now and then, and know nothing of each other.
@@ -463,7 +481,9 @@ async fn two_shippers_on_a_failing_store_build_one_chain() {
             }
         }
         let sound = bucket_over(memory.clone());
-        let (entries, reached) = read(&sound, NOTHING, Upto::Latest).await.expect("good");
+        let (entries, reached) = read(&sound, NOTHING, RecoveryTarget::Latest)
+            .await
+            .expect("good");
         assert_eq!(entries, log.entries, "seed {seed}");
         assert_eq!(
             objects(&memory).await.len() as u64,
@@ -480,9 +500,9 @@ async fn retention_keeps_the_log_that_the_oldest_backup_needs() {
     let log = in_segments_of(1, 100);
     ship(&bucket, &log, End::of_backup(NOTHING, 0)).await;
     let segments = objects(&memory).await.len();
-    let keep = Keep {
+    let keep = RetentionPolicy {
         count: Some(1),
-        ..Keep::default()
+        ..RetentionPolicy::default()
     };
     prune(&ours(&bucket), &keep, 0).await.expect("pruned");
     assert_eq!(
@@ -493,13 +513,13 @@ async fn retention_keeps_the_log_that_the_oldest_backup_needs() {
     // This backup ends at entry 3, so every segment is still needed.
     let small = cut("small", 2);
     assert_eq!(small.handle.position().index, 3);
-    let noted = Noted::default();
-    write(&ours(&bucket), &small.handle, &order("b-1"), &noted)
+    let reporter = ProgressReporter::default();
+    write(&ours(&bucket), &small.handle, &order("b-1"), &reporter)
         .await
         .expect("written");
     prune(&ours(&bucket), &keep, 0).await.expect("pruned");
     let larger = cut("larger", 16);
-    write(&ours(&bucket), &larger.handle, &order("b-2"), &noted)
+    write(&ours(&bucket), &larger.handle, &order("b-2"), &reporter)
         .await
         .expect("written");
     let before = objects(&memory).await;
@@ -539,7 +559,9 @@ async fn a_copy_of_the_store_that_ships_to_the_same_bucket_is_detected() {
         panic!("{refused:?}");
     };
     assert!(found.contains("different entry 34"), "{found}");
-    let (entries, _) = read(&bucket, NOTHING, Upto::Latest).await.expect("good");
+    let (entries, _) = read(&bucket, NOTHING, RecoveryTarget::Latest)
+        .await
+        .expect("good");
     assert_eq!(entries, log.entries);
 }
 
@@ -550,7 +572,13 @@ async fn the_backup_that_starts_a_chain_is_kept_as_long_as_an_older_one() {
     let mut began = Vec::new();
     for (text, large) in [("b-1", 2), ("b-2", 4), ("b-3", 16), ("b-4", 30)] {
         let cut = cut(text, large);
-        let written = write(&ours(&bucket), &cut.handle, &order(text), &Noted::default()).await;
+        let written = write(
+            &ours(&bucket),
+            &cut.handle,
+            &order(text),
+            &ProgressReporter::default(),
+        )
+        .await;
         began.push(written.expect("written").log_id.index);
     }
     // The log is shipped from the first backup on, breaks off, and starts over after the third one.
@@ -558,10 +586,10 @@ async fn the_backup_that_starts_a_chain_is_kept_as_long_as_an_older_one() {
         log.committed.store(committed, Ordering::Relaxed);
         ship(&bucket, &log, End::of_backup(at(&log, from), 0)).await;
     }
-    let mut keep = Keep {
+    let mut keep = RetentionPolicy {
         count: Some(1),
         in_use: [name("b-1")].into(),
-        ..Keep::default()
+        ..RetentionPolicy::default()
     };
     let pruned = prune(&ours(&bucket), &keep, 0).await.expect("pruned");
     assert_eq!(pruned.deleted, [name("b-2")]);

@@ -1,17 +1,17 @@
 //! Tests of what backups must survive and what they must reject.
 
-mod answers;
-mod claims;
 mod cloud;
-mod cut;
+mod crashes;
 mod damage;
-mod deaths;
 mod encrypted;
 pub mod entries;
 pub mod faults;
 mod golden;
+mod interrupted;
 mod log;
+mod permissions;
+mod reservations;
+mod responses;
 pub mod rig;
-mod rights;
+mod round_trip;
 mod services;
-mod whole;

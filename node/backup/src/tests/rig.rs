@@ -13,21 +13,23 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
 use tempfile::TempDir;
 
 use crate::bucket::Bucket;
-use crate::keys::Keys;
+use crate::encryption::keys::Keys;
 use crate::layout::{self, Archive, BackupName};
 use crate::list::{State, backups};
 use crate::manifest::{Creator, Manifest};
-use crate::progress::Noted;
-pub use crate::testing::{Fate, Fated, SLOW, bucket_over};
+use crate::progress::ProgressReporter;
+pub use crate::testing::{Fault, FaultyStore, SLOW, bucket_over};
 use crate::verify::verify;
-use crate::write::Order;
+use crate::write::BackupSpec;
 use state::command::NewTask;
 use state::row::PayloadFacts;
 use state::testing::records::{acquire, put};
 use state::testing::{START_MS, World, task};
 use storage::codec;
 use storage::identity::Lineage;
-use storage::snapshot::{Frozen, Look, PayloadSource, Position, SnapshotHandle, Snapshots, survey};
+use storage::snapshot::{
+    Frozen, PayloadSource, Position, SnapshotHandle, Snapshots, Verification, scan,
+};
 use storage::types::{MemberName, Membership, StoredMembership};
 
 pub const CLUSTER: &str = "c-1";
@@ -48,8 +50,8 @@ pub fn name(text: &str) -> BackupName {
     BackupName::parse(text).expect("a name")
 }
 
-pub fn order(text: &str) -> Order {
-    Order {
+pub fn order(text: &str) -> BackupSpec {
+    BackupSpec {
         name: name(text),
         asked_by: None,
         previous: None,
@@ -99,7 +101,7 @@ pub fn cut_at_level(feature_level: u32) -> Cut {
 
 fn cut_of(world: &World, feature_level: u32) -> Cut {
     let folder = tempfile::tempdir().expect("a directory");
-    let surveyed = survey(folder.path(), &lineage(), Look::Whole).expect("surveyed");
+    let surveyed = scan(folder.path(), &lineage(), Verification::Full).expect("surveyed");
     let snapshots = Snapshots::open(folder.path(), lineage(), surveyed).expect("opened");
     let members = BTreeMap::from([((1 << 32) + 1, MemberName("demo-1-1.demo-peers".into()))]);
     let voters = BTreeSet::from([(1 << 32) + 1]);
@@ -153,7 +155,7 @@ pub async fn proven(store: &Arc<InMemory>) -> Vec<Manifest> {
     for listed in backups(&ours(&bucket)).await.expect("listed") {
         match listed.state {
             State::Complete(manifest) => {
-                let read = verify(&ours(&bucket), &listed.name, &Noted::default()).await;
+                let read = verify(&ours(&bucket), &listed.name, &ProgressReporter::default()).await;
                 let read = read.expect("what is listed is good");
                 assert_eq!(read.checksum, manifest.checksum);
                 whole.push(read);

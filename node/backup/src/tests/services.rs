@@ -6,14 +6,14 @@ use object_store::path::Path;
 use super::cloud::{ACCOUNT, Cloud, REGION, Refusal, SERVICES, Service, connect};
 use super::rig::{cut, order, ours};
 use crate::bucket::Created;
-use crate::check::{Unfit, check};
-use crate::credentials::Credentials;
+use crate::bucket::credentials::Credentials;
+use crate::bucket::destination::Destination;
+use crate::check::{CheckError, check};
 use crate::delete::{delete, prune};
-use crate::destination::Destination;
 use crate::error::{Access, Error};
 use crate::list::backups;
-use crate::progress::Noted;
-use crate::retention::Keep;
+use crate::progress::ProgressReporter;
+use crate::retention::RetentionPolicy;
 use crate::verify::verify;
 use crate::write::write;
 
@@ -33,17 +33,17 @@ async fn a_bucket_of_each_service_holds_backups() {
     for service in SERVICES {
         let (cloud, bucket) = Cloud::start(service, busy).await;
         check(&ours(&bucket), "1").await.expect("it is fit");
-        let noted = Noted::default();
+        let reporter = ProgressReporter::default();
         for name in ["b-1", "b-2"] {
             let cut = cut(name, 2);
-            let written = write(&ours(&bucket), &cut.handle, &order(name), &noted).await;
+            let written = write(&ours(&bucket), &cut.handle, &order(name), &reporter).await;
             let written = written.expect("written");
-            let read = verify(&ours(&bucket), &written.name, &noted).await;
+            let read = verify(&ours(&bucket), &written.name, &reporter).await;
             assert_eq!(read.expect("it is good"), written);
         }
-        let keep = Keep {
+        let keep = RetentionPolicy {
             count: Some(1),
-            ..Keep::default()
+            ..RetentionPolicy::default()
         };
         let pruned = prune(&ours(&bucket), &keep, u64::MAX).await;
         assert_eq!(pruned.expect("pruned").deleted.len(), 1, "{service:?}");
@@ -74,15 +74,19 @@ async fn writes_to_s3_carry_a_checksum() {
 #[tokio::test]
 async fn the_name_of_a_deleted_backup_cannot_be_reused() {
     let (_, bucket) = Cloud::start(Service::S3, |_, _| None).await;
-    let (before, after, noted) = (cut("before", 2), cut("after", 2), Noted::default());
+    let (before, after, reporter) = (
+        cut("before", 2),
+        cut("after", 2),
+        ProgressReporter::default(),
+    );
     let (chosen, scheduled) = (order("before-upgrade"), order("demo-i1-202611251303"));
     for order in [&chosen, &scheduled] {
-        write(&ours(&bucket), &before.handle, order, &noted)
+        write(&ours(&bucket), &before.handle, order, &reporter)
             .await
             .expect("written");
         delete(&ours(&bucket), &order.name).await.expect("deleted");
     }
-    let refused = write(&ours(&bucket), &after.handle, &chosen, &noted).await;
+    let refused = write(&ours(&bucket), &after.handle, &chosen, &reporter).await;
     let words = refused
         .expect_err("the name stands for another state")
         .to_string();
@@ -90,7 +94,7 @@ async fn the_name_of_a_deleted_backup_cannot_be_reused() {
         words.contains("was deleted") && words.contains("choose another name"),
         "{words}"
     );
-    let again = write(&ours(&bucket), &after.handle, &scheduled, &noted).await;
+    let again = write(&ours(&bucket), &after.handle, &scheduled, &reporter).await;
     again.expect("nobody chose this name");
 }
 
@@ -110,7 +114,7 @@ async fn a_missing_permission_is_named_on_every_service() {
         let plan = move |asked: Access, _: usize| (asked == right).then(|| service.denied());
         let (cloud, bucket) = Cloud::start(service, plan).await;
         let checked = check(&ours(&bucket), "1").await;
-        let Err(Unfit::Lacks { missing, reason }) = checked else {
+        let Err(CheckError::MissingPermission { missing, reason }) = checked else {
             panic!("{service:?} {right}: {checked:?}");
         };
         assert_eq!(missing, right, "{service:?}: {reason}");
@@ -232,7 +236,7 @@ async fn an_object_store_without_conditional_writes_is_rejected_at_once() {
     let checked = check(&ours(&bucket), "1").await;
     let lacks_create = matches!(
         &checked,
-        Err(Unfit::Lacks { missing: Access::Create, reason }) if reason.contains(none.2)
+        Err(CheckError::MissingPermission { missing: Access::Create, reason }) if reason.contains(none.2)
     );
     assert!(lacks_create, "{checked:?}");
     assert!(cloud.keys().is_empty());
@@ -342,7 +346,7 @@ async fn errors_contain_no_secrets() {
         );
     }
     let folder = tempfile::tempdir().expect("a directory");
-    let credentials = Credentials::Folder(folder.path().to_owned());
+    let credentials = Credentials::Directory(folder.path().to_owned());
     let google = Destination {
         url: "gs://bucket".into(),
         ..Destination::default()

@@ -14,20 +14,20 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::cables::Cables;
+use super::links::Links;
 use crate::certs::Authority;
 use crate::config::{Timings, openraft};
 use crate::consensus::Consensus;
-use crate::door::Door;
 use crate::engine::keep_members;
+use crate::failover;
+use crate::handler::EngineHandler;
 use crate::loopback::own_address;
 use crate::membership::Guard;
 use crate::network::NetworkFactory;
-use crate::succession;
 use crate::transport::peers::Peers;
 use crate::transport::server::{Forwarded, PeerServer};
 use crate::transport::tls::TlsStore;
-use crate::transport::wire::Facts;
+use crate::transport::wire::MemberReport;
 use crate::transport::{Me, Options};
 use state::Bounds;
 use state::command::{Command, Create, Entry};
@@ -65,7 +65,7 @@ pub trait Above: Send + Sync + Sized + 'static {
         consensus: Consensus,
         store: Arc<Store>,
         peers: Arc<Peers>,
-        own: watch::Receiver<Facts>,
+        own: watch::Receiver<MemberReport>,
     ) -> Self;
 
     /// Handles a request that another member has forwarded.
@@ -73,7 +73,7 @@ pub trait Above: Send + Sync + Sized + 'static {
 }
 
 impl Above for () {
-    fn start(_: Consensus, _: Arc<Store>, _: Arc<Peers>, _: watch::Receiver<Facts>) {}
+    fn start(_: Consensus, _: Arc<Store>, _: Arc<Peers>, _: watch::Receiver<MemberReport>) {}
 
     async fn answer(&self, request: Bytes, _deadline: Instant) -> Bytes {
         request
@@ -85,7 +85,7 @@ pub type Cluster = ClusterOf<()>;
 pub struct ClusterOf<S> {
     timings: Timings,
     /// Only clusters from `wired` have simulated links.
-    pub cables: Cables,
+    pub links: Links,
     authority: Authority,
     volumes: BTreeMap<u64, Volume>,
     /// The highest feature level that a member knows, for members of another build.
@@ -107,7 +107,7 @@ pub struct Member<S> {
     pub consensus: Consensus,
     pub above: Arc<S>,
     /// The member's report about itself.
-    pub own: watch::Sender<Facts>,
+    pub own: watch::Sender<MemberReport>,
     pub log: LogStore,
     stop: CancellationToken,
     server: tokio::task::JoinHandle<()>,
@@ -125,7 +125,7 @@ impl<S: Above> ClusterOf<S> {
     pub fn new(timings: Timings) -> ClusterOf<S> {
         ClusterOf {
             timings,
-            cables: Cables::default(),
+            links: Links::default(),
             authority: Authority::new(CLUSTER).unwrap(),
             volumes: BTreeMap::new(),
             feature_levels: BTreeMap::new(),
@@ -154,7 +154,7 @@ impl<S: Above> ClusterOf<S> {
             cluster.prepare(n).await;
         }
         let names = (1..=size).map(|n| (n, cluster.name(n))).collect();
-        cluster.cables = Cables::between(&names).await;
+        cluster.links = Links::between(&names).await;
         for n in 1..=size {
             cluster.run(n).await;
         }
@@ -245,7 +245,7 @@ impl<S: Above> ClusterOf<S> {
             name: volume.name.clone(),
         };
         let options = Options {
-            names: self.cables.names(n),
+            names: self.links.names(n),
             ..Options::default()
         };
         let peers = Peers::new(me, tls, options);
@@ -253,34 +253,34 @@ impl<S: Above> ClusterOf<S> {
             id(n),
             openraft(CLUSTER, self.timings).unwrap(),
             NetworkFactory::new(Arc::clone(&peers)),
-            log.clone().replayed_later(),
+            log.clone().with_deferred_replay(),
             Machine::new(Arc::clone(&store)),
         )
         .await
         .unwrap();
         let unfenced = watch::channel(false).1;
-        tokio::spawn(succession::watch(raft.clone(), peers.events(), unfenced));
+        tokio::spawn(failover::watch(raft.clone(), peers.events(), unfenced));
         let consensus = Consensus::new(raft.clone(), log.budget().clone());
         tokio::spawn(keep_members(consensus.clone(), Arc::clone(&peers)));
-        let (own, said) = watch::channel(Facts {
+        let (own, last_error) = watch::channel(MemberReport {
             ready: true,
-            ..Facts::default()
+            ..MemberReport::default()
         });
         let above = Arc::new(S::start(
             consensus.clone(),
             Arc::clone(&store),
             Arc::clone(&peers),
-            said.clone(),
+            last_error.clone(),
         ));
-        let door = Door {
+        let handler = EngineHandler {
             raft: raft.clone(),
             sink: Arc::clone(&store),
             budget: log.budget().clone(),
-            facts: move || said.borrow().clone(),
+            report: move || last_error.borrow().clone(),
         };
         let server = PeerServer {
             peers: Arc::clone(&peers),
-            raft: Arc::new(door),
+            raft: Arc::new(handler),
             forwarded: Arc::new(FromPeers(Arc::clone(&above))),
         };
         let stop = CancellationToken::new();
@@ -360,15 +360,15 @@ impl<S: Above> ClusterOf<S> {
     }
 
     /// Waits until a member has connected to all the others by itself.
-    pub async fn has_met_all(&self, n: u64) {
+    pub async fn has_connected_to_all(&self, n: u64) {
         let peers = &self.member(n).peers;
         let others = || self.running.keys().filter(|other| **other != n);
-        let met = async {
-            while !others().all(|other| peers.has_met(id(*other))) {
+        let last_address = async {
+            while !others().all(|other| peers.has_connected(id(*other))) {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        timeout(SOON, met).await.expect("connected");
+        timeout(SOON, last_address).await.expect("connected");
     }
 
     /// Returns the guard for a change that is planned now.

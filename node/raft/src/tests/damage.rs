@@ -11,7 +11,7 @@ use storage::snapshot::{SnapshotHandle, list};
 /// Takes a snapshot, tells the engine about it and purges the log before it, as the service does.
 async fn cut_and_purge(cluster: &Cluster) -> SnapshotHandle {
     let leader = cluster.member(1);
-    let cut = leader.store.cut_snapshot(async |_| Ok(())).await;
+    let cut = leader.store.take_snapshot(async |_| Ok(())).await;
     let cut = cut.unwrap().unwrap();
     let index = cut.position().index;
     leader.raft.trigger().snapshot().await.unwrap();
@@ -46,10 +46,10 @@ async fn a_damaged_snapshot_is_rejected_and_the_next_one_is_installed() {
     change(&leader, Change::AddLearners(learners), cluster.guard(1))
         .await
         .unwrap();
-    let arriving = format!("receive-{}.tmp", bad.id);
-    let arriving = cluster.member(2).store.snapshots().dir().join(arriving);
+    let incoming = format!("receive-{}.tmp", bad.id);
+    let incoming = cluster.member(2).store.snapshots().dir().join(incoming);
     let begun = async {
-        while !arriving.exists() {
+        while !incoming.exists() {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };

@@ -6,8 +6,8 @@ use openraft::EntryPayload;
 use tokio::time::timeout;
 
 use crate::membership::{Change, ChangeError, Guard, change};
-use crate::testing::cables::Line;
 use crate::testing::cluster::{Cluster, SOON, id};
+use crate::testing::links::LinkState;
 use storage::types::{LogId, MemberName, Membership, StoredMembership};
 
 fn is_joint(stored: &StoredMembership) -> bool {
@@ -155,7 +155,7 @@ async fn an_invalid_change_is_rejected_with_a_clear_message() {
     ] {
         let outcome = change(raft, attempt.clone(), guard).await;
         assert!(
-            matches!(outcome, Err(ChangeError::Refused(_))),
+            matches!(outcome, Err(ChangeError::Rejected(_))),
             "{attempt:?}: {outcome:?}"
         );
     }
@@ -243,7 +243,7 @@ async fn a_leader_without_a_quorum_appends_no_change() {
     let leader = cluster.leader().await;
     cluster.write(leader, "before").await;
     for other in (1..=3).filter(|n| *n != leader) {
-        cluster.cables.set(leader, other, Line::Silent);
+        cluster.links.set(leader, other, LinkState::Silent);
     }
     let (raft, before) = (&cluster.member(leader).raft, cluster.guard(leader));
     // The response may take as long as the leader waits for a quorum.

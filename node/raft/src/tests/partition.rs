@@ -8,9 +8,9 @@ use tokio::time::timeout;
 
 use crate::config::Timings;
 use crate::consensus::{Consensus, Role};
-use crate::succession;
-use crate::testing::cables::Line;
+use crate::failover;
 use crate::testing::cluster::{Cluster, SOON, create, id};
+use crate::testing::links::LinkState;
 use crate::transport::peers::PeerEvent;
 use state::testing::{id as task_id, name};
 
@@ -41,9 +41,9 @@ async fn a_dead_leader_is_replaced_while_dns_is_down() {
     let written = cluster.write(first, "kept").await;
     for n in 1..=3 {
         cluster.applied(n, written).await;
-        cluster.has_met_all(n).await;
+        cluster.has_connected_to_all(n).await;
     }
-    let _silent = cluster.cables.silence_names().await;
+    let _silent = cluster.links.silence_names().await;
     cluster.stop(first).await;
     let second = cluster.leader().await;
     cluster.write(second, "after").await;
@@ -60,11 +60,11 @@ async fn one_follower_cannot_depose_a_healthy_leader() {
     let before = vote(leader);
 
     let mut events = cluster.member(cut).peers.events();
-    cluster.cables.set(leader, cut, Line::Refused);
+    cluster.links.set(leader, cut, LinkState::Refused);
     let down = timeout(SOON, events.recv()).await.expect("noticed");
     assert_eq!(down, Ok(PeerEvent::PeerDown(id(leader))));
-    // `succeed` returns after its last request for pre-votes.
-    succession::succeed(&cluster.member(cut).raft, id(leader)).await;
+    // `replace_leader` returns after its last request for pre-votes.
+    failover::replace_leader(&cluster.member(cut).raft, id(leader)).await;
     cluster.write(leader, "after").await;
     assert_eq!(vote(leader), before);
     assert_eq!(vote(cut), before, "no term was spent on it");
@@ -80,7 +80,7 @@ async fn a_partitioned_leader_acknowledges_nothing_and_the_quorum_continues() {
         cluster.applied(n, written).await;
     }
     for other in &others {
-        cluster.cables.set(old, *other, Line::Silent);
+        cluster.links.set(old, *other, LinkState::Silent);
     }
     let raft = cluster.member(old).raft.clone();
     let lost = tokio::spawn(async move { raft.client_write(create("lost")).await });
@@ -102,7 +102,7 @@ async fn a_partitioned_leader_acknowledges_nothing_and_the_quorum_continues() {
     assert!(!lost.is_finished() || lost.await.unwrap().is_err());
 
     for other in &others {
-        cluster.cables.set(old, *other, Line::Whole);
+        cluster.links.set(old, *other, LinkState::Whole);
     }
     cluster.applied(old, written).await;
     let last = cluster.write(new, "after").await;
@@ -131,8 +131,8 @@ async fn a_transfer_to_an_unresponsive_member_ends_with_another_leader() {
     let (silent, third) = (others[0], others[1]);
     let written = cluster.write(old, "before").await;
     cluster.applied(third, written).await;
-    cluster.cables.set(old, silent, Line::Silent);
-    cluster.cables.set(third, silent, Line::Silent);
+    cluster.links.set(old, silent, LinkState::Silent);
+    cluster.links.set(third, silent, LinkState::Silent);
     let member = cluster.member(old);
     let consensus = Consensus::new(member.raft.clone(), member.log.budget().clone());
     let mut role = consensus.watch_role();
@@ -140,7 +140,7 @@ async fn a_transfer_to_an_unresponsive_member_ends_with_another_leader() {
         .await
         .unwrap();
     let handed = consensus
-        .hand_over(id(silent), Duration::from_secs(15))
+        .transfer_leadership(id(silent), Duration::from_secs(15))
         .await;
     assert!(handed, "somebody else leads");
     assert_eq!(cluster.leader_among(&[old, third]).await, third);

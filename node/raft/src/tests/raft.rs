@@ -111,7 +111,7 @@ async fn a_member_that_joins_after_a_purge_gets_a_snapshot() {
     let cut = cluster
         .member(1)
         .store
-        .cut_snapshot(|_| std::future::ready(Ok(())))
+        .take_snapshot(|_| std::future::ready(Ok(())))
         .await
         .unwrap()
         .unwrap();

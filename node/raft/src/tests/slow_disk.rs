@@ -17,14 +17,14 @@ use tokio::time::timeout;
 use crate::certs::Authority;
 use crate::config::Timings;
 use crate::consensus::Consensus;
-use crate::door::Door;
 use crate::engine;
+use crate::handler::EngineHandler;
 use crate::loopback::own_address;
 use crate::testing::cluster::{SOON, entry, id};
 use crate::transport::peers::Peers;
-use crate::transport::server::RaftDoor;
+use crate::transport::server::RaftHandler;
 use crate::transport::tls::TlsStore;
-use crate::transport::wire::Facts;
+use crate::transport::wire::MemberReport;
 use crate::transport::{Me, Options};
 use limits::PAYLOADS_MEMORY_BYTES_MAX;
 use state::Bounds;
@@ -59,8 +59,8 @@ impl Disk for Held {
         SystemDisk.sync(file)
     }
 
-    fn forget_cached(&self, file: &SegmentFile) -> io::Result<()> {
-        SystemDisk.forget_cached(file)
+    fn drop_cache(&self, file: &SegmentFile) -> io::Result<()> {
+        SystemDisk.drop_cache(file)
     }
 }
 
@@ -79,7 +79,7 @@ fn store(dir: &TempDir) -> Arc<Store> {
     let snapshots = Snapshots::open(&dir.path().join("snapshots"), identity, Vec::new()).unwrap();
     let scratch = Scratch::open(&dir.path().join("scratch"), u64::MAX).unwrap();
     let (bounds, fatal) = (Bounds::default(), end_process());
-    let nothing = storage::store::Held::new(bounds);
+    let nothing = storage::store::AppliedState::new(bounds);
     Store::with(snapshots, scratch, nothing, bounds, fatal).unwrap()
 }
 
@@ -192,11 +192,11 @@ async fn a_snapshot_that_is_not_needed_is_acknowledged_once_the_entries_are_flus
     let member = Member::new(log, disk.clone()).await;
     // The fence keeps it from standing for election.
     let consensus = member.start(true).await;
-    let door = Arc::new(Door {
+    let handler = Arc::new(EngineHandler {
         raft: consensus.raft().clone(),
         sink: member.store.clone(),
         budget: member.log.budget().clone(),
-        facts: Facts::default,
+        report: MemberReport::default,
     });
     let vote = Vote::new_committed(1, id(2));
     let blank = |index| Entry {
@@ -214,10 +214,10 @@ async fn a_snapshot_that_is_not_needed_is_acknowledged_once_the_entries_are_flus
         leader_commit: Some(log_id(1, commit)),
     };
     let first = vec![founded(id(2)), blank(1), blank(2)];
-    door.append(append(first.clone(), 2)).await.unwrap();
+    handler.append(append(first.clone(), 2)).await.unwrap();
 
     let held = disk.0.lock().await;
-    let (later, to) = (append((3..10).map(blank).collect(), 9), door.clone());
+    let (later, to) = (append((3..10).map(blank).collect(), 9), handler.clone());
     let appending = tokio::spawn(async move { to.append(later).await.is_ok() });
     let wait = consensus.raft().wait(Some(SOON));
     wait.applied_index_at_least(Some(9), "applied before it is flushed")
@@ -229,9 +229,9 @@ async fn a_snapshot_that_is_not_needed_is_acknowledged_once_the_entries_are_flus
     let entries = first.into_iter().chain((3..8).map(blank));
     let entries = futures::stream::iter(entries.map(|entry| Ok((entry, None))));
     Machine::new(leader.clone()).apply(entries).await.unwrap();
-    let cut = leader.cut_snapshot(async |_| Ok(())).await.unwrap();
+    let cut = leader.take_snapshot(async |_| Ok(())).await.unwrap();
     let sent = with_meta(cut.unwrap()).unwrap();
-    let to = door.clone();
+    let to = handler.clone();
     let installing = tokio::spawn(async move { to.install(vote, sent.meta, sent.snapshot).await });
     for _ in 0..100 {
         let seen = consensus.raft().with_raft_state(|_| ()).await;

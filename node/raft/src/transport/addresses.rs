@@ -17,40 +17,40 @@ use storage::types::MemberName;
 
 /// How long to wait for DNS before using the last known address. A lookup takes milliseconds, but an unreachable DNS
 /// server can block for ten seconds or more.
-const ANSWER_PATIENCE: Duration = Duration::from_millis(500);
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
 /// A pending lookup is restarted after this long, because queries can be lost.
-const QUESTION_LOST: Duration = Duration::from_secs(2);
+const LOOKUP_RETRY: Duration = Duration::from_secs(2);
 /// Connect timeout for the last known address. If the member has moved, DNS soon has its new address.
-const MET_PATIENCE: Duration = Duration::from_millis(250);
+const LAST_ADDRESS_TIMEOUT: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Clone, Default)]
-pub enum Names {
+pub enum Resolver {
     #[default]
     System,
     /// For tests, which can change addresses, remove names and block all lookups.
-    Book(Book),
+    AddressBook(AddressBook),
 }
 
 /// Addresses by member id.
-pub type Book = Arc<tokio::sync::Mutex<BTreeMap<u64, SocketAddr>>>;
+pub type AddressBook = Arc<tokio::sync::Mutex<BTreeMap<u64, SocketAddr>>>;
 
-type Answer = Result<Vec<SocketAddr>, Arc<io::Error>>;
+type Lookup = Result<Vec<SocketAddr>, Arc<io::Error>>;
 
 pub struct Addresses {
-    names: Names,
+    names: Resolver,
     members: Arc<Mutex<BTreeMap<u64, Known>>>,
 }
 
 #[derive(Default)]
 struct Known {
-    met: Option<SocketAddr>,
+    last_address: Option<SocketAddr>,
     /// The pending lookup and its start time. Callers share it, because each lookup can block a thread while DNS is
     /// unavailable.
-    asked: Option<(Instant, Shared<BoxFuture<'static, Answer>>)>,
+    pending: Option<(Instant, Shared<BoxFuture<'static, Lookup>>)>,
 }
 
 impl Addresses {
-    pub fn new(names: Names) -> Addresses {
+    pub fn new(names: Resolver) -> Addresses {
         Addresses {
             names,
             members: Arc::default(),
@@ -59,71 +59,75 @@ impl Addresses {
 
     /// Resolves the name on every call, because a pod's address changes when it restarts.
     pub async fn connect(&self, to: u64, name: &MemberName) -> io::Result<TcpStream> {
-        let (since, answer) = self.ask(to, name);
-        let Some(met) = self.met(to) else {
-            return TcpStream::connect(&answer.await.map_err(plain)?[..]).await;
+        let (since, lookup) = self.start_lookup(to, name);
+        let Some(last_address) = self.last_address(to) else {
+            return TcpStream::connect(&lookup.await.map_err(plain)?[..]).await;
         };
-        let unknown = match timeout_at(since + ANSWER_PATIENCE, answer).await {
+        let unknown = match timeout_at(since + LOOKUP_TIMEOUT, lookup).await {
             Ok(Ok(named)) => return TcpStream::connect(&named[..]).await,
             Ok(Err(error)) => plain(error),
             Err(silent) => silent.into(),
         };
-        let there = timeout(MET_PATIENCE, TcpStream::connect(met)).await;
+        let there = timeout(LAST_ADDRESS_TIMEOUT, TcpStream::connect(last_address)).await;
         there.ok().and_then(Result::ok).ok_or(unknown)
     }
 
     /// Connects to a member's last known address to see whether it still listens there. DNS cannot tell, because a
     /// pod's name disappears with the pod.
-    pub async fn knock(&self, to: u64, name: &MemberName) -> io::Result<TcpStream> {
-        match self.met(to) {
+    pub async fn connect_last_known(&self, to: u64, name: &MemberName) -> io::Result<TcpStream> {
+        match self.last_address(to) {
             Some(at) => TcpStream::connect(at).await,
             None => self.connect(to, name).await,
         }
     }
 
     /// The address at which the member last authenticated.
-    pub fn met(&self, to: u64) -> Option<SocketAddr> {
-        lock(&self.members).get(&to)?.met
+    pub fn last_address(&self, to: u64) -> Option<SocketAddr> {
+        lock(&self.members).get(&to)?.last_address
     }
 
-    pub fn note_met(&self, to: u64, at: SocketAddr) {
-        lock(&self.members).entry(to).or_default().met = Some(at);
+    pub fn record_address(&self, to: u64, at: SocketAddr) {
+        lock(&self.members).entry(to).or_default().last_address = Some(at);
     }
 
     pub fn retain(&self, keep: impl Fn(u64) -> bool) {
         lock(&self.members).retain(|id, _| keep(*id));
     }
 
-    fn ask(&self, to: u64, name: &MemberName) -> (Instant, Shared<BoxFuture<'static, Answer>>) {
+    fn start_lookup(
+        &self,
+        to: u64,
+        name: &MemberName,
+    ) -> (Instant, Shared<BoxFuture<'static, Lookup>>) {
         let mut members = lock(&self.members);
         let known = members.entry(to).or_default();
-        if let Some(asked) = &known.asked
-            && asked.0.elapsed() < QUESTION_LOST
+        if let Some(pending) = &known.pending
+            && pending.0.elapsed() < LOOKUP_RETRY
         {
-            return asked.clone();
+            return pending.clone();
         }
         let (names, name) = (self.names.clone(), address(name));
         let members = Arc::clone(&self.members);
         // The lookup runs to completion even if all callers have left.
-        let asking = tokio::spawn(async move {
-            let answer = names.look_up(to, &name).await;
+        let task = tokio::spawn(async move {
+            let lookup = names.look_up(to, &name).await;
             if let Some(known) = lock(&members).get_mut(&to) {
-                known.asked = None;
+                known.pending = None;
             }
-            answer.map_err(Arc::new)
+            lookup.map_err(Arc::new)
         });
-        let answer = asking.map(|ended| ended.unwrap_or_else(|error| Err(Arc::new(error.into()))));
-        let asked = (Instant::now(), answer.boxed().shared());
-        known.asked = Some(asked.clone());
-        asked
+        let lookup = task.map(|ended| ended.unwrap_or_else(|error| Err(Arc::new(error.into()))));
+        let pending = (Instant::now(), lookup.boxed().shared());
+        known.pending = Some(pending.clone());
+        pending
     }
 }
 
-impl Names {
+impl Resolver {
     async fn look_up(&self, to: u64, address: &str) -> io::Result<Vec<SocketAddr>> {
         match self {
-            Names::System => lookup_host(address).await.map(Iterator::collect),
-            Names::Book(book) => {
+            Resolver::System => lookup_host(address).await.map(Iterator::collect),
+            Resolver::AddressBook(book) => {
                 let at = book.lock().await.get(&to).copied();
                 at.map(|at| vec![at]).ok_or(io::ErrorKind::NotFound.into())
             }
@@ -154,12 +158,12 @@ mod tests {
     async fn a_known_member_is_reached_without_dns_and_a_stalled_lookup_is_shared() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let at = listener.local_addr().unwrap();
-        let (book, name) = (Book::default(), MemberName("store-1-1".into()));
-        let addresses = Addresses::new(Names::Book(book.clone()));
+        let (book, name) = (AddressBook::default(), MemberName("store-1-1".into()));
+        let addresses = Addresses::new(Resolver::AddressBook(book.clone()));
         let unknown = addresses.connect(1, &name).await.map(drop);
         assert_eq!(unknown.unwrap_err().kind(), io::ErrorKind::NotFound);
 
-        addresses.note_met(1, at);
+        addresses.record_address(1, at);
         addresses.connect(1, &name).await.expect("no such name");
         let silent = book.lock().await;
         let callers = (0..3).map(|_| addresses.connect(1, &name));

@@ -129,11 +129,11 @@ pub fn last_of(request: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
 
 /// `prev` and `last` come from the request.
 pub fn outcome_out(
-    answer: AppendEntriesResponse<TypeConfig>,
+    reply: AppendEntriesResponse<TypeConfig>,
     prev: Option<LogId>,
     last: Option<LogId>,
 ) -> AppendOutcome {
-    match answer {
+    match reply {
         AppendEntriesResponse::Success => AppendOutcome::Matched(last.map(Into::into)),
         AppendEntriesResponse::PartialSuccess(matched) => {
             AppendOutcome::Matched(matched.map(Into::into))

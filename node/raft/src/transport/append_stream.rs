@@ -18,7 +18,7 @@ use super::append::put_append;
 use super::dial::DialError;
 use super::frame::{Frame, FrameError, Tag};
 use super::peers::{Leased, Peer};
-use super::wire::{AppendAnswer, AppendOutcome};
+use super::wire::{AppendOutcome, AppendReply};
 use super::{COMMIT_WANTED_FOR, Options};
 use limits::APPENDS_IN_FLIGHT_MAX;
 use storage::types::TypeConfig;
@@ -46,7 +46,7 @@ pub(crate) struct AppendStream<I> {
     /// `None` once the input is exhausted.
     input: Option<I>,
     session: u64,
-    unanswered: usize,
+    in_flight: usize,
     /// A delayed request without entries, and its send deadline.
     held: Option<(Request, Instant)>,
     commit_delay: Duration,
@@ -72,7 +72,7 @@ pub(crate) async fn open<I>(
         lease,
         input: Some(input),
         session,
-        unanswered: 0,
+        in_flight: 0,
         held: None,
         commit_delay: options.commit_delay,
         timeout,
@@ -84,7 +84,7 @@ pub(crate) async fn open<I>(
 
 /// Returns the replies. The stream ends after a conflict, a higher vote or an error, or once every request of the input
 /// has a reply.
-pub(crate) fn answers<I>(
+pub(crate) fn replies<I>(
     stream: AppendStream<I>,
 ) -> impl Stream<Item = Result<AppendOutcome, AppendError>> + Send
 where
@@ -110,7 +110,7 @@ impl<I: Stream<Item = Request> + Send + Unpin> AppendStream<I> {
             return Ok(None);
         };
         loop {
-            if self.input.is_none() && self.unanswered == 0 {
+            if self.input.is_none() && self.in_flight == 0 {
                 return Ok(None);
             }
             // A lagging follower keeps replying, so this check runs often enough without its own wake-up.
@@ -120,9 +120,9 @@ impl<I: Stream<Item = Request> + Send + Unpin> AppendStream<I> {
                     return Err(AppendError::LeftBehind { matched, purged });
                 }
             }
-            let room = self.unanswered < APPENDS_IN_FLIGHT_MAX
+            let room = self.in_flight < APPENDS_IN_FLIGHT_MAX
                 && conn.writer.queued_bytes() < QUEUED_BYTES_MAX;
-            let dead_at = (self.unanswered > 0).then_some(self.dead_at);
+            let dead_at = (self.in_flight > 0).then_some(self.dead_at);
             let due_at = self.held.as_ref().map(|(_, due_at)| *due_at);
             let wake_at = dead_at.into_iter().chain(due_at).min();
             let next = tokio::select! {
@@ -132,15 +132,15 @@ impl<I: Stream<Item = Request> + Send + Unpin> AppendStream<I> {
                     None
                 }
                 frame = conn.reader.next() => match read(frame?, self.session)? {
-                    Some(Heard::Answer(outcome)) => {
+                    Some(FollowerMessage::Reply(outcome)) => {
                         if let AppendOutcome::Matched(Some(last)) = outcome {
                             self.matched = Some(last.index);
                         }
-                        self.unanswered = self.unanswered.saturating_sub(1);
+                        self.in_flight = self.in_flight.saturating_sub(1);
                         self.dead_at = Instant::now() + self.timeout;
                         return Ok(Some(outcome));
                     }
-                    Some(Heard::CommitWanted) => {
+                    Some(FollowerMessage::CommitWanted) => {
                         conn.commit_wanted_until = Instant::now() + COMMIT_WANTED_FOR;
                         self.held.take().map(|(held, _)| held)
                     }
@@ -178,10 +178,10 @@ impl<I: Stream<Item = Request> + Send + Unpin> AppendStream<I> {
                 conn.writer.push_with(Tag::Append, |buffer| {
                     put_append(self.session, &request, buffer)
                 })?;
-                if self.unanswered == 0 {
+                if self.in_flight == 0 {
                     self.dead_at = Instant::now() + self.timeout;
                 }
-                self.unanswered += 1;
+                self.in_flight += 1;
             }
         }
     }
@@ -194,19 +194,19 @@ async fn next_request<I: Stream + Unpin>(input: &mut Option<I>) -> Option<I::Ite
     }
 }
 
-enum Heard {
-    Answer(AppendOutcome),
+enum FollowerMessage {
+    Reply(AppendOutcome),
     CommitWanted,
 }
 
 /// Returns `None` for a reply from an earlier session on this connection.
-fn read(frame: Option<Frame>, session: u64) -> Result<Option<Heard>, FrameError> {
+fn read(frame: Option<Frame>, session: u64) -> Result<Option<FollowerMessage>, FrameError> {
     let frame = frame.ok_or_else(|| FrameError::Io(std::io::ErrorKind::UnexpectedEof.into()))?;
     match frame.tag {
-        Tag::CommitWanted => Ok(Some(Heard::CommitWanted)),
-        Tag::AppendAnswer => {
-            let answer: AppendAnswer = frame.decode()?;
-            Ok((answer.session == session).then_some(Heard::Answer(answer.outcome)))
+        Tag::CommitWanted => Ok(Some(FollowerMessage::CommitWanted)),
+        Tag::AppendReply => {
+            let reply: AppendReply = frame.decode()?;
+            Ok((reply.session == session).then_some(FollowerMessage::Reply(reply.outcome)))
         }
         other => Err(FrameError::Unexpected(other)),
     }

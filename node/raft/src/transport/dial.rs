@@ -38,7 +38,7 @@ pub(crate) struct Link {
     pub to: u64,
     pub name: MemberName,
     /// The last logged error, so that an unreachable peer does not flood the log.
-    said: Arc<Mutex<String>>,
+    last_error: Arc<Mutex<String>>,
 }
 
 impl Link {
@@ -47,7 +47,7 @@ impl Link {
             local: Arc::clone(&peers.local),
             to,
             name: name.clone(),
-            said: Arc::default(),
+            last_error: Arc::default(),
         }
     }
 
@@ -56,24 +56,24 @@ impl Link {
         let conn = dial(self, lane)
             .await
             .inspect_err(|error| self.report(error))?;
-        lock(&self.said).clear();
+        lock(&self.last_error).clear();
         Ok(conn)
     }
 
     fn report(&self, error: &DialError) {
         let text = error.to_string();
-        let mut said = lock(&self.said);
-        if *said == text {
+        let mut last_error = lock(&self.last_error);
+        if *last_error == text {
             return;
         }
         match error {
             DialError::Handshake {
-                source: HandshakeError::RefusedByPeer(_) | HandshakeError::RefusedPeer(_),
+                source: HandshakeError::RejectedByPeer(_) | HandshakeError::RejectedPeer(_),
                 ..
             } => tracing::warn!(peer = self.to, %error, "peer handshake rejected"),
             _ => tracing::info!(peer = self.to, %error, "peer unreachable"),
         }
-        *said = text;
+        *last_error = text;
     }
 }
 
@@ -103,7 +103,7 @@ async fn dial(link: &Link, lane: Lane) -> Result<Conn, DialError> {
                 name: name.clone(),
                 source,
             })?;
-        addresses.note_met(to, at);
+        addresses.record_address(to, at);
         Ok(conn)
     };
     timeout(options.connect_timeout, attempt)

@@ -21,7 +21,7 @@ const CHUNK_LEFT_BYTES: usize = 1 << 10;
 pub enum Tag {
     Hello = 1,
     Welcome = 2,
-    Refuse = 3,
+    Reject = 3,
     Ping = 4,
     Pong = 5,
     /// From here to `Cancel`, frames are multiplexed calls. Their body starts with the call's number (u64,
@@ -31,12 +31,12 @@ pub enum Tag {
     Vote = 12,
     TransferLeader = 13,
     Forward = 14,
-    Answer = 15,
+    Reply = 15,
     /// The receiver did not start the call.
     NotTaken = 16,
     Cancel = 17,
     Append = 20,
-    AppendAnswer = 21,
+    AppendReply = 21,
     /// The follower asks for immediate commit notifications for a while.
     CommitWanted = 22,
     SnapshotBegin = 30,
@@ -83,7 +83,7 @@ pub enum FrameError {
     #[error("unknown frame type {0}")]
     UnknownTag(u8),
     #[error("the connection closed in the middle of a frame")]
-    Half,
+    Truncated,
     #[error("malformed {tag:?} frame: {reason}")]
     Malformed { tag: Tag, reason: String },
     #[error("unexpected {0:?} frame")]
@@ -132,7 +132,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 return if self.buffer.is_empty() {
                     Ok(None)
                 } else {
-                    Err(FrameError::Half)
+                    Err(FrameError::Truncated)
                 };
             }
         }
@@ -140,7 +140,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 
     /// Like `next`, but a closed connection is an error.
     pub async fn expect(&mut self) -> Result<Frame, FrameError> {
-        self.next().await?.ok_or(FrameError::Half)
+        self.next().await?.ok_or(FrameError::Truncated)
     }
 
     fn take(&mut self) -> Result<Taken, FrameError> {
@@ -351,9 +351,9 @@ mod tests {
     async fn each_kind_of_malformed_frame_has_its_own_error() {
         assert!(matches!(
             read(b"\0\0\0\x02\x0c").await,
-            Err(FrameError::Half)
+            Err(FrameError::Truncated)
         ));
-        assert!(matches!(read(b"\0\0").await, Err(FrameError::Half)));
+        assert!(matches!(read(b"\0\0").await, Err(FrameError::Truncated)));
         assert!(matches!(read(b"\0\0\0\0").await, Err(FrameError::Empty)));
         assert!(matches!(
             read(b"\0\0\0\x41\x01").await,
@@ -394,11 +394,11 @@ mod tests {
         let mut writer = FrameWriter::new(&mut wire, 64);
         let giant = vec![0u8; 100];
         assert!(matches!(
-            writer.push(Tag::Answer, &giant),
+            writer.push(Tag::Reply, &giant),
             Err(FrameError::TooLong { .. })
         ));
-        writer.push(Tag::Answer, &1u8).unwrap();
+        writer.push(Tag::Reply, &1u8).unwrap();
         writer.drive().await.unwrap();
-        assert_eq!(wire, [0, 0, 0, 2, Tag::Answer as u8, 1]);
+        assert_eq!(wire, [0, 0, 0, 2, Tag::Reply as u8, 1]);
     }
 }

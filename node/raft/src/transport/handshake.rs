@@ -2,7 +2,7 @@
 
 use super::frame::{FrameError, Tag};
 use super::tls;
-use super::wire::{Hello, Lane, Refuse, RefuseCause, VERSION_MAX, VERSION_MIN, Welcome};
+use super::wire::{Hello, Lane, Reject, RejectCause, VERSION_MAX, VERSION_MIN, Welcome};
 use super::{Conn, Me};
 use limits::FRAME_BYTES_MAX;
 use storage::types::MemberName;
@@ -12,9 +12,9 @@ pub enum HandshakeError {
     #[error(transparent)]
     Frame(#[from] FrameError),
     #[error("rejected by the peer ({cause:?}): {reason}", cause = .0.cause, reason = .0.reason)]
-    RefusedByPeer(Refuse),
+    RejectedByPeer(Reject),
     #[error("rejected the peer ({cause:?}): {reason}", cause = .0.cause, reason = .0.reason)]
-    RefusedPeer(Refuse),
+    RejectedPeer(Reject),
 }
 
 /// An authenticated dialer.
@@ -25,8 +25,8 @@ pub struct Caller {
     pub lane: Lane,
 }
 
-pub(super) fn refuse(cause: RefuseCause, reason: String) -> Refuse {
-    Refuse { cause, reason }
+pub(super) fn reject(cause: RejectCause, reason: String) -> Reject {
+    Reject { cause, reason }
 }
 
 /// Runs the dialer's half. TLS has already proven that the acceptor holds the certificate of `to`.
@@ -46,36 +46,36 @@ pub async fn dial(conn: &mut Conn, me: &Me, to: u64, lane: Lane) -> Result<(), H
     match frame.tag {
         Tag::Welcome => {
             let welcome: Welcome = frame.decode()?;
-            check_welcome(me, to, &welcome).map_err(HandshakeError::RefusedPeer)?;
+            check_welcome(me, to, &welcome).map_err(HandshakeError::RejectedPeer)?;
             conn.reader.set_bytes_max(FRAME_BYTES_MAX);
             conn.version = welcome.version;
             Ok(())
         }
-        Tag::Refuse => Err(HandshakeError::RefusedByPeer(frame.decode()?)),
+        Tag::Reject => Err(HandshakeError::RejectedByPeer(frame.decode()?)),
         other => Err(FrameError::Unexpected(other).into()),
     }
 }
 
-fn check_welcome(me: &Me, to: u64, welcome: &Welcome) -> Result<(), Refuse> {
+fn check_welcome(me: &Me, to: u64, welcome: &Welcome) -> Result<(), Reject> {
     if !(VERSION_MIN..=VERSION_MAX).contains(&welcome.version) {
         let reason = format!("the peer chose unsupported version {}", welcome.version);
-        return Err(refuse(RefuseCause::Version, reason));
+        return Err(reject(RejectCause::Version, reason));
     }
     if welcome.from != to {
         let reason = format!("expected member {to}, reached {}", welcome.from);
-        return Err(refuse(RefuseCause::MemberId, reason));
+        return Err(reject(RejectCause::MemberId, reason));
     }
     check_identity(me, &welcome.cluster_id, welcome.incarnation)
 }
 
-fn check_identity(me: &Me, cluster_id: &str, incarnation: u32) -> Result<(), Refuse> {
+fn check_identity(me: &Me, cluster_id: &str, incarnation: u32) -> Result<(), Reject> {
     if cluster_id != me.cluster_id {
         let reason = format!("this is cluster {}, not {cluster_id}", me.cluster_id);
-        return Err(refuse(RefuseCause::ClusterId, reason));
+        return Err(reject(RejectCause::ClusterId, reason));
     }
     if incarnation != me.incarnation {
         let reason = format!("this is incarnation {}, not {incarnation}", me.incarnation);
-        return Err(refuse(RefuseCause::Incarnation, reason));
+        return Err(reject(RejectCause::Incarnation, reason));
     }
     Ok(())
 }
@@ -108,9 +108,9 @@ pub async fn accept(
                 lane: hello.lane,
             })
         }
-        Err(refuse) => {
-            conn.writer.send(Tag::Refuse, &refuse).await?;
-            Err(HandshakeError::RefusedPeer(refuse))
+        Err(reject) => {
+            conn.writer.send(Tag::Reject, &reject).await?;
+            Err(HandshakeError::RejectedPeer(reject))
         }
     }
 }
@@ -118,27 +118,27 @@ pub async fn accept(
 /// The certificate chain that TLS has verified, leaf first.
 pub type Presented = Option<Vec<rustls::pki_types::CertificateDer<'static>>>;
 
-fn check_hello(me: &Me, hello: &Hello, certificates: &Presented) -> Result<u16, Refuse> {
+fn check_hello(me: &Me, hello: &Hello, certificates: &Presented) -> Result<u16, Reject> {
     let version = VERSION_MAX.min(hello.version_max);
     if version < VERSION_MIN.max(hello.version_min) {
         let reason = format!(
             "this member supports versions {}-{}, the peer {}-{}",
             VERSION_MIN, VERSION_MAX, hello.version_min, hello.version_max
         );
-        return Err(refuse(RefuseCause::Version, reason));
+        return Err(reject(RejectCause::Version, reason));
     }
     check_identity(me, &hello.cluster_id, hello.incarnation)?;
     if hello.to != me.member_id {
         let reason = format!("this is member {}, not {}", me.member_id, hello.to);
-        return Err(refuse(RefuseCause::MemberId, reason));
+        return Err(reject(RejectCause::MemberId, reason));
     }
     let (own, from) = (me.member_id, hello.from);
     if from == own || from >> 32 != u64::from(me.incarnation) {
         let reason = format!("member {from} cannot be a peer of member {own}");
-        return Err(refuse(RefuseCause::MemberId, reason));
+        return Err(reject(RejectCause::MemberId, reason));
     }
     let name = tls::member_name(&me.cluster_id, from);
     tls::verify_name(certificates.as_deref(), &name)
-        .map_err(|e| refuse(RefuseCause::Certificate, e.to_string()))?;
+        .map_err(|e| reject(RejectCause::Certificate, e.to_string()))?;
     Ok(version)
 }

@@ -44,7 +44,7 @@ use rustix::net::sockopt;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-use self::addresses::Names;
+use self::addresses::Resolver;
 use crate::config::Timings;
 use storage::identity::Identity;
 use storage::types::MemberName;
@@ -52,7 +52,7 @@ use storage::types::MemberName;
 /// How long a leader sends immediate commit notifications after a follower asks for them.
 const COMMIT_WANTED_FOR: Duration = Duration::from_secs(2);
 /// TCP keep-alive: the probe interval, and the number of lost probes after which a connection is dead.
-const KEEP_ALIVE_AGAIN: Duration = Duration::from_secs(1);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 const KEEP_ALIVES_LOST_MAX: u32 = 3;
 
 /// The default peer port.
@@ -98,7 +98,7 @@ pub struct Options {
     /// Initial and maximum backoff between connection attempts.
     pub retry_first: Duration,
     pub retry_longest: Duration,
-    pub names: Names,
+    pub names: Resolver,
 }
 
 impl Default for Options {
@@ -113,7 +113,7 @@ impl Default for Options {
             keep_alive: Duration::from_secs(2),
             retry_first: Duration::from_millis(20),
             retry_longest: Duration::from_millis(250),
-            names: Names::System,
+            names: Resolver::System,
         }
     }
 }
@@ -124,13 +124,13 @@ fn prepare(socket: &TcpStream, options: &Options) -> io::Result<()> {
     socket.set_nodelay(true)?;
     sockopt::set_socket_keepalive(socket, true)?;
     sockopt::set_tcp_keepidle(socket, options.keep_alive)?;
-    sockopt::set_tcp_keepintvl(socket, KEEP_ALIVE_AGAIN)?;
+    sockopt::set_tcp_keepintvl(socket, KEEP_ALIVE_INTERVAL)?;
     sockopt::set_tcp_keepcnt(socket, KEEP_ALIVES_LOST_MAX)?;
     Ok(())
 }
 
 /// Exponential backoff with jitter, so that members started together do not retry together.
-pub fn pauses(options: &Options) -> impl Iterator<Item = Duration> + Send + Sync + 'static {
+pub fn backoff_delays(options: &Options) -> impl Iterator<Item = Duration> + Send + Sync + 'static {
     let (mut next, longest) = (options.retry_first, options.retry_longest);
     std::iter::from_fn(move || {
         let pause = next.mul_f64(0.5 + fastrand::f64());

@@ -18,7 +18,7 @@ use super::dial::{DialError, Link};
 use super::frame::{Frame, FrameError, Tag};
 use super::peers::PeerEvent;
 use super::wire::Lane;
-use super::{Conn, pauses};
+use super::{Conn, backoff_delays};
 
 /// Backpressure: further calls wait once this many bytes are queued on the connection.
 const QUEUED_BYTES_MAX: usize = 4 << 20;
@@ -60,17 +60,17 @@ struct Call {
     head: Bytes,
     body: Bytes,
     stage: Arc<AtomicU8>,
-    answer: oneshot::Sender<Result<Bytes, CallError>>,
+    reply: oneshot::Sender<Result<Bytes, CallError>>,
 }
 
 impl Call {
     fn fail(self, error: CallError) {
         // The send fails if the caller is gone.
-        let _ = self.answer.send(Err(error));
+        let _ = self.reply.send(Err(error));
     }
 
     fn is_abandoned(&self) -> bool {
-        self.answer.is_closed() || self.stage.load(Ordering::Acquire) == GIVEN_UP
+        self.reply.is_closed() || self.stage.load(Ordering::Acquire) == GIVEN_UP
     }
 }
 
@@ -125,20 +125,20 @@ impl Mux {
         })?;
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let stage = Arc::new(AtomicU8::new(WAITING));
-        let (answer, answered) = oneshot::channel();
+        let (reply, replied) = oneshot::channel();
         permit.send(Call {
             number,
             tag,
             head,
             body,
             stage: Arc::clone(&stage),
-            answer,
+            reply,
         });
         let mut cancel = CancelOnDrop {
             cancels: &self.cancels,
             number: Some(number),
         };
-        match timeout_at(deadline, answered).await {
+        match timeout_at(deadline, replied).await {
             Ok(outcome) => {
                 cancel.number = None;
                 outcome.unwrap_or_else(|_| Err(stopped()))
@@ -167,33 +167,33 @@ struct Task {
 
 impl Task {
     async fn run(mut self) {
-        let mut pause = pauses(&self.link.local.options);
+        let mut pause = backoff_delays(&self.link.local.options);
         let mut not_before = Instant::now();
         let mut idle_until = (self.lane == Lane::Control).then_some(not_before);
         // Whether the peer was reached since it was last reported down, so that each outage is reported once.
-        let mut was_met = false;
+        let mut was_connected = false;
         while self.has_reason_to_dial(idle_until).await {
             sleep_until(not_before).await;
             match self.link.dial(self.lane).await {
                 Ok(conn) => {
                     let since = Instant::now();
-                    was_met = true;
-                    if self.converse(conn).await == Ended::NoCallers {
+                    was_connected = true;
+                    if self.run_session(conn).await == Ended::NoCallers {
                         return;
                     }
                     not_before = Instant::now();
                     if since.elapsed() < SHORT_LIVED {
                         not_before += pause.next().unwrap_or_default();
                     } else {
-                        pause = pauses(&self.link.local.options);
+                        pause = backoff_delays(&self.link.local.options);
                     }
                     idle_until = idle_until.map(|_| not_before);
                 }
                 Err(error) => {
                     let is_down = matches!(error, DialError::ConnectionRefused { .. });
-                    if is_down && was_met {
-                        self.link.local.tell(PeerEvent::PeerDown(self.link.to));
-                        was_met = false;
+                    if is_down && was_connected {
+                        self.link.local.publish(PeerEvent::PeerDown(self.link.to));
+                        was_connected = false;
                     }
                     not_before = Instant::now() + pause.next().unwrap_or_default();
                     idle_until = idle_until.map(|_| Instant::now() + IDLE_PAUSE);
@@ -240,13 +240,13 @@ impl Task {
         }
     }
 
-    async fn converse(&mut self, conn: Conn) -> Ended {
-        let mut talk = Talk {
+    async fn run_session(&mut self, conn: Conn) -> Ended {
+        let mut session = Session {
             conn,
-            unanswered: HashMap::new(),
+            in_flight: HashMap::new(),
             pings_lost: 0,
         };
-        let ended = self.talk(&mut talk).await;
+        let ended = self.session(&mut session).await;
         let reason = match &ended {
             Ok(ended) => format!("{ended:?}"),
             Err(error) => {
@@ -254,46 +254,46 @@ impl Task {
                 error.to_string()
             }
         };
-        for answer in talk.unanswered.into_values() {
-            let _ = answer.send(Err(CallError::Unknown(format!(
+        for reply in session.in_flight.into_values() {
+            let _ = reply.send(Err(CallError::Unknown(format!(
                 "the connection was lost: {reason}"
             ))));
         }
         ended.unwrap_or(Ended::ByPeer)
     }
 
-    async fn talk(&mut self, talk: &mut Talk) -> Result<Ended, FrameError> {
+    async fn session(&mut self, session: &mut Session) -> Result<Ended, FrameError> {
         let keep_alive = self.link.local.options.keep_alive;
         let mut ping_at = Instant::now() + keep_alive;
         for call in std::mem::take(&mut self.waiting) {
-            talk.send(call);
+            session.send(call);
         }
         loop {
-            let room = talk.conn.writer.queued_bytes() < QUEUED_BYTES_MAX;
+            let room = session.conn.writer.queued_bytes() < QUEUED_BYTES_MAX;
             tokio::select! {
                 biased;
-                written = talk.conn.writer.drive(), if talk.conn.writer.has_work() => written?,
-                frame = talk.conn.reader.next() => {
+                written = session.conn.writer.drive(), if session.conn.writer.has_work() => written?,
+                frame = session.conn.reader.next() => {
                     let Some(frame) = frame? else { return Ok(Ended::ByPeer) };
                     ping_at = Instant::now() + keep_alive;
-                    talk.pings_lost = 0;
-                    talk.receive(frame)?;
+                    session.pings_lost = 0;
+                    session.receive(frame)?;
                 }
                 call = self.calls.recv(), if room => {
                     let Some(call) = call else { return Ok(Ended::NoCallers) };
-                    talk.send(call);
+                    session.send(call);
                     // Coalesce concurrent calls into one write.
                     yield_now().await;
-                    while talk.conn.writer.queued_bytes() < QUEUED_BYTES_MAX
+                    while session.conn.writer.queued_bytes() < QUEUED_BYTES_MAX
                         && let Ok(call) = self.calls.try_recv()
                     {
-                        talk.send(call);
+                        session.send(call);
                     }
                 }
-                Some(number) = self.cancels.recv() => talk.cancel(number)?,
+                Some(number) = self.cancels.recv() => session.cancel(number)?,
                 () = sleep_until(ping_at) => {
                     ping_at = Instant::now() + keep_alive;
-                    talk.ping()?;
+                    session.ping()?;
                 }
             }
         }
@@ -306,28 +306,28 @@ enum Ended {
     ByPeer,
 }
 
-struct Talk {
+struct Session {
     conn: Conn,
-    unanswered: HashMap<u64, oneshot::Sender<Result<Bytes, CallError>>>,
+    in_flight: HashMap<u64, oneshot::Sender<Result<Bytes, CallError>>>,
     pings_lost: u32,
 }
 
-impl Talk {
+impl Session {
     fn send(&mut self, call: Call) {
         // Once the call is marked as sent, the peer may see it.
-        if call.answer.is_closed() || !ends_waiting(&call.stage, SENT) {
+        if call.reply.is_closed() || !ends_waiting(&call.stage, SENT) {
             return;
         }
         let writer = &mut self.conn.writer;
         match writer.push_call(call.tag, call.number, &call.head, &call.body) {
-            Ok(()) => drop(self.unanswered.insert(call.number, call.answer)),
+            Ok(()) => drop(self.in_flight.insert(call.number, call.reply)),
             // Only this call fails, because it is too long. The connection is fine.
             Err(error) => call.fail(CallError::NotSent(error.to_string())),
         }
     }
 
     fn cancel(&mut self, number: u64) -> Result<(), FrameError> {
-        if self.unanswered.remove(&number).is_none() {
+        if self.in_flight.remove(&number).is_none() {
             return Ok(());
         }
         self.conn.writer.push_call(Tag::Cancel, number, &[], &[])
@@ -344,10 +344,10 @@ impl Talk {
     fn receive(&mut self, frame: Frame) -> Result<(), FrameError> {
         let (number, mut body) = match frame.tag {
             Tag::Pong => return Ok(()),
-            Tag::Answer | Tag::NotTaken => take_number(frame.tag, frame.body)?,
+            Tag::Reply | Tag::NotTaken => take_number(frame.tag, frame.body)?,
             other => return Err(FrameError::Unexpected(other)),
         };
-        let Some(answer) = self.unanswered.remove(&number) else {
+        let Some(reply) = self.in_flight.remove(&number) else {
             return Ok(());
         };
         let outcome = match frame.tag {
@@ -358,7 +358,7 @@ impl Talk {
             }
             _ => Ok(body),
         };
-        let _ = answer.send(outcome);
+        let _ = reply.send(outcome);
         Ok(())
     }
 }

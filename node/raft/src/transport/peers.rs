@@ -16,7 +16,7 @@ use super::frame::{self, Tag};
 use super::lagging::Lagging;
 use super::mux::{CallError, Mux};
 use super::tls::TlsStore;
-use super::wire::{Facts, ForwardHead, Lane};
+use super::wire::{ForwardHead, Lane, MemberReport};
 use super::{Conn, Me, Options, lock};
 use limits::{CONTROL_CALLS_MAX, FORWARDS_MAX};
 use storage::types::MemberName;
@@ -42,7 +42,7 @@ pub(super) struct Local {
 }
 
 impl Local {
-    pub fn tell(&self, event: PeerEvent) {
+    pub fn publish(&self, event: PeerEvent) {
         let _ = self.events.send(event);
     }
 }
@@ -52,10 +52,10 @@ pub struct Peers {
     peers: Mutex<BTreeMap<u64, Arc<Peer>>>,
     /// Former members whose entries are still referenced. A returning member reuses its entry, because the connections
     /// of two entries would keep replacing each other.
-    let_go: Mutex<BTreeMap<u64, Weak<Peer>>>,
-    heard: Mutex<BTreeMap<u64, Heard>>,
+    retired: Mutex<BTreeMap<u64, Weak<Peer>>>,
+    heard: Mutex<BTreeMap<u64, LastReport>>,
     led_by: watch::Sender<Option<u64>>,
-    beats: Beats,
+    beats: HeartbeatCounter,
     /// Each forwarded request in flight holds a clone.
     forwards: Arc<()>,
     /// The number of requests waiting for this member to apply an entry.
@@ -64,13 +64,13 @@ pub struct Peers {
 
 /// Counts missed heartbeats, which reveal an overloaded machine or network before it causes an election.
 #[derive(Default)]
-struct Beats {
+struct HeartbeatCounter {
     /// The leader, term and arrival time of the last heartbeat.
     last: Mutex<Option<(u64, u64, Instant)>>,
     missed: AtomicU64,
 }
 
-impl Beats {
+impl HeartbeatCounter {
     /// Records a heartbeat. Intervals without one count as missed, unless the leader or the term has changed.
     fn note(&self, leader: u64, term: u64, now: Instant, every: Duration) {
         let mut last = lock(&self.last);
@@ -85,9 +85,9 @@ impl Beats {
 
 /// The status in a member's last heartbeat reply.
 #[derive(Debug, Clone)]
-pub struct Heard {
+pub struct LastReport {
     pub at: Instant,
-    pub facts: Facts,
+    pub report: MemberReport,
 }
 
 pub struct Peer {
@@ -111,10 +111,10 @@ impl Peers {
         Arc::new(Peers {
             local: Arc::new(local),
             peers: Mutex::default(),
-            let_go: Mutex::default(),
+            retired: Mutex::default(),
             heard: Mutex::default(),
             led_by: watch::Sender::new(None),
-            beats: Beats::default(),
+            beats: HeartbeatCounter::default(),
             forwards: Arc::default(),
             awaiting: watch::Sender::new(0),
         })
@@ -162,8 +162,8 @@ impl Peers {
         {
             return Arc::clone(peer);
         }
-        let let_go = lock(&self.let_go).remove(&to);
-        if let Some(peer) = let_go.and_then(|peer| peer.upgrade())
+        let retired = lock(&self.retired).remove(&to);
+        if let Some(peer) = retired.and_then(|peer| peer.upgrade())
             && peer.link.name == *name
         {
             peers.insert(to, Arc::clone(&peer));
@@ -192,8 +192,8 @@ impl Peers {
     }
 
     #[cfg(any(test, feature = "testing"))]
-    pub fn has_met(&self, id: u64) -> bool {
-        self.local.addresses.met(id).is_some()
+    pub fn has_connected(&self, id: u64) -> bool {
+        self.local.addresses.last_address(id).is_some()
     }
 
     /// Closes the connections to all members that `keep` does not select.
@@ -201,10 +201,10 @@ impl Peers {
         self.local.addresses.retain(&keep);
         lock(&self.heard).retain(|id, _| keep(*id));
         let mut peers = lock(&self.peers);
-        let mut let_go = lock(&self.let_go);
-        let_go.retain(|_, peer| peer.strong_count() > 0);
+        let mut retired = lock(&self.retired);
+        retired.retain(|_, peer| peer.strong_count() > 0);
         for (id, peer) in peers.extract_if(.., |id, _| !keep(*id)) {
-            let_go.insert(id, Arc::downgrade(&peer));
+            retired.insert(id, Arc::downgrade(&peer));
         }
     }
 
@@ -239,7 +239,7 @@ impl Peers {
     }
 
     /// The reports of the members that replied to a heartbeat within `within`.
-    pub fn heard(&self, within: Duration) -> BTreeMap<u64, Heard> {
+    pub fn heard(&self, within: Duration) -> BTreeMap<u64, LastReport> {
         let heard = lock(&self.heard);
         heard
             .iter()
@@ -251,20 +251,20 @@ impl Peers {
     /// Returns whether a member has reported within `within` that its disk is nearly full.
     pub fn has_high_disk(&self, within: Duration) -> bool {
         let heard = lock(&self.heard);
-        let mut high = heard.values().filter(|heard| heard.facts.disk_high_water);
+        let mut high = heard.values().filter(|heard| heard.report.disk_high_water);
         high.any(|heard| heard.at.elapsed() <= within)
     }
 
-    pub(crate) fn note_heard(&self, from: u64, facts: Facts) {
-        let heard = Heard {
+    pub(crate) fn record_report(&self, from: u64, report: MemberReport) {
+        let heard = LastReport {
             at: Instant::now(),
-            facts,
+            report,
         };
         lock(&self.heard).insert(from, heard);
     }
 
     /// Records a heartbeat, whether or not it is accepted.
-    pub(super) fn note_beat(&self, leader: u64, term: u64) {
+    pub(super) fn record_heartbeat(&self, leader: u64, term: u64) {
         let every = self.local.options.heartbeat;
         self.beats.note(leader, term, Instant::now(), every);
     }
@@ -275,7 +275,7 @@ impl Peers {
     }
 
     /// Records an accepted heartbeat.
-    pub(super) fn note_led_by(&self, leader: u64) {
+    pub(super) fn record_leader(&self, leader: u64) {
         self.led_by.send_replace(Some(leader));
     }
 
@@ -286,7 +286,7 @@ impl Peers {
 
     /// Waits for the first accepted heartbeat since startup, which proves that the log still has everything this member
     /// acknowledged to that leader.
-    pub(super) async fn has_been_led(&self) {
+    pub(super) async fn wait_for_heartbeat(&self) {
         let mut led_by = self.led_by();
         // The sender lives as long as `self`, so this does not fail.
         let _ = led_by.wait_for(Option::is_some).await;
@@ -294,11 +294,13 @@ impl Peers {
 
     /// Probes a member whose connections have closed, and reports it as down if the connection is refused.
     pub(super) async fn probe(&self, member_id: u64, name: &MemberName) {
-        let knock = self.local.addresses.knock(member_id, name);
-        let knock = tokio::time::timeout(self.local.options.connect_timeout, knock).await;
-        if matches!(knock, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused) {
+        let connect_last_known = self.local.addresses.connect_last_known(member_id, name);
+        let connect_last_known =
+            tokio::time::timeout(self.local.options.connect_timeout, connect_last_known).await;
+        if matches!(connect_last_known, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused)
+        {
             tracing::info!(peer = member_id, %name, "peer is down: its connections closed and a new one was refused");
-            self.local.tell(PeerEvent::PeerDown(member_id));
+            self.local.publish(PeerEvent::PeerDown(member_id));
         }
     }
 }
@@ -365,7 +367,7 @@ mod tests {
 
     #[test]
     fn late_heartbeats_count_as_missed_only_under_the_same_leader() {
-        let (beats, begun) = (Beats::default(), Instant::now());
+        let (beats, begun) = (HeartbeatCounter::default(), Instant::now());
         let every = Duration::from_millis(100);
         for (at_ms, leader, term, missed) in [
             (5_000, 1, 7, 0),

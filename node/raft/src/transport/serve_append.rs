@@ -11,20 +11,20 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::append::{last_of, outcome_out, read_append};
 use super::frame::{Frame, FrameError, Tag};
 use super::peers::Peers;
-use super::server::{RaftDoor, Stopped};
-use super::wire::{AppendAnswer, AppendOutcome, VERSION_OF_COMMIT_WANTED};
+use super::server::{RaftHandler, Stopped};
+use super::wire::{AppendOutcome, AppendReply, VERSION_OF_COMMIT_WANTED};
 use super::{COMMIT_WANTED_FOR, Conn};
 use limits::APPENDS_IN_FLIGHT_MAX;
 
 /// Polling interval while the log is full.
-const ROOM_PAUSE: Duration = Duration::from_millis(20);
+const LOG_FULL_RETRY: Duration = Duration::from_millis(20);
 
 /// Serves append streams. After startup, the first conflict is reported only once a heartbeat has proven that this
 /// member still has what it acknowledged. Otherwise the leader would silently replace the lost entries.
 ///
 /// A request waits until the log has space for it. Meanwhile heartbeats still advance the commit index, so a snapshot
 /// can free the log, and the leader continues with the other members.
-pub(super) async fn serve<R: RaftDoor>(
+pub(super) async fn serve<R: RaftHandler>(
     conn: &mut Conn,
     raft: &Arc<R>,
     peers: &Arc<Peers>,
@@ -32,7 +32,7 @@ pub(super) async fn serve<R: RaftDoor>(
     let mut number = 0;
     // Once a reply has ended the session, requests that were already in flight are dropped.
     let mut is_open = true;
-    let mut answers = FuturesOrdered::new();
+    let mut replies = FuturesOrdered::new();
     // The bytes of the requests in flight, and the next request.
     let (mut coming, mut next): (usize, Option<Frame>) = (0, None);
     let can_ask = conn.version >= VERSION_OF_COMMIT_WANTED;
@@ -48,24 +48,24 @@ pub(super) async fn serve<R: RaftDoor>(
                 // Renew the request before it expires at the leader.
                 ask_at = Instant::now() + COMMIT_WANTED_FOR / 2;
             }
-            Some(answer) = answers.next(), if !answers.is_empty() => {
-                let (bytes, answer): (usize, AppendAnswer) = answer?;
+            Some(reply) = replies.next(), if !replies.is_empty() => {
+                let (bytes, reply): (usize, AppendReply) = reply?;
                 coming -= bytes;
-                conn.writer.push(Tag::AppendAnswer, &answer)?;
-                if !matches!(answer.outcome, AppendOutcome::Matched(_)) {
+                conn.writer.push(Tag::AppendReply, &reply)?;
+                if !matches!(reply.outcome, AppendOutcome::Matched(_)) {
                     is_open = false;
-                    answers.clear();
+                    replies.clear();
                     coming = 0;
                 }
             }
-            frame = conn.reader.next(), if next.is_none() && answers.len() < APPENDS_IN_FLIGHT_MAX => {
+            frame = conn.reader.next(), if next.is_none() && replies.len() < APPENDS_IN_FLIGHT_MAX => {
                 let Some(frame) = frame? else { return Ok(()) };
                 if frame.tag != Tag::Append {
                     return Err(FrameError::Unexpected(frame.tag));
                 }
                 next = Some(frame);
             }
-            () = sleep(ROOM_PAUSE), if next.is_some() => {}
+            () = sleep(LOG_FULL_RETRY), if next.is_some() => {}
             Ok(()) = awaiting.changed(), if can_ask && !awaits => {}
         }
         let Some(frame) = next.take_if(|frame| raft.has_room(coming + frame.body.len())) else {
@@ -76,7 +76,7 @@ pub(super) async fn serve<R: RaftDoor>(
         if of != number {
             number = of;
             is_open = true;
-            answers.clear();
+            replies.clear();
             coming = 0;
         }
         if is_open {
@@ -84,17 +84,17 @@ pub(super) async fn serve<R: RaftDoor>(
             let (prev, last) = (request.prev_log_id, last_of(&request));
             let (raft, peers) = (Arc::clone(raft), Arc::clone(peers));
             // The futures are first polled in this order, so Raft sees the requests in this order.
-            answers.push_back(async move {
-                let answer = raft.append(request).await?;
-                if matches!(answer, AppendEntriesResponse::Conflict) {
-                    peers.has_been_led().await;
+            replies.push_back(async move {
+                let reply = raft.append(request).await?;
+                if matches!(reply, AppendEntriesResponse::Conflict) {
+                    peers.wait_for_heartbeat().await;
                 }
-                let outcome = outcome_out(answer, prev, last);
-                let answer = AppendAnswer {
+                let outcome = outcome_out(reply, prev, last);
+                let reply = AppendReply {
                     session: of,
                     outcome,
                 };
-                Ok::<_, FrameError>((bytes, answer))
+                Ok::<_, FrameError>((bytes, reply))
             });
         }
     }

@@ -15,14 +15,14 @@ use super::append::outcome_out;
 use super::frame::{Frame, FrameError, Tag, decode, decode_whole, encoded};
 use super::mux::take_number;
 use super::peers::{PeerEvent, Peers};
-use super::server::{Forwarded, RaftDoor};
+use super::server::{Forwarded, RaftHandler};
 use super::wire::{
-    ForwardHead, Heartbeat, HeartbeatAnswer, TransferAnswer, TransferAsk, VoteAnswer, VoteAsk,
+    ForwardHead, Heartbeat, HeartbeatReply, TransferArgs, TransferReply, VoteArgs, VoteReply,
 };
 use limits::{CONTROL_CALLS_MAX, FORWARDS_MAX};
 
 /// Serves the control calls of member `from`, and records its accepted heartbeats in `peers`.
-pub(super) async fn serve_control<R: RaftDoor>(
+pub(super) async fn serve_control<R: RaftHandler>(
     conn: &mut Conn,
     from: u64,
     raft: &Arc<R>,
@@ -36,7 +36,7 @@ pub(super) async fn serve_control<R: RaftDoor>(
     .await
 }
 
-async fn control<R: RaftDoor>(
+async fn control<R: RaftHandler>(
     raft: &R,
     peers: &Peers,
     from: u64,
@@ -46,7 +46,7 @@ async fn control<R: RaftDoor>(
     match tag {
         Tag::Heartbeat => {
             let beat: Heartbeat = decode_whole(tag, body)?;
-            peers.note_beat(from, beat.vote.term);
+            peers.record_heartbeat(from, beat.vote.term);
             let request = AppendEntriesRequest {
                 vote: beat.vote.into(),
                 prev_log_id: beat.prev.map(Into::into),
@@ -58,28 +58,30 @@ async fn control<R: RaftDoor>(
             if let (AppendEntriesResponse::Conflict, Some(gone)) = (&appended, prev) {
                 // A heartbeat names the last entry that this member acknowledged. Do not reply, because the leader must
                 // not continue with a member that has lost it.
-                peers.local.tell(PeerEvent::LogLost { index: gone.index });
+                peers
+                    .local
+                    .publish(PeerEvent::LogLost { index: gone.index });
                 return Err(std::io::Error::other("the log lost an acknowledged entry").into());
             }
             if !matches!(appended, AppendEntriesResponse::HigherVote(_)) {
-                peers.note_led_by(from);
+                peers.record_leader(from);
             }
             let outcome = outcome_out(appended, prev, prev);
-            let facts = raft.facts();
-            encoded(tag, &HeartbeatAnswer { outcome, facts })
+            let report = raft.report();
+            encoded(tag, &HeartbeatReply { outcome, report })
         }
         Tag::Vote => {
-            let ask: VoteAsk = decode_whole(tag, body)?;
-            encoded(tag, &VoteAnswer::from(&raft.vote(ask.into()).await?))
+            let args: VoteArgs = decode_whole(tag, body)?;
+            encoded(tag, &VoteReply::from(&raft.vote(args.into()).await?))
         }
         Tag::PreVote => {
-            let ask: VoteAsk = decode_whole(tag, body)?;
-            encoded(tag, &VoteAnswer::from(&raft.pre_vote(ask.into()).await?))
+            let args: VoteArgs = decode_whole(tag, body)?;
+            encoded(tag, &VoteReply::from(&raft.pre_vote(args.into()).await?))
         }
         Tag::TransferLeader => {
-            let ask: TransferAsk = decode_whole(tag, body)?;
-            let answer = raft.transfer_leader(ask.into()).await?;
-            encoded(tag, &TransferAnswer::from(answer))
+            let args: TransferArgs = decode_whole(tag, body)?;
+            let reply = raft.transfer_leader(args.into()).await?;
+            encoded(tag, &TransferReply::from(reply))
         }
         other => Err(FrameError::Unexpected(other)),
     }
@@ -136,11 +138,11 @@ where
             biased;
             written = conn.writer.drive(), if conn.writer.has_work() => written?,
             Some(done) = running.tasks.join_next(), if !running.tasks.is_empty() => {
-                running.answer(conn, done)?;
+                running.reply(conn, done)?;
                 // Coalesce replies that are ready into one write.
                 yield_now().await;
                 while let Some(done) = running.tasks.try_join_next() {
-                    running.answer(conn, done)?;
+                    running.reply(conn, done)?;
                 }
             }
             frame = conn.reader.next() => {
@@ -186,7 +188,7 @@ impl Running {
         Ok(())
     }
 
-    fn answer(
+    fn reply(
         &mut self,
         conn: &mut Conn,
         done: Result<(u64, Result<Bytes, FrameError>), JoinError>,
@@ -194,7 +196,7 @@ impl Running {
         match done {
             // A call can be cancelled after its reply is ready.
             Ok((number, _)) if self.by_number.remove(&number).is_none() => Ok(()),
-            Ok((number, body)) => conn.writer.push_call(Tag::Answer, number, &[], &body?),
+            Ok((number, body)) => conn.writer.push_call(Tag::Reply, number, &[], &body?),
             Err(ended) if ended.is_cancelled() => Ok(()),
             // The outcome is unknown, and closing the connection tells the caller so.
             Err(ended) => Err(std::io::Error::other(ended).into()),

@@ -19,10 +19,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::frame::{FrameError, Tag};
 use super::handshake::{self, Caller};
-use super::inbox::{SnapshotSink, Turn};
+use super::inbox::{SnapshotSink, TransferLock};
 use super::peers::Peers;
 use super::snapshot::{self, SnapshotMeta};
-use super::wire::{Facts, Lane, RefuseCause};
+use super::wire::{Lane, MemberReport, RejectCause};
 use super::{Conn, lock, prepare, serve_append, serve_calls};
 use limits::{PEER_CONNECTIONS_MAX, PEER_HANDSHAKES_MAX};
 use storage::types::{TypeConfig, Vote};
@@ -34,39 +34,39 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 #[error("Raft has stopped: {0}")]
 pub struct Stopped(pub String);
 
-type Answer<T> = Result<T, Stopped>;
+type RaftResult<T> = Result<T, Stopped>;
 
 /// Handles other members' requests to this member's Raft engine.
-pub trait RaftDoor: Send + Sync + 'static {
+pub trait RaftHandler: Send + Sync + 'static {
     type Sink: SnapshotSink;
 
-    fn facts(&self) -> Facts;
+    fn report(&self) -> MemberReport;
     fn sink(&self) -> &Arc<Self::Sink>;
     /// Returns whether the log has room for entries of this size.
     fn has_room(&self, bytes: usize) -> bool;
     fn append(
         &self,
         request: AppendEntriesRequest<TypeConfig>,
-    ) -> impl Future<Output = Answer<AppendEntriesResponse<TypeConfig>>> + Send;
+    ) -> impl Future<Output = RaftResult<AppendEntriesResponse<TypeConfig>>> + Send;
     fn vote(
         &self,
-        ask: VoteRequest<TypeConfig>,
-    ) -> impl Future<Output = Answer<VoteResponse<TypeConfig>>> + Send;
+        args: VoteRequest<TypeConfig>,
+    ) -> impl Future<Output = RaftResult<VoteResponse<TypeConfig>>> + Send;
     fn pre_vote(
         &self,
-        ask: VoteRequest<TypeConfig>,
-    ) -> impl Future<Output = Answer<VoteResponse<TypeConfig>>> + Send;
+        args: VoteRequest<TypeConfig>,
+    ) -> impl Future<Output = RaftResult<VoteResponse<TypeConfig>>> + Send;
     fn transfer_leader(
         &self,
-        ask: TransferLeaderRequest<TypeConfig>,
-    ) -> impl Future<Output = Answer<TransferLeaderResponse<TypeConfig>>> + Send;
+        args: TransferLeaderRequest<TypeConfig>,
+    ) -> impl Future<Output = RaftResult<TransferLeaderResponse<TypeConfig>>> + Send;
     /// Installs a received snapshot. An error goes back to the sender, which retries later.
     fn install(
         &self,
         vote: Vote,
         meta: SnapshotMeta,
         data: <Self::Sink as SnapshotSink>::Data,
-    ) -> impl Future<Output = Answer<SnapshotResponse<TypeConfig>>> + Send;
+    ) -> impl Future<Output = RaftResult<SnapshotResponse<TypeConfig>>> + Send;
 }
 
 /// Handles client requests forwarded by other members. The future is dropped if the caller cancels.
@@ -89,13 +89,13 @@ pub struct PeerServer<R, F> {
 #[derive(Default)]
 struct Live(Mutex<HashMap<(u64, Lane), CancellationToken>>);
 
-impl<R: RaftDoor, F: Forwarded> PeerServer<R, F> {
+impl<R: RaftHandler, F: Forwarded> PeerServer<R, F> {
     /// Serves until `stop` is cancelled. Then every connection is closed.
     pub async fn serve(self, listener: TcpListener, stop: CancellationToken) {
         let shared = Arc::new(Shared {
             server: self,
             live: Live::default(),
-            turn: Turn::default(),
+            transfer_lock: TransferLock::default(),
         });
         let handshakes = Arc::new(Semaphore::new(PEER_HANDSHAKES_MAX));
         let mut connections = JoinSet::new();
@@ -133,18 +133,18 @@ impl<R: RaftDoor, F: Forwarded> PeerServer<R, F> {
 struct Shared<R, F> {
     server: PeerServer<R, F>,
     live: Live,
-    turn: Turn,
+    transfer_lock: TransferLock,
 }
 
-impl<R: RaftDoor, F: Forwarded> Shared<R, F> {
+impl<R: RaftHandler, F: Forwarded> Shared<R, F> {
     async fn greet(
         &self,
         tcp: TcpStream,
         address: SocketAddr,
         full: bool,
     ) -> Option<(Conn, Caller)> {
-        let patience = self.server.peers.options().handshake_timeout;
-        match timeout(patience, self.handshake(tcp, full)).await {
+        let limit = self.server.peers.options().handshake_timeout;
+        match timeout(limit, self.handshake(tcp, full)).await {
             Ok(Ok(greeted)) => return Some(greeted),
             Ok(Err(error)) => tracing::warn!(%address, %error, "peer rejected"),
             Err(_) => tracing::warn!(%address, "peer rejected: handshake timed out"),
@@ -165,9 +165,9 @@ impl<R: RaftDoor, F: Forwarded> Shared<R, F> {
         let mut conn = Conn::new(stream.into());
         if full {
             let reason = format!("the limit of {PEER_CONNECTIONS_MAX} connections is reached");
-            let refuse = handshake::refuse(RefuseCause::Busy, reason);
-            conn.writer.send(Tag::Refuse, &refuse).await?;
-            return Err(handshake::HandshakeError::RefusedPeer(refuse));
+            let reject = handshake::reject(RejectCause::Busy, reason);
+            conn.writer.send(Tag::Reject, &reject).await?;
+            return Err(handshake::HandshakeError::RejectedPeer(reject));
         }
         let caller = handshake::accept(&mut conn, presented, peers.me()).await?;
         Ok((conn, caller))
@@ -211,7 +211,7 @@ impl<R: RaftDoor, F: Forwarded> Shared<R, F> {
             Lane::Forward => {
                 serve_calls::serve_forward(conn, from, &self.server.forwarded, idle).await
             }
-            Lane::Snapshot => snapshot::receive(conn, &**raft, peers, &self.turn).await,
+            Lane::Snapshot => snapshot::receive(conn, &**raft, peers, &self.transfer_lock).await,
         }
     }
 }

@@ -12,9 +12,9 @@ use tokio::time::timeout;
 use super::Conn;
 use super::dial::{DialError, Link};
 use super::frame::{Frame, FrameError, Tag, decode, encode};
-use super::inbox::{Arriving, SnapshotSink, Turn};
+use super::inbox::{IncomingSnapshot, SnapshotSink, TransferLock};
 use super::peers::Peers;
-use super::server::RaftDoor;
+use super::server::RaftHandler;
 use super::wire::{Lane, SnapshotAt, SnapshotBegin, SnapshotDone, SnapshotFailed};
 use limits::SNAPSHOT_CHUNK_BYTES;
 use storage::background::blocking;
@@ -49,7 +49,7 @@ pub enum SendError {
     #[error("cannot read the snapshot: {0}")]
     Read(io::Error),
     #[error("the receiver rejected the snapshot: {0}")]
-    Refused(String),
+    Rejected(String),
 }
 
 /// Sends a snapshot over its own connection, which ends with the transfer. Returns the receiver's vote once the
@@ -123,7 +123,7 @@ fn position(frame: Frame, offset_max: u64) -> Result<u64, SendError> {
     let SnapshotAt { offset } = frame.decode()?;
     if offset > offset_max {
         let reason = format!("invalid offset {offset}, beyond {offset_max}");
-        return Err(SendError::Refused(reason));
+        return Err(SendError::Rejected(reason));
     }
     Ok(offset)
 }
@@ -131,7 +131,7 @@ fn position(frame: Frame, offset_max: u64) -> Result<u64, SendError> {
 fn unexpected(frame: Frame) -> SendError {
     match frame.tag {
         Tag::SnapshotFailed => match frame.decode::<SnapshotFailed>() {
-            Ok(failed) => SendError::Refused(failed.reason),
+            Ok(failed) => SendError::Rejected(failed.reason),
             Err(error) => error.into(),
         },
         other => FrameError::Unexpected(other).into(),
@@ -139,11 +139,11 @@ fn unexpected(frame: Frame) -> SendError {
 }
 
 /// Receives snapshots from one connection, one after another.
-pub(super) async fn receive<R: RaftDoor>(
+pub(super) async fn receive<R: RaftHandler>(
     conn: &mut Conn,
     raft: &R,
     peers: &Peers,
-    turn: &Turn,
+    turn: &TransferLock,
 ) -> Result<(), FrameError> {
     loop {
         let Some(frame) = next_in_time(conn).await? else {
@@ -189,11 +189,11 @@ fn here(error: impl std::fmt::Display) -> NotTaken {
     NotTaken::Here(error.to_string())
 }
 
-async fn take_one<R: RaftDoor>(
+async fn take_one<R: RaftHandler>(
     conn: &mut Conn,
     raft: &R,
     peers: &Peers,
-    turn: &Turn,
+    turn: &TransferLock,
     begin: SnapshotBegin,
 ) -> Result<Vote, NotTaken> {
     let membership = begin.membership.try_into().map_err(here)?;
@@ -202,37 +202,37 @@ async fn take_one<R: RaftDoor>(
         last_log_id: begin.last.map(Into::into),
         last_membership: StoredMembership::new(membership_log_id, membership),
     };
-    let arriving = Arriving::begin(raft.sink(), turn, begin.id, begin.bytes)
+    let incoming = IncomingSnapshot::begin(raft.sink(), turn, begin.id, begin.bytes)
         .await
         .map_err(here)?;
-    let arrived = take_chunks(conn, arriving).await?;
-    let data = say_busy_until(conn, arrived.finish())
+    let arrived = take_chunks(conn, incoming).await?;
+    let data = keep_alive_until(conn, arrived.finish())
         .await?
         .map_err(here)?;
     let install = async {
         // Right after startup, a snapshot could hide that the log lost acknowledged entries.
-        peers.has_been_led().await;
+        peers.wait_for_heartbeat().await;
         raft.install(begin.vote.into(), meta, data).await
     };
-    let answer = say_busy_until(conn, install).await?.map_err(here)?;
+    let answer = keep_alive_until(conn, install).await?.map_err(here)?;
     Ok(answer.vote)
 }
 
 async fn take_chunks<K: SnapshotSink>(
     conn: &mut Conn,
-    mut arriving: Arriving<K>,
-) -> Result<Arriving<K>, NotTaken> {
+    mut incoming: IncomingSnapshot<K>,
+) -> Result<IncomingSnapshot<K>, NotTaken> {
     loop {
-        let offset = arriving.received();
+        let offset = incoming.received();
         conn.writer
             .send(Tag::SnapshotAt, &SnapshotAt { offset })
             .await?;
-        let mut frame = next_in_time(conn).await?.ok_or(FrameError::Half)?;
+        let mut frame = next_in_time(conn).await?.ok_or(FrameError::Truncated)?;
         match frame.tag {
-            Tag::SnapshotEnd => return Ok(arriving),
+            Tag::SnapshotEnd => return Ok(incoming),
             Tag::SnapshotChunk => {
                 let at: SnapshotAt = decode(frame.tag, &mut frame.body)?;
-                arriving = arriving.write(at.offset, frame.body).await.map_err(here)?;
+                incoming = incoming.write(at.offset, frame.body).await.map_err(here)?;
             }
             other => return Err(FrameError::Unexpected(other).into()),
         }
@@ -245,7 +245,7 @@ async fn next_in_time(conn: &mut Conn) -> Result<Option<Frame>, FrameError> {
         .unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut).into()))
 }
 
-async fn say_busy_until<T>(
+async fn keep_alive_until<T>(
     conn: &mut Conn,
     work: impl Future<Output = T>,
 ) -> Result<T, FrameError> {

@@ -38,7 +38,7 @@ pub enum TlsError {
     #[error("{file}: {reason}")]
     File { file: &'static str, reason: String },
     #[error("invalid certificate or key: {0}")]
-    Refused(String),
+    Rejected(String),
     #[error("the certificate is not valid for {name}: {reason}")]
     WrongName { name: String, reason: String },
 }
@@ -48,8 +48,8 @@ fn in_file(file: &'static str, reason: impl ToString) -> TlsError {
     TlsError::File { file, reason }
 }
 
-fn refused(reason: impl ToString) -> TlsError {
-    TlsError::Refused(reason.to_string())
+fn rejected(reason: impl ToString) -> TlsError {
+    TlsError::Rejected(reason.to_string())
 }
 
 fn wrong_name(name: &str, reason: impl ToString) -> TlsError {
@@ -150,29 +150,29 @@ impl TlsMaterial {
         let verifier =
             WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider))
                 .build()
-                .map_err(refused)?;
+                .map_err(rejected)?;
         verifier
             .verify_client_cert(&chain[0], &chain[1..], rustls::pki_types::UnixTime::now())
             .map_err(|e| {
-                refused(format!(
+                rejected(format!(
                     "the certificate is not valid for the CA bundle: {e}"
                 ))
             })?;
 
         let mut server = ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&[&rustls::version::TLS13])
-            .map_err(refused)?
+            .map_err(rejected)?
             .with_client_cert_verifier(verifier)
             .with_single_cert(chain.clone(), key.clone_key())
-            .map_err(refused)?;
+            .map_err(rejected)?;
         // A resumed session would outlive the CA that signed the peer's certificate.
         server.send_tls13_tickets = 0;
         let mut client = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&[&rustls::version::TLS13])
-            .map_err(refused)?
+            .map_err(rejected)?
             .with_root_certificates(Arc::clone(&roots))
             .with_client_auth_cert(chain.clone(), key)
-            .map_err(refused)?;
+            .map_err(rejected)?;
         client.resumption = Resumption::disabled();
 
         Ok(TlsMaterial {

@@ -53,13 +53,13 @@ pub struct Welcome {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Refuse {
-    pub cause: RefuseCause,
+pub struct Reject {
+    pub cause: RejectCause,
     pub reason: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum RefuseCause {
+pub enum RejectCause {
     Version,
     ClusterId,
     Incarnation,
@@ -120,7 +120,7 @@ pub enum EntryKind {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AppendAnswer {
+pub struct AppendReply {
     pub session: u64,
     pub outcome: AppendOutcome,
 }
@@ -142,14 +142,14 @@ pub struct Heartbeat {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HeartbeatAnswer {
+pub struct HeartbeatReply {
     pub outcome: AppendOutcome,
-    pub facts: Facts,
+    pub report: MemberReport,
 }
 
 /// The status that a member reports to its leader.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Facts {
+pub struct MemberReport {
     pub ready: bool,
     pub disk_high_water: bool,
     pub feature_level_max: u32,
@@ -157,28 +157,28 @@ pub struct Facts {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct VoteAsk {
+pub struct VoteArgs {
     pub vote: Vote,
     pub last: Option<LogId>,
     pub leadership_transfer: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct VoteAnswer {
+pub struct VoteReply {
     pub vote: Vote,
     pub granted: bool,
     pub last: Option<LogId>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TransferAsk {
+pub struct TransferArgs {
     pub from_leader: Vote,
     pub to: u64,
     pub last: Option<LogId>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum TransferAnswer {
+pub enum TransferReply {
     Accepted,
     VoteChanged {
         expected: Vote,
@@ -281,29 +281,29 @@ impl TryFrom<Membership> for types::Membership {
     }
 }
 
-impl From<&VoteRequest<TypeConfig>> for VoteAsk {
-    fn from(ask: &VoteRequest<TypeConfig>) -> VoteAsk {
-        VoteAsk {
-            vote: ask.vote.into(),
-            last: ask.last_log_id.map(Into::into),
-            leadership_transfer: ask.leadership_transfer,
+impl From<&VoteRequest<TypeConfig>> for VoteArgs {
+    fn from(args: &VoteRequest<TypeConfig>) -> VoteArgs {
+        VoteArgs {
+            vote: args.vote.into(),
+            last: args.last_log_id.map(Into::into),
+            leadership_transfer: args.leadership_transfer,
         }
     }
 }
 
-impl From<VoteAsk> for VoteRequest<TypeConfig> {
-    fn from(ask: VoteAsk) -> VoteRequest<TypeConfig> {
+impl From<VoteArgs> for VoteRequest<TypeConfig> {
+    fn from(args: VoteArgs) -> VoteRequest<TypeConfig> {
         VoteRequest {
-            vote: ask.vote.into(),
-            last_log_id: ask.last.map(Into::into),
-            leadership_transfer: ask.leadership_transfer,
+            vote: args.vote.into(),
+            last_log_id: args.last.map(Into::into),
+            leadership_transfer: args.leadership_transfer,
         }
     }
 }
 
-impl From<&VoteResponse<TypeConfig>> for VoteAnswer {
-    fn from(answer: &VoteResponse<TypeConfig>) -> VoteAnswer {
-        VoteAnswer {
+impl From<&VoteResponse<TypeConfig>> for VoteReply {
+    fn from(answer: &VoteResponse<TypeConfig>) -> VoteReply {
+        VoteReply {
             vote: answer.vote.into(),
             granted: answer.vote_granted,
             last: answer.last_log_id.map(Into::into),
@@ -311,8 +311,8 @@ impl From<&VoteResponse<TypeConfig>> for VoteAnswer {
     }
 }
 
-impl From<VoteAnswer> for VoteResponse<TypeConfig> {
-    fn from(answer: VoteAnswer) -> VoteResponse<TypeConfig> {
+impl From<VoteReply> for VoteResponse<TypeConfig> {
+    fn from(answer: VoteReply) -> VoteResponse<TypeConfig> {
         VoteResponse {
             vote: answer.vote.into(),
             vote_granted: answer.granted,
@@ -321,31 +321,31 @@ impl From<VoteAnswer> for VoteResponse<TypeConfig> {
     }
 }
 
-impl From<&TransferLeaderRequest<TypeConfig>> for TransferAsk {
-    fn from(ask: &TransferLeaderRequest<TypeConfig>) -> TransferAsk {
-        TransferAsk {
-            from_leader: (*ask.from_leader()).into(),
-            to: *ask.to_node_id(),
-            last: ask.last_log_id().copied().map(Into::into),
+impl From<&TransferLeaderRequest<TypeConfig>> for TransferArgs {
+    fn from(args: &TransferLeaderRequest<TypeConfig>) -> TransferArgs {
+        TransferArgs {
+            from_leader: (*args.from_leader()).into(),
+            to: *args.to_node_id(),
+            last: args.last_log_id().copied().map(Into::into),
         }
     }
 }
 
-impl From<TransferAsk> for TransferLeaderRequest<TypeConfig> {
-    fn from(ask: TransferAsk) -> TransferLeaderRequest<TypeConfig> {
-        TransferLeaderRequest::new(ask.from_leader.into(), ask.to, ask.last.map(Into::into))
+impl From<TransferArgs> for TransferLeaderRequest<TypeConfig> {
+    fn from(args: TransferArgs) -> TransferLeaderRequest<TypeConfig> {
+        TransferLeaderRequest::new(args.from_leader.into(), args.to, args.last.map(Into::into))
     }
 }
 
-impl From<TransferLeaderResponse<TypeConfig>> for TransferAnswer {
-    fn from(answer: TransferLeaderResponse<TypeConfig>) -> TransferAnswer {
+impl From<TransferLeaderResponse<TypeConfig>> for TransferReply {
+    fn from(answer: TransferLeaderResponse<TypeConfig>) -> TransferReply {
         match answer {
-            Ok(()) => TransferAnswer::Accepted,
-            Err(VoteChanged { expected, actual }) => TransferAnswer::VoteChanged {
+            Ok(()) => TransferReply::Accepted,
+            Err(VoteChanged { expected, actual }) => TransferReply::VoteChanged {
                 expected: expected.into(),
                 actual: actual.into(),
             },
-            Err(LogNotFlushed { expected, actual }) => TransferAnswer::LogNotFlushed {
+            Err(LogNotFlushed { expected, actual }) => TransferReply::LogNotFlushed {
                 expected: expected.map(Into::into),
                 actual: actual.map(Into::into),
             },
@@ -353,15 +353,15 @@ impl From<TransferLeaderResponse<TypeConfig>> for TransferAnswer {
     }
 }
 
-impl From<TransferAnswer> for TransferLeaderResponse<TypeConfig> {
-    fn from(answer: TransferAnswer) -> TransferLeaderResponse<TypeConfig> {
+impl From<TransferReply> for TransferLeaderResponse<TypeConfig> {
+    fn from(answer: TransferReply) -> TransferLeaderResponse<TypeConfig> {
         match answer {
-            TransferAnswer::Accepted => Ok(()),
-            TransferAnswer::VoteChanged { expected, actual } => Err(VoteChanged {
+            TransferReply::Accepted => Ok(()),
+            TransferReply::VoteChanged { expected, actual } => Err(VoteChanged {
                 expected: expected.into(),
                 actual: actual.into(),
             }),
-            TransferAnswer::LogNotFlushed { expected, actual } => Err(LogNotFlushed {
+            TransferReply::LogNotFlushed { expected, actual } => Err(LogNotFlushed {
                 expected: expected.map(Into::into),
                 actual: actual.map(Into::into),
             }),

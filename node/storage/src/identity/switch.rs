@@ -16,8 +16,10 @@ use std::fs;
 use std::io;
 use std::path::PathBuf;
 
-use super::{Content, FIRST, FORMATTING, Home, Identity, Stamp, Volume, make, remove_unfinished};
-use crate::files::{empty_directory, remove_tree_if_there, sync_directory};
+use super::{
+    Content, FIRST, FORMATTING, Identity, Stamp, StoreDir, Volume, make, remove_unfinished,
+};
+use crate::files::{empty_directory, remove_tree_if_exists, sync_directory};
 use crate::log::segment::{self, Space};
 use crate::log::{Geometry, LogError};
 use crate::step::Step;
@@ -32,7 +34,7 @@ fn name_of(identity: &Identity) -> String {
 impl Volume {
     /// Creates a directory with an empty log, stamped as initialized, for a member of a later incarnation or for any
     /// member on a blank volume. First removes the leftovers of earlier attempts to free their space.
-    pub fn begin_home(&self, identity: Identity, log: Geometry) -> Result<Home, LogError> {
+    pub fn begin_store_dir(&self, identity: Identity, log: Geometry) -> Result<StoreDir, LogError> {
         let making = self.unfinished(&identity);
         let name = name_of(&identity);
         let stamp = Stamp {
@@ -55,7 +57,7 @@ impl Volume {
             remove_unfinished(left)?;
         }
         make(&making, &stamp, Space::FirstSegment)?;
-        Home::open(making)
+        StoreDir::open(making)
     }
 
     fn unfinished(&self, identity: &Identity) -> PathBuf {
@@ -63,10 +65,10 @@ impl Volume {
     }
 
     /// Removes an unfinished directory, to free its space. A finished directory stays.
-    pub fn abandon_home(&self, identity: &Identity) -> io::Result<()> {
+    pub fn abandon_store_dir(&self, identity: &Identity) -> io::Result<()> {
         let (making, first) = (self.root.join(FORMATTING), self.root.join(FIRST));
         if making.try_exists()? && !first.try_exists()? {
-            self.forget_current()?;
+            self.remove_current()?;
         }
         remove_unfinished(&making)?;
         remove_unfinished(&self.unfinished(identity))
@@ -74,33 +76,33 @@ impl Volume {
 
     /// Switches to a finished directory, whose content must already be durable. The volume then belongs to the member
     /// in its stamp.
-    pub fn switch_to(&self, finished: Home) -> Result<Home, LogError> {
+    pub fn switch_to(&self, finished: StoreDir) -> Result<StoreDir, LogError> {
         if finished.directory == self.root.join(FORMATTING) {
             return self.use_first();
         }
         let name = name_of(&finished.stamp().identity);
-        let home = self.root.join(&name);
-        self.name_directory(&finished.directory, &home)?;
+        let store_dir = self.root.join(&name);
+        self.name_directory(&finished.directory, &store_dir)?;
         self.use_directory(&name)?;
-        Home::open(home)
+        StoreDir::open(store_dir)
     }
 
     /// Removes all other directories, and reserves the rest of this directory's log.
-    pub fn finish_switch(&self, home: &Home) -> io::Result<()> {
+    pub fn finish_switch(&self, store_dir: &StoreDir) -> io::Result<()> {
         let mut others = self.directories()?;
-        others.retain(|path| *path != home.directory);
+        others.retain(|path| *path != store_dir.directory);
         for other in &others {
-            empty_directory(Step::OldHomeEmpty, other)?;
+            empty_directory(Step::OldStoreDirEmpty, other)?;
         }
         if others.is_empty() {
             return Ok(());
         }
-        segment::reserve(&home.log_directory(), home.stamp().log)?;
+        segment::reserve(&store_dir.log_directory(), store_dir.stamp().log)?;
         for other in &others {
-            remove_tree_if_there(Step::OldHomeRemove, other)?;
+            remove_tree_if_exists(Step::OldStoreDirRemove, other)?;
             tracing::info!(directory = %other.display(), "removed an obsolete store directory");
         }
-        sync_directory(Step::OldHomeSync, &self.root)
+        sync_directory(Step::OldStoreDirSync, &self.root)
     }
 
     /// Returns all store directories, in use or not.
@@ -137,9 +139,9 @@ mod tests {
         }
     }
 
-    fn in_use(volume: &Volume) -> Home {
+    fn in_use(volume: &Volume) -> StoreDir {
         match volume.content().unwrap() {
-            Content::Stamped(home) => home,
+            Content::Stamped(store_dir) => store_dir,
             Content::Blank => panic!("it is stamped"),
         }
     }
@@ -158,21 +160,21 @@ mod tests {
         let root = TempDir::new().unwrap();
         let volume = Volume::open(root.path()).unwrap();
         volume.format(identity(1), LOG).unwrap();
-        assert!(volume.begin_home(identity(1), LOG).is_err(), "in use");
-        let unfinished = volume.begin_home(identity(2), LOG).unwrap();
+        assert!(volume.begin_store_dir(identity(1), LOG).is_err(), "in use");
+        let unfinished = volume.begin_store_dir(identity(2), LOG).unwrap();
         assert_eq!(in_use(&volume).stamp().identity, identity(1));
-        let again = volume.begin_home(identity(2), LOG).unwrap();
+        let again = volume.begin_store_dir(identity(2), LOG).unwrap();
         assert_eq!(again.directory, unfinished.directory);
         volume.switch_to(again).unwrap();
-        let home = in_use(&volume);
-        assert_eq!(home.stamp().identity, identity(2));
-        assert!(home.stamp().is_initialized);
+        let store_dir = in_use(&volume);
+        assert_eq!(store_dir.stamp().identity, identity(2));
+        assert!(store_dir.stamp().is_initialized);
         assert_eq!(names(&root), ["CURRENT", "lock", "store-1", "store-2"]);
-        volume.finish_switch(&home).unwrap();
+        volume.finish_switch(&store_dir).unwrap();
         assert_eq!(names(&root), ["CURRENT", "lock", "store-2"]);
         for slot in 0..LOG.segments {
             use std::os::unix::fs::MetadataExt;
-            let segment = home.log_directory().join(format!("segment-{slot:04}"));
+            let segment = store_dir.log_directory().join(format!("segment-{slot:04}"));
             let metadata = fs::metadata(segment).unwrap();
             assert_eq!(metadata.len(), u64::from(LOG.segment_bytes));
             assert!(metadata.blocks() * 512 >= metadata.len(), "reserved");
@@ -184,20 +186,20 @@ mod tests {
         let root = TempDir::new().unwrap();
         let volume = Volume::open(root.path()).unwrap();
         volume.format(identity(1), LOG).unwrap();
-        volume.begin_home(identity(2), LOG).unwrap();
-        volume.begin_home(identity(4), LOG).unwrap();
-        volume.abandon_home(&identity(4)).unwrap();
+        volume.begin_store_dir(identity(2), LOG).unwrap();
+        volume.begin_store_dir(identity(4), LOG).unwrap();
+        volume.abandon_store_dir(&identity(4)).unwrap();
         volume.finish_switch(&in_use(&volume)).unwrap();
         assert_eq!(names(&root), ["CURRENT", "lock", "store-1"]);
-        volume.begin_home(identity(3), LOG).unwrap();
-        let unfinished = volume.begin_home(identity(2), LOG).unwrap();
+        volume.begin_store_dir(identity(3), LOG).unwrap();
+        let unfinished = volume.begin_store_dir(identity(2), LOG).unwrap();
         let only = ["CURRENT", "lock", "store-1", "store-2.rewriting"];
         assert_eq!(names(&root), only, "the other try's space is free");
         let named = root.path().join("store-2");
         fs::rename(&unfinished.directory, named).unwrap();
-        let made_anew = volume.begin_home(identity(2), LOG).unwrap();
+        let made_anew = volume.begin_store_dir(identity(2), LOG).unwrap();
         volume.switch_to(made_anew).unwrap();
-        assert!(volume.begin_home(identity(2), LOG).is_err(), "in use");
+        assert!(volume.begin_store_dir(identity(2), LOG).is_err(), "in use");
         fs::create_dir(root.path().join("store-9.rewriting")).unwrap();
         volume.finish_switch(&in_use(&volume)).unwrap();
         assert_eq!(names(&root), ["CURRENT", "lock", "store-2"]);

@@ -18,9 +18,9 @@ use super::sector::{SECTOR_BYTES, sectors_for};
 use limits::LOG_CREATES_PERCENT_MAX;
 
 /// Shorter delays are skipped, because timers have millisecond resolution.
-const NEAR: Duration = Duration::from_millis(10);
+const MIN_WAIT: Duration = Duration::from_millis(10);
 /// How often the first waiter checks whether the rate has changed.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
 const UNLIMITED: u64 = u64::MAX;
 /// Space reserved for interleaved frames without entries: votes, purges and commits.
 const OTHER_FRAMES_BYTES: u64 = 16 << 10;
@@ -30,18 +30,18 @@ pub struct Budget {
     geometry: Geometry,
     bytes_per_second: AtomicU64,
     is_stuck: AtomicBool,
-    line: Mutex<Owed>,
+    waiters: Mutex<Debt>,
 }
 
 /// Bytes appended ahead of the rate limit.
-struct Owed {
+struct Debt {
     bytes: f64,
     at: Instant,
 }
 
 impl Budget {
     pub fn new(shared: Arc<Shared>, geometry: Geometry) -> Budget {
-        let nothing = Owed {
+        let nothing = Debt {
             bytes: 0.0,
             at: Instant::now(),
         };
@@ -50,13 +50,13 @@ impl Budget {
             geometry,
             bytes_per_second: AtomicU64::new(UNLIMITED),
             is_stuck: AtomicBool::new(false),
-            line: Mutex::new(nothing),
+            waiters: Mutex::new(nothing),
         }
     }
 
     /// How many bytes of the log creates may fill.
     pub fn creates_bytes_max(&self) -> u64 {
-        let largest = most_on_disk(self.geometry.entry_bytes_max());
+        let largest = worst_case_bytes(self.geometry.entry_bytes_max());
         let usable = self.geometry.usable_bytes().saturating_sub(largest);
         usable / 100 * LOG_CREATES_PERCENT_MAX
     }
@@ -67,45 +67,45 @@ impl Budget {
         let log = self.shared.lock();
         let (used, waiting) = (log.head.used_bytes(self.geometry), log.waiting_bytes);
         drop(log);
-        let next = most_on_disk(waiting + bytes) + OTHER_FRAMES_BYTES;
+        let next = worst_case_bytes(waiting + bytes) + OTHER_FRAMES_BYTES;
         used + next <= self.geometry.usable_bytes()
     }
 
     /// Sets the rate limit for creates. `None` removes it.
-    pub fn set_pace(&self, bytes_per_second: Option<u64>) {
+    pub fn set_rate_limit(&self, bytes_per_second: Option<u64>) {
         let bytes_per_second = bytes_per_second.unwrap_or(UNLIMITED);
         self.bytes_per_second
             .store(bytes_per_second, Ordering::Relaxed);
     }
 
-    fn pace(&self) -> Option<u64> {
-        let pace = self.bytes_per_second.load(Ordering::Relaxed);
-        (pace != UNLIMITED).then_some(pace)
+    fn rate_limit(&self) -> Option<u64> {
+        let rate_limit = self.bytes_per_second.load(Ordering::Relaxed);
+        (rate_limit != UNLIMITED).then_some(rate_limit)
     }
 
     /// Takes `bytes` from the rate limit if that needs no wait. Otherwise the caller falls back to `acquire`.
-    pub fn is_turn(&self, bytes: usize) -> bool {
-        if self.pace().is_none() {
+    pub fn try_acquire(&self, bytes: usize) -> bool {
+        if self.rate_limit().is_none() {
             return true;
         }
         // Commands that are already waiting go first.
-        let Ok(mut owed) = self.line.try_lock() else {
+        let Ok(mut debt) = self.waiters.try_lock() else {
             return false;
         };
-        let has_come = owed.wait(self.pace(), Instant::now()).is_none();
-        if has_come {
-            owed.bytes += bytes as f64;
+        let is_admitted = debt.wait(self.rate_limit(), Instant::now()).is_none();
+        if is_admitted {
+            debt.bytes += bytes as f64;
         }
-        has_come
+        is_admitted
     }
 
     /// Waits until the rate limit admits `bytes`. Callers are served in FIFO order.
-    pub async fn turn(&self, bytes: usize) {
-        let mut owed = self.line.lock().await;
-        while let Some(wait) = owed.wait(self.pace(), Instant::now()) {
-            sleep(wait.min(LOOK_EVERY)).await;
+    pub async fn acquire(&self, bytes: usize) {
+        let mut debt = self.waiters.lock().await;
+        while let Some(wait) = debt.wait(self.rate_limit(), Instant::now()) {
+            sleep(wait.min(RECHECK_INTERVAL)).await;
         }
-        owed.bytes += bytes as f64;
+        debt.bytes += bytes as f64;
     }
 
     /// Records whether snapshots are failing, in which case nothing frees the log.
@@ -118,25 +118,25 @@ impl Budget {
     }
 }
 
-impl Owed {
+impl Debt {
     /// Returns how long the next command must wait, if at all.
     fn wait(&mut self, bytes_per_second: Option<u64>, now: Instant) -> Option<Duration> {
         let elapsed = now.duration_since(self.at).as_secs_f64();
         self.at = now;
-        let Some(pace) = bytes_per_second else {
+        let Some(rate_limit) = bytes_per_second else {
             self.bytes = 0.0;
             return None;
         };
-        let pace = pace.max(1) as f64;
-        self.bytes = (self.bytes - pace * elapsed).max(0.0);
-        let wait = Duration::try_from_secs_f64(self.bytes / pace).unwrap_or(Duration::MAX);
-        (wait > NEAR).then_some(wait)
+        let rate_limit = rate_limit.max(1) as f64;
+        self.bytes = (self.bytes - rate_limit * elapsed).max(0.0);
+        let wait = Duration::try_from_secs_f64(self.bytes / rate_limit).unwrap_or(Duration::MAX);
+        (wait > MIN_WAIT).then_some(wait)
     }
 }
 
 /// Worst-case disk space for entries of this size: an entry that does not fit in the current segment wastes the rest of
 /// it.
-fn most_on_disk(bytes: usize) -> u64 {
+fn worst_case_bytes(bytes: usize) -> u64 {
     2 * (sectors_for(HEADER_BYTES + bytes) * SECTOR_BYTES) as u64
 }
 
@@ -147,19 +147,19 @@ mod tests {
     #[test]
     fn waits_follow_the_rate_and_a_new_rate_applies_at_once() {
         let begun = Instant::now();
-        let mut owed = Owed {
+        let mut debt = Debt {
             bytes: 0.0,
             at: begun,
         };
         let at = |ms| begun + Duration::from_millis(ms);
-        assert_eq!(owed.wait(Some(1_000), at(0)), None);
-        owed.bytes += 1_000.0;
+        assert_eq!(debt.wait(Some(1_000), at(0)), None);
+        debt.bytes += 1_000.0;
         let left = |wait: Option<Duration>| wait.map_or(0, |wait| wait.as_millis());
-        assert_eq!(left(owed.wait(Some(1_000), at(0))), 1_000);
-        assert_eq!(left(owed.wait(Some(1_000), at(600))), 400);
-        assert_eq!(left(owed.wait(Some(100), at(600))), 4_000);
+        assert_eq!(left(debt.wait(Some(1_000), at(0))), 1_000);
+        assert_eq!(left(debt.wait(Some(1_000), at(600))), 400);
+        assert_eq!(left(debt.wait(Some(100), at(600))), 4_000);
         // Removing the limit clears the debt.
-        assert_eq!(owed.wait(None, at(600)), None);
-        assert_eq!(owed.wait(Some(1), at(600)), None);
+        assert_eq!(debt.wait(None, at(600)), None);
+        assert_eq!(debt.wait(Some(1), at(600)), None);
     }
 }

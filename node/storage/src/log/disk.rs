@@ -22,7 +22,7 @@ pub trait Disk: Clone + Send + Sync + 'static {
     /// Drops the file's cached pages, so that later reads come from the disk. After a failed write-back
     /// the kernel marks the pages clean although they never reached the disk, and another process would
     /// read and trust them.
-    fn forget_cached(&self, file: &SegmentFile) -> io::Result<()>;
+    fn drop_cache(&self, file: &SegmentFile) -> io::Result<()>;
 }
 
 /// Drops the file's cached pages. The sync comes first, because the kernel keeps dirty pages.
@@ -44,7 +44,7 @@ impl Disk for SystemDisk {
         file.file.sync_data()
     }
 
-    fn forget_cached(&self, file: &SegmentFile) -> io::Result<()> {
+    fn drop_cache(&self, file: &SegmentFile) -> io::Result<()> {
         drop_pages(file)
     }
 }
@@ -62,7 +62,7 @@ impl Disk for ReadOnlyDisk {
         Ok(())
     }
 
-    fn forget_cached(&self, file: &SegmentFile) -> io::Result<()> {
+    fn drop_cache(&self, file: &SegmentFile) -> io::Result<()> {
         drop_pages(file)
     }
 }

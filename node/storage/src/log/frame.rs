@@ -86,7 +86,7 @@ impl Header {
 
 /// The result of checking the sectors where a frame is expected.
 #[derive(Debug)]
-pub enum Found {
+pub enum FrameCheck {
     /// All sectors are good. The caller still has to check that the frame follows the previous one.
     Frame {
         header: Header,
@@ -109,7 +109,7 @@ pub fn sectors_at(first: &[u8], salt: u32) -> usize {
 }
 
 /// Checks the frame at the start of `sectors`, whose length must be what `sectors_at` returned.
-pub fn check(sectors: &[u8], salt: u32, generation: u32, sequence: u64) -> Found {
+pub fn check(sectors: &[u8], salt: u32, generation: u32, sequence: u64) -> FrameCheck {
     for (number, sector) in sectors.chunks_exact(SECTOR_BYTES).enumerate() {
         let expected = Sector::Good {
             generation,
@@ -117,28 +117,28 @@ pub fn check(sectors: &[u8], salt: u32, generation: u32, sequence: u64) -> Found
             number: number as u32,
         };
         match classify(sector, salt) {
-            Sector::Zero => return Found::Gap,
+            Sector::Zero => return FrameCheck::Gap,
             Sector::Bad => {
-                return Found::Damage(format!(
+                return FrameCheck::Damage(format!(
                     "checksum mismatch in sector {number} of frame {sequence}"
                 ));
             }
             found if found != expected => {
-                return Found::Damage(format!("expected {expected:?}, found {found:?}"));
+                return FrameCheck::Damage(format!("expected {expected:?}, found {found:?}"));
             }
             _ => {}
         }
     }
     let header = match Header::decode(sectors) {
         Ok(header) => header,
-        Err(e) => return Found::Damage(format!("frame {sequence}: {e}")),
+        Err(e) => return FrameCheck::Damage(format!("frame {sequence}: {e}")),
     };
     if header.sectors() * SECTOR_BYTES != sectors.len() {
-        return Found::Damage(format!("frame {sequence} is longer than its segment"));
+        return FrameCheck::Damage(format!("frame {sequence} is longer than its segment"));
     }
     match heads(&header, sectors).find_map(Result::err) {
-        Some(e) => Found::Damage(format!("frame {sequence}: {e}")),
-        None => Found::Frame {
+        Some(e) => FrameCheck::Damage(format!("frame {sequence}: {e}")),
+        None => FrameCheck::Frame {
             header,
             checksum: frame_checksum(sectors),
         },
@@ -258,7 +258,7 @@ mod tests {
         let (sectors, sum) = buffer.seal(&header().encode(), 77, 4, 9);
         assert_eq!(sectors.len(), SECTOR_BYTES);
         let mut entries = Vec::new();
-        let Found::Frame {
+        let FrameCheck::Frame {
             header: found,
             checksum,
         } = check(sectors, 77, 4, 9)
@@ -269,7 +269,7 @@ mod tests {
         assert_eq!((found, checksum, entries), (header(), sum, vec![entry]));
         assert_eq!(sum, GOLDEN_CHECKSUM, "{sum:#x}");
         assert!(
-            matches!(check(sectors, 78, 4, 9), Found::Damage(_)),
+            matches!(check(sectors, 78, 4, 9), FrameCheck::Damage(_)),
             "another volume's salt"
         );
     }

@@ -60,7 +60,7 @@ impl LogRange {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Place {
+pub struct FramePosition {
     pub generation: u32,
     pub sector: usize,
     pub sequence: u64,
@@ -70,7 +70,7 @@ pub struct Place {
 #[derive(Debug, Clone, Copy)]
 pub struct Anchor {
     pub first_index: u64,
-    pub place: Place,
+    pub position: FramePosition,
 }
 
 #[derive(Debug)]
@@ -122,13 +122,16 @@ impl Index {
             .map_or(1, |segment| segment.generation)
     }
 
-    pub fn add_entries(&mut self, place: Place, first_index: u64, last_index: u64) {
+    pub fn add_entries(&mut self, position: FramePosition, first_index: u64, last_index: u64) {
         let far = self.anchors.back().is_none_or(|last| {
-            last.place.generation != place.generation
-                || place.sector - last.place.sector >= ANCHOR_SECTORS
+            last.position.generation != position.generation
+                || position.sector - last.position.sector >= ANCHOR_SECTORS
         });
         if self.anchor_next || far {
-            self.anchors.push_back(Anchor { first_index, place });
+            self.anchors.push_back(Anchor {
+                first_index,
+                position,
+            });
             self.anchor_next = false;
         }
         if let Some(segment) = self.segments.back_mut() {
@@ -137,15 +140,17 @@ impl Index {
     }
 
     /// Returns the first frame of the span that contains this entry, or `None` while the files hold no entries.
-    pub fn place_of(&self, index: u64) -> Option<Place> {
+    pub fn frame_before(&self, index: u64) -> Option<FramePosition> {
         let after = self.anchors_up_to(index);
         let anchor = self.anchors.get(after.saturating_sub(1))?;
-        Some(anchor.place)
+        Some(anchor.position)
     }
 
     /// Returns the first entry index of the first anchor that satisfies `holds`, which must be monotonic.
-    pub fn first_where(&self, holds: impl Fn(Place) -> bool) -> Option<u64> {
-        let first = self.anchors.partition_point(|anchor| !holds(anchor.place));
+    pub fn first_where(&self, holds: impl Fn(FramePosition) -> bool) -> Option<u64> {
+        let first = self
+            .anchors
+            .partition_point(|anchor| !holds(anchor.position));
         self.anchors.get(first).map(|anchor| anchor.first_index)
     }
 
@@ -169,8 +174,8 @@ mod tests {
     use super::*;
     use crate::codec::log_id;
 
-    fn place(generation: u32, sector: usize) -> Place {
-        Place {
+    fn position(generation: u32, sector: usize) -> FramePosition {
+        FramePosition {
             generation,
             sector,
             sequence: sector as u64,
@@ -207,23 +212,25 @@ mod tests {
     fn truncation_and_purge_drop_anchors_and_segments() {
         let mut index = Index::default();
         index.enter_segment(1);
-        index.add_entries(place(1, 0), 0, 4);
-        index.add_entries(place(1, 10), 5, 9);
-        index.add_entries(place(1, 200), 10, 20);
+        index.add_entries(position(1, 0), 0, 4);
+        index.add_entries(position(1, 10), 5, 9);
+        index.add_entries(position(1, 200), 10, 20);
         index.enter_segment(2);
-        index.add_entries(place(2, 0), 21, 30);
+        index.add_entries(position(2, 0), 21, 30);
         assert_eq!(
-            index.find(9, 31).map(|(a, end)| (a.place.sector, end)),
+            index.find(9, 31).map(|(a, end)| (a.position.sector, end)),
             Some((0, 10))
         );
         assert_eq!(
-            index.find(25, 31).map(|(a, end)| (a.place.generation, end)),
+            index
+                .find(25, 31)
+                .map(|(a, end)| (a.position.generation, end)),
             Some((2, 31))
         );
         index.truncate(15);
-        index.add_entries(place(2, 3), 15, 16);
+        index.add_entries(position(2, 3), 15, 16);
         assert_eq!(
-            index.find(14, 17).map(|(a, end)| (a.place.sector, end)),
+            index.find(14, 17).map(|(a, end)| (a.position.sector, end)),
             Some((200, 15))
         );
         let first_from = |sector| index.first_where(|at| (at.generation, at.sector) >= (1, sector));
@@ -231,7 +238,7 @@ mod tests {
         assert_eq!(index.purge(Some(log_id(1, 13))), 1);
         assert_eq!(index.purge(Some(log_id(1, 14))), 2);
         assert_eq!(
-            index.find(15, 17).map(|(a, end)| (a.place.sector, end)),
+            index.find(15, 17).map(|(a, end)| (a.position.sector, end)),
             Some((3, 17))
         );
     }

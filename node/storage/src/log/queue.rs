@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::{Notify, oneshot};
 
-use super::index::{Index, LogRange, Place};
+use super::index::{FramePosition, Index, LogRange};
 use super::recovery::{Head, Recovered};
 use super::{Geometry, LogError};
 use crate::codec::{ENTRY_HEAD_BYTES, entry_parts};
@@ -78,7 +78,7 @@ impl Batch {
     }
 
     /// Notifies all callers that are waiting for this frame.
-    pub fn answer(&mut self, outcome: impl Fn() -> io::Result<()>) {
+    pub fn notify(&mut self, outcome: impl Fn() -> io::Result<()>) {
         for flushed in self.flushed.drain(..) {
             flushed.io_completed(outcome());
         }
@@ -153,7 +153,7 @@ pub struct State {
 /// Where the requested entries are: first in the files, then in memory.
 pub struct ReadPlan {
     pub start: u64,
-    pub stretches: Vec<(Place, Range<u64>)>,
+    pub spans: Vec<(FramePosition, Range<u64>)>,
     pub recent: Vec<Entry>,
 }
 
@@ -303,13 +303,19 @@ impl Shared {
     }
 
     /// Indexes a durable frame and notifies its waiters.
-    pub fn flushed(&self, batch: &mut Batch, place: Place, head: &Head, vote: Option<Vote>) {
+    pub fn flushed(
+        &self,
+        batch: &mut Batch,
+        position: FramePosition,
+        head: &Head,
+        vote: Option<Vote>,
+    ) {
         let mut guard = self.lock();
         let state = &mut *guard;
         if let (Some(first), Some(last)) = (batch.entries.first(), batch.entries.last()) {
             state
                 .index
-                .add_entries(place, first.id.index, last.id.index);
+                .add_entries(position, first.id.index, last.id.index);
             state.waiting_bytes -= batch.entry_bytes;
             // Whole ids are compared, because an entry that replaced a truncated one has a higher term and may
             // not be flushed.
@@ -326,7 +332,7 @@ impl Shared {
         if !batch.entries.is_empty() {
             self.room.notify_waiters();
         }
-        batch.answer(|| Ok(()));
+        batch.notify(|| Ok(()));
     }
 
     /// Fails all queued and future calls.
@@ -361,16 +367,16 @@ impl State {
         if index >= self.range.next() {
             return 0;
         }
-        self.index.place_of(index).map_or(0, |place| {
+        self.index.frame_before(index).map_or(0, |position| {
             self.head
-                .bytes_since((place.generation, place.sector), geometry)
+                .bytes_since((position.generation, position.sector), geometry)
         })
     }
 
     /// Returns the first index from which the rest of the log takes at most this many bytes on disk.
     pub fn index_within(&self, bytes: u64, geometry: Geometry) -> u64 {
-        let is_within = |place: Place| {
-            let since = (place.generation, place.sector);
+        let is_within = |position: FramePosition| {
+            let since = (position.generation, position.sector);
             self.head.bytes_since(since, geometry) <= bytes
         };
         let next = || self.range.next();
@@ -408,7 +414,7 @@ impl State {
         let end = range.end.min(self.range.next());
         let mut plan = ReadPlan {
             start,
-            stretches: Vec::new(),
+            spans: Vec::new(),
             recent: Vec::new(),
         };
         // The ring holds all entries from its first one on.
@@ -418,11 +424,11 @@ impl State {
         while at < end.min(ring_first) {
             // All entries before the ring are flushed, so each has an anchor at or before it.
             let found = self.index.find(at, ring_first);
-            let (anchor, stretch_end) = found
+            let (anchor, span_end) = found
                 .ok_or_else(|| LogError::damage(format!("entry {at} is not in the log index")))?;
-            let stretch_end = stretch_end.min(end);
-            plan.stretches.push((anchor.place, at..stretch_end));
-            at = stretch_end;
+            let span_end = span_end.min(end);
+            plan.spans.push((anchor.position, at..span_end));
+            at = span_end;
         }
         let mut bytes_left = bytes_max;
         let skip = at.saturating_sub(ring_first) as usize;

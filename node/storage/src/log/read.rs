@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use super::disk::Disk;
-use super::frame::{self, Found};
-use super::index::Place;
+use super::frame::{self, FrameCheck};
+use super::index::FramePosition;
 use super::queue::ReadPlan;
 use super::segment::{Segments, Window};
 use super::{LogError, bail_damage};
@@ -21,9 +21,9 @@ pub fn read_plan<D: Disk>(
 ) -> Result<Vec<Entry>, LogError> {
     let mut bytes_left = bytes_max;
     let mut entries: Vec<Entry> = Vec::new();
-    for (place, range) in plan.stretches {
+    for (position, range) in plan.spans {
         let end = range.end;
-        read_stretch(segments, place, range, &mut bytes_left, &mut entries)?;
+        read_span(segments, position, range, &mut bytes_left, &mut entries)?;
         if ends_before(&entries, end) {
             return Ok(entries);
         }
@@ -46,28 +46,31 @@ fn ends_before(entries: &[Entry], end: u64) -> bool {
 
 /// Appends the entries in `range` from the span that starts at `position`, until `bytes_left` is 0. An empty `into`
 /// gets at least one entry.
-fn read_stretch<D: Disk>(
+fn read_span<D: Disk>(
     segments: &Segments<D>,
-    place: Place,
+    position: FramePosition,
     range: Range<u64>,
     bytes_left: &mut usize,
     into: &mut Vec<Entry>,
 ) -> Result<(), LogError> {
-    let mut window = Window::new(segments, place.generation, READ_BYTES);
-    let (mut at, mut sequence) = (place.sector, place.sequence);
+    let mut window = Window::new(segments, position.generation, READ_BYTES);
+    let (mut at, mut sequence) = (position.sector, position.sequence);
     while (*bytes_left > 0 || into.is_empty()) && ends_before(into, range.end) {
         if at >= segments.geometry().sectors() {
-            bail_damage!("entries {range:?} are not in segment {}", place.generation);
+            bail_damage!(
+                "entries {range:?} are not in segment {}",
+                position.generation
+            );
         }
         let count = frame::sectors_at(window.sectors(at, 1)?, segments.salt);
         let sectors = window.sectors(at, count)?;
-        match frame::check(sectors, segments.salt, place.generation, sequence) {
-            Found::Frame { header, .. } => {
+        match frame::check(sectors, segments.salt, position.generation, sequence) {
+            FrameCheck::Frame { header, .. } => {
                 frame::take_entries(&header, sectors, range.clone(), bytes_left, into)
                     .map_err(LogError::damage)?
             }
-            Found::Gap => bail_damage!("frame {sequence} is missing"),
-            Found::Damage(reason) => return Err(LogError::damage(reason)),
+            FrameCheck::Gap => bail_damage!("frame {sequence} is missing"),
+            FrameCheck::Damage(reason) => return Err(LogError::damage(reason)),
         }
         at += count;
         sequence += 1;

@@ -8,8 +8,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::disk::Disk;
-use super::frame::{self, Found, Header};
-use super::index::{Index, LogRange, Place};
+use super::frame::{self, FrameCheck, Header};
+use super::index::{FramePosition, Index, LogRange};
 use super::sector::{SECTOR_BYTES, Sector, classify};
 use super::segment::{Segments, Window};
 use super::{Geometry, LogError, bail_damage};
@@ -69,26 +69,26 @@ pub fn recover<D: Disk>(
 ) -> Result<Recovered<D>, LogError> {
     let segments = Arc::new(Segments::open(directory, geometry, salt, disk)?);
     let newest = newest_generation(&segments)?;
-    let mut walk = Walk::new(&segments);
+    let mut scan = Scan::new(&segments);
     if let Some(newest) = newest {
-        walk.oldest = oldest_generation(&segments, newest)?;
-        for generation in walk.oldest..=newest {
-            walk.segment(generation, generation == newest)?;
+        scan.oldest = oldest_generation(&segments, newest)?;
+        for generation in scan.oldest..=newest {
+            scan.segment(generation, generation == newest)?;
         }
     }
-    walk.check_coverage()?;
+    scan.check_coverage()?;
     let mark = segments.read_mark()?;
-    let last = walk.log.head.sequence;
+    let last = scan.log.head.sequence;
     if mark > last {
         bail_damage!("frame {mark} was durable, but the log now ends at frame {last}");
     }
-    walk.tail(newest)?;
-    if walk.log.frames == 0 {
-        walk.log.index.enter_segment(1);
+    scan.tail(newest)?;
+    if scan.log.frames == 0 {
+        scan.log.index.enter_segment(1);
     }
-    segments.sync(Step::LogTailSync, walk.log.head.generation)?;
+    segments.sync(Step::LogTailSync, scan.log.head.generation)?;
     segments.sync_directory()?;
-    Ok(walk.log)
+    Ok(scan.log)
 }
 
 fn newest_generation<D: Disk>(segments: &Segments<D>) -> Result<Option<u32>, LogError> {
@@ -129,7 +129,7 @@ fn oldest_generation<D: Disk>(segments: &Segments<D>, newest: u32) -> Result<u32
             let count = frame::sectors_at(first, segments.salt);
             let sectors = window.sectors(at, count)?;
             match frame::check(sectors, segments.salt, generation, sequence) {
-                Found::Frame { header, .. } => oldest = Some(header.oldest),
+                FrameCheck::Frame { header, .. } => oldest = Some(header.oldest),
                 _ => break,
             }
             at += count;
@@ -143,7 +143,7 @@ fn oldest_generation<D: Disk>(segments: &Segments<D>, newest: u32) -> Result<u32
     bail_damage!("neither segment {newest} nor its predecessor holds a complete frame")
 }
 
-struct Walk<'a, D> {
+struct Scan<'a, D> {
     segments: &'a Segments<D>,
     window: Window<'a, D>,
     /// The generation at which the scan starts.
@@ -152,8 +152,8 @@ struct Walk<'a, D> {
     log: Recovered<D>,
 }
 
-impl<'a, D: Disk> Walk<'a, D> {
-    fn new(segments: &'a Arc<Segments<D>>) -> Walk<'a, D> {
+impl<'a, D: Disk> Scan<'a, D> {
+    fn new(segments: &'a Arc<Segments<D>>) -> Scan<'a, D> {
         let log = Recovered {
             segments: segments.clone(),
             head: Head {
@@ -171,7 +171,7 @@ impl<'a, D: Disk> Walk<'a, D> {
             frames: 0,
             torn_frames: 0,
         };
-        Walk {
+        Scan {
             segments,
             window: Window::new(segments, 1, READ_BYTES),
             oldest: 1,
@@ -181,7 +181,7 @@ impl<'a, D: Disk> Walk<'a, D> {
 
     fn segment(&mut self, generation: u32, is_newest: bool) -> Result<(), LogError> {
         let (salt, sectors) = (self.segments.salt, self.segments.geometry().sectors());
-        self.window.turn_to(generation);
+        self.window.switch_to(generation);
         let mut at = 0;
         while at < sectors {
             let first = self.window.sectors(at, 1)?;
@@ -194,16 +194,16 @@ impl<'a, D: Disk> Walk<'a, D> {
             };
             let count = frame::sectors_at(first, salt);
             match frame::check(self.window.sectors(at, count)?, salt, generation, sequence) {
-                Found::Frame { header, checksum } => {
-                    let place = Place {
+                FrameCheck::Frame { header, checksum } => {
+                    let position = FramePosition {
                         generation,
                         sector: at,
                         sequence,
                     };
-                    self.frame(place, header, checksum, count)?;
+                    self.frame(position, header, checksum, count)?;
                 }
-                Found::Gap => break,
-                Found::Damage(reason) => bail_damage!("segment {generation}: {reason}"),
+                FrameCheck::Gap => break,
+                FrameCheck::Damage(reason) => bail_damage!("segment {generation}: {reason}"),
             }
             at += count;
         }
@@ -224,12 +224,12 @@ impl<'a, D: Disk> Walk<'a, D> {
 
     fn frame(
         &mut self,
-        place: Place,
+        position: FramePosition,
         header: Header,
         checksum: u32,
         count: usize,
     ) -> Result<(), LogError> {
-        let (log, frame) = (&mut self.log, place.sequence);
+        let (log, frame) = (&mut self.log, position.sequence);
         let begins = log.frames == 0;
         if begins && self.oldest > 1 {
             let first = header.synced_to.map_or(0, |id| id.index + 1);
@@ -245,12 +245,12 @@ impl<'a, D: Disk> Walk<'a, D> {
             let (follows, last) = (header.synced_to, log.range.last);
             bail_damage!("frame {frame}: follows {follows:?}, not {last:?}");
         }
-        if !(log.head.oldest..=place.generation).contains(&header.oldest) {
+        if !(log.head.oldest..=position.generation).contains(&header.oldest) {
             let oldest = header.oldest;
             bail_damage!("frame {frame}: names segment {oldest} as the oldest");
         }
-        if begins || place.generation != log.head.generation {
-            log.index.enter_segment(place.generation);
+        if begins || position.generation != log.head.generation {
+            log.index.enter_segment(position.generation);
         }
         if let Some(to) = header.truncate {
             log.range.truncate(to);
@@ -264,7 +264,7 @@ impl<'a, D: Disk> Walk<'a, D> {
         }
         let first = log.range.next();
         let mut entries = None;
-        let sectors = self.window.sectors(place.sector, count)?;
+        let sectors = self.window.sectors(position.sector, count)?;
         for head in frame::heads(&header, sectors) {
             let id = head.map_err(LogError::damage)?.log_id;
             if !log.range.follows(id.index) {
@@ -274,15 +274,15 @@ impl<'a, D: Disk> Walk<'a, D> {
             entries = Some((entries.map_or(id.index, |(first, _)| first), id.index));
         }
         if let Some((first, last)) = entries {
-            log.index.add_entries(place, first, last);
+            log.index.add_entries(position, first, last);
         }
         log.index.purge(log.range.purged);
         let is_carried = header.is_empty() && header.vote == log.vote && !begins;
         (log.vote, log.committed) = (header.vote, header.committed);
         log.head = Head {
-            generation: place.generation,
-            sector: place.sector + count,
-            sequence: place.sequence,
+            generation: position.generation,
+            sector: position.sector + count,
+            sequence: position.sequence,
             checksum,
             oldest: header.oldest,
             is_carried,
@@ -352,7 +352,7 @@ impl<'a, D: Disk> Walk<'a, D> {
         let next = self.log.head.sequence + 1;
         let mut frame_sectors = usize::MAX;
         let mut count = 0;
-        self.window.turn_to(generation);
+        self.window.switch_to(generation);
         let mut at = from;
         while at < geometry.sectors() {
             // This is usually all zeros, so compare a large chunk at once.

@@ -15,8 +15,10 @@ use std::path::{Path, PathBuf};
 use super::disk::{Disk, SegmentFile};
 use super::sector::{SECTOR_BYTES, Sector, classify};
 use super::{Geometry, LogError, bail_damage};
-use crate::files::{ChangedFile, create_directory, free_bytes, if_there, paths_in, sync_directory};
-use crate::step::{Act, Step, take};
+use crate::files::{
+    WritableFile, create_directory, free_bytes, if_exists, paths_in, sync_directory,
+};
+use crate::step::{FileOp, Step, run_step};
 
 /// Size of one write of zeros. After larger writes Linux caches the file in larger folios, and each frame's sync scans
 /// its whole folio: 1 MiB cost 25% more CPU time.
@@ -58,7 +60,7 @@ pub fn format(directory: &Path, geometry: Geometry, space: Space) -> io::Result<
     let segment_bytes = geometry.segment_bytes;
     let mut waits = false;
     for slot in 0..geometry.segments {
-        let file = ChangedFile::create_new(Step::SegmentCreate, &path_of(directory, slot))?;
+        let file = WritableFile::create_new(Step::SegmentCreate, &path_of(directory, slot))?;
         if waits {
             file.resize(Step::SegmentResize, segment_bytes.into())?;
             file.sync(Step::SegmentResizeSync)?;
@@ -77,13 +79,13 @@ pub fn format(directory: &Path, geometry: Geometry, space: Space) -> io::Result<
         }
         file.sync(Step::SegmentSync)?;
     }
-    forget_mark(directory)?;
+    clear_mark(directory)?;
     sync_directory(Step::LogNamesSync, directory)
 }
 
 /// Clears the mark file, so that recovery accepts a shorter log. Entries after its end are then lost silently.
-pub fn forget_mark(directory: &Path) -> io::Result<()> {
-    let mark = ChangedFile::open_or_create(Step::MarkCreate, &mark_path_of(directory))?;
+pub fn clear_mark(directory: &Path) -> io::Result<()> {
+    let mark = WritableFile::open_or_create(Step::MarkCreate, &mark_path_of(directory))?;
     mark.write_at(Step::MarkFill, &[0; MARK_BYTES as usize], 0)?;
     mark.sync(Step::MarkSync)
 }
@@ -92,7 +94,7 @@ pub fn forget_mark(directory: &Path) -> io::Result<()> {
 pub fn reserve(directory: &Path, geometry: Geometry) -> io::Result<()> {
     for slot in 0..geometry.segments {
         let path = path_of(directory, slot);
-        let file = ChangedFile::open_or_create(Step::LaterOpen, &path)?;
+        let file = WritableFile::open_or_create(Step::LaterOpen, &path)?;
         match file.reserve(Step::LaterReserve, geometry.segment_bytes.into()) {
             // On such a file system, `format` has already written the files in full.
             Err(error) if is_unsupported(&error) => return Ok(()),
@@ -134,7 +136,7 @@ impl<D: Disk> Segments<D> {
         disk: D,
     ) -> Result<Segments<D>, LogError> {
         geometry.check()?;
-        let Some(mut names) = if_there(paths_in(directory))? else {
+        let Some(mut names) = if_exists(paths_in(directory))? else {
             bail_damage!("{} is missing", directory.display());
         };
         names.sort();
@@ -164,8 +166,8 @@ impl<D: Disk> Segments<D> {
                 path: path.clone(),
                 file,
             };
-            take(Step::LogForgetCached, Act::Sync(path), || {
-                disk.forget_cached(&file)
+            run_step(Step::LogDropCache, FileOp::Sync(path), || {
+                disk.drop_cache(&file)
             })?;
             files.push(file);
         }
@@ -216,13 +218,13 @@ impl<D: Disk> Segments<D> {
         bytes: &[u8],
         offset_bytes: u64,
     ) -> io::Result<()> {
-        take(step, Act::Write(&file.path), || {
+        run_step(step, FileOp::Write(&file.path), || {
             self.disk.write_at(file, bytes, offset_bytes)
         })
     }
 
     fn sync_file(&self, step: Step, file: &SegmentFile) -> io::Result<()> {
-        take(step, Act::Sync(&file.path), || self.disk.sync(file))
+        run_step(step, FileOp::Sync(&file.path), || self.disk.sync(file))
     }
 
     pub fn read(&self, generation: u32, sector: usize, into: &mut [u8]) -> Result<(), LogError> {
@@ -297,7 +299,7 @@ impl<'a, D: Disk> Window<'a, D> {
     }
 
     /// Switches to another segment and keeps the allocated memory.
-    pub fn turn_to(&mut self, generation: u32) {
+    pub fn switch_to(&mut self, generation: u32) {
         self.generation = generation;
         self.bytes.clear();
     }

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 
 use super::disk::Disk;
 use super::frame::{HEADER_BYTES, Header};
-use super::index::{LogRange, Place};
+use super::index::{FramePosition, LogRange};
 use super::queue::{Batch, Shared};
 use super::recovery::Head;
 use super::sector::{FrameBuffer, SECTOR_DATA_BYTES, sectors_for};
@@ -109,7 +109,7 @@ impl<D: Disk> Writer<D> {
                 (self.hooks.fatal)(what, &error);
                 let reason = format!("{what}: {error}");
                 self.shared.fail(&reason);
-                batch.answer(|| Err(io::Error::other(reason.clone())));
+                batch.notify(|| Err(io::Error::other(reason.clone())));
                 break;
             }
         }
@@ -151,7 +151,7 @@ impl<D: Disk> Writer<D> {
             purged: self.range.purged,
             truncate: batch.truncate,
         };
-        let place = Place {
+        let position = FramePosition {
             generation: self.head.generation,
             sector: self.head.sector,
             sequence: self.head.sequence + 1,
@@ -162,15 +162,20 @@ impl<D: Disk> Writer<D> {
             self.buffer.put(&entry.body);
         }
         let (salt, header) = (self.segments.salt, header.encode());
-        let (bytes, checksum) = self
-            .buffer
-            .seal(&header, salt, place.generation, place.sequence);
+        let (bytes, checksum) =
+            self.buffer
+                .seal(&header, salt, position.generation, position.sequence);
         let begun = Instant::now();
         self.segments
-            .write(Step::FrameWrite, place.generation, place.sector, bytes)
+            .write(
+                Step::FrameWrite,
+                position.generation,
+                position.sector,
+                bytes,
+            )
             .map_err(|e| ("log write", e))?;
         self.segments
-            .sync(Step::FrameSync, place.generation)
+            .sync(Step::FrameSync, position.generation)
             .map_err(|e| ("log fsync", e))?;
         if let Some(hook) = &self.hooks.wrote {
             hook(begun.elapsed());
@@ -180,9 +185,9 @@ impl<D: Disk> Writer<D> {
             self.range.append(entry.id);
         }
         self.head = Head {
-            generation: place.generation,
-            sector: place.sector + sectors,
-            sequence: place.sequence,
+            generation: position.generation,
+            sector: position.sector + sectors,
+            sequence: position.sequence,
             checksum,
             oldest,
             is_carried,
@@ -193,7 +198,7 @@ impl<D: Disk> Writer<D> {
         if let (Some(hook), Some(to)) = (&self.hooks.purged, batch.purge) {
             hook(to).map_err(|e| ("purge", e))?;
         }
-        self.shared.flushed(batch, place, &self.head, self.vote);
+        self.shared.flushed(batch, position, &self.head, self.vote);
         self.last.send_replace(self.range.last);
         let used = used_percent(&self.head, self.segments.geometry());
         self.used_percent

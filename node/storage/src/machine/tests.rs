@@ -116,7 +116,7 @@ async fn the_id_of_a_removed_member_is_not_reused_even_after_a_snapshot() {
     let entries = vec![entry(0, of(&[1, 2, 3, 4, 5])), entry(1, of(&[1, 2, 3]))];
     apply(&mut machine, entries).await.expect("applied");
     store
-        .cut_snapshot(|_| std::future::ready(Ok(())))
+        .take_snapshot(|_| std::future::ready(Ok(())))
         .await
         .expect("cut");
     let files = list(store.snapshots().dir()).expect("listed");
@@ -168,7 +168,7 @@ async fn a_snapshot_waits_for_the_log_flush_and_then_reaches_openraft() {
     let (mut machine, store) = open(dir.path(), None);
     assert!(
         store
-            .cut_snapshot(|_| std::future::ready(Ok(())))
+            .take_snapshot(|_| std::future::ready(Ok(())))
             .await
             .expect("nothing to cut")
             .is_none()
@@ -187,7 +187,7 @@ async fn a_snapshot_waits_for_the_log_flush_and_then_reaches_openraft() {
     .await
     .expect("applied");
     let not_flushed = store
-        .cut_snapshot(|_| std::future::ready(Err(io::Error::other("the log is gone"))))
+        .take_snapshot(|_| std::future::ready(Err(io::Error::other("the log is gone"))))
         .await;
     assert!(not_flushed.is_err());
     assert!(
@@ -197,14 +197,14 @@ async fn a_snapshot_waits_for_the_log_flush_and_then_reaches_openraft() {
             .expect("no error")
             .is_none()
     );
-    let cut = store.cut_snapshot(|log_id: LogId| {
+    let cut = store.take_snapshot(|log_id: LogId| {
         assert_eq!(log_id, LogId::new_term_index(1, 1));
         std::future::ready(Ok(()))
     });
     let cut = cut.await.expect("cut").expect("there is something new");
     assert!(
         store
-            .cut_snapshot(|_| std::future::ready(Ok(())))
+            .take_snapshot(|_| std::future::ready(Ok(())))
             .await
             .expect("no error")
             .is_none(),
@@ -240,7 +240,7 @@ async fn a_snapshot_moves_to_another_member_and_survives_its_restart() {
     .await
     .expect("applied");
     let cut = leader_store
-        .cut_snapshot(|_| std::future::ready(Ok(())))
+        .take_snapshot(|_| std::future::ready(Ok(())))
         .await
         .expect("cut")
         .expect("something");
@@ -307,7 +307,7 @@ async fn an_unsupported_level_is_stamped_before_it_stops_the_member() {
     let joined = entry(0, EntryPayload::Membership(members()));
     let raised = apply(&mut machine, vec![joined, raise.clone()]).await;
     raised.expect("it knows the level");
-    let cut = leader.cut_snapshot(|_| std::future::ready(Ok(()))).await;
+    let cut = leader.take_snapshot(|_| std::future::ready(Ok(()))).await;
     let snapshot = with_meta(cut.expect("cut").expect("something")).expect("a membership");
 
     for as_entry in [true, false] {
@@ -380,7 +380,7 @@ async fn a_snapshot_taken_during_apply_is_the_state_at_one_entry() {
     let mut hashes = BTreeMap::new();
     while !applying.is_finished() {
         if let Some(cut) = store
-            .cut_snapshot(|_| std::future::ready(Ok(())))
+            .take_snapshot(|_| std::future::ready(Ok(())))
             .await
             .expect("cut")
         {

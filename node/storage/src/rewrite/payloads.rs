@@ -15,15 +15,15 @@ use state::command::Command;
 use state::row::PayloadFacts;
 
 /// Blocks to read some consecutive log entries from this index. Returns none if the index is not in the log.
-pub type Again = Box<dyn FnMut(u64) -> io::Result<Vec<Entry>> + Send + Sync>;
+pub type ReadEntries = Box<dyn FnMut(u64) -> io::Result<Vec<Entry>> + Send + Sync>;
 
 /// The payload source of a replayed state. It must not be used on an async thread.
 pub struct Payloads {
     /// Payloads that did not come with the log.
     cold: Cold,
-    log: Again,
+    log: ReadEntries,
     /// (task, index of its entry), sorted.
-    places: Vec<(u64, u64)>,
+    locations: Vec<(u64, u64)>,
     /// Entries that were read together with the last requested one.
     ahead: VecDeque<Entry>,
     /// The index of the last requested entry, and its payloads by their hashes.
@@ -31,11 +31,11 @@ pub struct Payloads {
 }
 
 impl Payloads {
-    pub(super) fn new(cold: Cold, log: Again, places: Vec<(u64, u64)>) -> Payloads {
+    pub(super) fn new(cold: Cold, log: ReadEntries, locations: Vec<(u64, u64)>) -> Payloads {
         Payloads {
             cold,
             log,
-            places,
+            locations,
             ahead: VecDeque::new(),
             opened: (u64::MAX, HashMap::new()),
         }
@@ -73,13 +73,13 @@ fn payloads_of(entry: Entry) -> io::Result<HashMap<[u8; 16], Bytes>> {
 
 impl PayloadSource for Payloads {
     fn payload(&mut self, wanted: &PayloadFacts) -> io::Result<Bytes> {
-        let place = self
-            .places
-            .binary_search_by_key(&wanted.seq, |place| place.0);
-        let Ok(at) = place else {
+        let location = self
+            .locations
+            .binary_search_by_key(&wanted.seq, |location| location.0);
+        let Ok(at) = location else {
             return self.cold.payload(wanted);
         };
-        let found = self.in_log(self.places[at].1, wanted)?;
+        let found = self.in_log(self.locations[at].1, wanted)?;
         checked(wanted, found)
     }
 }

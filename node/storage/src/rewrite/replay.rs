@@ -8,31 +8,31 @@ use futures::TryStreamExt;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
 use tokio::runtime::Handle;
 
-use super::Rescued;
-use super::payloads::{Again, Payloads};
+use super::RecoveredState;
+use super::payloads::{Payloads, ReadEntries};
 use crate::background::blocking;
-use crate::files::bail_bad;
+use crate::files::bail_corrupt;
 use crate::log::disk::Disk;
 use crate::log_store::LogStore;
 use crate::machine::decode;
 use crate::snapshot::SnapshotHandle;
-use crate::store::Held;
+use crate::store::AppliedState;
 use crate::types::{Entry, LogId};
 use limits::{APPEND_BYTES_MAX, REPLAY_PLACES_MORE};
 use state::numbers::Seq;
 use state::{Bounds, State};
 
 /// Number of entries decoded at a time.
-const ENTRIES_A_PIECE: usize = 64;
+const ENTRIES_PER_CHUNK: usize = 64;
 
 /// A state that is being replayed, and the log entry that holds each of its payloads.
 pub struct Replay {
-    held: Held,
+    held: AppliedState,
     incarnation: u16,
     /// (task, index of its entry). Pruned of deleted tasks whenever it has doubled.
-    places: Vec<(u64, u64)>,
+    locations: Vec<(u64, u64)>,
     /// Length of `locations` after the last pruning.
-    places_kept: usize,
+    locations_kept: usize,
 }
 
 impl Replay {
@@ -43,14 +43,14 @@ impl Replay {
         bounds: Bounds,
     ) -> io::Result<Replay> {
         let held = match snapshot {
-            Some(snapshot) => Held::load(snapshot, bounds)?,
-            None => Held::new(bounds),
+            Some(snapshot) => AppliedState::load(snapshot, bounds)?,
+            None => AppliedState::new(bounds),
         };
         Ok(Replay {
             held,
             incarnation,
-            places: Vec::new(),
-            places_kept: 0,
+            locations: Vec::new(),
+            locations_kept: 0,
         })
     }
 
@@ -62,27 +62,27 @@ impl Replay {
     pub fn apply(&mut self, entry: Entry) -> io::Result<()> {
         let (index, next) = (entry.log_id.index, self.next_index());
         if index != next {
-            bail_bad!("expected entry {next}, found entry {index}");
+            bail_corrupt!("expected entry {next}, found entry {index}");
         }
         self.held.step(self.incarnation, decode(entry)?)?;
         // No request waits during a replay, so discard the notifications before millions pile up.
         self.held.state.take_touched();
         self.held.state.take_finished();
         let fresh = self.held.payloads.take_fresh();
-        self.places.extend(fresh.map(|seq| (seq, index)));
-        if self.places.len() >= 2 * self.places_kept + REPLAY_PLACES_MORE {
+        self.locations.extend(fresh.map(|seq| (seq, index)));
+        if self.locations.len() >= 2 * self.locations_kept + REPLAY_PLACES_MORE {
             let tasks = &self.held.state.tables().tasks;
-            self.places
+            self.locations
                 .retain(|(seq, _)| tasks.get(Seq(*seq)).is_some());
-            self.places_kept = self.places.len();
+            self.locations_kept = self.locations.len();
         }
         Ok(())
     }
 
     /// Returns the state, its last entry and its payloads. There is no last entry if nothing was loaded or applied.
-    pub fn finish(mut self, log: Again) -> (State, Option<LogId>, Payloads) {
-        self.places.sort_unstable();
-        let payloads = Payloads::new(self.held.payloads.cold, log, self.places);
+    pub fn finish(mut self, log: ReadEntries) -> (State, Option<LogId>, Payloads) {
+        self.locations.sort_unstable();
+        let payloads = Payloads::new(self.held.payloads.cold, log, self.locations);
         (self.held.state, self.held.applied, payloads)
     }
 }
@@ -93,12 +93,12 @@ pub async fn replay<D: Disk>(
     mut log: LogStore<D>,
     incarnation: u16,
     bounds: Bounds,
-) -> io::Result<Option<(Rescued, Payloads)>> {
+) -> io::Result<Option<(RecoveredState, Payloads)>> {
     let begun = blocking(move || Replay::begin(snapshot.as_ref(), incarnation, bounds));
     let mut replay = begun.await?;
     let mut reader = log.clone();
     let entries = reader.entries_stream(replay.next_index()..u64::MAX).await;
-    let mut pieces = std::pin::pin!(entries.try_chunks(ENTRIES_A_PIECE));
+    let mut pieces = std::pin::pin!(entries.try_chunks(ENTRIES_PER_CHUNK));
     while let Some(piece) = pieces.try_next().await.map_err(|broken| broken.1)? {
         for entry in piece {
             replay.apply(entry)?;
@@ -112,5 +112,5 @@ pub async fn replay<D: Disk>(
     };
     let voted = log.read_vote().await?.map_or(0, |vote| vote.leader_id.term);
     let term = voted.max(last.leader_id.term);
-    Ok(Some((Rescued { state, last, term }, payloads)))
+    Ok(Some((RecoveredState { state, last, term }, payloads)))
 }

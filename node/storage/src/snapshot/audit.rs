@@ -5,7 +5,7 @@
 use std::io::{self, Read};
 
 use super::read::{Blocks, Checked};
-use crate::files::bail_bad;
+use crate::files::bail_corrupt;
 use state::hash::RowsHash;
 
 /// Verifies a snapshot. This takes seconds for a large state, so it must not run on an async thread.
@@ -22,7 +22,7 @@ pub fn audit(input: impl Read + Send) -> io::Result<Checked> {
     })?;
     let (found, written) = (rows.sum(), checked.header.state_hash);
     if found != written {
-        bail_bad!("the rows hash to {found:032x}, but the header has {written:032x}");
+        bail_corrupt!("the rows hash to {found:032x}, but the header has {written:032x}");
     }
     Ok(checked)
 }

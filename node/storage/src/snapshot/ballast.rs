@@ -3,7 +3,7 @@
 use std::io;
 
 use super::Snapshots;
-use crate::files::{ChangedFile, free_bytes, remove_if_there};
+use crate::files::{WritableFile, free_bytes, remove_if_exists};
 use crate::step::Step;
 use limits::FREE_BYTES_MIN;
 
@@ -36,7 +36,7 @@ impl Snapshots {
         let bytes = snapshot_bytes * BALLAST_PERCENT / 100;
         let path = self.dir.join(BALLAST);
         let reserve = || {
-            let file = ChangedFile::open_or_create(Step::BallastCreate, &path)?;
+            let file = WritableFile::open_or_create(Step::BallastCreate, &path)?;
             file.resize(Step::BallastResize, bytes)?;
             file.reserve(Step::BallastReserve, bytes)?;
             free_bytes(&self.dir)
@@ -52,6 +52,6 @@ impl Snapshots {
     }
 
     fn drop_ballast(&self) -> io::Result<()> {
-        remove_if_there(Step::BallastRemove, &self.dir.join(BALLAST))
+        remove_if_exists(Step::BallastRemove, &self.dir.join(BALLAST))
     }
 }

@@ -15,7 +15,7 @@ use std::io;
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
-use crate::files::bail_bad;
+use crate::files::bail_corrupt;
 use crate::identity::Lineage;
 use state::row::{Counts, Row};
 use state::tables::Meta;
@@ -96,7 +96,7 @@ impl Header {
     pub fn check_identity(&self, expected: &Lineage) -> io::Result<()> {
         let found = &self.identity;
         if found != expected {
-            bail_bad!("the snapshot belongs to {found}, not to {expected}");
+            bail_corrupt!("the snapshot belongs to {found}, not to {expected}");
         }
         Ok(())
     }

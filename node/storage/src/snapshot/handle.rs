@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::format::{Header, Position};
-use super::read::{Places, peek, verify};
-use crate::files::remove_if_there;
+use super::read::{PayloadOffsets, peek, verify};
+use crate::files::remove_if_exists;
 use crate::identity::Lineage;
 use crate::step::Step;
 
@@ -20,9 +20,9 @@ pub struct SnapshotHandle {
     pub bytes: u64,
     pub(super) file: Arc<File>,
     pub(super) path: Arc<Path>,
-    pub(super) arrived: Option<Arc<Arrived>>,
+    pub(super) arrived: Option<Arc<ReceivedFiles>>,
     /// Empty unless this process wrote or loaded the snapshot.
-    pub(super) places: Arc<Places>,
+    pub(super) payload_offsets: Arc<PayloadOffsets>,
     /// Whether every byte was checked. If not, whoever receives or loads the snapshot checks it.
     pub(super) is_verified: bool,
 }
@@ -30,16 +30,16 @@ pub struct SnapshotHandle {
 /// The files of a received snapshot. Dropping the last handle removes them unless the snapshot was
 /// installed.
 #[derive(Debug)]
-pub(super) struct Arrived {
+pub(super) struct ReceivedFiles {
     pub content: PathBuf,
     /// Already holds the text of the `installing` marker, because a rename works even on a full disk.
     pub marker: PathBuf,
 }
 
-impl Drop for Arrived {
+impl Drop for ReceivedFiles {
     fn drop(&mut self) {
         for path in [&self.content, &self.marker] {
-            if let Err(error) = remove_if_there(Step::ArrivedRemove, path) {
+            if let Err(error) = remove_if_exists(Step::ReceivedRemove, path) {
                 tracing::warn!(path = %path.display(), %error, "cannot remove a received snapshot; the next start will");
             }
         }
@@ -49,14 +49,18 @@ impl Drop for Arrived {
 impl SnapshotHandle {
     /// Opens a snapshot file after verifying all of it.
     pub fn open(path: &Path, identity: &Lineage) -> io::Result<SnapshotHandle> {
-        SnapshotHandle::look(path, identity, Look::Whole)
+        SnapshotHandle::look(path, identity, Verification::Full)
     }
 
-    pub(super) fn look(path: &Path, identity: &Lineage, look: Look) -> io::Result<SnapshotHandle> {
+    pub(super) fn look(
+        path: &Path,
+        identity: &Lineage,
+        look: Verification,
+    ) -> io::Result<SnapshotHandle> {
         let file = File::open(path)?;
         let checked = match look {
-            Look::Whole => verify(&file)?,
-            Look::Ends => peek(&file)?,
+            Verification::Full => verify(&file)?,
+            Verification::HeaderOnly => peek(&file)?,
         };
         checked.header.check_identity(identity)?;
         let bytes = file.metadata()?.len();
@@ -67,15 +71,15 @@ impl SnapshotHandle {
             file: Arc::new(file),
             path: path.into(),
             arrived: None,
-            places: Arc::default(),
-            is_verified: look == Look::Whole,
+            payload_offsets: Arc::default(),
+            is_verified: look == Verification::Full,
         })
     }
 
     /// Frees the memory of the payload offsets, which only payload reads need.
-    pub(super) fn without_places(self) -> SnapshotHandle {
+    pub(super) fn without_offsets(self) -> SnapshotHandle {
         SnapshotHandle {
-            places: Arc::default(),
+            payload_offsets: Arc::default(),
             ..self
         }
     }
@@ -99,8 +103,8 @@ impl SnapshotHandle {
 
 /// How much of a file to check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Look {
-    Whole,
+pub enum Verification {
+    Full,
     /// Only the header is checked, and the id is taken from the last hash.
-    Ends,
+    HeaderOnly,
 }

@@ -14,8 +14,8 @@ use super::format::{
     BLOCK_BYTES, BLOCK_BYTES_MAX, FORMAT, HASH_BYTES, HEADER_BYTES_MAX, Header, MAGIC, Record,
     chained, id_of,
 };
-use super::{SnapshotHandle, bad};
-use crate::files::bail_bad;
+use super::{SnapshotHandle, corrupt};
+use crate::files::bail_corrupt;
 use state::load::Loader;
 use state::row::{Counts, PayloadFacts};
 use state::{Bounds, State};
@@ -81,13 +81,13 @@ pub struct Loaded {
 
 /// The offset of each payload in the file. Takes 16 bytes of memory per payload.
 #[derive(Debug, Default)]
-pub(super) struct Places {
+pub(super) struct PayloadOffsets {
     /// Task numbers, sorted.
     seqs: Vec<u64>,
     offsets: Vec<u64>,
 }
 
-impl Places {
+impl PayloadOffsets {
     /// Adds the payload of a record that ends at this offset.
     pub fn add(&mut self, payload: &PayloadFacts, record_end: u64) {
         self.seqs.push(payload.seq);
@@ -99,10 +99,10 @@ impl SnapshotHandle {
     /// Reads a payload without verifying it. Returns `None` if the file does not have it, or if this process has
     /// neither written nor loaded the snapshot.
     pub fn payload(&self, wanted: &PayloadFacts) -> io::Result<Option<Bytes>> {
-        let Ok(at) = self.places.seqs.binary_search(&wanted.seq) else {
+        let Ok(at) = self.payload_offsets.seqs.binary_search(&wanted.seq) else {
             return Ok(None);
         };
-        let payload = self.read_at(self.places.offsets[at], wanted.bytes)?;
+        let payload = self.read_at(self.payload_offsets.offsets[at], wanted.bytes)?;
         Ok(Some(payload.into()))
     }
 }
@@ -113,21 +113,21 @@ pub fn load(handle: &SnapshotHandle, bounds: Bounds) -> io::Result<Loaded> {
     let level = blocks.header.meta.feature_level;
     let known = bounds.feature_level_max;
     if level > known {
-        bail_bad!(
+        bail_corrupt!(
             "the snapshot requires feature level {level}, but this build supports up to {known}"
         );
     }
     let mut loader = Loader::new(blocks.header.meta.clone(), bounds);
-    let mut places = Places::default();
+    let mut payload_offsets = PayloadOffsets::default();
     let checked = blocks.each(|record, end| {
         if let Some(payload) = record.row.payload() {
-            places.add(&payload, end);
+            payload_offsets.add(&payload, end);
         }
         Ok(loader.row(record.row)?)
     })?;
     let state = loader.finish(checked.header.state_hash)?;
     let snapshot = SnapshotHandle {
-        places: Arc::new(places),
+        payload_offsets: Arc::new(payload_offsets),
         is_verified: true,
         ..handle.clone()
     };
@@ -150,7 +150,7 @@ impl Tally {
         let bytes = record.payload.map(<[u8]>::len);
         if bytes != record.row.payload().map(|expected| expected.bytes) {
             let number = self.records;
-            bail_bad!("the payload of record {number} does not match its row");
+            bail_corrupt!("the payload of record {number} does not match its row");
         }
         self.payload_bytes += bytes.unwrap_or(0) as u64;
         Ok(())
@@ -160,7 +160,7 @@ impl Tally {
         let found = (self.rows, self.payload_bytes);
         let written = (header.rows, header.payload_bytes);
         if found != written {
-            bail_bad!("the file holds {found:?}, but its header has {written:?}");
+            bail_corrupt!("the file holds {found:?}, but its header has {written:?}");
         }
         Ok(())
     }
@@ -190,13 +190,15 @@ impl<R: Read> Blocks<R> {
         let (magic, mut numbers) = start.split_at(8);
         let (format, length) = (numbers.get_u32_le(), numbers.get_u32_le() as usize);
         if magic != MAGIC {
-            bail_bad!("not a snapshot file");
+            bail_corrupt!("not a snapshot file");
         }
         if format != FORMAT {
-            bail_bad!("the snapshot has format {format}, but this build supports only {FORMAT}");
+            bail_corrupt!(
+                "the snapshot has format {format}, but this build supports only {FORMAT}"
+            );
         }
         if length > HEADER_BYTES_MAX {
-            bail_bad!("the header is too large: {length} bytes");
+            bail_corrupt!("the header is too large: {length} bytes");
         }
         start.resize(16 + length, 0);
         input.read_exact(&mut start[16..])?;
@@ -239,7 +241,7 @@ impl<R: Read> Blocks<R> {
                 let mut rest: &[u8] = &records;
                 while !rest.is_empty() {
                     let (record, after) = Record::decode(rest)
-                        .map_err(|error| bad(format!("cannot decode a record: {error}")))?;
+                        .map_err(|error| corrupt(format!("cannot decode a record: {error}")))?;
                     tally.note(&record)?;
                     take(record, at + (records.len() - after.len()) as u64)?;
                     rest = after;
@@ -259,7 +261,7 @@ impl<R: Read> Blocks<R> {
         self.input.read_exact(&mut length)?;
         let length = u32::from_le_bytes(length) as usize;
         if length > BLOCK_BYTES_MAX {
-            bail_bad!("a block is too large: {length} bytes");
+            bail_corrupt!("a block is too large: {length} bytes");
         }
         if length == 0 {
             return Ok(None);
@@ -285,10 +287,10 @@ impl<R: Read> Blocks<R> {
         if blocks_written != self.blocks
             || records.is_some_and(|records| records != records_written)
         {
-            bail_bad!("the counts in the trailer do not match the file");
+            bail_corrupt!("the counts in the trailer do not match the file");
         }
         if self.input.read(&mut [0])? != 0 {
-            bail_bad!("unexpected bytes after the trailer");
+            bail_corrupt!("unexpected bytes after the trailer");
         }
         let (header, id) = (self.header, id_of(&self.chain));
         Ok(Checked { header, id })
@@ -298,7 +300,7 @@ impl<R: Read> Blocks<R> {
         let mut hash = [0; HASH_BYTES];
         self.input.read_exact(&mut hash)?;
         if hash != self.chain {
-            bail_bad!("{of} does not match its hash");
+            bail_corrupt!("{of} does not match its hash");
         }
         Ok(())
     }
@@ -307,7 +309,7 @@ impl<R: Read> Blocks<R> {
 fn decode_header(bytes: &[u8]) -> io::Result<Header> {
     match postcard::take_from_bytes(bytes) {
         Ok((header, [])) => Ok(header),
-        Ok(_) => Err(bad("unexpected bytes after the header")),
-        Err(error) => Err(bad(format!("cannot decode the header: {error}"))),
+        Ok(_) => Err(corrupt("unexpected bytes after the header")),
+        Err(error) => Err(corrupt(format!("cannot decode the header: {error}"))),
     }
 }

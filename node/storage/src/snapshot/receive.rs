@@ -4,13 +4,13 @@
 use std::io;
 use std::path::PathBuf;
 
-use super::{RECEIVING, SnapshotHandle, Snapshots, bad, name_of};
-use crate::files::{ChangedFile, bail_bad, is_damage, paths_in, remove_if_there};
+use super::{RECEIVING, SnapshotHandle, Snapshots, corrupt, name_of};
+use crate::files::{WritableFile, bail_corrupt, is_damage, paths_in, remove_if_exists};
 use crate::step::Step;
 
 #[derive(Debug)]
 pub struct SnapshotReceiver {
-    file: ChangedFile,
+    file: WritableFile,
     path: PathBuf,
     id: String,
     bytes_total: u64,
@@ -31,10 +31,10 @@ impl SnapshotReceiver {
         let path = snapshots.dir().join(format!("{RECEIVING}{id}.tmp"));
         for other in paths_in(snapshots.dir())? {
             if name_of(&other).starts_with(RECEIVING) && other != path {
-                remove_if_there(Step::OtherTransferRemove, &other)?;
+                remove_if_exists(Step::OtherTransferRemove, &other)?;
             }
         }
-        let file = ChangedFile::open_or_create(Step::TransferOpen, &path)?;
+        let file = WritableFile::open_or_create(Step::TransferOpen, &path)?;
         let received = file.file().metadata()?.len();
         let mut receiver = SnapshotReceiver {
             file,
@@ -72,13 +72,13 @@ impl SnapshotReceiver {
     /// with its last handle unless it is published.
     pub fn finish(mut self, snapshots: &Snapshots) -> io::Result<SnapshotHandle> {
         if self.received != self.bytes_total {
-            bail_bad!("{} of {} bytes received", self.received, self.bytes_total);
+            bail_corrupt!("{} of {} bytes received", self.received, self.bytes_total);
         }
         self.file.sync(Step::TransferSync)?;
         let opened = SnapshotHandle::open(&self.path, snapshots.identity());
         let checked = opened.and_then(|handle| match handle.id == self.id {
             true => Ok(handle),
-            false => Err(bad(format!(
+            false => Err(corrupt(format!(
                 "received snapshot {}, but {} was announced",
                 handle.id, self.id
             ))),

@@ -86,7 +86,7 @@ struct Held<'a>(&'a BTreeMap<u64, Bytes>);
 impl PayloadSource for Held<'_> {
     fn payload(&mut self, wanted: &PayloadFacts) -> io::Result<Bytes> {
         let payload = self.0.get(&wanted.seq).cloned();
-        payload.ok_or_else(|| bad("a payload that is not there"))
+        payload.ok_or_else(|| corrupt("a payload that is not there"))
     }
 }
 
@@ -97,8 +97,8 @@ fn folder() -> (tempfile::TempDir, Snapshots) {
 }
 
 fn open(dir: &Path) -> Snapshots {
-    let surveyed = survey(dir, &identity(), Look::Whole).expect("surveyed");
-    Snapshots::open(dir, identity(), surveyed).expect("opened")
+    let scanned = scan(dir, &identity(), Verification::Full).expect("surveyed");
+    Snapshots::open(dir, identity(), scanned).expect("opened")
 }
 
 fn cut(snapshots: &Snapshots, world: &World) -> SnapshotHandle {
@@ -568,7 +568,7 @@ fn a_transient_open_error_is_not_treated_as_damage() {
     fs::remove_file(&path).expect("removed");
     // The link causes an error that may be gone next time, such as too many open files.
     std::os::unix::fs::symlink(&path, &path).expect("a link to itself");
-    assert!(survey(dir.path(), &identity(), Look::Whole).is_err());
+    assert!(scan(dir.path(), &identity(), Verification::Full).is_err());
 }
 
 #[test]

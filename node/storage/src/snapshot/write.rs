@@ -5,9 +5,9 @@ use std::io::{self, BufWriter, Write};
 use bytes::Bytes;
 
 use super::format::{BLOCK_BYTES, FORMAT, HASH_BYTES, Header, MAGIC, Position, Record, chained};
-use super::read::Places;
+use super::read::PayloadOffsets;
 use crate::codec::put_stored_membership;
-use crate::files::bail_bad;
+use crate::files::bail_corrupt;
 use crate::identity::Lineage;
 use crate::store::position;
 use crate::types::{LogId, StoredMembership};
@@ -50,13 +50,13 @@ pub fn encode(
     payloads: &mut dyn PayloadSource,
     identity: &Lineage,
     file: impl Write,
-) -> io::Result<Places> {
+) -> io::Result<PayloadOffsets> {
     let tables = &frozen.tables;
     // Recompute the hash from the rows, so that a state that no longer matches its running hash is never written as
     // valid.
     let (state_hash, kept) = (tables.rehash(), tables.hash());
     if state_hash != kept {
-        bail_bad!("the rows hash to {state_hash:032x}, but the state's hash is {kept:032x}");
+        bail_corrupt!("the rows hash to {state_hash:032x}, but the state's hash is {kept:032x}");
     }
     let sizes = tables.payloads().map(|payload| payload.bytes as u64);
     let header = Header {
@@ -69,7 +69,7 @@ pub fn encode(
         meta: tables.meta.clone(),
     };
     let mut out = Blocks::begin(BufWriter::with_capacity(BLOCK_BYTES, file), &header)?;
-    let mut places = Places::default();
+    let mut payload_offsets = PayloadOffsets::default();
     for row in tables.rows() {
         let wanted = row.payload();
         let payload = wanted.map(|wanted| payloads.payload(&wanted)).transpose()?;
@@ -78,11 +78,11 @@ pub fn encode(
             payload: payload.as_deref(),
         })?;
         if let Some(wanted) = wanted {
-            places.add(&wanted, end);
+            payload_offsets.add(&wanted, end);
         }
     }
     out.end()?;
-    Ok(places)
+    Ok(payload_offsets)
 }
 
 struct Blocks<W: Write> {

@@ -5,13 +5,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
-use super::{Act, Step};
+use super::{FileOp, Step};
 
 pub trait Watcher: Send + Sync {
     /// Called before the operation. If this returns an error, the operation is skipped and fails with that
     /// error.
-    fn before(&self, step: Step, act: Act<'_>) -> io::Result<()>;
-    fn after(&self, step: Step, act: Act<'_>, is_done: bool);
+    fn before(&self, step: Step, act: FileOp<'_>) -> io::Result<()>;
+    fn after(&self, step: Step, act: FileOp<'_>, is_done: bool);
 }
 
 struct Watched {
@@ -65,9 +65,9 @@ fn watched(path: &Path) -> Option<Arc<Watched>> {
     found.next().cloned()
 }
 
-pub fn take<T>(
+pub fn run_step<T>(
     step: Step,
-    act: Act<'_>,
+    act: FileOp<'_>,
     operation: impl FnOnce() -> io::Result<T>,
 ) -> io::Result<T> {
     let Some(watched) = watched(act.path()) else {

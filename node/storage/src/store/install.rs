@@ -4,9 +4,9 @@ use std::io;
 
 use openraft::alias::SnapshotMetaOf;
 
-use super::{Held, Store, Touched, meta_of};
+use super::{AppliedState, Store, Touched, meta_of};
 use crate::background::blocking;
-use crate::files::bad;
+use crate::files::corrupt;
 use crate::snapshot::{Loaded, SnapshotHandle, load};
 use crate::types::TypeConfig;
 
@@ -21,17 +21,19 @@ impl Store {
         let installed = blocking(move || {
             let handle = shared.snapshots.adopt(&handle)?;
             if meta_of(&handle.header)? != meta {
-                return Err(bad("the snapshot does not match its announced metadata"));
+                return Err(corrupt(
+                    "the snapshot does not match its announced metadata",
+                ));
             }
             shared.stamp_feature_level(handle.header.meta.feature_level)?;
             let Loaded { state, snapshot } = load(&handle, shared.bounds)?;
             shared.snapshots.mark_installing(&snapshot)?;
             let snapshot = shared.snapshots.publish(snapshot)?;
-            let held = Held::of(Loaded { state, snapshot })?;
+            let held = AppliedState::of(Loaded { state, snapshot })?;
             let progress = held.progress();
             let rules = held.state.access().cloned();
             let before = std::mem::replace(&mut *shared.held_mut(), held);
-            shared.tell_rules(rules);
+            shared.publish_rules(rules);
             shared.progress.send_replace(progress);
             shared.touch(Touched::all());
             drop(before);

@@ -14,17 +14,17 @@ use limits::PAYLOADS_READ_BYTES_MAX;
 use state::task::show::Shown;
 
 /// A call into sled that takes longer is considered hung, and the process exits.
-const PATIENCE: Duration = Duration::from_secs(120);
+const HANG_TIMEOUT: Duration = Duration::from_secs(120);
 /// Retry interval while the disk is full.
 const SPACE_RETRY: Duration = Duration::from_secs(1);
 
 /// A payload read from disk. It counts towards the limit until it is dropped.
-struct Read {
+struct PayloadRead {
     payload: Bytes,
     _room: Arc<OwnedSemaphorePermit>,
 }
 
-impl AsRef<[u8]> for Read {
+impl AsRef<[u8]> for PayloadRead {
     fn as_ref(&self) -> &[u8] {
         &self.payload
     }
@@ -41,11 +41,11 @@ impl Store {
         let mut wanted = Vec::new();
         let cold = {
             let held = self.shared.held();
-            for (place, task) in tasks.enumerate() {
+            for (index, task) in tasks.enumerate() {
                 if let Some(payload) = held.state.tables().payload(task.seq) {
-                    payloads[place] = held.payloads.fresh(task.seq);
-                    if payloads[place].is_none() {
-                        wanted.push((place, payload));
+                    payloads[index] = held.payloads.fresh(task.seq);
+                    if payloads[index].is_none() {
+                        wanted.push((index, payload));
                     }
                 }
             }
@@ -59,12 +59,12 @@ impl Store {
         let room = self.shared.payload_room.clone().acquire_many_owned(bytes);
         let room = Arc::new(room.await.map_err(io::Error::other)?);
         let read = self.shared.on_disk("reading a payload", move || {
-            let read = |(place, payload)| Ok((place, cold.payload(&payload)?));
+            let read = |(index, payload)| Ok((index, cold.payload(&payload)?));
             wanted.into_iter().map(read).collect::<io::Result<Vec<_>>>()
         });
-        for (place, payload) in read.await? {
+        for (index, payload) in read.await? {
             let _room = room.clone();
-            payloads[place] = Some(Bytes::from_owner(Read { payload, _room }));
+            payloads[index] = Some(Bytes::from_owner(PayloadRead { payload, _room }));
         }
         Ok(payloads)
     }
@@ -125,7 +125,7 @@ impl Shared {
         doing: &'static str,
         work: impl FnOnce() -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
-        let done = match tokio::time::timeout(PATIENCE, spawn_blocking(work)).await {
+        let done = match tokio::time::timeout(HANG_TIMEOUT, spawn_blocking(work)).await {
             Ok(Ok(done)) => done,
             // The runtime is shutting down.
             Ok(Err(ended)) if ended.is_cancelled() => return Err(io::Error::other(ended)),

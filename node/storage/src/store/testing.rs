@@ -4,10 +4,10 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::{Held, Store};
+use super::{AppliedState, Store};
 use crate::identity::Lineage;
 use crate::log::end_process;
-use crate::snapshot::{Look, SnapshotHandle, Snapshots, survey};
+use crate::snapshot::{SnapshotHandle, Snapshots, Verification, scan};
 use crate::spill::Scratch;
 use limits::SPILL_FREE_BYTES_MIN;
 use state::Bounds;
@@ -21,11 +21,13 @@ impl Store {
         bounds: Bounds,
     ) -> io::Result<Arc<Store>> {
         let dir = root.join("snapshots");
-        let surveyed = survey(&dir, &identity, Look::Whole)?;
-        let snapshots = Snapshots::open(&dir, identity, surveyed)?;
+        let scanned = scan(&dir, &identity, Verification::Full)?;
+        let snapshots = Snapshots::open(&dir, identity, scanned)?;
         let held = match from {
-            Some(path) => Held::load(&SnapshotHandle::open(path, snapshots.identity())?, bounds)?,
-            None => Held::new(bounds),
+            Some(path) => {
+                AppliedState::load(&SnapshotHandle::open(path, snapshots.identity())?, bounds)?
+            }
+            None => AppliedState::new(bounds),
         };
         let fatal = end_process();
         let scratch = Scratch::open(&root.join("scratch"), SPILL_FREE_BYTES_MIN)?;

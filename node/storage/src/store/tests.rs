@@ -13,9 +13,9 @@ use tempfile::TempDir;
 use super::*;
 use crate::identity::Lineage;
 use crate::machine::with_meta;
-use crate::snapshot::{Look, SnapshotHandle, survey};
+use crate::snapshot::{SnapshotHandle, Verification, scan};
 use crate::step::watch::{Watcher, Watching, watch as watch_steps};
-use crate::step::{Act, Step as DiskStep};
+use crate::step::{FileOp, Step as DiskStep};
 use limits::{PAYLOADS_FRESH_BYTES_MAX, PAYLOADS_MEMORY_BYTES_MAX};
 use state::command::{Claim, Command, Create, Entry, Lease, NewTask, Settle, TaskState};
 use state::hash::of_payload;
@@ -48,17 +48,17 @@ impl Member {
     /// Starts from the newest good snapshot. There is no log to continue with.
     fn on(root: TempDir, free_bytes_min: u64) -> Member {
         let fatal = Arc::new(Mutex::new(Vec::new()));
-        let noted = fatal.clone();
+        let reporter = fatal.clone();
         let hook: FatalHook = Arc::new(move |doing, error| {
-            let mut noted = noted.lock().expect("no panic");
-            noted.push(format!("{doing}: {error}"));
+            let mut reporter = reporter.lock().expect("no panic");
+            reporter.push(format!("{doing}: {error}"));
         });
         let dir = root.path().join("snapshots");
-        let surveyed = survey(&dir, &identity(), Look::Whole).expect("surveyed");
-        let snapshots = Snapshots::open(&dir, identity(), surveyed).expect("opened");
+        let scanned = scan(&dir, &identity(), Verification::Full).expect("surveyed");
+        let snapshots = Snapshots::open(&dir, identity(), scanned).expect("opened");
         let held = match snapshots.newest() {
-            Some(newest) => Held::load(&newest, Bounds::default()).expect("loaded"),
-            None => Held::new(Bounds::default()),
+            Some(newest) => AppliedState::load(&newest, Bounds::default()).expect("loaded"),
+            None => AppliedState::new(Bounds::default()),
         };
         let scratch = root.path().join("scratch");
         let scratch = Scratch::open(&scratch, free_bytes_min).expect("opened");
@@ -81,7 +81,7 @@ impl Member {
 
     async fn apply(&mut self, commands: Vec<Command>) {
         self.index += 1;
-        let step = Step {
+        let step = DecodedEntry {
             log_id: codec::log_id(1, self.index),
             content: Decoded::Commands(Entry {
                 lease_time_ms: 0,
@@ -128,7 +128,7 @@ impl Member {
     }
 
     async fn cut(&self) -> io::Result<SnapshotHandle> {
-        let cut = self.store.cut_snapshot(|_| ready(Ok(()))).await?;
+        let cut = self.store.take_snapshot(|_| ready(Ok(()))).await?;
         Ok(cut.expect("something new"))
     }
 
@@ -233,7 +233,7 @@ struct Stopped {
 }
 
 impl Watcher for Stopped {
-    fn before(&self, step: DiskStep, _: Act<'_>) -> io::Result<()> {
+    fn before(&self, step: DiskStep, _: FileOp<'_>) -> io::Result<()> {
         if step == DiskStep::CutWrite {
             // Only the first write waits. After it, both channels are closed and these calls fail at once.
             let _ = self.stopped.lock().expect("no panic").send(());
@@ -242,7 +242,7 @@ impl Watcher for Stopped {
         Ok(())
     }
 
-    fn after(&self, _: DiskStep, _: Act<'_>, _: bool) {}
+    fn after(&self, _: DiskStep, _: FileOp<'_>, _: bool) {}
 }
 
 /// A cut that continues when `go_on` is dropped.
@@ -262,7 +262,7 @@ impl UnderWay {
         };
         let _watching = watch_steps(&member.root.path().join("snapshots"), Arc::new(watcher));
         let store = member.store.clone();
-        let cut = async move { store.cut_snapshot(|_| ready(Ok(()))).await };
+        let cut = async move { store.take_snapshot(|_| ready(Ok(()))).await };
         let cut = tokio::spawn(cut);
         let waits = tokio::task::spawn_blocking(move || is_stopped.recv());
         waits.await.expect("no panic").expect("it writes");

@@ -7,7 +7,7 @@ use state::State;
 use state::id::{Key, Name};
 
 /// Limit on individually tracked changes. Beyond it, `Touched::all` replaces them.
-const NAMED_MAX: usize = 100_000;
+const TRACKED_MAX: usize = 100_000;
 
 /// The changes since the last call of `next_touched`.
 #[derive(Debug, Default)]
@@ -15,7 +15,7 @@ pub struct Touched {
     pub records: BTreeSet<(Name, Key)>,
     /// Tasks that are finished, by their `seq`.
     pub finished: Vec<u64>,
-    /// Anything may have changed: the state was replaced, or there were more than `NAMED_MAX` changes.
+    /// Anything may have changed: the state was replaced, or there were more than `TRACKED_MAX` changes.
     pub all: bool,
 }
 
@@ -56,7 +56,7 @@ impl Shared {
             all.records.extend(touched.records);
             all.finished.extend(touched.finished);
             all.all |= touched.all;
-            if all.records.len() + all.finished.len() > NAMED_MAX {
+            if all.records.len() + all.finished.len() > TRACKED_MAX {
                 *all = Touched::all();
             }
         });

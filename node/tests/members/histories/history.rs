@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use super::call::{Call, Effect, Event, Outcome, Seen, Write};
 use super::search::{is_linearizable, shortest};
-use crate::harness::PATIENCE;
+use crate::harness::TIMEOUT;
 
 /// Records in use at a time.
 const RECORDS: usize = 4;
@@ -87,7 +87,7 @@ impl History {
         let mut done = self.writes_done.subscribe();
         let enough = *done.borrow() + more;
         let wait = done.wait_for(|done| *done >= enough);
-        let waited = tokio::time::timeout(PATIENCE, wait).await;
+        let waited = tokio::time::timeout(TIMEOUT, wait).await;
         assert!(waited.is_ok(), "the members that are left do no writes");
     }
 

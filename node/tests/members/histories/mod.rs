@@ -22,7 +22,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::harness::{Cluster, PATIENCE};
+use crate::harness::{Cluster, TIMEOUT};
 use clients::Client;
 use faults::{Fault, Faults};
 use history::History;
@@ -57,7 +57,7 @@ async fn run(mut rng: fastrand::Rng) -> String {
         let client = Client::new(number, store, &history, rng.fork());
         clients.spawn(client.run(is_over.clone()));
     }
-    let store = cluster.client(&[0, 1, 2]).with_deadline(PATIENCE);
+    let store = cluster.client(&[0, 1, 2]).with_deadline(TIMEOUT);
     let mut last = Client::new(CLIENTS, store, &history, rng.fork());
     let mut faults = Faults { cluster, relays };
     let mut kinds = Fault::ALL;

@@ -64,7 +64,7 @@ async fn many_appends_are_in_flight_before_the_first_reply() {
 #[tokio::test]
 async fn a_conflict_ends_the_stream_and_the_next_one_starts_clean() {
     let (leader, follower) = pair().await;
-    follower.peers.note_led_by(id(1));
+    follower.peers.record_leader(id(1));
     *follower.raft.conflicts_at.lock().unwrap() = Some(3);
     let mut client = leader.factory().new_client(id(2), &follower.name).await;
     let payload = Bytes::from_static(b"work");

@@ -284,7 +284,7 @@ async fn heartbeats_bypass_blocked_appends_and_return_the_peer_status() {
         assert!(answers.next().await.is_none());
     }
     let heard = leader.peers.heard(SOON);
-    assert!(heard[&id(2)].facts.ready);
+    assert!(heard[&id(2)].report.ready);
     stuck.abort();
 }
 

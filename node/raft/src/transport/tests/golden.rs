@@ -63,8 +63,8 @@ fn the_handshake_keeps_its_bytes() {
         "0101630102",
     );
     golden(
-        Refuse {
-            cause: RefuseCause::Certificate,
+        Reject {
+            cause: RejectCause::Certificate,
             reason: "no".into(),
         },
         "04026e6f",
@@ -74,12 +74,12 @@ fn the_handshake_keeps_its_bytes() {
         "0400010203",
     );
     let causes = vec![
-        RefuseCause::Version,
-        RefuseCause::ClusterId,
-        RefuseCause::Incarnation,
-        RefuseCause::MemberId,
-        RefuseCause::Certificate,
-        RefuseCause::Busy,
+        RejectCause::Version,
+        RejectCause::ClusterId,
+        RejectCause::Incarnation,
+        RejectCause::MemberId,
+        RejectCause::Certificate,
+        RejectCause::Busy,
     ];
     golden(causes, "06000102030405");
 }
@@ -111,21 +111,21 @@ fn raft_messages_keep_their_bytes() {
         "03000102",
     );
     golden(
-        AppendAnswer {
+        AppendReply {
             session: 7,
             outcome: AppendOutcome::Matched(Some(LOG_ID)),
         },
         "07000103ac02",
     );
     golden(
-        AppendAnswer {
+        AppendReply {
             session: 7,
             outcome: AppendOutcome::Conflict(LOG_ID),
         },
         "070103ac02",
     );
     golden(
-        AppendAnswer {
+        AppendReply {
             session: 7,
             outcome: AppendOutcome::HigherVote(VOTE),
         },
@@ -139,21 +139,21 @@ fn raft_messages_keep_their_bytes() {
         },
         "030201000103ac02",
     );
-    let facts = Facts {
+    let report = MemberReport {
         ready: true,
         disk_high_water: false,
         feature_level_max: 1,
         version: "v".into(),
     };
     golden(
-        HeartbeatAnswer {
+        HeartbeatReply {
             outcome: AppendOutcome::Matched(None),
-            facts,
+            report,
         },
         "00000100010176",
     );
     golden(
-        VoteAsk {
+        VoteArgs {
             vote: VOTE,
             last: Some(LOG_ID),
             leadership_transfer: true,
@@ -161,7 +161,7 @@ fn raft_messages_keep_their_bytes() {
         "0302010103ac0201",
     );
     golden(
-        VoteAnswer {
+        VoteReply {
             vote: VOTE,
             granted: true,
             last: None,
@@ -169,23 +169,23 @@ fn raft_messages_keep_their_bytes() {
         "0302010100",
     );
     golden(
-        TransferAsk {
+        TransferArgs {
             from_leader: VOTE,
             to: 1,
             last: Some(LOG_ID),
         },
         "030201010103ac02",
     );
-    golden(TransferAnswer::Accepted, "00");
+    golden(TransferReply::Accepted, "00");
     golden(
-        TransferAnswer::VoteChanged {
+        TransferReply::VoteChanged {
             expected: VOTE,
             actual: VOTE,
         },
         "01030201030201",
     );
     golden(
-        TransferAnswer::LogNotFlushed {
+        TransferReply::LogNotFlushed {
             expected: Some(LOG_ID),
             actual: None,
         },
@@ -226,7 +226,7 @@ fn tags_keep_their_numbers() {
     let tags = [
         (Tag::Hello, 1),
         (Tag::Welcome, 2),
-        (Tag::Refuse, 3),
+        (Tag::Reject, 3),
         (Tag::Ping, 4),
         (Tag::Pong, 5),
         (Tag::Heartbeat, 10),
@@ -234,11 +234,11 @@ fn tags_keep_their_numbers() {
         (Tag::Vote, 12),
         (Tag::TransferLeader, 13),
         (Tag::Forward, 14),
-        (Tag::Answer, 15),
+        (Tag::Reply, 15),
         (Tag::NotTaken, 16),
         (Tag::Cancel, 17),
         (Tag::Append, 20),
-        (Tag::AppendAnswer, 21),
+        (Tag::AppendReply, 21),
         (Tag::CommitWanted, 22),
         (Tag::SnapshotBegin, 30),
         (Tag::SnapshotAt, 31),

@@ -19,7 +19,7 @@ use crate::transport::frame::{FrameReader, FrameWriter, Tag, decode_whole};
 use crate::transport::handshake::HandshakeError;
 use crate::transport::peers::Peers;
 use crate::transport::tls::member_name;
-use crate::transport::wire::{Hello, Lane, Refuse, RefuseCause, VERSION_MAX, VERSION_MIN, Welcome};
+use crate::transport::wire::{Hello, Lane, Reject, RejectCause, VERSION_MAX, VERSION_MIN, Welcome};
 use storage::types::MemberName;
 
 async fn try_dial(me: &Me, issued: &Issued, to: u64, name: &MemberName) -> Result<(), DialError> {
@@ -31,10 +31,10 @@ async fn try_dial(me: &Me, issued: &Issued, to: u64, name: &MemberName) -> Resul
         .map(drop)
 }
 
-fn cause(outcome: Result<(), DialError>) -> RefuseCause {
+fn cause(outcome: Result<(), DialError>) -> RejectCause {
     match outcome {
         Err(DialError::Handshake {
-            source: HandshakeError::RefusedByPeer(refuse),
+            source: HandshakeError::RejectedByPeer(refuse),
             ..
         }) => refuse.cause,
         other => panic!("refused by the peer, not {other:?}"),
@@ -76,14 +76,14 @@ fn hello(from: u64) -> Hello {
 }
 
 /// Returns the cause for which the server rejects a hand-made `Hello`.
-async fn refused(server: &Member, issued: &Issued, hello: &Hello) -> RefuseCause {
+async fn refused(server: &Member, issued: &Issued, hello: &Hello) -> RejectCause {
     let (read, write) = tokio::io::split(raw(server, issued).await.unwrap());
     let mut writer = FrameWriter::new(write, 4096);
     writer.push(Tag::Hello, hello).unwrap();
     writer.drive().await.unwrap();
     let frame = FrameReader::new(read, 4096).expect().await.unwrap();
-    assert_eq!(frame.tag, Tag::Refuse);
-    decode_whole::<Refuse>(frame.tag, frame.body).unwrap().cause
+    assert_eq!(frame.tag, Tag::Reject);
+    decode_whole::<Reject>(frame.tag, frame.body).unwrap().cause
 }
 
 #[tokio::test]
@@ -113,29 +113,29 @@ async fn unexpected_peers_are_rejected_with_the_reason() {
     };
     assert_eq!(
         refused(&server, &two, &foreign).await,
-        RefuseCause::ClusterId
+        RejectCause::ClusterId
     );
     let old = Hello {
         incarnation: 0,
         ..hello(2)
     };
-    assert_eq!(refused(&server, &two, &old).await, RefuseCause::Incarnation);
+    assert_eq!(refused(&server, &two, &old).await, RejectCause::Incarnation);
     let not_here = Hello {
         to: id(5),
         ..hello(id(2))
     };
     assert_eq!(
         refused(&server, &two, &not_here).await,
-        RefuseCause::MemberId
+        RejectCause::MemberId
     );
     let myself = hello(id(1));
-    assert_eq!(refused(&server, &two, &myself).await, RefuseCause::MemberId);
+    assert_eq!(refused(&server, &two, &myself).await, RejectCause::MemberId);
     let future = Hello {
         version_min: VERSION_MAX + 1,
         version_max: VERSION_MAX + 2,
         ..hello(id(2))
     };
-    assert_eq!(refused(&server, &two, &future).await, RefuseCause::Version);
+    assert_eq!(refused(&server, &two, &future).await, RejectCause::Version);
     still_serves(&server, &authority).await;
 }
 
@@ -151,7 +151,7 @@ async fn a_certificate_is_valid_only_for_its_own_member() {
     ] {
         assert_eq!(
             refused(&server, &issued, &hello(id(2))).await,
-            RefuseCause::Certificate
+            RejectCause::Certificate
         );
     }
 }
@@ -175,7 +175,7 @@ async fn an_old_incarnation_is_refused_by_certificate_and_by_handshake() {
         ..me(2, &name)
     };
     let outcome = try_dial(&old, &authority.member(id(2)).unwrap(), id(1), &server.name).await;
-    assert_eq!(cause(outcome), RefuseCause::Incarnation);
+    assert_eq!(cause(outcome), RejectCause::Incarnation);
 }
 
 #[tokio::test]
@@ -195,7 +195,7 @@ async fn a_member_of_an_old_incarnation_rejects_one_of_a_later_incarnation() {
     let outcome = try_dial(&rewritten, &issued, new_first, &left_behind.name).await;
     assert!(matches!(outcome, Err(DialError::Io { .. })), "{outcome:?}");
     let outcome = try_dial(&rewritten, &issued, id(1), &left_behind.name).await;
-    assert_eq!(cause(outcome), RefuseCause::Incarnation);
+    assert_eq!(cause(outcome), RejectCause::Incarnation);
     still_serves(&left_behind, &authority).await;
 }
 

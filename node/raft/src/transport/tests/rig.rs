@@ -22,10 +22,10 @@ use crate::certs::{Authority, Issued};
 use crate::network::NetworkFactory;
 use crate::transport::inbox::SnapshotSink;
 use crate::transport::peers::Peers;
-use crate::transport::server::{Forwarded, PeerServer, RaftDoor, Stopped};
+use crate::transport::server::{Forwarded, PeerServer, RaftHandler, Stopped};
 use crate::transport::snapshot::{SnapshotMeta, SnapshotSource};
 use crate::transport::tls::TlsStore;
-use crate::transport::wire::Facts;
+use crate::transport::wire::MemberReport;
 use crate::transport::{Me, Options};
 use storage::types::{Entry, EntryBytes, LogId, MemberName, TypeConfig, Vote};
 
@@ -175,14 +175,14 @@ impl ScriptedRaft {
     }
 }
 
-impl RaftDoor for ScriptedRaft {
+impl RaftHandler for ScriptedRaft {
     type Sink = MemorySink;
 
-    fn facts(&self) -> Facts {
-        Facts {
+    fn report(&self) -> MemberReport {
+        MemberReport {
             ready: true,
             version: "test".into(),
-            ..Facts::default()
+            ..MemberReport::default()
         }
     }
 
@@ -275,7 +275,7 @@ pub struct MemorySink {
 }
 
 impl SnapshotSink for MemorySink {
-    type Arrival = (String, u64);
+    type Transfer = (String, u64);
     type Data = Bytes;
 
     fn begin(&self, id: &str, bytes: u64) -> io::Result<(String, u64)> {
@@ -283,11 +283,11 @@ impl SnapshotSink for MemorySink {
         Ok((id.to_owned(), bytes))
     }
 
-    fn received(&self, arrival: &(String, u64)) -> u64 {
-        self.parts.lock().unwrap()[&arrival.0].len() as u64
+    fn received(&self, transfer: &(String, u64)) -> u64 {
+        self.parts.lock().unwrap()[&transfer.0].len() as u64
     }
 
-    fn write(&self, arrival: &mut (String, u64), offset: u64, chunk: &[u8]) -> io::Result<()> {
+    fn write(&self, transfer: &mut (String, u64), offset: u64, chunk: &[u8]) -> io::Result<()> {
         std::thread::sleep(*self.slow.lock().unwrap());
         let mut chunks = self.chunks.lock().unwrap();
         if self.fails_at.load(Ordering::SeqCst) == chunks.len() + 1 {
@@ -295,16 +295,16 @@ impl SnapshotSink for MemorySink {
             return Err(io::Error::other("the disk is full"));
         }
         let mut parts = self.parts.lock().unwrap();
-        let part = parts.get_mut(&arrival.0).unwrap();
+        let part = parts.get_mut(&transfer.0).unwrap();
         assert_eq!(part.len() as u64, offset);
         part.extend_from_slice(chunk);
         chunks.push(chunk.len());
         Ok(())
     }
 
-    fn finish(&self, arrival: (String, u64)) -> io::Result<Bytes> {
-        let part = self.parts.lock().unwrap().remove(&arrival.0).unwrap();
-        assert_eq!(part.len() as u64, arrival.1);
+    fn finish(&self, transfer: (String, u64)) -> io::Result<Bytes> {
+        let part = self.parts.lock().unwrap().remove(&transfer.0).unwrap();
+        assert_eq!(part.len() as u64, transfer.1);
         Ok(part.into())
     }
 }

@@ -26,7 +26,7 @@ async fn pair(options: Options) -> (Member, Member) {
     let authority = Authority::new(CLUSTER).unwrap();
     let leader = Member::start_with(&authority, 1, options.clone()).await;
     let follower = Member::start_with(&authority, 2, options).await;
-    follower.peers.note_led_by(id(1));
+    follower.peers.record_leader(id(1));
     (leader, follower)
 }
 

@@ -32,7 +32,7 @@ fn a_reload_takes_a_consistent_set_or_keeps_the_old_one() {
     let renewed = authority.member(id(1)).unwrap();
     fs::write(dir.path().join(CERTIFICATE_FILE), &renewed.certificate_pem).unwrap();
     assert!(
-        matches!(store.reload(dir.path()), Err(TlsError::Refused(_))),
+        matches!(store.reload(dir.path()), Err(TlsError::Rejected(_))),
         "the key is still the old one"
     );
     assert_eq!(store.current().certificate_sha256, first);
@@ -83,7 +83,7 @@ fn a_certificate_not_signed_by_its_own_bundle_is_rejected() {
     issued.write_to(dir.path()).unwrap();
     assert!(matches!(
         TlsStore::load(dir.path()),
-        Err(TlsError::Refused(_))
+        Err(TlsError::Rejected(_))
     ));
 
     issued.ca_pem = format!("{}{}", theirs.ca_pem(), ours.ca_pem());

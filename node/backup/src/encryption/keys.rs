@@ -1,0 +1,121 @@
+//! Encryption keys. Each key is a file in a Secret, named by its id and containing 32 bytes in Base64. Files are read
+//! on every use, so a new key takes effect immediately. Keys are never printed.
+//!
+//! The key whose id sorts last encrypts new objects; every key can decrypt. Encryption gives confidentiality, and
+//! detects changed or swapped encrypted objects. Unencrypted objects are still accepted, so anyone who can write to the
+//! bucket can replace a backup.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Read};
+use std::path::PathBuf;
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use bytes::Bytes;
+use object_store::path::Path;
+use ring::aead::LessSafeKey;
+
+use crate::encryption::{KEY_BYTES, ObjectSecrets, cipher, decrypt, encrypt, is_encrypted};
+use crate::error::Error;
+use limits::BACKUP_KEY_ID_CHARS_MAX;
+
+/// How much of a key's file is read. The text of a valid key is shorter.
+const TEXT_BYTES_MAX: u64 = 64;
+
+/// The directory with the keys. `None` means that nothing is encrypted.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Keys(pub Option<PathBuf>);
+
+/// The cipher prints only its algorithm, so debug output has no secret.
+#[derive(Debug, Clone)]
+pub struct Key {
+    pub id: String,
+    pub(super) cipher: LessSafeKey,
+}
+
+impl Key {
+    pub fn new(id: &str, secret: &[u8; KEY_BYTES]) -> Key {
+        Key {
+            id: id.into(),
+            cipher: cipher(secret),
+        }
+    }
+
+    /// Encrypts the content of the object at this path.
+    pub fn encrypt(&self, path: &Path, content: &[u8]) -> io::Result<Bytes> {
+        Ok(encrypt(self, path, content, &ObjectSecrets::draw()?))
+    }
+}
+
+/// Key lookups read files, so run them off the async threads.
+impl Keys {
+    /// Returns the key for new objects; `None` if they are not to be encrypted.
+    pub fn newest(&self) -> Result<Option<Key>, Error> {
+        let Some(folder) = &self.0 else {
+            return Ok(None);
+        };
+        let mut newest = None;
+        for file in fs::read_dir(folder).map_err(unreadable)? {
+            let name = file.map_err(unreadable)?.file_name();
+            let id = name.to_str().filter(|name| is_key_id(name));
+            newest = newest.max(id.map(str::to_owned));
+        }
+        let newest = newest.map(|id| self.read(&id)).transpose()?.flatten();
+        let none = || Error::invalid("encryption_keys", "contains no key");
+        newest.map(Some).ok_or_else(none)
+    }
+
+    /// Decrypts the content of the object at this path. Returns unencrypted bytes unchanged. `object` is the full
+    /// name, for errors.
+    pub fn decrypt(&self, bytes: Bytes, path: &Path, object: &str) -> Result<Bytes, Error> {
+        if !is_encrypted(&bytes) {
+            return Ok(bytes);
+        }
+        decrypt(bytes, path, object, |id| {
+            let locked = |reason| Error::locked(object, id, reason);
+            if self.0.is_none() {
+                return Err(locked("and no encryption keys were given"));
+            }
+            let Some(key) = self.read(id)? else {
+                // If there is no key at all, the Secret may still arrive. `newest` then returns an error that allows
+                // a retry.
+                self.newest()?;
+                return Err(locked("which is not among the encryption keys"));
+            };
+            Ok(key)
+        })
+    }
+
+    /// Returns the key with this id; `None` if there is none.
+    fn read(&self, id: &str) -> Result<Option<Key>, Error> {
+        let Some(folder) = self.0.as_ref().filter(|_| is_key_id(id)) else {
+            return Ok(None);
+        };
+        let file = match File::open(folder.join(id)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            file => file.map_err(unreadable)?,
+        };
+        let mut text = Vec::new();
+        let read = file.take(TEXT_BYTES_MAX).read_to_end(&mut text);
+        read.map_err(unreadable)?;
+        let secret = BASE64_STANDARD.decode(text.trim_ascii()).ok();
+        let secret = secret.and_then(|secret| <[u8; KEY_BYTES]>::try_from(secret).ok());
+        let malformed = || format!("has a file {id} that must contain {KEY_BYTES} bytes in Base64");
+        let secret = secret.ok_or_else(|| Error::invalid("encryption_keys", malformed()))?;
+        Ok(Some(Key::new(id, &secret)))
+    }
+}
+
+/// Returns whether a file name is a key's id. The rules are those for the keys of a Secret. Names that begin with
+/// a dot are the kubelet's own files.
+fn is_key_id(name: &str) -> bool {
+    (1..=BACKUP_KEY_ID_CHARS_MAX).contains(&name.len())
+        && !name.starts_with('.')
+        && name
+            .bytes()
+            .all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_' | b'.'))
+}
+
+fn unreadable(error: io::Error) -> Error {
+    Error::invalid("encryption_keys", format!("cannot be read: {error}"))
+}

@@ -1,0 +1,293 @@
+//! Computes the initial state of a restored store: a backup, plus the log after it up to the target. Never writes to
+//! the bucket.
+//!
+//! ```text
+//! newest backup up to the target ─▶ snapshot file, verified ─▶ state ─▶ + log after it ─▶ state, last log id
+//!                                   (unlinked once open)                (payloads are re-read when needed)
+//! ```
+
+pub mod reservations;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::Path;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use tokio::runtime::Handle;
+
+use crate::bucket::Bucket;
+use crate::download::download;
+use crate::error::{Access, Error};
+use crate::layout::{Archive, BackupName};
+use crate::list::{State, backups, complete, written_ms};
+use crate::log::replay::{RecoveryTarget, ReplaySummary, replay};
+use crate::log::ship::read;
+use crate::manifest::Manifest;
+use crate::progress::ProgressReporter;
+use crate::verify::read_manifest;
+use storage::background::blocking;
+use storage::files::corrupt;
+use storage::identity::{Lineage, Volume};
+use storage::log::end_process;
+use storage::rewrite::payloads::{Payloads, ReadEntries};
+use storage::rewrite::replay::Replay;
+use storage::rewrite::{RecoveredState, Successor, rewrite};
+use storage::snapshot::{Position, SnapshotHandle};
+use storage::store::position;
+use storage::types::Entry;
+use storage::version::{bounds, feature_level_known};
+
+const SNAPSHOT: &str = "backup.snapshot";
+
+/// The lineage, backup and recovery target to restore.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RestoreSource {
+    pub lineage: Lineage,
+    /// `None` means the newest backup that is not beyond `upto`.
+    pub backup: Option<BackupName>,
+    pub upto: RecoveryTarget,
+}
+
+/// Summary of a restored state, for display and comparison.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreSummary {
+    pub lineage: Lineage,
+    pub backup: BackupName,
+    /// The last restored entry, from the backup or from the log after it.
+    pub log_id: Position,
+    /// The old store's clock at `log_id`.
+    pub wall_time_ms: u64,
+    /// Hash of the state at `log_id`, before it is changed for the new store.
+    pub state_hash: String,
+    pub tasks: u64,
+    /// The target time is later than everything in the bucket.
+    #[serde(default)]
+    pub is_end: bool,
+}
+
+pub struct Restored {
+    pub facts: RestoreSummary,
+    /// The full name of the manifest, for errors.
+    object: String,
+    /// The manifest of the backup that the restore began with. Its state hash is filled in even if the backup is
+    /// encrypted.
+    pub backup: Manifest,
+    pub rescued: RecoveredState,
+    pub payloads: Payloads,
+}
+
+impl Restored {
+    /// Writes the state to the volume, for the successor. The volume keeps its old content until this returns. Payloads
+    /// are re-read from the bucket.
+    pub async fn settle(self, volume: &Arc<Volume>, successor: Successor) -> Result<(), Error> {
+        let written = rewrite(
+            volume,
+            successor,
+            self.rescued,
+            self.payloads,
+            end_process(),
+        );
+        written.await.map_err(|error| match error.kind() {
+            ErrorKind::InvalidData => Error::damaged(self.object, error.to_string()),
+            _ => error.into(),
+        })
+    }
+}
+
+/// Restores a state. The snapshot needs space in `directory` until the result is dropped. An error names the object
+/// that is wrong or missing.
+pub async fn restore(
+    bucket: &Bucket,
+    source: &RestoreSource,
+    folder: &Path,
+    reporter: &ProgressReporter,
+) -> Result<Restored, Error> {
+    let archive = Archive {
+        bucket: bucket.clone(),
+        lineage: source.lineage.clone(),
+    };
+    let chosen = choose(&archive, source).await?;
+    let object = archive.name_of(&archive.manifest(&chosen.name));
+    let (found, known) = (chosen.feature_level, feature_level_known());
+    if found > known {
+        return Err(Error::newer(object, "feature level", found, known));
+    }
+    let file = folder.join(SNAPSHOT);
+    let mut manifest = download(&archive, &chosen.name, &file, reporter).await?;
+    let lineage = source.lineage.clone();
+    let loaded = blocking(move || {
+        let handle = SnapshotHandle::open(&file, &lineage)?;
+        // Unlink the open file, so that nothing is left behind however the restore ends.
+        fs::remove_file(&file)?;
+        let loaded = Replay::begin(Some(&handle), lineage.incarnation, bounds())?;
+        io::Result::Ok((handle.header.state_hash, loaded))
+    });
+    let (state_hash, mut state) = loaded.await?;
+    manifest.snapshot.state_hash = format!("{state_hash:032x}");
+    let mut segments = BTreeMap::new();
+    let each = |first_index: u64, entry: Entry| {
+        let index = entry.log_id.index;
+        if segments.values().next_back() != Some(&first_index) {
+            segments.insert(index, first_index);
+        }
+        // Applying an entry reads no other data. So the entry itself is wrong, or a newer version wrote it.
+        state.apply(entry).map_err(|error| {
+            let reason = format!("entry {index} cannot be applied: {error}");
+            Error::damaged(archive.segment_name(first_index), reason)
+        })
+    };
+    let reached = replay(&archive, manifest.log_id, source.upto, each).await?;
+    let is_all = match source.upto {
+        RecoveryTarget::Index(_) => true,
+        // Naming a backup without a target means the end of the chain after that backup.
+        RecoveryTarget::Latest => source.backup.is_some() || reached.starts_chain.is_none(),
+        RecoveryTarget::WallTimeMs(_) => !reached.is_end,
+    };
+    if !is_all {
+        check_no_gap(&archive, &manifest, source.upto, &reached).await?;
+    }
+    let (mut state, last, payloads) = state.finish(log_reader(archive, segments));
+    let last = last.filter(|last| position(*last) == reached.last);
+    let elsewhere = || Error::damaged(&object, "its snapshot ends at a different log entry");
+    let last = last.ok_or_else(elsewhere)?;
+    let facts = RestoreSummary {
+        lineage: source.lineage.clone(),
+        backup: manifest.name.clone(),
+        log_id: reached.last,
+        wall_time_ms: reached.wall_time_ms.max(manifest.wall_time_ms),
+        state_hash: format!("{:032x}", state.hash()),
+        tasks: state.tables().tasks.len() as u64,
+        is_end: reached.is_end && is_after_end(source.upto, &manifest, &reached),
+    };
+    state.forget_rules();
+    Ok(Restored {
+        facts,
+        object,
+        backup: manifest,
+        rescued: RecoveredState {
+            state,
+            last,
+            term: last.leader_id.term,
+        },
+        payloads,
+    })
+}
+
+/// Selects the base backup. An unreadable backup is skipped only if it is older than the selected one, because a newer
+/// one may hold data that no other backup has.
+async fn choose(archive: &Archive, source: &RestoreSource) -> Result<Manifest, Error> {
+    let is_beyond = |manifest: &Manifest| match source.upto {
+        RecoveryTarget::Latest => false,
+        RecoveryTarget::Index(index) => manifest.log_id.index > index,
+        RecoveryTarget::WallTimeMs(moment_ms) => manifest.wall_time_ms > moment_ms,
+    };
+    let field = match source.upto {
+        RecoveryTarget::WallTimeMs(_) => "time",
+        RecoveryTarget::Latest | RecoveryTarget::Index(_) => "index",
+    };
+    if let Some(name) = &source.backup {
+        let manifest = read_manifest(archive, name).await?;
+        return match is_beyond(&manifest) {
+            true => Err(Error::invalid(field, at_least(&manifest))),
+            false => Ok(manifest),
+        };
+    }
+    let mut oldest = None;
+    let mut chosen: Option<Box<Manifest>> = None;
+    for listed in backups(archive).await? {
+        match listed.state {
+            State::Complete(manifest) if is_beyond(&manifest) => {
+                oldest.get_or_insert(manifest);
+            }
+            State::Complete(manifest) => chosen = Some(manifest),
+            State::Unreadable(error) => {
+                let chosen_ms = match &chosen {
+                    Some(chosen) => written_ms(archive, &chosen.name).await?,
+                    None => None,
+                };
+                if written_ms(archive, &listed.name).await? > chosen_ms {
+                    return Err(error);
+                }
+                tracing::warn!(%error, "skipping an older, unreadable backup");
+            }
+            State::Unfinished { .. } => {}
+        }
+    }
+    match (chosen, oldest) {
+        (Some(manifest), _) => Ok(*manifest),
+        (None, Some(oldest)) => Err(Error::invalid(field, at_least(&oldest))),
+        (None, None) => Err(Error::Missing {
+            object: format!("a backup in {}", archive.name_of(&archive.backups())),
+        }),
+    }
+}
+
+/// Whether the target time is later than everything in the bucket. A backup covers the time up to its creation, rounded
+/// up to a whole second.
+fn is_after_end(upto: RecoveryTarget, backup: &Manifest, reached: &ReplaySummary) -> bool {
+    let known_ms = backup.created_at_ms.max(backup.wall_time_ms);
+    let known_ms = known_ms.max(reached.wall_time_ms).div_ceil(1_000) * 1_000;
+    matches!(upto, RecoveryTarget::WallTimeMs(moment_ms) if moment_ms > known_ms)
+}
+
+/// Fails if the bucket proves that there are later entries missing from its log, since some may precede the target
+/// time. A later backup proves that, and so does a later chain, even if its backup is missing.
+async fn check_no_gap(
+    archive: &Archive,
+    from: &Manifest,
+    upto: RecoveryTarget,
+    reached: &ReplaySummary,
+) -> Result<(), Error> {
+    let mut complete = complete(archive).await?.into_iter();
+    let Some(later) = complete.find(|later| later.log_id.index > reached.last.index) else {
+        let Some(first_index) = reached.starts_chain else {
+            return Ok(());
+        };
+        let segment = archive.segment_name(first_index);
+        let object = format!("the backup that {segment} follows");
+        return Err(Error::Missing { object });
+    };
+    if upto == RecoveryTarget::Latest {
+        let reason = "a newer backup has appeared meanwhile";
+        let name = later.name.as_str();
+        return Err(Error::unavailable(Access::Read, name, reason));
+    }
+    let reason = format!(
+        "must not be between {} and {} (Unix time in ms): the log after the backup {} does not reach the next \
+         one, {}",
+        reached.wall_time_ms.max(from.wall_time_ms),
+        later.wall_time_ms,
+        from.name,
+        later.name
+    );
+    Err(Error::invalid("time", reason))
+}
+
+fn at_least(backup: &Manifest) -> String {
+    format!(
+        "must not be before the end of the backup {}: index {}, Unix time {} ms",
+        backup.name, backup.log_id.index, backup.wall_time_ms
+    )
+}
+
+/// Reads the log in the bucket a second time. `segments` maps the first entry that was taken from each segment to that
+/// segment's first index.
+fn log_reader(archive: Archive, segments: BTreeMap<u64, u64>) -> ReadEntries {
+    let runtime = Handle::current();
+    Box::new(move |index| {
+        let Some((_, first_index)) = segments.range(..=index).next_back() else {
+            return Ok(Vec::new());
+        };
+        let read = runtime.block_on(read(&archive, *first_index));
+        let segment = read.map_err(|error| match error {
+            Error::Local(error) => error,
+            Error::Damaged { .. } => corrupt(error),
+            error => io::Error::other(error),
+        })?;
+        let mut entries = segment.entries;
+        entries.retain(|entry| entry.log_id.index >= index);
+        Ok(entries)
+    })
+}

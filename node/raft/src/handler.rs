@@ -1,0 +1,98 @@
+//! Dispatches requests from other members to this member's Raft engine.
+
+use std::sync::Arc;
+
+use openraft::Snapshot;
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
+};
+
+use super::consensus::Raft;
+use super::transport::server::{RaftHandler, Stopped};
+use super::transport::snapshot::SnapshotMeta;
+use super::transport::wire::MemberReport;
+use storage::log::budget::Budget;
+use storage::snapshot::SnapshotHandle;
+use storage::store::Store;
+use storage::types::{TypeConfig, Vote};
+
+type C = TypeConfig;
+
+/// `sink` stores incoming snapshots. `report` returns the status that this member sends to its leader.
+pub struct EngineHandler<F> {
+    pub raft: Raft,
+    pub sink: Arc<Store>,
+    pub budget: Arc<Budget>,
+    pub report: F,
+}
+
+fn stopped(error: impl std::fmt::Display) -> Stopped {
+    Stopped(error.to_string())
+}
+
+impl<F: Fn() -> MemberReport + Send + Sync + 'static> RaftHandler for EngineHandler<F> {
+    type Sink = Store;
+
+    fn sink(&self) -> &Arc<Store> {
+        &self.sink
+    }
+
+    fn report(&self) -> MemberReport {
+        (self.report)()
+    }
+
+    fn has_room(&self, bytes: usize) -> bool {
+        self.budget.has_room(bytes)
+    }
+
+    async fn append(
+        &self,
+        request: AppendEntriesRequest<C>,
+    ) -> Result<AppendEntriesResponse<C>, Stopped> {
+        self.raft.append_entries(request).await.map_err(stopped)
+    }
+
+    async fn vote(&self, args: VoteRequest<C>) -> Result<VoteResponse<C>, Stopped> {
+        self.raft.vote(args).await.map_err(stopped)
+    }
+
+    async fn pre_vote(&self, args: VoteRequest<C>) -> Result<VoteResponse<C>, Stopped> {
+        self.raft.pre_vote(args).await.map_err(stopped)
+    }
+
+    async fn transfer_leader(
+        &self,
+        args: TransferLeaderRequest<C>,
+    ) -> Result<TransferLeaderResponse<C>, Stopped> {
+        self.raft
+            .handle_transfer_leader(args)
+            .await
+            .map_err(stopped)
+    }
+
+    async fn install(
+        &self,
+        vote: Vote,
+        meta: SnapshotMeta,
+        data: SnapshotHandle,
+    ) -> Result<SnapshotResponse<C>, Stopped> {
+        let snapshot = Snapshot {
+            meta,
+            snapshot: data,
+        };
+        let last_log_id = snapshot.meta.last_log_id;
+        let installed = self.raft.install_full_snapshot(vote, snapshot);
+        let installed = installed.await.map_err(stopped)?;
+        // The engine skips a snapshot whose entries are already committed here, and responds before they are flushed.
+        // An empty append completes only after the flush.
+        let flushed = self.raft.append_entries(AppendEntriesRequest {
+            vote,
+            prev_log_id: last_log_id,
+            entries: Vec::new(),
+            leader_commit: None,
+        });
+        flushed.await.map_err(stopped)?;
+        Ok(installed)
+    }
+}

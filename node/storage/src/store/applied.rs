@@ -1,0 +1,75 @@
+//! The data that a store keeps under one lock. Rows, payloads and the applied log id change together (I3).
+
+use std::io;
+
+use super::{Decoded, DecodedEntry, Progress, meta_of};
+use crate::snapshot::{Loaded, SnapshotHandle, load};
+use crate::tiers::Tiers;
+use crate::types::{LogId, StoredMembership};
+use state::command::Outcome;
+use state::{At, Bounds, State};
+
+pub struct AppliedState {
+    pub state: State,
+    pub applied: Option<LogId>,
+    pub membership: StoredMembership,
+    pub payloads: Tiers,
+}
+
+impl AppliedState {
+    /// The state before the first entry.
+    pub fn new(bounds: Bounds) -> AppliedState {
+        AppliedState {
+            state: State::with_bounds(bounds),
+            applied: None,
+            membership: StoredMembership::default(),
+            payloads: Tiers::default(),
+        }
+    }
+
+    pub fn load(handle: &SnapshotHandle, bounds: Bounds) -> io::Result<AppliedState> {
+        AppliedState::of(load(handle, bounds)?)
+    }
+
+    pub fn of(loaded: Loaded) -> io::Result<AppliedState> {
+        let (mut state, snapshot) = (loaded.state, loaded.snapshot);
+        let meta = meta_of(&snapshot.header)?;
+        state.note_members(meta.last_membership.nodes().map(|(id, _)| *id));
+        Ok(AppliedState {
+            state,
+            applied: meta.last_log_id,
+            membership: meta.last_membership,
+            payloads: Tiers::of(snapshot),
+        })
+    }
+
+    pub fn step(&mut self, incarnation: u16, step: DecodedEntry) -> io::Result<Vec<Outcome>> {
+        let mut outcomes = Vec::new();
+        match step.content {
+            Decoded::Blank => {}
+            Decoded::Membership(membership) => {
+                self.state
+                    .note_members(membership.nodes().map(|(id, _)| *id));
+                self.membership = StoredMembership::new(Some(step.log_id), membership);
+            }
+            Decoded::Commands(entry) => {
+                let at = At::new(incarnation, step.log_id.index());
+                let mut effects = Vec::new();
+                outcomes = self
+                    .state
+                    .apply(at, entry, &mut effects)
+                    .map_err(io::Error::other)?;
+                self.payloads.note(effects);
+            }
+        }
+        self.applied = Some(step.log_id);
+        Ok(outcomes)
+    }
+
+    pub fn progress(&self) -> Progress {
+        Progress {
+            applied: self.applied,
+            deadlines: self.state.next_deadlines(),
+        }
+    }
+}

@@ -1,0 +1,482 @@
+//! Point-in-time restores from a bucket, and restores that are rejected.
+
+use std::fs;
+use std::io;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+
+use futures::TryStreamExt;
+use object_store::local::LocalFileSystem;
+use object_store::memory::InMemory;
+use object_store::path::Path as ObjectPath;
+use object_store::{ObjectStore, ObjectStoreExt};
+
+use crate::lab::{Lab, scratch};
+use crate::member::Rig;
+use crate::restores::{Written, is_restored, lineage};
+use crate::rewrites::NEW_MEMBER;
+use backup::error::Error;
+use backup::layout::{self, BackupName};
+use backup::log::replay::RecoveryTarget;
+use backup::progress::ProgressReporter;
+use backup::restore::{RestoreSummary, restore};
+use backup::restore_test::{RestoreTestReport, check_same_state, test_restore};
+use backup::testing::{Fault, FaultyStore, bucket_over, random_faults};
+use member::Phase;
+use member::config::RestoreRequest;
+use storage::identity::{Content, Volume};
+use storage::step::Step;
+use storage::types::wall_time_ms_of;
+
+/// Restores, and checks that the state is that of this entry.
+async fn restored(rig: &Rig, order: &RestoreRequest, index: u64) -> RestoreSummary {
+    let volume = scratch();
+    let facts = rig.restore(volume.path(), order).await.unwrap();
+    let last = rig.history.id(index);
+    assert_eq!(
+        (facts.log_id.term, facts.log_id.index),
+        (last.leader_id.term, index)
+    );
+    let hash = format!("{:032x}", rig.history.hash(Some(last)));
+    assert_eq!(facts.state_hash, hash);
+    is_restored(rig, volume.path(), index).await.unwrap();
+    facts
+}
+
+/// Checks that the restore fails with this message and leaves the volume blank.
+async fn refused(rig: &Rig, order: &RestoreRequest, words: &str) {
+    let volume = scratch();
+    let refused = rig.restore(volume.path(), order).await.unwrap_err();
+    assert!(refused.is_final(), "{refused}");
+    assert!(refused.to_string().contains(words), "{refused}");
+    let opened = Volume::open(volume.path()).unwrap();
+    assert!(matches!(opened.content(), Ok(Content::Blank)));
+}
+
+fn named(order: RestoreRequest, name: &str) -> RestoreRequest {
+    let mut order = order;
+    order.wanted.backup = Some(BackupName::parse(name).unwrap());
+    order
+}
+
+fn wall_time_ms(rig: &Rig, index: u64) -> u64 {
+    let entry = &rig.history.entries[index as usize];
+    wall_time_ms_of(entry).unwrap().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_store_can_be_restored_to_any_index_and_any_time() {
+    let rig = Rig::new();
+    let written = Written::new(&rig.history, &[20, 70], 100).await;
+    assert_eq!(
+        restored(&rig, &written.order(RecoveryTarget::Latest), 100)
+            .await
+            .backup
+            .as_str(),
+        "b-2"
+    );
+    for (index, backup) in [
+        (20, "b-1"),
+        (21, "b-1"),
+        (60, "b-1"),
+        (69, "b-1"),
+        (70, "b-2"),
+        (99, "b-2"),
+    ] {
+        let facts = restored(&rig, &written.order(RecoveryTarget::Index(index)), index).await;
+        assert_eq!(facts.backup.as_str(), backup);
+        let moment_ms = wall_time_ms(&rig, index);
+        let order = written.order(RecoveryTarget::WallTimeMs(moment_ms));
+        assert_eq!(restored(&rig, &order, index).await.wall_time_ms, moment_ms);
+    }
+    // An older backup leads to the same end.
+    restored(
+        &rig,
+        &named(written.order(RecoveryTarget::Latest), "b-1"),
+        100,
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_store_that_expects_access_rules_denies_everyone() {
+    let rig = Rig::new();
+    let written = Written::new(&rig.history, &[20], 41).await;
+    for is_closed in [false, true] {
+        let volume = scratch();
+        let mut order = written.order(RecoveryTarget::Latest);
+        order.is_closed = is_closed;
+        rig.restore(volume.path(), &order).await.unwrap();
+        let member = rig.start_as(volume.path(), NEW_MEMBER).await.unwrap();
+        let rules = member
+            .disk
+            .store
+            .read(|state| state.access().map(|row| row.access.rules.len()));
+        assert_eq!(rules, is_closed.then_some(0));
+        member.stop();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_impossible_restore_names_the_cause_and_changes_nothing() {
+    let rig = Rig::new();
+    let written = Written::new(&rig.history, &[20, 70], 100).await;
+    let latest = || written.order(RecoveryTarget::Latest);
+    let mut other = latest();
+    other.wanted.lineage = layout::lineage("c", 2).unwrap();
+    refused(&rig, &other, "a backup in ").await;
+    refused(
+        &rig,
+        &named(latest(), "b-3"),
+        "/b-3/manifest.json does not exist",
+    )
+    .await;
+    refused(
+        &rig,
+        &written.order(RecoveryTarget::Index(19)),
+        "index must not be before the end of the backup",
+    )
+    .await;
+    refused(
+        &rig,
+        &written.order(RecoveryTarget::Index(101)),
+        "101.segment does not exist",
+    )
+    .await;
+    let early = RecoveryTarget::WallTimeMs(wall_time_ms(&rig, 20) - 1);
+    refused(
+        &rig,
+        &written.order(early),
+        "time must not be before the end of the backup",
+    )
+    .await;
+    let beyond = RecoveryTarget::WallTimeMs(wall_time_ms(&rig, 69));
+    refused(
+        &rig,
+        &named(written.order(beyond), "b-2"),
+        "time must not be before the end of the backup",
+    )
+    .await;
+
+    let log = written.path().join("c/1/log");
+    let hole = log.join("00000000000000000077.segment");
+    let kept = fs::read(&hole).expect("a segment starts there");
+    fs::remove_file(&hole).unwrap();
+    refused(&rig, &latest(), "77.segment does not exist").await;
+    let mut bad = kept.clone();
+    bad[40] ^= 1;
+    fs::write(&hole, bad).unwrap();
+    refused(&rig, &latest(), "77.segment is damaged").await;
+    restored(&rig, &written.order(RecoveryTarget::Index(76)), 76).await;
+    fs::write(&hole, kept).unwrap();
+
+    // The newest backup may have what no other one has, so it is not skipped silently.
+    let manifest = written.path().join("c/1/backups/b-2/manifest.json");
+    let kept = fs::read(&manifest).unwrap();
+    fs::write(&manifest, b"{}").unwrap();
+    refused(&rig, &latest(), "/b-2/manifest.json").await;
+    restored(&rig, &named(latest(), "b-1"), 100).await;
+    fs::write(&manifest, kept).unwrap();
+    let part = parts(&written).pop().unwrap();
+    let mut bytes = fs::read(&part).unwrap();
+    bytes[100] ^= 1;
+    fs::write(&part, bytes).unwrap();
+    refused(&rig, &latest(), ".part is damaged").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_time_in_a_gap_of_the_log_is_rejected_and_not_rounded_down() {
+    let rig = Rig::new();
+    let written = Written::new(&rig.history, &[20, 70], 60).await;
+    let at = |index| written.order(RecoveryTarget::WallTimeMs(wall_time_ms(&rig, index)));
+    assert!(!restored(&rig, &at(59), 59).await.is_end);
+    refused(&rig, &at(65), "time must not be between").await;
+    assert!(!restored(&rig, &at(70), 70).await.is_end);
+    // Nobody knows what came between this entry and a later moment.
+    let far = written.order(RecoveryTarget::WallTimeMs(u64::MAX));
+    assert!(restored(&rig, &far, 70).await.is_end);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_never_skips_a_gap_before_a_new_chain() {
+    let rig = Rig::new();
+    let written = Written::new(&rig.history, &[20, 70], 40).await;
+    written.ship_behind(&rig.history, 1, 100).await;
+    restored(&rig, &written.order(RecoveryTarget::Latest), 100).await;
+    let at = |index| written.order(RecoveryTarget::WallTimeMs(wall_time_ms(&rig, index)));
+    restored(&rig, &at(39), 39).await;
+    refused(&rig, &at(55), "time must not be between").await;
+    // If the older backup is asked for by name, its own log is replayed to its end.
+    restored(
+        &rig,
+        &named(written.order(RecoveryTarget::Latest), "b-1"),
+        40,
+    )
+    .await;
+    let drilled = drilled(&written).await.unwrap();
+    assert!(drilled.gap.unwrap().ends_with("41.segment"));
+
+    fs::remove_file(written.path().join("c/1/backups/b-2/manifest.json")).unwrap();
+    let words = "the backup that";
+    refused(&rig, &written.order(RecoveryTarget::Latest), words).await;
+    refused(&rig, &at(80), words).await;
+}
+
+/// Tries every kind of failure except outdated listings, which no supported destination gives.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_from_a_failing_object_store_is_complete_or_retried() {
+    let rig = Rig::new();
+    let written = Written::new(&rig.history, &[20, 70], 100).await;
+    let memory = Arc::new(InMemory::new());
+    let files = LocalFileSystem::new_with_prefix(written.path()).unwrap();
+    for file in files.list(None).try_collect::<Vec<_>>().await.unwrap() {
+        let bytes = files.get(&file.location).await.unwrap().bytes().await;
+        let within = ObjectPath::from(format!("team/a/{}", file.location));
+        memory.put(&within, bytes.unwrap().into()).await.unwrap();
+    }
+    let first = trials::seed("--test crashes restore_trials");
+    let last = rig.history.id(100);
+    let hash = format!("{:032x}", rig.history.hash(Some(last)));
+    let mut failed = 0;
+    for seed in first..first + trials::count(8, 40) {
+        let fate = Mutex::new(random_faults(seed, 40));
+        let bucket = bucket_over(FaultyStore::new(
+            memory.clone(),
+            move |access, _| match fate.lock().unwrap()(access) {
+                Fault::Stale => Fault::Refused,
+                fate => fate,
+            },
+        ));
+        let wanted = written.order(RecoveryTarget::Latest).wanted;
+        let facts = loop {
+            let folder = scratch();
+            match restore(
+                &bucket,
+                &wanted,
+                folder.path(),
+                &ProgressReporter::default(),
+            )
+            .await
+            {
+                Ok(restored) => break restored.facts,
+                Err(error) => assert!(!error.is_final(), "seed {seed}: {error}"),
+            }
+            failed += 1;
+        };
+        assert_eq!(
+            (facts.log_id.index, &facts.state_hash),
+            (100, &hash),
+            "seed {seed}"
+        );
+    }
+    assert!(failed > 0, "nothing was rehearsed");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_encrypted_store_is_restored_only_with_its_keys() {
+    let rig = Rig::new();
+    let keys = scratch();
+    let key = |byte: &str| byte.repeat(42) + "A=";
+    fs::write(keys.path().join("a"), key("A")).unwrap();
+    let folder = Some(keys.path().to_owned());
+    let written = Written::encrypted(&rig.history, &[20, 70], 100, folder).await;
+    let latest = || written.order(RecoveryTarget::Latest);
+    restored(&rig, &latest(), 100).await;
+    restored(&rig, &written.order(RecoveryTarget::Index(33)), 33).await;
+    let came_of_it = drilled(&written).await.unwrap();
+    assert_eq!(came_of_it.compared, BackupName::parse("b-1").ok());
+
+    let mut without = latest();
+    without.from.encryption_keys = None;
+    let words = ".part is encrypted with the key a, and no encryption keys were given";
+    refused(&rig, &without, words).await;
+    fs::write(keys.path().join("a"), key("B")).unwrap();
+    let words = "with the key a, but the local key with that id is different";
+    refused(&rig, &latest(), words).await;
+    fs::rename(keys.path().join("a"), keys.path().join("b")).unwrap();
+    let words = "with the key a, which is not among the encryption keys";
+    refused(&rig, &latest(), words).await;
+}
+
+/// Returns the files with the parts of the second backup.
+fn parts(written: &Written) -> Vec<PathBuf> {
+    let backup = written.path().join("c/1/backups/b-2");
+    let folders = fs::read_dir(backup)
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
+    let mut folders = folders.filter(|path| path.is_dir());
+    let folder = folders.next().expect("the parts");
+    let parts = fs::read_dir(folder).unwrap();
+    parts.map(|entry| entry.unwrap().path()).collect()
+}
+
+/// Runs a restore test, and checks that it leaves nothing behind.
+async fn drilled(written: &Written) -> Result<RestoreTestReport, Error> {
+    let (archive, folder) = (written.archive().await, scratch());
+    let drilled = test_restore(&archive, folder.path(), &ProgressReporter::default()).await;
+    assert!(fs::read_dir(folder.path()).unwrap().next().is_none());
+    drilled
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_test_reports_the_restorable_state_and_the_compared_backup() {
+    let rig = Rig::new();
+    let written = Written::new(&rig.history, &[20, 70], 100).await;
+    let came_of_it = drilled(&written).await.unwrap();
+    let compared = came_of_it.compared.map(|name| name.to_string());
+    assert_eq!((compared.as_deref(), came_of_it.gap), (Some("b-1"), None));
+    let last = rig.history.id(100);
+    let hash = format!("{:032x}", rig.history.hash(Some(last)));
+    assert_eq!(came_of_it.restorable.state_hash, hash);
+
+    let only = Written::new(&rig.history, &[20], 41).await;
+    let came_of_it = drilled(&only).await.unwrap();
+    assert_eq!((came_of_it.compared, came_of_it.gap), (None, None));
+
+    // Without a log the two backups cannot be compared.
+    let other = Written::new(&rig.history, &[20, 69], 100).await;
+    let place = "c/1/backups/b-2";
+    fs::remove_dir_all(other.path().join("c/1/log")).unwrap();
+    let came_of_it = drilled(&other).await.unwrap();
+    let gap = came_of_it.gap.expect("there is no log");
+    assert!(gap.ends_with("21.segment"), "{gap}");
+    let manifest = fs::read(written.path().join(place).join("manifest.json")).unwrap();
+    let mut lying: serde_json::Value = serde_json::from_slice(&manifest).unwrap();
+    lying["snapshot"]["state_hash"] = "0".repeat(32).into();
+    fs::write(
+        written.path().join(place).join("manifest.json"),
+        serde_json::to_vec_pretty(&lying).unwrap(),
+    )
+    .unwrap();
+    let refused = drilled(&written).await.unwrap_err().to_string();
+    assert!(
+        refused.contains("b-2/manifest.json is damaged"),
+        "{refused}"
+    );
+}
+
+/// The state's hash does not cover payloads. A wrong payload is found only when it is written to a volume.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_wrong_payload_fails_a_restore_test_and_a_restore_and_is_named() {
+    let mut rig = Rig::new();
+    rig.history.exchange_payload(97);
+    let written = Written::new(&rig.history, &[20, 70], 100).await;
+    let failed = drilled(&written).await.unwrap_err();
+    assert!(failed.is_final(), "{failed}");
+    let words = failed.to_string();
+    assert!(words.contains("b-2/manifest.json is damaged"), "{words}");
+    refused(&rig, &written.order(RecoveryTarget::Latest), "payload").await;
+}
+
+#[test]
+fn a_log_that_gives_a_different_state_is_detected() {
+    let rig = Rig::new();
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let written = runtime.block_on(Written::new(&rig.history, &[20, 70], 100));
+    let order = written.order(RecoveryTarget::Index(70));
+    let named = named(order, "b-1");
+    let volume = scratch();
+    let facts = runtime
+        .block_on(rig.restore(volume.path(), &named))
+        .unwrap();
+    let backup = &written.backups[1];
+    check_same_state(&facts, backup, "b-2").unwrap();
+    for change in [
+        |facts: &mut RestoreSummary| facts.tasks += 1,
+        |facts: &mut RestoreSummary| facts.log_id.term += 1,
+        |facts: &mut RestoreSummary| facts.state_hash.replace_range(..1, "x"),
+    ] {
+        let mut other = facts.clone();
+        change(&mut other);
+        let told = check_same_state(&other, backup, "b-2")
+            .unwrap_err()
+            .to_string();
+        assert!(
+            told.contains("the log after b-1 gives a different state"),
+            "{told}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_that_fails_at_its_last_step_leaves_a_blank_volume() {
+    let rig = Rig::new();
+    let written = Written::new(&rig.history, &[20], 41).await;
+    for step in [Step::StoreDirRename, Step::CurrentReplace, Step::CutWrite] {
+        let mut lab = Lab::blank(&rig, "failing");
+        let recorder = lab.watch();
+        recorder.fail_once(step, io::ErrorKind::StorageFull);
+        let order = written.order(RecoveryTarget::Latest);
+        let failed = rig.restore(lab.root(), &order).await.unwrap_err();
+        assert!(!failed.is_final(), "{failed}");
+        lab.recorded();
+        let opened = Volume::open(lab.root()).unwrap();
+        assert!(matches!(opened.content(), Ok(Content::Blank)), "{step:?}");
+        drop(opened);
+        rig.restore(lab.root(), &order).await.unwrap();
+        is_restored(&rig, lab.root(), 41).await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_reports_its_restore_also_after_a_restart() {
+    let rig = Rig::new();
+    let written = Written::new(&rig.history, &[20], 41).await;
+    let volume = scratch();
+    let mut config = rig.config_of(volume.path(), NEW_MEMBER);
+    config.log_budget_bytes = limits::LOG_BUDGET_BYTES_MIN;
+    config.restore = Some(written.order(RecoveryTarget::Index(99)));
+    let run = async |config: &member::config::Config| {
+        config.validate().unwrap();
+        let member = rig.member(config.clone());
+        let order = config.restore.clone().unwrap();
+        taskstore::app::restore::run(&member, &order).await.unwrap();
+        (member.phase(), member.status())
+    };
+    let (phase, status) = run(&config).await;
+    let told = status.restore.unwrap();
+    assert_eq!((phase, told.refused), (Phase::Blank, true));
+    assert!(
+        told.problem.contains("42.segment does not exist"),
+        "{}",
+        told.problem
+    );
+    config.restore = Some(written.order(RecoveryTarget::Latest));
+    for _ in 0..2 {
+        let (phase, status) = run(&config).await;
+        assert_eq!((phase, status.initialized), (Phase::Recovering, true));
+        let voters = status.raft.unwrap().membership.unwrap().voters;
+        assert_eq!(voters, [NEW_MEMBER]);
+        let facts = status.restore.unwrap().facts.unwrap();
+        let index = facts.log_id.unwrap().index;
+        assert_eq!((facts.backup.as_str(), index), ("b-1", 41));
+        assert!(facts.is_claimed);
+    }
+    config.restore.as_mut().unwrap().wanted.lineage = layout::lineage("c", 2).unwrap();
+    let same = config.validate().unwrap_err().to_string();
+    assert!(same.contains("an incarnation below 2"), "{same}");
+    assert_eq!(lineage().incarnation, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_is_rejected_if_the_store_already_has_that_incarnation() {
+    let rig = Rig::new();
+    let written = Written::new(&rig.history, &[20], 41).await;
+    fs::create_dir_all(written.path().join("c/6/backups")).unwrap();
+    fs::write(written.path().join("c/6/backups/any"), "").unwrap();
+    let volume = scratch();
+    let mut config = rig.config_of(volume.path(), NEW_MEMBER);
+    config.restore = Some(written.order(RecoveryTarget::Latest));
+    let member = rig.member(config.clone());
+    taskstore::app::restore::run(&member, &written.order(RecoveryTarget::Latest))
+        .await
+        .unwrap();
+    let told = member.status().restore.unwrap();
+    assert_eq!(
+        (told.refused, told.outlived_by),
+        (true, 6),
+        "{}",
+        told.problem
+    );
+    assert_eq!(member.phase(), Phase::Blank);
+}
