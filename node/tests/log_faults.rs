@@ -585,7 +585,7 @@ async fn a_writer_panic_is_fatal_and_fails_all_waiters() {
     driver.log.close();
     assert_eq!(
         *driver.fatal.lock().unwrap(),
-        ["log writer: the log's writer panicked"]
+        ["log writer: the log writer panicked"]
     );
 }
 

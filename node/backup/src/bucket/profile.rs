@@ -173,7 +173,7 @@ mod tests {
             "{login}"
         );
         let nobody = given(&[("AWS_PROFILE", "nobody")]).expect_err("there is none");
-        let words = "credentials of the profile nobody are in neither file of `aws configure`";
+        let words = "credentials for the profile nobody are in neither the AWS credentials file nor the config file";
         assert_eq!(nobody.to_string(), words);
     }
 }

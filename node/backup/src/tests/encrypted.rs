@@ -98,7 +98,7 @@ async fn a_new_key_applies_at_once_and_old_backups_stay_readable_with_theirs() {
     let february = folder.path().join("2026-02");
     fs::write(&february, "c2hvcnQ=").expect("written");
     let refused = bucket.newest_key().await.expect_err("it is too short");
-    let words = "encryption_keys has a file 2026-02 that must be 32 bytes";
+    let words = "encryption_keys has a file 2026-02 that must contain 32 bytes";
     assert!(refused.to_string().starts_with(words), "{refused}");
     assert!(!refused.to_string().contains("c2hvcnQ"), "{refused}");
     let (other, _) = rig::keys(&["2026-02"]);

@@ -111,7 +111,7 @@ fn a_newer_format_another_lineage_and_another_name_are_rejected() {
     later.snapshot.format += 1;
     let later = String::from_utf8(later.sealed().encode()).expect("text");
     let refused = read(&later, &lineage(), "b-1").expect_err("newer");
-    let words = "m has snapshot format 2, this version knows snapshot formats up to 1";
+    let words = "m has snapshot format 2, but this version supports snapshot formats up to 1";
     assert_eq!(refused.to_string(), words);
     let other = crate::layout::lineage("c-1", 2).expect("a lineage");
     assert!(matches!(

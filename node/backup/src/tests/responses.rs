@@ -48,7 +48,7 @@ fn a_denial_by_an_identity_service_is_a_credentials_error() {
         (
             "PUT http://169.254.169.254/latest/api/token",
             "",
-            "credentials are missing: none were given, and this machine has no identity: \
+            "credentials are missing: none were given, and this machine has no cloud identity: \
              400 Bad Request",
         ),
     ];
@@ -109,7 +109,7 @@ fn a_reason_is_one_short_line_without_the_request() {
         source: answer.into(),
     };
     let shown = Error::of_store(Access::Write, "s3://b/a".into(), &error).to_string();
-    let expected = "no right to write s3://b/a: AccessDenied: You may not \"put\" &quot;.";
+    let expected = "no permission to write s3://b/a: AccessDenied: You may not \"put\" &quot;.";
     assert_eq!(shown, expected);
     assert!(shortened(&"word ".repeat(1_000)).len() <= BACKUP_REASON_CHARS_MAX + " …".len());
 }

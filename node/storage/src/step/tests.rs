@@ -39,8 +39,8 @@ const THROUGH_STEPS: [(&str, &str, usize); 3] = [
 ];
 
 /// Collects the sources without their tests. Paths are relative to the storage directory.
-fn product_sources(folder: &Path, below: &str, into: &mut Vec<(String, String)>) {
-    for entry in fs::read_dir(folder).unwrap() {
+fn product_sources(directory: &Path, below: &str, into: &mut Vec<(String, String)>) {
+    for entry in fs::read_dir(directory).unwrap() {
         let entry = entry.unwrap();
         let name = entry.file_name().into_string().unwrap();
         let path = format!("{below}{name}");
@@ -49,7 +49,7 @@ fn product_sources(folder: &Path, below: &str, into: &mut Vec<(String, String)>)
         } else if name != "tests.rs" && !path.starts_with("step") && !path.contains("tests/") {
             let text = fs::read_to_string(entry.path()).unwrap();
             let product = text.split("#[cfg(test)]\nmod tests {").next();
-            let product = product.unwrap_or_default().replace("ChangedFile::", "");
+            let product = product.unwrap_or_default().replace("WritableFile::", "");
             into.push((path, product));
         }
     }
@@ -57,8 +57,8 @@ fn product_sources(folder: &Path, below: &str, into: &mut Vec<(String, String)>)
 
 fn storage() -> Vec<(String, String)> {
     let mut sources = Vec::new();
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    product_sources(&folder, "", &mut sources);
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    product_sources(&directory, "", &mut sources);
     assert!(sources.len() > 20, "{} sources", sources.len());
     sources
 }
