@@ -28,7 +28,7 @@ use storage::machine::with_meta;
 use storage::types::{Entry, MemberName, Membership};
 use tempfile::TempDir;
 use tokio::sync::watch;
-use volume::{Opened, PATIENCE, blanks};
+use volume::{Opened, TIMEOUT, blanks};
 
 const GEOMETRY: Geometry = Geometry {
     segment_bytes: 8 << 10,
@@ -72,9 +72,9 @@ impl Member {
 
     async fn open(directory: TempDir) -> Member {
         let fatal = Arc::new(Mutex::new(Vec::new()));
-        let noted = fatal.clone();
+        let reporter = fatal.clone();
         let hook = Arc::new(move |what: &'static str, error: &std::io::Error| {
-            noted.lock().unwrap().push(format!("{what}: {error}"));
+            reporter.lock().unwrap().push(format!("{what}: {error}"));
         });
         // The log writes no frames except those that a test asks for.
         let options = LogOptions {
@@ -100,7 +100,7 @@ fn identity() -> Identity {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn after_a_restart_a_cut_and_an_install_wait_for_no_append() {
+async fn after_a_restart_snapshots_and_installs_do_not_wait_for_an_append() {
     let mut leader = Member::new().await;
     leader.append(blanks(2, 0..40)).await.unwrap();
     leader.apply(blanks(2, 0..40)).await;
@@ -115,17 +115,17 @@ async fn after_a_restart_a_cut_and_an_install_wait_for_no_append() {
     assert_eq!(member.cut().await, Some(log_id(1, 19)));
     let mut machine = member.machine();
     let install = machine.install_snapshot(&sent.meta, sent.snapshot);
-    let installed = tokio::time::timeout(PATIENCE, install).await;
+    let installed = tokio::time::timeout(TIMEOUT, install).await;
     installed.expect("no wait").unwrap();
     assert_eq!(member.applied(), Some(log_id(2, 39)));
     member.log.purge(log_id(2, 39)).await.unwrap();
     let flushed = member.log.flushed(log_id(2, 39));
-    let flushed = tokio::time::timeout(PATIENCE, flushed).await;
+    let flushed = tokio::time::timeout(TIMEOUT, flushed).await;
     flushed.expect("what an install covers is durable").unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cut_that_waits_for_its_flush_keeps_no_install_waiting() {
+async fn a_snapshot_waiting_for_its_flush_does_not_block_an_install() {
     let mut leader = Member::new().await;
     leader.append(blanks(2, 0..40)).await.unwrap();
     leader.apply(blanks(2, 0..40)).await;
@@ -139,7 +139,7 @@ async fn a_cut_that_waits_for_its_flush_keeps_no_install_waiting() {
     let (begun, mut waits) = tokio::sync::mpsc::unbounded_channel();
     let cut = tokio::spawn(async move {
         store
-            .cut_snapshot(|log_id| {
+            .take_snapshot(|log_id| {
                 begun.send(()).unwrap();
                 log.flushed(log_id)
             })
@@ -148,10 +148,10 @@ async fn a_cut_that_waits_for_its_flush_keeps_no_install_waiting() {
     waits.recv().await.unwrap();
     let mut machine = member.machine();
     let install = machine.install_snapshot(&sent.meta, sent.snapshot);
-    let installed = tokio::time::timeout(PATIENCE, install).await;
+    let installed = tokio::time::timeout(TIMEOUT, install).await;
     installed.expect("no wait").unwrap();
     member.append(blanks(1, 0..20)).await.unwrap();
-    let cut = tokio::time::timeout(PATIENCE, cut).await.expect("no wait");
+    let cut = tokio::time::timeout(TIMEOUT, cut).await.expect("no wait");
     assert!(
         cut.unwrap().unwrap().is_none(),
         "what was installed is newer"
@@ -161,28 +161,24 @@ async fn a_cut_that_waits_for_its_flush_keeps_no_install_waiting() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_flush_that_never_comes_is_an_error_and_a_truncated_entry_counts_for_none() {
+async fn waiting_for_a_flush_fails_if_the_log_closes_and_ignores_truncated_entries() {
     let mut member = Member::new().await;
     member.append(blanks(1, 0..20)).await.unwrap();
     member.log.truncate_after(Some(log_id(1, 9))).await.unwrap();
     let (log, waited_for) = (member.log.clone(), log_id(2, 10));
     let waits = tokio::spawn(async move { log.flushed(waited_for).await });
     member.append(blanks(2, 10..11)).await.unwrap();
-    let flushed = tokio::time::timeout(PATIENCE, waits)
-        .await
-        .expect("no wait");
+    let flushed = tokio::time::timeout(TIMEOUT, waits).await.expect("no wait");
     flushed.unwrap().unwrap();
     let log = member.log.clone();
     let waits = tokio::spawn(async move { log.flushed(log_id(2, 11)).await });
     member.log.close();
-    let ended = tokio::time::timeout(PATIENCE, waits)
-        .await
-        .expect("no wait");
+    let ended = tokio::time::timeout(TIMEOUT, waits).await.expect("no wait");
     assert!(ended.unwrap().is_err(), "the log is closed");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_log_behind_a_snapshot_is_measured_alike_before_and_after_a_restart() {
+async fn the_log_size_after_a_snapshot_is_the_same_after_a_restart() {
     let mut member = Member::new().await;
     for index in 0..60 {
         member.append(blanks(1, index..index + 1)).await.unwrap();
@@ -204,8 +200,8 @@ async fn the_log_behind_a_snapshot_is_measured_alike_before_and_after_a_restart(
     }
 }
 
-/// Fills the log until it refuses an entry. Every acknowledged entry is saved as committed. The first entry
-/// makes the member a cluster of one.
+/// Fills the log until it rejects an entry. Every acknowledged entry is saved as committed. The first entry makes the
+/// member a cluster of one.
 async fn full() -> (Member, u64) {
     let mut member = Member::new().await;
     let names = BTreeMap::from([(ALONE, MemberName("127.0.0.1".into()))]);
@@ -227,9 +223,9 @@ async fn full() -> (Member, u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_whose_log_was_full_makes_room_at_its_start() {
+async fn a_full_log_is_compacted_at_startup() {
     let (mut member, next) = full().await;
-    member.make_room().await;
+    member.compact_if_full().await;
     assert!(!member.log.disk().unwrap().is_high());
     // The last one or two entries were not yet known to be committed.
     let applied = member.applied().unwrap().index;
@@ -246,7 +242,7 @@ async fn a_member_whose_log_was_full_makes_room_at_its_start() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_store_of_one_member_whose_log_was_full_leads_again() {
     let (mut member, _) = full().await;
-    member.make_room().await;
+    member.compact_if_full().await;
     let tls = member.directory.path().join("tls");
     let authority = Authority::new("c").unwrap();
     authority.member(ALONE).unwrap().write_to(&tls).unwrap();
@@ -265,14 +261,14 @@ async fn a_store_of_one_member_whose_log_was_full_leads_again() {
         .unwrap();
     let mut role = consensus.watch_role();
     let leads = role.wait_for(|role| matches!(role, Role::Leads { .. }));
-    let leads = tokio::time::timeout(PATIENCE, leads).await;
+    let leads = tokio::time::timeout(TIMEOUT, leads).await;
     assert!(leads.is_ok_and(|role| role.is_ok()));
     consensus.shutdown().await;
     assert_eq!(*member.fatal.lock().unwrap(), [""; 0]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_full_disk_beside_a_full_log_leaves_the_room_behind_the_newest_snapshot() {
+async fn on_a_full_disk_a_full_log_is_still_purged_to_the_newest_snapshot() {
     let mut member = Member::new().await;
     member.append(blanks(1, 0..50)).await.unwrap();
     member.apply(blanks(1, 0..50)).await;
@@ -284,24 +280,24 @@ async fn a_full_disk_beside_a_full_log_leaves_the_room_behind_the_newest_snapsho
         member.log.save_committed(committed).await.unwrap();
     }
     let mut member = member.restarted().await;
-    // This folder takes the name of the temporary file, so the next snapshot fails.
+    // This directory takes the name of the temporary file, so the next snapshot fails.
     std::fs::create_dir(member.store.snapshots().dir().join("cut.tmp")).unwrap();
-    member.make_room().await;
+    member.compact_if_full().await;
     let state = member.log.get_log_state().await.unwrap();
     assert_eq!(state.last_purged_log_id, Some(log_id(1, 49)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_log_with_room_is_left_as_it_is() {
+async fn a_log_with_free_space_is_not_compacted() {
     let mut member = Member::new().await;
     member.append(blanks(1, 0..50)).await.unwrap();
-    member.make_room().await;
+    member.compact_if_full().await;
     assert_eq!(member.applied(), None);
     assert!(member.store.snapshots().newest().is_none());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_use_of_the_log_is_told_by_the_frame_that_changes_it() {
+async fn log_usage_is_published_by_the_frame_that_changes_it() {
     let mut member = Member::new().await;
     let mut used = member.log.watch_used_percent();
     let told = tokio::spawn(async move { used.wait_for(|percent| *percent >= 80).await.is_ok() });
@@ -310,7 +306,7 @@ async fn the_use_of_the_log_is_told_by_the_frame_that_changes_it() {
         member.append(blanks(1, next..next + 1)).await.unwrap();
         next += 1;
     }
-    let told = tokio::time::timeout(PATIENCE, told).await.expect("told");
+    let told = tokio::time::timeout(TIMEOUT, told).await.expect("told");
     assert!(told.unwrap());
     let left = GEOMETRY.usable_bytes() - member.log.disk().unwrap().used_bytes;
     assert!(
@@ -320,6 +316,6 @@ async fn the_use_of_the_log_is_told_by_the_frame_that_changes_it() {
     member.log.purge(log_id(1, next - 1)).await.unwrap();
     let mut used = member.log.watch_used_percent();
     let freed = used.wait_for(|percent| *percent < 80);
-    let freed = tokio::time::timeout(PATIENCE, freed).await;
+    let freed = tokio::time::timeout(TIMEOUT, freed).await;
     assert!(freed.expect("told").is_ok());
 }

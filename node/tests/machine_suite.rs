@@ -71,7 +71,7 @@ impl RaftStateMachine<TypeConfig> for ReopeningMachine {
     {
         self.machine().apply(entries).await?;
         let (_, store) = self.open.as_ref().expect("it is open");
-        store.cut_snapshot(|_| std::future::ready(Ok(()))).await?;
+        store.take_snapshot(|_| std::future::ready(Ok(()))).await?;
         self.reopen()
     }
 
@@ -100,7 +100,7 @@ impl RaftStateMachine<TypeConfig> for ReopeningMachine {
 }
 
 fn fresh() -> TempDir {
-    let directory = TempDir::new().expect("a folder");
+    let directory = TempDir::new().expect("a directory");
     support::format(&directory.path().join("log"));
     directory
 }

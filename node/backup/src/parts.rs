@@ -1,5 +1,5 @@
-//! Reads a backup's parts as one stream. Fetches a few at a time, checks each against the manifest, and audits the
-//! whole snapshot on a thread of its own.
+//! Reads a backup's parts as one stream. Prefetches a few, checks each against the manifest, and verifies the whole
+//! snapshot on a separate thread.
 
 use std::io::{self, Read, Write};
 
@@ -8,27 +8,26 @@ use futures::{StreamExt, TryStreamExt};
 use taskstore_api::v1::BackupPhase;
 use tokio::sync::mpsc;
 
-use super::error::{Access, Error};
-use super::layout::Archive;
-use super::manifest::{Manifest, Part};
-use super::pace::Pace;
-use super::progress::Noted;
+use crate::error::{Access, Error};
+use crate::layout::Archive;
+use crate::manifest::{Manifest, Part};
+use crate::progress::ProgressReporter;
+use crate::rate_limit::RateLimit;
 use limits::BACKUP_PARTS_READ_AHEAD;
 use raft::transport::tls::sha256_hex;
 use storage::background;
 use storage::snapshot::audit;
 
-/// Reads every part, checks its size and hash, and audits the parts together: they must be a whole snapshot whose
-/// rows match its state hash, and the one that the manifest describes. Writes the bytes to `sink` and returns it.
-/// An error names the object that is wrong.
-pub async fn prove<W: Write + Send + 'static>(
+/// Reads every part and checks its size and hash. Together they must form the snapshot that the manifest describes,
+/// with rows that match its state hash. Writes the bytes to `sink` and returns it. An error names the faulty object.
+pub async fn verify_parts<W: Write + Send + 'static>(
     archive: &Archive,
     manifest: &Manifest,
     sink: W,
-    pace: &Pace,
-    noted: &Noted,
+    rate_limit: &RateLimit,
+    reporter: &ProgressReporter,
 ) -> Result<W, Error> {
-    noted.enter(BackupPhase::Verifying, manifest.snapshot.bytes);
+    reporter.enter(BackupPhase::Verifying, manifest.snapshot.bytes);
     let (sender, parts) = mpsc::channel(1);
     let audit = background::run(move || {
         let mut input = Assembled {
@@ -41,10 +40,10 @@ pub async fn prove<W: Write + Send + 'static>(
         (checked, input.failed, input.sink)
     });
     let mut fetched = futures::stream::iter(0..manifest.parts.len())
-        .map(|number| fetch(archive, manifest, &manifest.parts[number], pace))
+        .map(|number| fetch(archive, manifest, &manifest.parts[number], rate_limit))
         .buffered(BACKUP_PARTS_READ_AHEAD);
     while let Some(part) = fetched.try_next().await? {
-        noted.add(part.len() as u64);
+        reporter.add(part.len() as u64);
         if sender.send(part).await.is_err() {
             break;
         }
@@ -55,10 +54,13 @@ pub async fn prove<W: Write + Send + 'static>(
         return Err(Error::Local(error));
     }
     let object = archive.name_of(&archive.manifest(&manifest.name));
-    checked
-        .map_err(|error| format!("its parts do not form a good snapshot: {error}"))
-        .and_then(|checked| manifest.check_snapshot(&checked))
-        .map_err(|reason| Error::damaged(object, reason))?;
+    let invalid = |error| {
+        Error::damaged(
+            &object,
+            format!("its parts do not form a valid snapshot: {error}"),
+        )
+    };
+    manifest.check_snapshot(&checked.map_err(invalid)?, &object)?;
     Ok(sink)
 }
 
@@ -66,9 +68,9 @@ async fn fetch(
     archive: &Archive,
     manifest: &Manifest,
     part: &Part,
-    pace: &Pace,
+    rate_limit: &RateLimit,
 ) -> Result<Bytes, Error> {
-    pace.turn(part.bytes).await;
+    rate_limit.acquire(part.bytes).await;
     let path = archive.part(&manifest.name, &part.name);
     let bytes = manifest.object_bytes(part);
     let content = archive.bucket.get(&path, bytes).await?;
@@ -82,7 +84,7 @@ async fn fetch(
     let (sha256, name) = (part.sha256.clone(), object.clone());
     let checked = background::run(move || {
         if sha256_hex(&content) != sha256 {
-            let reason = "its hash is not the one in the manifest";
+            let reason = "its hash does not match the manifest";
             return Err(Error::damaged(name, reason));
         }
         match keys {

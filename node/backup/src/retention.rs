@@ -1,18 +1,17 @@
-//! Decides which backups a lineage need not keep. Pure functions.
+//! The retention policy, as pure functions.
 //!
-//! A complete backup may be deleted if there are `count` newer ones or if it is older than `age_ms`, whichever
-//! comes first. Backups that only start a chain of the log do not count against the others. The newest complete
-//! backup is never deleted, nor is one that is in use. The newest is the one with the highest log index, whatever
-//! the clocks say. An unfinished backup is deleted only when nobody can still be writing it. Unreadable backups
-//! are not considered here: a person has to look at them.
+//! A complete backup may be deleted once there are `count` newer ones or it is older than `age_ms`. Backups that only
+//! start a log chain do not displace the others. The newest complete backup (by log index, not by clock) and backups in
+//! use are never deleted. An unfinished backup is deleted only once nobody can still be writing it. Unreadable backups
+//! are left for a person to inspect.
 
 use std::collections::BTreeSet;
 
-use super::layout::BackupName;
+use crate::layout::BackupName;
 use limits::{BACKUP_SEGMENTS_BESIDE_MAX, BACKUP_UNFINISHED_AGE_MS_MIN};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Keep {
+pub struct RetentionPolicy {
     /// `None` keeps any number.
     pub count: Option<usize>,
     /// `None` keeps any age.
@@ -22,7 +21,7 @@ pub struct Keep {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Held {
+pub struct Candidate {
     pub name: BackupName,
     /// Index of the backup's last log entry; 0 if it is unfinished.
     pub index: u64,
@@ -33,10 +32,14 @@ pub struct Held {
 }
 
 /// Returns the backups to delete, oldest first, so that an interrupted deletion has kept the newest.
-pub fn expendable<'a>(held: &'a [Held], keep: &Keep, now_ms: u64) -> Vec<&'a Held> {
-    let mut newest_first: Vec<&Held> = held.iter().collect();
+pub fn expendable<'a>(
+    held: &'a [Candidate],
+    policy: &RetentionPolicy,
+    now_ms: u64,
+) -> Vec<&'a Candidate> {
+    let mut newest_first: Vec<&Candidate> = held.iter().collect();
     newest_first.sort_by_key(|held| std::cmp::Reverse((held.index, held.at_ms, held.name.clone())));
-    // Backups that only start a chain of the log must not push out those that somebody asked for.
+    // Backups that only start a log chain must not displace requested ones.
     let (mut complete_newer, mut chains_newer) = (0, 0);
     let mut expendable = Vec::new();
     for held in newest_first {
@@ -49,8 +52,8 @@ pub fn expendable<'a>(held: &'a [Held], keep: &Keep, now_ms: u64) -> Vec<&'a Hel
                     true => chains_newer.max(complete_newer),
                     false => complete_newer,
                 };
-                let beyond = keep.count.is_some_and(|count| newer >= count)
-                    || keep.age_ms.is_some_and(|most_ms| age_ms > most_ms);
+                let beyond = policy.count.is_some_and(|count| newer >= count)
+                    || policy.age_ms.is_some_and(|most_ms| age_ms > most_ms);
                 match begins_chain {
                     true => chains_newer += 1,
                     false => complete_newer += 1,
@@ -59,7 +62,7 @@ pub fn expendable<'a>(held: &'a [Held], keep: &Keep, now_ms: u64) -> Vec<&'a Hel
             }
             false => age_ms > BACKUP_UNFINISHED_AGE_MS_MIN,
         };
-        if may_go && !keep.in_use.contains(&held.name) {
+        if may_go && !policy.in_use.contains(&held.name) {
             expendable.push(held);
         }
     }
@@ -67,9 +70,9 @@ pub fn expendable<'a>(held: &'a [Held], keep: &Keep, now_ms: u64) -> Vec<&'a Hel
     expendable
 }
 
-/// Returns the segments that no restore reads. `first_indexes` are those of all segments, in order. A restore
-/// begins with the newest segment that starts no later than right after its backup. If chains lie side by side, an
-/// earlier segment may end later. So as many earlier ones are kept as a restore tries at the end of a chain.
+/// Returns the segments that no restore reads. `first_indexes` lists all segments in order. A restore starts at the
+/// newest segment that begins no later than right after its backup. With parallel chains an earlier segment may end
+/// later, so as many earlier ones are kept as a restore tries at the end of a chain.
 pub fn expendable_segments(first_indexes: &[u64], oldest_backup_index: u64) -> &[u64] {
     let later = first_indexes.iter().skip(1 + BACKUP_SEGMENTS_BESIDE_MAX);
     let needless = later.take_while(|later| **later <= oldest_backup_index + 1);
@@ -84,12 +87,12 @@ mod tests {
     const NOW_MS: u64 = 100 * DAY_MS;
 
     /// Parses a list of backups: `b3` is a complete one of three days ago, `u3` an unfinished one.
-    fn held(words: &str) -> Vec<Held> {
+    fn held(words: &str) -> Vec<Candidate> {
         let one = |word: &str| {
             let days = word.trim_start_matches(|letter: char| !letter.is_ascii_digit());
             let days: u64 = days.parse().expect("days");
             let is_complete = !word.starts_with('u');
-            Held {
+            Candidate {
                 name: BackupName::parse(word).expect("a name"),
                 index: if is_complete { 1_000 - days } else { 0 },
                 at_ms: NOW_MS - days * DAY_MS,
@@ -99,13 +102,13 @@ mod tests {
         words.split_whitespace().map(one).collect()
     }
 
-    fn names(held: &[&Held]) -> String {
+    fn names(held: &[&Candidate]) -> String {
         let names: Vec<&str> = held.iter().map(|held| held.name.as_str()).collect();
         names.join(" ")
     }
 
     #[test]
-    fn backups_go_by_count_and_age_and_the_last_one_never() {
+    fn backups_expire_by_count_and_age_but_never_the_last_one() {
         let rows = [
             // held, count, days, in use, deleted
             ("b1 b2 b3", None, None, "", ""),
@@ -128,46 +131,46 @@ mod tests {
             ("u30", None, None, "u30", ""),
         ];
         for (words, count, days, in_use, expected) in rows {
-            let keep = Keep {
+            let policy = RetentionPolicy {
                 count,
                 age_ms: days.map(|days: u64| days * DAY_MS),
                 in_use: held(in_use).into_iter().map(|held| held.name).collect(),
             };
             let held = held(words);
-            let deleted = names(&expendable(&held, &keep, NOW_MS));
-            assert_eq!(deleted, expected, "{words} with {keep:?}");
+            let deleted = names(&expendable(&held, &policy, NOW_MS));
+            assert_eq!(deleted, expected, "{words} with {policy:?}");
         }
     }
 
     #[test]
     fn a_backup_from_a_clock_ahead_is_kept_and_deletes_nothing_by_age() {
-        let ahead = Held {
+        let ahead = Candidate {
             at_ms: NOW_MS + DAY_MS,
             ..held("b0").remove(0)
         };
-        let keep = Keep {
+        let policy = RetentionPolicy {
             age_ms: Some(DAY_MS),
-            ..Keep::default()
+            ..RetentionPolicy::default()
         };
-        assert_eq!(names(&expendable(&[ahead], &keep, NOW_MS)), "");
+        assert_eq!(names(&expendable(&[ahead], &policy, NOW_MS)), "");
     }
 
     #[test]
-    fn the_newest_is_the_one_that_holds_most_whatever_the_clocks_said() {
+    fn the_newest_backup_is_decided_by_log_index_and_not_by_clock() {
         let mut all = held("b1 b2 b3");
         all[2].at_ms = NOW_MS + DAY_MS;
         for (count, expected) in [(1, "b3 b2"), (2, "b3")] {
-            let keep = Keep {
+            let policy = RetentionPolicy {
                 count: Some(count),
-                ..Keep::default()
+                ..RetentionPolicy::default()
             };
-            let deleted = names(&expendable(&all, &keep, NOW_MS));
+            let deleted = names(&expendable(&all, &policy, NOW_MS));
             assert_eq!(deleted, expected, "{count}");
         }
     }
 
     #[test]
-    fn segments_go_once_the_oldest_backup_has_all_that_is_in_them() {
+    fn segments_expire_once_the_oldest_backup_covers_them() {
         let segments: Vec<u64> = (0..12).map(|n| 1 + 20 * n).collect();
         let rows = [
             // Of the segments that start by the end of the backup, the newest nine stay.

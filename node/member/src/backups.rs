@@ -1,5 +1,5 @@
-//! Makes backups of this member's own state. A backup holds everything that was acknowledged before it was
-//! ordered. One backup runs at a time, on threads that Raft does not wait for.
+//! Backs up this member's state. A backup contains everything that was acknowledged before it was requested. One backup
+//! runs at a time, on threads that Raft does not wait for.
 
 use std::io;
 use std::sync::Arc;
@@ -12,20 +12,20 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::log_id;
 use super::running::Running;
-use backup::credentials::Credentials;
-use backup::destination::Destination;
+use backup::bucket::credentials::Credentials;
+use backup::bucket::destination::Destination;
 use backup::error::Error;
 use backup::layout::{Archive, lineage};
 use backup::manifest::Manifest;
-use backup::progress::Noted;
-use backup::write::{Order, find, write};
+use backup::progress::ProgressReporter;
+use backup::write::{BackupSpec, find, write};
 use service::clock::now_ms;
 use storage::identity::Identity;
 
-/// Shortest time between two progress reports.
-const REPORT_PAUSE: Duration = Duration::from_millis(500);
-/// How long a backup waits for this member to catch up. After that it fails, so that another member is asked.
-const CATCH_UP_PATIENCE: Duration = Duration::from_secs(30);
+/// Minimum interval between progress reports.
+const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a backup waits for this member to catch up before it fails, so that another member can be tried.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Allows one backup at a time, which bounds the memory that backups take.
 #[derive(Debug, Clone)]
@@ -45,7 +45,7 @@ pub struct Target {
 }
 
 impl Target {
-    /// Connects to the folder that the store of this member has in the bucket.
+    /// Connects to this store's directory in the bucket.
     pub async fn archive(&self, member: &Identity) -> Result<Archive, Error> {
         Ok(Archive {
             lineage: lineage(&member.cluster_id, member.incarnation)?,
@@ -60,24 +60,24 @@ impl Backups {
         self.0.clone().acquire_owned().await.ok()
     }
 
-    /// Starts a backup and returns its reports; `None` while another backup runs. The first report comes at once, and
-    /// the last one has the facts or an error. Dropping the stream stops the backup.
+    /// Starts a backup and streams its progress, or returns `None` if another backup is running. The first report is
+    /// immediate, and the last has the result or an error. Dropping the stream cancels the backup.
     pub fn start(
         &self,
         running: Arc<Running>,
         target: Target,
-        order: Order,
+        spec: BackupSpec,
     ) -> Option<impl Stream<Item = Result<v1::BackupProgress, Error>> + use<>> {
         let permit = self.0.clone().try_acquire_owned().ok()?;
-        let noted = Noted::default();
-        let progress = noted.watch();
+        let reporter = ProgressReporter::default();
+        let progress = reporter.watch();
         let first = progress.borrow().clone();
-        let work = tokio::spawn(make(permit, running, target, order, noted));
+        let work = tokio::spawn(make(permit, running, target, spec, reporter));
         let under_way = Some((AbortOnDropHandle::new(work), progress));
         let later = stream::unfold(under_way, |under_way| async move {
             let (mut work, mut progress) = under_way?;
             let moved = async {
-                tokio::time::sleep(REPORT_PAUSE).await;
+                tokio::time::sleep(REPORT_INTERVAL).await;
                 progress.changed().await
             };
             tokio::select! {
@@ -101,18 +101,18 @@ async fn make(
     _permit: OwnedSemaphorePermit,
     running: Arc<Running>,
     target: Target,
-    mut order: Order,
-    noted: Noted,
+    mut spec: BackupSpec,
+    reporter: ProgressReporter,
 ) -> Result<Manifest, Error> {
-    let archive = target.archive(&running.home.stamp().identity).await?;
-    if let Some(manifest) = find(&archive, &order.name, order.asked_by.as_ref()).await? {
+    let archive = target.archive(&running.store_dir.stamp().identity).await?;
+    if let Some(manifest) = find(&archive, &spec.name, spec.asked_by.as_ref()).await? {
         running.service.note_backup(manifest.created_at_ms);
         return Ok(manifest);
     }
-    // The bucket may have been slow to answer. The backup will hold everything that was acknowledged until now.
-    order.created_at_ms = now_ms();
+    // The bucket may have been slow to respond. The backup will contain everything acknowledged up to now.
+    spec.created_at_ms = now_ms();
     // A member that has just started has the whole log long before it has applied it.
-    let caught_up = running.service.catch_up(Instant::now() + CATCH_UP_PATIENCE);
+    let caught_up = running.service.catch_up(Instant::now() + CATCH_UP_TIMEOUT);
     caught_up
         .await
         .map_err(|reason| Error::Behind(reason.to_string()))?;
@@ -120,7 +120,7 @@ async fn make(
     // The file stays open until the upload ends, so it can be read even after newer snapshots have replaced
     // it.
     let snapshot = cut.map_err(io::Error::other)?;
-    let manifest = write(&archive, &snapshot, &order, &noted).await?;
+    let manifest = write(&archive, &snapshot, &spec, &reporter).await?;
     running.service.note_backup(manifest.created_at_ms);
     tracing::info!(
         name = %manifest.name,
@@ -141,7 +141,7 @@ fn last_report(manifest: Manifest) -> v1::BackupProgress {
         cluster_id: manifest.lineage.cluster_id,
         incarnation: manifest.lineage.incarnation.into(),
         log_id: Some(log_id(manifest.log_id)),
-        // Under load the state is cut a little later than the backup is ordered.
+        // Under load the snapshot is taken a little after the backup is requested.
         created_at_ms: manifest.created_at_ms.max(manifest.wall_time_ms),
         member_id: manifest.created_by.member_id,
         bytes,

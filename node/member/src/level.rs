@@ -1,43 +1,40 @@
-//! Raises the feature level of the store once every member knows the next one. The level never falls: an
-//! older build that does not know it refuses to start on any of the volumes.
+//! Raises the store's feature level once every member supports it. The level never decreases: a build that does not
+//! support it refuses to start on any of the volumes.
 //!
-//! A store that begins, new or restored, rises by itself before it serves. Later the operator gives the order,
-//! after a rolling update.
+//! A new or restored store raises its own level before it serves. Later the operator requests it, after a rolling
+//! update.
 
 use std::time::{Duration, Instant};
 
 use super::Member;
-use super::running::{OrderError, Running, SILENT_FOR};
+use super::running::{AdminError, Running, SILENT_FOR};
 use service::level::FIRST;
 use service::request::Error;
 use state::access::row::AccessRow;
 use state::command::{Command, Rejection};
 use storage::version::feature_level_known;
 
-/// How long a store that begins may stay below the level that its members know. A silent
-/// member keeps it there.
-const BEGIN_PATIENCE: Duration = Duration::from_secs(5);
-const BEGIN_PAUSE: Duration = Duration::from_millis(20);
+/// How long a new store waits to reach the level that its members support. An unreachable member prevents it.
+const INITIAL_LEVEL_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Running {
-    /// Waits until a store that begins runs at the highest feature level that all its members know. The leader
-    /// raises it.
-    pub async fn begin_at_known_level(&self) {
-        let deadline = Instant::now() + BEGIN_PATIENCE;
-        while let Err(reason) = self.try_begin().await {
+    /// Waits until the leader has raised a new store to the highest feature level that all members support.
+    pub async fn wait_for_initial_level(&self) {
+        let deadline = Instant::now() + INITIAL_LEVEL_TIMEOUT;
+        while let Err(reason) = self.try_initial_level().await {
             if Instant::now() >= deadline {
-                tracing::warn!(%reason, "the store begins at a low feature level");
+                tracing::warn!(%reason, "the store is starting at a lower feature level");
                 return;
             }
-            tokio::time::sleep(BEGIN_PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn try_begin(&self) -> Result<(), String> {
+    async fn try_initial_level(&self) -> Result<(), AdminError> {
         if self.leads() {
             let (_, known_by_all) = lowest(self.levels_known())?;
-            let raised = self.raise_feature_level(known_by_all).await;
-            return raised.map_err(|error| error.to_string());
+            return self.raise_feature_level(known_by_all).await;
         }
         let (level, tasks) = self
             .state
@@ -46,48 +43,49 @@ impl Running {
         let is_settled = level > FIRST || tasks > 0;
         match is_settled && !self.consensus.others().is_empty() {
             true => Ok(()),
-            false => Err("no leader has raised it".into()),
+            false => Err(AdminError::Rejected(
+                "no leader has raised the level".into(),
+            )),
         }
     }
 
-    /// Raises the feature level. Refuses if a voter or learner does not know the level or is silent, and
-    /// names that member.
-    pub async fn raise_feature_level(&self, level: u32) -> Result<(), OrderError> {
+    /// Fails, naming the member, if a voter or learner is unreachable or does not support the level.
+    pub async fn raise_feature_level(&self, level: u32) -> Result<(), AdminError> {
         if !self.leads() {
-            return Err(OrderError::Refused("this member does not lead".into()));
+            return Err(AdminError::Rejected("this member is not the leader".into()));
         }
         if self.state.read(|state| state.feature_level()) >= level {
             return Ok(());
         }
-        let (id, known) = lowest(self.levels_known()).map_err(OrderError::Refused)?;
+        let (id, known) = lowest(self.levels_known())?;
         if known < level {
-            let reason = format!("member {id} knows up to feature level {known}, not {level}");
-            return Err(OrderError::Refused(reason));
+            let reason = format!("member {id} supports up to feature level {known}, not {level}");
+            return Err(AdminError::Rejected(reason));
         }
         self.propose(Command::SetLevel(level)).await?;
-        tracing::info!(level, "the feature level is raised");
+        tracing::info!(level, "raised the feature level");
         Ok(())
     }
 
-    /// Sets who may do what. Only the leader can, from feature level 5 on.
-    pub async fn set_access(&self, access: Option<AccessRow>) -> Result<(), OrderError> {
+    /// Sets the access rules. Requires leadership and feature level 5.
+    pub async fn set_access(&self, access: Option<AccessRow>) -> Result<(), AdminError> {
         if !self.leads() {
-            return Err(OrderError::Refused("this member does not lead".into()));
+            return Err(AdminError::Rejected("this member is not the leader".into()));
         }
         match self.propose(Command::SetAccess(access.map(Box::new))).await {
             Ok(_) => Ok(()),
             Err(Error::Rejected(Rejection::FeatureNotActive { level })) => {
-                let reason = format!("rules of access start at feature level {level}");
-                Err(OrderError::Refused(reason))
+                let reason = format!("access rules require feature level {level}");
+                Err(AdminError::Rejected(reason))
             }
             Err(error) => Err(error.into()),
         }
     }
 
-    /// Waits until a store that begins has the rules of access that this member was given. No client is served before
-    /// that.
-    pub async fn begin_with_rules(&self, member: &Member) {
-        while let Some(wanted) = member.begins_with() {
+    /// Waits until a new store has the initial access rules that this member was given. No client is served before
+    /// then.
+    pub async fn wait_for_initial_access(&self, member: &Member) {
+        while let Some(wanted) = member.initial_access() {
             let found = self.state.read(|state| state.access().cloned());
             let is_there = match (&found, &wanted) {
                 (Some(found), Some(wanted)) => found.access == wanted.access,
@@ -97,20 +95,20 @@ impl Running {
                 return;
             }
             if let Err(reason) = self.set_access(wanted).await {
-                tracing::debug!(%reason, "the rules of access do not hold yet");
+                tracing::debug!(%reason, "the initial access rules are not applied yet");
             }
-            tokio::time::sleep(BEGIN_PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Returns the highest feature level that each voter and learner knows, or `None` for a silent one.
+    /// The highest feature level that each voter and learner supports, or `None` if it is unreachable.
     fn levels_known(&self) -> Vec<(u64, Option<u32>)> {
         let metrics = self.consensus.metrics();
         let heard = self.peers.heard(SILENT_FOR);
         let members = metrics.membership_config.nodes().map(|(id, _)| {
             let known = match *id == metrics.id {
                 true => Some(feature_level_known()),
-                false => heard.get(id).map(|heard| heard.facts.feature_level_max),
+                false => heard.get(id).map(|heard| heard.report.feature_level_max),
             };
             (*id, known)
         });
@@ -118,11 +116,13 @@ impl Running {
     }
 }
 
-/// Returns the member that knows the lowest level, with that level. Fails if one was not heard lately.
-fn lowest(members: Vec<(u64, Option<u32>)>) -> Result<(u64, u32), String> {
+/// Returns the member that supports the lowest level, and that level. Fails if a member is unreachable.
+fn lowest(members: Vec<(u64, Option<u32>)>) -> Result<(u64, u32), AdminError> {
     let mut lowest = None;
     for (id, known) in members {
-        let known = known.ok_or_else(|| format!("member {id} was not heard lately"))?;
+        let unreachable =
+            || AdminError::Rejected(format!("member {id} has not responded recently"));
+        let known = known.ok_or_else(unreachable)?;
         if lowest.is_none_or(|(_, lowest)| known < lowest) {
             lowest = Some((id, known));
         }
@@ -135,11 +135,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_member_decides_how_far_the_level_may_rise_and_a_silent_one_stops_it() {
+    fn the_oldest_member_limits_the_level_and_an_unreachable_one_blocks_it() {
         let found = |known: [Option<u32>; 3]| lowest((1..).zip(known).collect());
-        assert_eq!(found([Some(2), Some(3), Some(2)]), Ok((1, 2)));
-        assert_eq!(found([Some(2), Some(2), Some(1)]), Ok((3, 1)));
-        let silent = found([Some(2), None, Some(2)]).unwrap_err();
-        assert!(silent.contains("member 2 was not heard"), "{silent}");
+        assert_eq!(found([Some(2), Some(3), Some(2)]).unwrap(), (1, 2));
+        assert_eq!(found([Some(2), Some(2), Some(1)]).unwrap(), (3, 1));
+        let silent = found([Some(2), None, Some(2)]).unwrap_err().to_string();
+        assert!(silent.contains("member 2 has not responded"), "{silent}");
     }
 }

@@ -1,4 +1,13 @@
-//! The member as the operator sees it: its phase, its identity and, once Raft runs, its Raft status.
+//! A member's lifecycle and status, as the admin port exposes them to the operator.
+//!
+//! ```text
+//! admin port ─▶ Member: phase, readiness, fence, format ─▶ changes ─▶ status stream
+//!                 └─▶ Running, once Raft has started: leadership transfer, feature level, access rules
+//!                       └─▶ backups, shipping ─▶ object storage
+//! ```
+//!
+//! The `taskstore` binary builds a `Member` from a `Config`, moves it through its `Phase`s, and hands it the `Running`
+//! parts once the volume is accepted.
 
 pub mod backups;
 pub mod changes;
@@ -19,11 +28,11 @@ use tokio::sync::{Notify, watch};
 
 use self::backups::Backups;
 pub use self::phase::{Phase, Readiness};
-use self::running::{OrderError, Running};
+use self::running::{AdminError, Running};
 use self::shipping::Shipping;
 use crate::config::Config;
 use raft::transport::tls::TlsStore;
-use raft::transport::wire::Facts;
+use raft::transport::wire::MemberReport;
 use service::metrics::Metrics;
 use state::access::row::AccessRow;
 use storage::identity::Identity;
@@ -31,18 +40,17 @@ use storage::log_store::LogDisk;
 use storage::snapshot::Position;
 use storage::version::feature_level_known;
 
-/// How long an order to format waits for a member that is still checking its volume.
-const FORMAT_PATIENCE: Duration = Duration::from_secs(10);
+/// How long a format request waits for a member that is still checking its volume.
+const FORMAT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// One member.
 pub struct Member {
     pub config: Config,
     pub tls: Arc<TlsStore>,
     pub backups: Backups,
     pub shipping: Shipping,
     phase: watch::Sender<Phase>,
-    own: watch::Sender<Facts>,
-    /// Whether the member has caught up since its start. Only its removal clears this.
+    own: watch::Sender<MemberReport>,
+    /// Whether the member has caught up since startup. Only its removal clears this.
     has_caught_up: AtomicBool,
     fenced: watch::Sender<bool>,
     fencing: Mutex<()>,
@@ -50,12 +58,12 @@ pub struct Member {
     log_disk: watch::Sender<Option<LogDisk>>,
     running: OnceLock<Arc<Running>>,
     inspected: OnceLock<Inspected>,
-    format_asked: Notify,
+    format_request: Notify,
     restore: watch::Sender<Option<v1::RestoreStatus>>,
-    /// The id of the last key that a token has named and that no issuer has.
+    /// The id of the last signing key that a token named and that no issuer has.
     pub unknown_key: watch::Sender<String>,
-    /// The rules of access with which the store begins, if it has any.
-    begins_with: watch::Sender<Option<Option<AccessRow>>>,
+    /// The initial access rules: `None` until they are set, `Some(None)` for an open store.
+    initial_access: watch::Sender<Option<Option<AccessRow>>>,
 }
 
 /// The findings of a member that only inspects its volume.
@@ -67,10 +75,28 @@ pub struct Inspected {
     pub stamped: Option<Identity>,
 }
 
+/// Why a volume could not be formatted or fenced.
+#[derive(Debug, thiserror::Error)]
+pub enum VolumeError {
+    #[error("the member is {0}")]
+    WrongPhase(String),
+    #[error("the format request is for {requested:?}, but this member is {own:?}")]
+    WrongIdentity {
+        requested: v1::Identity,
+        own: v1::Identity,
+    },
+    #[error("the volume is not blank: the member is {0:?}")]
+    NotBlank(Phase),
+    #[error("{0}")]
+    Damaged(String),
+    #[error("cannot write the identity file: {0}")]
+    Stamp(#[from] io::Error),
+}
+
 impl Member {
     pub fn new(config: Config, tls: Arc<TlsStore>) -> Member {
-        let begins_with = config.standalone.then(|| config.access.clone());
-        let own = Facts {
+        let initial_access = config.standalone.then(|| config.access.clone());
+        let own = MemberReport {
             ready: false,
             disk_high_water: false,
             feature_level_max: feature_level_known(),
@@ -90,27 +116,27 @@ impl Member {
             log_disk: watch::Sender::default(),
             running: OnceLock::new(),
             inspected: OnceLock::new(),
-            format_asked: Notify::new(),
+            format_request: Notify::new(),
             restore: watch::channel(None).0,
             unknown_key: watch::Sender::default(),
-            begins_with: watch::Sender::new(begins_with),
+            initial_access: watch::Sender::new(initial_access),
         }
     }
 
-    /// Sets who may do what: at once, or when the store begins.
-    pub async fn set_access(&self, access: Option<AccessRow>) -> Result<(), OrderError> {
+    /// Sets the access rules now, or as the initial rules if the store is not initialized yet.
+    pub async fn set_access(&self, access: Option<AccessRow>) -> Result<(), AdminError> {
         match self.running().filter(|running| running.initialized()) {
             Some(running) => running.set_access(access).await,
             None => {
-                self.begins_with.send_replace(Some(access));
+                self.initial_access.send_replace(Some(access));
                 Ok(())
             }
         }
     }
 
-    /// Returns the rules of access that were ordered for the store's beginning; `None` if there was no such order.
-    pub fn begins_with(&self) -> Option<Option<AccessRow>> {
-        self.begins_with.borrow().clone()
+    /// `None` if no initial access rules were set.
+    pub fn initial_access(&self) -> Option<Option<AccessRow>> {
+        self.initial_access.borrow().clone()
     }
 
     pub fn phase(&self) -> Phase {
@@ -122,18 +148,17 @@ impl Member {
     }
 
     pub fn enter(&self, phase: Phase) {
-        tracing::info!(?phase, "member phase");
+        tracing::info!(?phase, "entering phase");
         self.phase.send_replace(phase);
-        self.tell_readiness();
+        self.publish_readiness();
     }
 
-    /// Returns what the readiness probe and the operator are told: whether the member has caught up, is not
-    /// fenced and is not stopping.
+    /// Readiness as reported to the probe and the operator: caught up, not fenced and not stopping.
     fn is_ready(&self) -> bool {
         self.own.borrow().ready && *self.phase.borrow() != Phase::Stopping
     }
 
-    fn tell_readiness(&self) {
+    fn publish_readiness(&self) {
         self.readiness.send_replace(match self.is_ready() {
             true => Readiness::Ready,
             false => Readiness::NotReady(match *self.fenced.borrow() {
@@ -147,29 +172,29 @@ impl Member {
         self.readiness.subscribe()
     }
 
-    /// Returns the word for the phase, as in "the member is too old".
+    /// The phase as text, as in "the member is too old".
     pub fn phase_name(&self) -> String {
         self.phase.borrow().name()
     }
 
-    /// Returns what this member tells the others. A stopping member is not ready, so that no leader hands
-    /// over to it.
-    pub fn facts(&self) -> Facts {
-        Facts {
+    /// The status reported to peers. A stopping member is not ready, so that it is never the target of a leadership
+    /// transfer.
+    pub fn report(&self) -> MemberReport {
+        MemberReport {
             ready: self.is_ready(),
             ..self.own.borrow().clone()
         }
     }
 
-    /// Returns the facts for this member's own use. Here `ready` stays set after the order to stop, because
-    /// the member serves until it closes.
-    pub fn watch_own(&self) -> watch::Receiver<Facts> {
+    /// The status for this member's own use. Here `ready` stays set while it is stopping, because it serves until it
+    /// closes.
+    pub fn watch_own(&self) -> watch::Receiver<MemberReport> {
         self.own.subscribe()
     }
 
     pub fn set_ready(&self, ready: bool) {
         self.has_caught_up.store(ready, Ordering::Relaxed);
-        self.retell();
+        self.refresh_readiness();
     }
 
     pub fn watch_fenced(&self) -> watch::Receiver<bool> {
@@ -179,33 +204,31 @@ impl Member {
     /// Applies a fence that is already stamped on the disk.
     pub fn set_fenced(&self, is_fenced: bool) {
         self.fenced.send_replace(is_fenced);
-        self.retell();
+        self.refresh_readiness();
     }
 
-    /// Fences this member or lifts its fence, and stamps that on the disk first. Fails if the disk cannot be
-    /// written or the member does not run Raft. Orders run one after the other, and to their end even if the
-    /// caller stops waiting, so that disk and memory agree.
-    pub async fn fence(self: &Arc<Self>, is_fenced: bool) -> Result<(), String> {
+    /// Sets or lifts the fence, stamping it on disk first. Fails if that write fails or Raft is not running. Calls are
+    /// serialized and run to completion even if the caller is cancelled, so that disk and memory agree.
+    pub async fn fence(self: &Arc<Self>, is_fenced: bool) -> Result<(), VolumeError> {
         let Some(running) = self.running() else {
-            return Err(format!("the member is {}", self.phase_name()));
+            return Err(VolumeError::WrongPhase(self.phase_name()));
         };
         let member = self.clone();
         let stamped = tokio::task::spawn_blocking(move || {
             let _one = member.fencing.lock();
-            running.home.mark_fenced(is_fenced)?;
-            tracing::info!(is_fenced, "fence");
+            running.store_dir.mark_fenced(is_fenced)?;
+            tracing::info!(is_fenced, "changed the fence");
             member.set_fenced(is_fenced);
             io::Result::Ok(())
         });
-        let stamped = stamped.await.map_err(|error| error.to_string())?;
-        stamped.map_err(|error| format!("the stamp cannot be written: {error}"))
+        Ok(stamped.await.map_err(io::Error::other)??)
     }
 
-    fn retell(&self) {
+    fn refresh_readiness(&self) {
         let ready = self.has_caught_up.load(Ordering::Relaxed) && !*self.fenced.borrow();
         self.own
             .send_if_modified(|own| std::mem::replace(&mut own.ready, ready) != ready);
-        self.tell_readiness();
+        self.publish_readiness();
     }
 
     pub fn note_disk(&self, disk: LogDisk, is_high: bool) {
@@ -215,7 +238,7 @@ impl Member {
         });
     }
 
-    /// Updates the gauges. Called when they are read.
+    /// Called on each scrape.
     pub fn set_gauges(&self, metrics: &Metrics) {
         let gauges = &metrics.gauges;
         let own = self.own.borrow().clone();
@@ -246,12 +269,12 @@ impl Member {
         self.running.get().cloned()
     }
 
-    /// Notes what `--inspect` has found.
+    /// Records the result of `--inspect`.
     pub fn note_inspected(&self, inspected: Inspected) {
         let _ = self.inspected.set(inspected);
     }
 
-    /// Notes how far the restore into this volume has come.
+    /// Records the progress of the restore into this volume.
     pub fn note_restore(&self, status: v1::RestoreStatus) {
         self.restore.send_replace(Some(status));
     }
@@ -260,34 +283,35 @@ impl Member {
         let _ = self.running.set(running);
     }
 
-    /// Carries out the order to stamp the blank volume, if it names this member and this volume. A member
-    /// that has just started checks its volume first, and the order waits for that.
-    pub async fn format(&self, asked: &v1::Identity) -> Result<(), String> {
+    /// Formats the blank volume, if the request names this member and this volume. Waits for a member that is still
+    /// checking its volume.
+    pub async fn format(&self, requested: &v1::Identity) -> Result<(), VolumeError> {
         let own = self.identity();
-        if *asked != own {
-            return Err(format!("format is for {asked:?}, this member is {own:?}"));
+        if *requested != own {
+            let requested = requested.clone();
+            return Err(VolumeError::WrongIdentity { requested, own });
         }
         let mut phase = self.watch_phase();
         let looked = phase.wait_for(|phase| *phase != Phase::Recovering);
-        // A member that is still recovering after the time-out has a log, so its volume is not blank.
-        let _ = tokio::time::timeout(FORMAT_PATIENCE, looked).await;
+        // A member that is still recovering after the timeout has a log, so its volume is not blank.
+        let _ = tokio::time::timeout(FORMAT_TIMEOUT, looked).await;
         match &*phase.borrow_and_update() {
             Phase::Blank => {}
             Phase::Empty => return Ok(()),
-            other => return Err(format!("the volume is not blank: the member is {other:?}")),
+            other => return Err(VolumeError::NotBlank(other.clone())),
         }
-        self.format_asked.notify_one();
+        self.format_request.notify_one();
         let left_blank = phase.wait_for(|phase| *phase != Phase::Blank).await;
         match left_blank.as_deref() {
-            Ok(Phase::Damaged(reason)) => Err(reason.clone()),
+            Ok(Phase::Damaged(reason)) => Err(VolumeError::Damaged(reason.clone())),
             Ok(_) => Ok(()),
-            Err(_) => Err("the member is stopping".into()),
+            Err(_) => Err(VolumeError::WrongPhase(Phase::Stopping.name())),
         }
     }
 
-    /// Waits until `format` is ordered.
-    pub async fn format_ordered(&self) {
-        self.format_asked.notified().await;
+    /// Waits for a `format` request.
+    pub async fn format_requested(&self) {
+        self.format_request.notified().await;
     }
 
     pub fn identity(&self) -> v1::Identity {
@@ -354,7 +378,7 @@ mod tests {
     use raft::certs::Authority;
 
     fn member() -> Member {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("a directory");
         let id = (1 << 32) + 1;
         let issued = Authority::new("c").and_then(|authority| authority.member(id));
         issued
@@ -373,22 +397,22 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_order_to_format_waits_for_the_look_at_the_volume() {
+    async fn a_format_request_waits_until_the_volume_is_checked() {
         let member = Arc::new(member());
-        let asked = member.identity();
+        let requested = member.identity();
         let order = {
             let member = member.clone();
-            tokio::spawn(async move { member.format(&asked).await })
+            tokio::spawn(async move { member.format(&requested).await })
         };
         tokio::task::yield_now().await;
         member.enter(Phase::Blank);
-        member.format_ordered().await;
+        member.format_requested().await;
         member.enter(Phase::Empty);
         order.await.expect("no panic").expect("formatted");
     }
 
     #[test]
-    fn a_stopping_member_is_not_ready_whatever_it_was() {
+    fn a_stopping_member_is_never_ready() {
         let member = member();
         let readiness = member.watch_readiness();
         member.set_ready(true);
@@ -399,12 +423,12 @@ mod tests {
         let reason = "the member is stopping".to_string();
         assert_eq!(*readiness.borrow(), Readiness::NotReady(reason));
         assert!(!member.status().ready);
-        assert!(!member.facts().ready, "nobody hands over to it");
+        assert!(!member.report().ready, "nobody hands over to it");
         assert!(member.watch_own().borrow().ready, "it still serves");
     }
 
     #[test]
-    fn a_fenced_member_is_ready_for_nobody_until_it_is_taken_back() {
+    fn a_fenced_member_is_not_ready_until_the_fence_is_lifted() {
         let member = member();
         let readiness = member.watch_readiness();
         member.enter(Phase::Serving);

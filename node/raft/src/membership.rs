@@ -1,9 +1,8 @@
-//! Guarded membership changes: the only way to change the members of a cluster.
+//! Guarded membership changes, the only way to change a cluster's members.
 //!
-//! A change is refused unless the membership log id and the term that it was decided on still hold. That
-//! includes changes of learners, which openraft's own `add_learner` does not guard. The result is a
-//! committed, uniform configuration, or one that is still joint. To finish a joint one, repeat the change
-//! with its log id.
+//! A change is rejected unless the membership log id and the term that it was planned on are still current. This
+//! includes learner changes, which openraft's `add_learner` does not guard. The result is either a committed, uniform
+//! configuration or a joint one. To finish a joint change, repeat it with the new log id.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,7 +26,7 @@ pub enum Change {
     RemoveLearners(BTreeSet<u64>),
 }
 
-/// The configuration and the term that a change was decided on.
+/// The configuration and the term that a change was planned on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Guard {
     pub membership: Option<LogId>,
@@ -37,33 +36,33 @@ pub struct Guard {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeError {
     /// Nothing was appended.
-    #[error("this member does not lead; the leader is {leader:?}")]
+    #[error("this member is not the leader; the leader is {leader:?}")]
     NotLeader { leader: Option<u64> },
     /// Nothing was appended.
-    #[error("the membership or the term has changed since this was decided: {0}")]
+    #[error("the membership or the term has changed since this change was planned: {0}")]
     Outdated(String),
-    /// Nothing was appended: the change itself makes no sense, or another one is not committed yet.
-    #[error("refused: {0}")]
-    Refused(String),
+    /// Nothing was appended: the change is invalid, or an earlier one is not committed yet.
+    #[error("rejected: {0}")]
+    Rejected(String),
     /// An entry was appended, and its outcome is unknown.
     #[error("the outcome is unknown: {0}")]
     Unknown(String),
 }
 
-/// Changes the membership. Only the leader can.
+/// Must be called on the leader.
 pub async fn change(
     raft: &Raft,
     change: Change,
     guard: Guard,
 ) -> Result<StoredMembership, ChangeError> {
     let before = effective(raft).await?;
-    if done_already(&change, before.membership()) && *before.log_id() == guard.membership {
+    if is_no_op(&change, before.membership()) && *before.log_id() == guard.membership {
         return settled(raft, before, guard).await;
     }
-    if let Err(reason) = check(&change, before.membership()) {
-        // The change may have made sense for the configuration that it was decided on.
+    if let Some(reason) = invalid_reason(&change, before.membership()) {
+        // The change may have been valid for the configuration that it was planned on.
         return Err(match *before.log_id() == guard.membership {
-            true => ChangeError::Refused(reason),
+            true => ChangeError::Rejected(reason),
             false => ChangeError::Outdated(reason),
         });
     }
@@ -73,12 +72,12 @@ pub async fn change(
         Change::RemoveLearners(learners) => ChangeMembers::RemoveNodes(learners),
     };
     if raft.as_leader().is_ok() {
-        // An earlier leader may have left a change that few members have. A majority of the old voters and one of the new
-        // ones could then each choose a leader, unless this leader has committed an entry of its own term first.
+        // An earlier leader may have left a change on only a few members. A quorum of the old voters and a quorum of
+        // the new ones could then each elect a leader, unless this leader first commits an entry of its own term.
         let confirmed = read::confirm(raft).await;
         confirmed.map_err(|reason| {
-            let what = "no entry of this leader's term is committed";
-            ChangeError::Refused(format!("{what}: {reason}"))
+            let what = "the leader has not committed an entry in its term";
+            ChangeError::Rejected(format!("{what}: {reason}"))
         })?;
     }
     match raft
@@ -87,7 +86,7 @@ pub async fn change(
     {
         Ok(written) => {
             let membership = written.membership.ok_or_else(|| {
-                ChangeError::Unknown("the entry that was written holds no membership".into())
+                ChangeError::Unknown("the written entry contains no membership".into())
             })?;
             Ok(StoredMembership::new(Some(written.log_id), membership))
         }
@@ -112,8 +111,8 @@ async fn effective(raft: &Raft) -> Result<StoredMembership, ChangeError> {
         .map_err(|e| ChangeError::Unknown(e.to_string()))
 }
 
-/// Returns whether the membership already is what the change asks for.
-fn done_already(change: &Change, membership: &Membership) -> bool {
+/// Whether the change is a no-op.
+fn is_no_op(change: &Change, membership: &Membership) -> bool {
     if membership.get_joint_config().len() != 1 {
         return false;
     }
@@ -126,26 +125,24 @@ fn done_already(change: &Change, membership: &Membership) -> bool {
     }
 }
 
-/// Refuses changes that openraft would silently accept, or would refuse with an unclear error.
-fn check(change: &Change, membership: &Membership) -> Result<(), String> {
-    let voters: BTreeSet<u64> = membership.voter_ids().collect();
+/// Returns why a change is invalid, where openraft would silently accept it or give an unclear error.
+fn invalid_reason(change: &Change, membership: &Membership) -> Option<String> {
     match change {
-        Change::AddLearners(learners) => match learners
+        Change::AddLearners(learners) => learners
             .iter()
             .find(|(id, name)| membership.get_node(id).is_some_and(|known| known != *name))
-        {
-            Some((id, name)) => Err(format!("member {id} already has another name than {name}")),
-            None => Ok(()),
-        },
-        Change::SetVoters(set) if set.is_empty() => Err("a cluster needs a voter".into()),
-        Change::SetVoters(set) => match set.iter().find(|id| membership.get_node(id).is_none()) {
-            Some(id) => Err(format!("{id} is no member: add it as a learner first")),
-            None => Ok(()),
-        },
-        Change::RemoveLearners(ids) => match ids.iter().find(|id| voters.contains(id)) {
-            Some(id) => Err(format!("{id} is a voter: set the voters without it")),
-            None => Ok(()),
-        },
+            .map(|(id, name)| format!("member {id} already has a name other than {name}")),
+        Change::SetVoters(set) if set.is_empty() => {
+            Some("a cluster needs at least one voter".into())
+        }
+        Change::SetVoters(set) => set
+            .iter()
+            .find(|id| membership.get_node(id).is_none())
+            .map(|id| format!("{id} is not a member: add it as a learner first")),
+        Change::RemoveLearners(ids) => membership
+            .voter_ids()
+            .find(|id| ids.contains(id))
+            .map(|id| format!("{id} is a voter: remove it from the voters instead")),
     }
 }
 
@@ -165,7 +162,8 @@ async fn settled(
             guard.term
         )));
     }
-    read::confirm(raft).await.map_err(ChangeError::Unknown)?;
+    let confirmed = read::confirm(raft).await;
+    confirmed.map_err(|error| ChangeError::Unknown(error.to_string()))?;
     let committed = raft
         .with_raft_state(|state| state.membership_state.committed().log_id().to_owned())
         .await
@@ -173,7 +171,7 @@ async fn settled(
     if committed >= *membership.log_id() {
         return Ok(membership);
     }
-    Err(ChangeError::Refused(
+    Err(ChangeError::Rejected(
         "the last membership is not committed yet".into(),
     ))
 }
@@ -204,7 +202,7 @@ async fn failed(
             leader: forward.leader_id,
         },
         ClientWriteError::PreconditionFailed(failed) => ChangeError::Outdated(failed.to_string()),
-        ClientWriteError::ChangeMembershipError(error) => ChangeError::Refused(error.to_string()),
+        ClientWriteError::ChangeMembershipError(error) => ChangeError::Rejected(error.to_string()),
         ClientWriteError::LogEntryDiscarded(forward) => ChangeError::Unknown(forward.to_string()),
     })
 }

@@ -1,16 +1,23 @@
 //! Linearizable reads.
 
 use openraft::ReadPolicy;
-use openraft::metrics::Metric;
+use openraft::errors::{LinearizableReadError, RaftError};
+use openraft::metrics::{Metric, WaitError};
 
 use super::consensus::Raft;
-use storage::types::LogId;
+use storage::types::{LogId, TypeConfig};
 
-/// Returns once a quorum has confirmed that this member leads, and everything committed before the call is applied.
-/// An error says why it cannot be confirmed.
-pub async fn confirm(raft: &Raft) -> Result<(), String> {
-    let read = raft.get_read_linearizer(ReadPolicy::ReadIndex).await;
-    let read = read.map_err(|error| error.to_string())?;
+#[derive(Debug, thiserror::Error)]
+pub enum ReadError {
+    #[error(transparent)]
+    NotConfirmed(#[from] RaftError<TypeConfig, LinearizableReadError<TypeConfig>>),
+    #[error(transparent)]
+    NotApplied(#[from] WaitError),
+}
+
+/// Returns once a quorum has confirmed this member's leadership and everything committed before the call is applied.
+pub async fn confirm(raft: &Raft) -> Result<(), ReadError> {
+    let read = raft.get_read_linearizer(ReadPolicy::ReadIndex).await?;
     let needed = *read.read_log_id().log_id();
     match read.applied() >= Some(&needed) {
         true => Ok(()),
@@ -18,12 +25,12 @@ pub async fn confirm(raft: &Raft) -> Result<(), String> {
     }
 }
 
-/// Waits until `needed` is applied, or an entry of a later leader, which may have replaced it at a smaller index.
-/// openraft's own wait compares indexes, so it would go on until somebody writes.
-async fn applied(raft: &Raft, needed: LogId) -> Result<(), String> {
+/// Waits until `needed` is applied, or an entry of a later leader, which may have replaced it at a lower index.
+/// openraft's own wait compares only indexes, so it would block until the next write.
+async fn applied(raft: &Raft, needed: LogId) -> Result<(), ReadError> {
     let wait = raft.wait(None);
-    let applied = wait.ge(Metric::Applied(Some(needed)), "a read").await;
-    applied.map(drop).map_err(|error| error.to_string())
+    wait.ge(Metric::Applied(Some(needed)), "a read").await?;
+    Ok(())
 }
 
 #[cfg(test)]
@@ -39,9 +46,9 @@ mod tests {
         let cluster = Cluster::start(1).await;
         let raft = &cluster.member(1).raft;
         let written = cluster.write(1, "t").await;
-        assert_eq!(confirm(raft).await, Ok(()));
+        confirm(raft).await.expect("a single voter is a quorum");
         let replaced = log_id(0, written + 100);
         let read = timeout(SOON, applied(raft, replaced)).await;
-        assert_eq!(read.expect("nobody writes any more"), Ok(()));
+        read.expect("the read does not wait").expect("applied");
     }
 }

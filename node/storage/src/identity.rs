@@ -1,5 +1,4 @@
-//! The identity of a volume. Each store directory is stamped with one member's identity and keeps it for
-//! life (I4).
+//! The identity of a volume. Each store directory is stamped with one member's identity for life (I4).
 //!
 //! ```text
 //! <volume>/lock             one process at a time
@@ -10,9 +9,8 @@
 //! <volume>/store-1/image/   scratch; may be deleted while the member is stopped
 //! <volume>/restoring/       left by an interrupted restore; may be deleted
 //! ```
-//! During a format, the first directory is called `store-1.formatting`. An interrupted format was never
-//! reported as done, so it is repeated. The module `switch` describes how another directory replaces the
-//! one in use.
+//! While being formatted, the first directory is called `store-1.formatting`. An interrupted format was never
+//! acknowledged, so it is repeated. See `switch` for how another directory replaces the one in use.
 
 use std::fs;
 use std::io;
@@ -22,7 +20,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use rustix::fs::{FlockOperation, flock};
 
 use super::files::{
-    ChangedFile, create_directory, if_there, remove_if_there, remove_tree_if_there, rename,
+    WritableFile, create_directory, if_exists, remove_if_exists, remove_tree_if_exists, rename,
     replace, sync_directory,
 };
 use super::log::segment::{self, Space};
@@ -41,28 +39,27 @@ const CURRENT: &str = "CURRENT";
 const NAME_BYTES_MAX: usize = 64;
 const STAMP: &str = "identity";
 const LOCK: &str = "lock";
-/// Directory for the data that a restore reads from a bucket, until the restored store is in use.
+/// Holds the data that a restore downloads, until the restored store is in use.
 pub const RESTORING: &str = "restoring";
 
 /// A volume that this process has locked.
 #[derive(Debug)]
 pub struct Volume {
     root: PathBuf,
-    _lock: ChangedFile,
+    _lock: WritableFile,
 }
 
-/// The content of a volume.
 #[derive(Debug)]
 pub enum Content {
     Blank,
-    Stamped(Home),
+    Stamped(StoreDir),
 }
 
 impl Volume {
     /// Opens the volume and locks it, so that no other process can open it.
     pub fn open(root: &Path) -> io::Result<Volume> {
         create_directory(Step::VolumeDirectory, root)?;
-        let lock = ChangedFile::open_or_create(Step::VolumeLock, &root.join(LOCK))?;
+        let lock = WritableFile::open_or_create(Step::VolumeLock, &root.join(LOCK))?;
         flock(lock.file(), FlockOperation::NonBlockingLockExclusive).map_err(|error| {
             let reason = format!("{} is in use by another process: {error}", root.display());
             io::Error::new(io::ErrorKind::ResourceBusy, reason)
@@ -91,21 +88,20 @@ impl Volume {
             }
             bail_damage!("{CURRENT} names {name}, which is missing");
         }
-        let home = Home::open(directory)?;
+        let store_dir = StoreDir::open(directory)?;
         sync_directory(Step::VolumeSync, &self.root)?;
-        home.sync_names()?;
-        Ok(Content::Stamped(home))
+        store_dir.sync_names()?;
+        Ok(Content::Stamped(store_dir))
     }
 
     /// Returns the name of the directory in use, or `None` if there is no `CURRENT` file.
     fn current(&self) -> Result<Option<String>, LogError> {
-        let current = if_there(fs::read_to_string(self.root.join(CURRENT)));
+        let current = if_exists(fs::read_to_string(self.root.join(CURRENT)));
         let Some(current) = current.map_err(|error| LogError::of_read(CURRENT, error))? else {
             return Ok(None);
         };
         let name = current.trim_end();
-        // A garbage name is rejected here, because the file system's own error for it would not point to
-        // the damage.
+        // Reject a garbage name here, because the file system's error for it would not point to the damage.
         let is_ours = |c: char| c.is_ascii_alphanumeric() || c == '-';
         if name.is_empty() || name.len() > NAME_BYTES_MAX || !name.chars().all(is_ours) {
             bail_damage!("{CURRENT} names {name:?}");
@@ -113,8 +109,7 @@ impl Volume {
         Ok(Some(name.to_owned()))
     }
 
-    /// Returns the name of a file that neither the file system nor an interrupted format or restore has
-    /// left.
+    /// Returns the name of a file that was not left by the file system or by an interrupted format or restore.
     fn first_foreign_name(&self) -> io::Result<Option<String>> {
         for entry in fs::read_dir(&self.root)? {
             let name = entry?.file_name().to_string_lossy().into_owned();
@@ -126,12 +121,12 @@ impl Volume {
         Ok(None)
     }
 
-    /// Stamps a blank volume and reserves its log. All of it is on the disk when this returns.
-    pub fn format(&self, identity: Identity, log: Geometry) -> Result<Home, LogError> {
-        if let Content::Stamped(home) = self.content()? {
+    /// Stamps a blank volume and preallocates its log, durably.
+    pub fn format(&self, identity: Identity, log: Geometry) -> Result<StoreDir, LogError> {
+        if let Content::Stamped(store_dir) = self.content()? {
             let reason = format!(
-                "the volume is formatted already, as {:?}",
-                home.stamp().identity
+                "the volume is already formatted as {:?}",
+                store_dir.stamp().identity
             );
             return Err(io::Error::new(io::ErrorKind::AlreadyExists, reason).into());
         }
@@ -140,25 +135,24 @@ impl Volume {
     }
 
     /// Creates the first directory of a blank volume, which is not in use yet.
-    fn begin_first(&self, stamp: Stamp) -> Result<Home, LogError> {
+    fn begin_first(&self, stamp: Stamp) -> Result<StoreDir, LogError> {
         let making = self.root.join(FORMATTING);
-        self.forget_current()?;
+        self.remove_current()?;
         make(&making, &stamp, Space::All)?;
-        Home::open(making)
+        StoreDir::open(making)
     }
 
-    /// Removes `CURRENT`. This comes before the removal of an unfinished directory, because `CURRENT`
-    /// would then name a missing one.
-    fn forget_current(&self) -> io::Result<()> {
-        remove_if_there(Step::UnusedCurrentRemove, &self.root.join(CURRENT))?;
+    /// Must precede the removal of an unfinished directory, or `CURRENT` would name a missing one.
+    fn remove_current(&self) -> io::Result<()> {
+        remove_if_exists(Step::UnusedCurrentRemove, &self.root.join(CURRENT))?;
         sync_directory(Step::UnusedCurrentSync, &self.root)
     }
 
-    fn use_first(&self) -> Result<Home, LogError> {
+    fn use_first(&self) -> Result<StoreDir, LogError> {
         self.use_directory(FIRST)?;
-        let home = self.root.join(FIRST);
-        self.name_directory(&self.root.join(FORMATTING), &home)?;
-        Home::open(home)
+        let store_dir = self.root.join(FIRST);
+        self.name_directory(&self.root.join(FORMATTING), &store_dir)?;
+        StoreDir::open(store_dir)
     }
 
     fn use_directory(&self, name: &str) -> io::Result<()> {
@@ -166,14 +160,13 @@ impl Volume {
         replace(Step::CurrentReplace, &self.root, CURRENT, line.as_bytes())
     }
 
-    fn name_directory(&self, making: &Path, home: &Path) -> io::Result<()> {
-        rename(Step::HomeRename, making, home)?;
-        sync_directory(Step::HomeSync, &self.root)
+    fn name_directory(&self, making: &Path, store_dir: &Path) -> io::Result<()> {
+        rename(Step::StoreDirRename, making, store_dir)?;
+        sync_directory(Step::StoreDirSync, &self.root)
     }
 }
 
-/// Creates a stamped directory with an empty log, and removes what was at its path. All of it is on the
-/// disk when this returns.
+/// Durably creates a stamped directory with an empty log, replacing whatever was at its path.
 fn make(making: &Path, stamp: &Stamp, space: Space) -> io::Result<()> {
     remove_unfinished(making)?;
     segment::format(&making.join("log"), stamp.log, space)?;
@@ -182,34 +175,33 @@ fn make(making: &Path, stamp: &Stamp, space: Space) -> io::Result<()> {
 }
 
 fn remove_unfinished(directory: &Path) -> io::Result<()> {
-    remove_tree_if_there(Step::UnfinishedRemove, directory)
+    remove_tree_if_exists(Step::UnfinishedRemove, directory)
 }
 
 /// A store directory and its stamp.
 #[derive(Debug, Clone)]
-pub struct Home {
+pub struct StoreDir {
     directory: PathBuf,
     stamp: Arc<Mutex<Stamp>>,
 }
 
-impl Home {
-    fn open(directory: PathBuf) -> Result<Home, LogError> {
-        let stamp = match if_there(fs::read(directory.join(STAMP))) {
+impl StoreDir {
+    fn open(directory: PathBuf) -> Result<StoreDir, LogError> {
+        let stamp = match if_exists(fs::read(directory.join(STAMP))) {
             Ok(Some(bytes)) => Stamp::decode(&bytes)?,
             Ok(None) => bail_damage!("the identity file is missing"),
             Err(error) => return Err(LogError::of_read("the identity file", error)),
         };
-        Ok(Home {
+        Ok(StoreDir {
             directory,
             stamp: Arc::new(Mutex::new(stamp)),
         })
     }
 
-    /// Syncs the names in the directories, which after a kill may exist only in the kernel's memory. A
-    /// power cut could otherwise remove a snapshot that the member relies on, after the log behind it was
-    /// purged.
+    /// Syncs the directory entries, which after a kill may exist only in the page cache. Otherwise a power loss could
+    /// remove a snapshot after the log that it covers was purged.
     fn sync_names(&self) -> io::Result<()> {
-        sync_directory(Step::HomeNamesSync, &self.directory)?;
+        sync_directory(Step::StoreDirNamesSync, &self.directory)?;
         let snapshots = self.snapshots_directory();
         match snapshots.try_exists()? {
             true => sync_directory(Step::SnapshotNamesSync, &snapshots),
@@ -223,30 +215,29 @@ impl Home {
 
     fn lock(&self) -> MutexGuard<'_, Stamp> {
         let stamp = self.stamp.lock();
-        stamp.expect("holders of this lock only copy and write")
+        stamp.expect("the stamp lock is not poisoned")
     }
 
     pub fn log_directory(&self) -> PathBuf {
         self.directory.join("log")
     }
 
-    /// Lets a copy begin that lacks the newest frames, because the store ran while it was copied. The log of the copy
-    /// holds everything from before. Only for a store of one member: in others, a member must not forget a frame.
+    /// Lets a copy start although it lacks the newest frames because the store was running while it was copied. Only
+    /// safe for a single-member store: a member with peers must never forget a frame.
     pub fn accept_copy(&self) -> io::Result<()> {
-        segment::forget_mark(&self.log_directory())
+        segment::clear_mark(&self.log_directory())
     }
 
     pub fn snapshots_directory(&self) -> PathBuf {
         self.directory.join("snapshots")
     }
 
-    /// Data that does not outlive the process. Earlier versions kept a copy of all rows here, called the image.
+    /// Holds data that does not outlive the process. The name `image` is part of the volume layout.
     pub fn scratch_directory(&self) -> PathBuf {
         self.directory.join("image")
     }
 
-    /// Records that the log holds frames. The change is on the disk when this returns. If it fails, the
-    /// caller ends the process (I6).
+    /// Durably records that the log holds frames. If this fails, the caller exits the process (I6).
     pub fn mark_initialized(&self) -> io::Result<()> {
         self.change(|stamp| stamp.is_initialized = true)
     }
@@ -261,13 +252,12 @@ impl Home {
         self.change(|stamp| stamp.has_lost_log = true)
     }
 
-    /// Sets or clears the fence. The change is on the disk when this returns.
+    /// Durably sets or clears the fence.
     pub fn mark_fenced(&self, is_fenced: bool) -> io::Result<()> {
         self.change(|stamp| stamp.is_fenced = is_fenced)
     }
 
-    /// Raises the feature level, which never falls. The change is on the disk when this returns. Data that
-    /// only builds of this level can read must be written after it.
+    /// Durably raises the feature level, which never decreases. Call this before writing data that requires the level.
     pub fn raise_feature_level(&self, level: u32) -> io::Result<()> {
         self.change(|stamp| stamp.feature_level = stamp.feature_level.max(level))
     }
@@ -312,13 +302,13 @@ mod tests {
             io::ErrorKind::ResourceBusy
         );
         assert!(matches!(volume.content().unwrap(), Content::Blank));
-        let home = volume.format(identity(), LOG).unwrap();
+        let store_dir = volume.format(identity(), LOG).unwrap();
         assert!(volume.format(identity(), LOG).is_err());
-        home.mark_initialized().unwrap();
-        home.mark_removed().unwrap();
-        home.mark_lost_log().unwrap();
-        home.raise_feature_level(3).unwrap();
-        home.raise_feature_level(2).unwrap();
+        store_dir.mark_initialized().unwrap();
+        store_dir.mark_removed().unwrap();
+        store_dir.mark_lost_log().unwrap();
+        store_dir.raise_feature_level(3).unwrap();
+        store_dir.raise_feature_level(2).unwrap();
         let Content::Stamped(again) = volume.content().unwrap() else {
             panic!("not stamped")
         };
@@ -329,7 +319,10 @@ mod tests {
             feature_level: 3,
             ..Stamp::new(identity(), LOG)
         };
-        assert_eq!((again.stamp(), home.stamp()), (expected.clone(), expected));
+        assert_eq!(
+            (again.stamp(), store_dir.stamp()),
+            (expected.clone(), expected)
+        );
         let other = Identity {
             volume_uid: "w".into(),
             ..identity()
@@ -344,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn a_format_that_was_cut_off_is_blank_and_everything_else_without_current_is_damage() {
+    fn an_interrupted_format_is_blank_and_other_content_without_current_is_damage() {
         let root = TempDir::new().unwrap();
         let volume = Volume::open(root.path()).unwrap();
         fs::create_dir(root.path().join("lost+found")).unwrap();

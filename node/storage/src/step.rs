@@ -1,14 +1,13 @@
-//! Names every place where the storage changes a file or a directory. Each operation goes through `take`.
-//! In production, `take` only runs the operation. In tests, a watcher sees the disk before and after it,
-//! or makes it fail.
+//! Names every operation that changes a file or directory. Each goes through `run_step`, which in production only runs
+//! it. In tests, a watcher inspects the disk before and after the operation, or makes it fail.
 //!
-//! Each new place needs a new step. A test fails if no crash was simulated at a step, or if an operation
-//! has no step.
+//! Each new call site needs its own step. A test fails if an operation has no step, or if no crash was simulated at a
+//! step.
 
 use std::path::Path;
 
 #[cfg(any(test, feature = "testing"))]
-pub use watch::take;
+pub use watch::run_step;
 
 #[cfg(test)]
 mod tests;
@@ -32,7 +31,7 @@ steps! {
     VolumeDirectory,
     VolumeLock,
     VolumeSync,
-    HomeNamesSync,
+    StoreDirNamesSync,
     SnapshotNamesSync,
     UnusedCurrentRemove,
     UnusedCurrentSync,
@@ -40,15 +39,15 @@ steps! {
     SnapshotsDirectory,
     StampWrite,
     CurrentReplace,
-    HomeRename,
-    HomeSync,
+    StoreDirRename,
+    StoreDirSync,
     StampChange,
-    // Clean-up before and after a rewrite of the identity.
-    SpareScratchRemove,
-    SpareFileRemove,
-    OldHomeEmpty,
-    OldHomeRemove,
-    OldHomeSync,
+    // Cleanup before and after an identity rewrite.
+    FreeScratchRemove,
+    FreeFileRemove,
+    OldStoreDirEmpty,
+    OldStoreDirRemove,
+    OldStoreDirSync,
     // Creation of the log's files.
     LogDirectory,
     SegmentCreate,
@@ -64,8 +63,8 @@ steps! {
     MarkFill,
     MarkSync,
     LogNamesSync,
-    // Start of the log.
-    LogForgetCached,
+    // Log recovery.
+    LogDropCache,
     TornCut,
     TornSync,
     LogTailSync,
@@ -77,13 +76,13 @@ steps! {
     NextSegmentSync,
     LogMarkWrite,
     LogMarkSync,
-    // Start of the snapshot folder.
-    SnapshotsFolder,
+    // Opening the snapshot directory.
+    SnapshotsOpen,
     HalfCutRemove,
     OlderBadRemove,
     BadRename,
     BadSync,
-    // Cutting a snapshot.
+    // Taking a snapshot.
     CutCreate,
     CutWrite,
     CutSync,
@@ -101,9 +100,9 @@ steps! {
     ChunkWrite,
     TransferSync,
     TransferRestart,
-    ArrivedMarkerWrite,
-    ArrivedRename,
-    ArrivedRemove,
+    ReceivedMarkerWrite,
+    ReceivedRename,
+    ReceivedRemove,
     // Installing a snapshot.
     CopyCreate,
     CopyWrite,
@@ -113,13 +112,13 @@ steps! {
     MarkerReplace,
     MarkerRemove,
     MarkerRemoveSync,
-    // Start of the store.
+    // Opening the store.
     ScratchRemove,
 }
 
 /// The kind of an operation, and the path that it changes.
 #[derive(Debug, Clone, Copy)]
-pub enum Act<'a> {
+pub enum FileOp<'a> {
     Create(&'a Path),
     Write(&'a Path),
     Resize(&'a Path),
@@ -131,27 +130,27 @@ pub enum Act<'a> {
     SyncDirectory(&'a Path),
 }
 
-impl Act<'_> {
+impl FileOp<'_> {
     pub fn path(&self) -> &Path {
         match self {
-            Act::Create(path)
-            | Act::Write(path)
-            | Act::Resize(path)
-            | Act::Reserve(path)
-            | Act::Sync(path)
-            | Act::Rename(path)
-            | Act::Remove(path)
-            | Act::MakeDirectory(path)
-            | Act::SyncDirectory(path) => path,
+            FileOp::Create(path)
+            | FileOp::Write(path)
+            | FileOp::Resize(path)
+            | FileOp::Reserve(path)
+            | FileOp::Sync(path)
+            | FileOp::Rename(path)
+            | FileOp::Remove(path)
+            | FileOp::MakeDirectory(path)
+            | FileOp::SyncDirectory(path) => path,
         }
     }
 }
 
 #[cfg(not(any(test, feature = "testing")))]
 #[inline(always)]
-pub fn take<T>(
+pub fn run_step<T>(
     _: Step,
-    _: Act<'_>,
+    _: FileOp<'_>,
     operation: impl FnOnce() -> std::io::Result<T>,
 ) -> std::io::Result<T> {
     operation()

@@ -1,6 +1,6 @@
-//! The applied state of this member, shared between openraft's apply and all readers.
+//! The member's applied state, shared between openraft's apply loop and all readers.
 //!
-//! Rows are in memory, and `tiers` says where payloads are.
+//! Rows are in memory; see `tiers` for payloads.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -11,21 +11,21 @@ use openraft::alias::SnapshotMetaOf;
 use openraft::storage::SnapshotMeta;
 use tokio::sync::{Semaphore, watch};
 
-mod cut;
-mod held;
+mod applied;
 mod install;
 mod payloads;
+mod snapshots;
 #[cfg(any(test, feature = "testing"))]
 mod testing;
 #[cfg(test)]
 mod tests;
 mod touched;
 
-pub use self::held::Held;
+pub use self::applied::AppliedState;
 pub use self::touched::Touched;
 use super::codec::{self, get_stored_membership};
-use super::files::bad;
-use super::identity::Home;
+use super::files::corrupt;
+use super::identity::StoreDir;
 use super::log::FatalHook;
 use super::snapshot::{Header, Position, Snapshots};
 use super::spill::Scratch;
@@ -41,28 +41,28 @@ use state::{Bounds, State};
 
 pub struct Store {
     // The thread must end before the data that it writes is dropped.
-    cutter: Worker,
-    /// Held while a snapshot is cut.
-    cutting: tokio::sync::Mutex<()>,
+    snapshot_thread: Worker,
+    /// Held while a snapshot is being taken.
+    snapshot_lock: tokio::sync::Mutex<()>,
     shared: Arc<Shared>,
 }
 
 struct Shared {
-    held: RwLock<Held>,
+    held: RwLock<AppliedState>,
     scratch: Scratch,
     snapshots: Snapshots,
     bounds: Bounds,
     fatal: FatalHook,
-    /// Stops a snapshot that is being cut.
-    is_ending: AtomicBool,
+    /// Aborts a snapshot in progress.
+    is_closing: AtomicBool,
     progress: watch::Sender<Progress>,
     rules: watch::Sender<Option<Arc<AccessRow>>>,
     gained: watch::Sender<BTreeSet<(Name, Name)>>,
     touched: watch::Sender<Touched>,
-    /// Limits the payload bytes that were read from the disk and are not answered yet.
+    /// Limits the payload bytes that were read from disk for responses still in flight.
     payload_room: Arc<Semaphore>,
     /// The directory whose stamp gets a new feature level before any data of that level is written.
-    home: OnceLock<Home>,
+    store_dir: OnceLock<StoreDir>,
 }
 
 /// The last applied entry, and the times at which the leader should propose a tick.
@@ -73,7 +73,7 @@ pub struct Progress {
 }
 
 /// A decoded log entry.
-pub struct Step {
+pub struct DecodedEntry {
     pub log_id: LogId,
     pub content: Decoded,
 }
@@ -85,11 +85,11 @@ pub enum Decoded {
 }
 
 impl Store {
-    /// Creates a store that goes on from `held`.
+    /// Creates a store that continues from `applied`.
     pub fn with(
         snapshots: Snapshots,
         scratch: Scratch,
-        held: Held,
+        held: AppliedState,
         bounds: Bounds,
         fatal: FatalHook,
     ) -> io::Result<Arc<Store>> {
@@ -97,8 +97,12 @@ impl Store {
         // sled panics when it finds its own file damaged.
         let panicked = move || ended("snapshot writer", &io::Error::other("it panicked"));
         Ok(Arc::new(Store {
-            cutter: Worker::start("snapshot-writer", background::give_way, panicked)?,
-            cutting: tokio::sync::Mutex::default(),
+            snapshot_thread: Worker::start(
+                "snapshot-writer",
+                background::lower_priority,
+                panicked,
+            )?,
+            snapshot_lock: tokio::sync::Mutex::default(),
             shared: Arc::new(Shared {
                 progress: watch::Sender::new(held.progress()),
                 rules: watch::Sender::new(held.state.access().cloned()),
@@ -107,22 +111,22 @@ impl Store {
                 snapshots,
                 bounds,
                 fatal,
-                is_ending: AtomicBool::default(),
+                is_closing: AtomicBool::default(),
                 gained: watch::Sender::default(),
                 touched: watch::Sender::default(),
                 payload_room: Arc::new(Semaphore::new(PAYLOADS_READ_BYTES_MAX)),
-                home: OnceLock::new(),
+                store_dir: OnceLock::new(),
             }),
         }))
     }
 
-    /// From now on, every new feature level of the state is first stamped in `home`. This includes levels
+    /// From now on, every new feature level of the state is first stamped in `store_dir`. This includes levels
     /// that this build does not know, so that the next start can report them.
-    pub fn stamp_feature_level_in(&self, home: Home) {
-        let _ = self.shared.home.set(home);
+    pub fn stamp_feature_level_in(&self, store_dir: StoreDir) {
+        let _ = self.shared.store_dir.set(store_dir);
     }
 
-    /// Reads the state at one moment. Apply waits meanwhile, so `read` must be short.
+    /// Reads a consistent view of the state. This blocks apply, so `read` must be short.
     pub fn read<T>(&self, read: impl FnOnce(&State) -> T) -> T {
         read(&self.shared.held().state)
     }
@@ -136,13 +140,13 @@ impl Store {
         self.shared.progress.subscribe()
     }
 
-    /// Returns who may do what, and tells of each change.
+    /// Watches the access rules. `None` means that authorization is disabled.
     pub fn rules(&self) -> watch::Receiver<Option<Arc<AccessRow>>> {
         self.shared.rules.subscribe()
     }
 
-    /// Waits for queues (namespace, queue) that got an available task since the last call. Only one caller
-    /// is supported.
+    /// Waits for the (namespace, queue) pairs that gained an available task since the last call. Supports only one
+    /// caller.
     pub async fn next_gained(&self) -> BTreeSet<(Name, Name)> {
         take(&self.shared.gained, |gained| !gained.is_empty()).await
     }
@@ -151,7 +155,7 @@ impl Store {
         &self.shared.snapshots
     }
 
-    pub(super) fn apply(&self, steps: Vec<Step>) -> io::Result<Vec<Vec<Outcome>>> {
+    pub(super) fn apply(&self, steps: Vec<DecodedEntry>) -> io::Result<Vec<Vec<Outcome>>> {
         let shared = &self.shared;
         for step in &steps {
             if let Decoded::Commands(entry) = &step.content
@@ -171,7 +175,7 @@ impl Store {
         let progress = held.progress();
         let rules = held.state.access().cloned();
         drop(held);
-        shared.tell_rules(rules);
+        shared.publish_rules(rules);
         shared.progress.send_replace(progress);
         shared.touch(touched);
         if !gained.is_empty() {
@@ -182,21 +186,21 @@ impl Store {
 }
 
 impl Drop for Store {
-    /// Stops a snapshot that is being cut, because the drop of the cutter waits for it.
+    /// Aborts a snapshot in progress, because dropping its thread waits for it.
     fn drop(&mut self) {
-        self.shared.is_ending.store(true, Ordering::Relaxed);
+        self.shared.is_closing.store(true, Ordering::Relaxed);
     }
 }
 
 impl Shared {
     fn stamp_feature_level(&self, level: u32) -> io::Result<()> {
-        match self.home.get() {
-            Some(home) => home.raise_feature_level(level),
+        match self.store_dir.get() {
+            Some(store_dir) => store_dir.raise_feature_level(level),
             None => Ok(()),
         }
     }
 
-    fn tell_rules(&self, rules: Option<Arc<AccessRow>>) {
+    fn publish_rules(&self, rules: Option<Arc<AccessRow>>) {
         self.rules.send_if_modified(|before| {
             let is_same = before.as_ref().map(Arc::as_ptr) == rules.as_ref().map(Arc::as_ptr);
             if !is_same {
@@ -206,18 +210,18 @@ impl Shared {
         });
     }
 
-    fn held(&self) -> RwLockReadGuard<'_, Held> {
+    fn held(&self) -> RwLockReadGuard<'_, AppliedState> {
         self.held.read().expect("apply does not panic")
     }
 
-    fn held_mut(&self) -> RwLockWriteGuard<'_, Held> {
+    fn held_mut(&self) -> RwLockWriteGuard<'_, AppliedState> {
         self.held.write().expect("apply does not panic")
     }
 }
 
-/// Waits until there is something, and takes it.
+/// Waits until the value is not empty, and takes it.
 async fn take<T: Default>(from: &watch::Sender<T>, is_some: impl FnMut(&T) -> bool) -> T {
-    // No error comes while the sender lives.
+    // Cannot fail while the sender exists.
     drop(from.subscribe().wait_for(is_some).await);
     let mut taken = T::default();
     from.send_if_modified(|all| {
@@ -231,7 +235,7 @@ pub(super) fn meta_of(header: &Header) -> io::Result<SnapshotMetaOf<TypeConfig>>
     let Position { term, index } = header.position;
     Ok(SnapshotMeta {
         last_log_id: Some(codec::log_id(term, index)),
-        last_membership: get_stored_membership(&mut &header.membership[..]).map_err(bad)?,
+        last_membership: get_stored_membership(&mut &header.membership[..]).map_err(corrupt)?,
     })
 }
 

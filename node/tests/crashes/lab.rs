@@ -1,5 +1,5 @@
-//! The volume of one scenario. While it is watched, every step on it is crashed, and a member is started from what
-//! each crash leaves.
+//! The volume of one scenario. While it is watched, a crash is simulated at every step, and a member is started from
+//! each resulting volume.
 
 use std::collections::{BTreeMap, HashMap};
 use std::panic::AssertUnwindSafe;
@@ -14,7 +14,7 @@ use super::member::{Driver, Rig};
 use super::promises::{Found, Life, Promises};
 use super::recorder::{Moment, Recorded, Recorder};
 use super::volume::{End, Left, LeftId, ModelDisk, Tree};
-use storage::snapshot::{Look, SnapshotHandle, survey};
+use storage::snapshot::{SnapshotHandle, Verification, scan};
 use storage::step::Step;
 use storage::step::watch::Watching;
 use storage::types::LogId;
@@ -24,7 +24,7 @@ pub const IMAGE: &str = "store-1/image";
 /// How often a start after a crash is itself crashed and repeated.
 const STARTS_CRASHED: usize = 1;
 
-/// Creates a folder, in memory if the system offers that: these tests need no real fsync.
+/// Creates a directory, in memory if the system offers that: these tests need no real fsync.
 pub fn scratch() -> TempDir {
     let memory = Path::new("/dev/shm");
     if memory.is_dir() {
@@ -265,10 +265,10 @@ impl<'a> Lab<'a> {
         promises: Arc<Mutex<Promises>>,
     ) -> Result<(Found, Option<Driver>), String> {
         let life = self.rig.format_if_blank(root)?;
-        let surveyed = survey(
+        let surveyed = scan(
             &root.join(SNAPSHOTS),
             &self.rig.snapshot_identity(),
-            Look::Whole,
+            Verification::Full,
         )
         .map_err(|error| error.to_string())?;
         let good = surveyed.iter().filter_map(|one| one.good.as_ref());

@@ -1,4 +1,4 @@
-//! A model of a volume: its current content, and the part that a power cut cannot take away.
+//! A model of a volume: its current content, and the part that a power loss cannot take away.
 //!
 //! The model is stricter than most file systems. A name is durable once its directory was fsynced, and bytes are
 //! durable once their file was fsynced. Inodes distinguish a renamed file from a new one.
@@ -10,7 +10,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use storage::step::Act;
+use storage::step::FileOp;
 
 /// A file's bytes, shared by all moments at which they were the same.
 #[derive(Clone)]
@@ -124,7 +124,7 @@ pub enum End {
     PowerCut { names: Names, bytes: Bytes },
 }
 
-/// What a power cut does to names whose directory was not fsynced.
+/// What a power loss does to names whose directory was not fsynced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Names {
     Kept,
@@ -133,7 +133,7 @@ pub enum Names {
     Newest,
 }
 
-/// What a power cut does to bytes that were not fsynced.
+/// What a power loss does to bytes that were not fsynced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bytes {
     Kept,
@@ -207,14 +207,14 @@ impl ModelDisk {
     }
 
     /// Prepares for a step. The disk need not be read, because only steps change it.
-    pub fn before(&mut self, act: Act<'_>) {
+    pub fn before(&mut self, act: FileOp<'_>) {
         self.is_new = !act.path().exists();
     }
 
     /// Records the effect of a step. Returns whether anything has changed.
-    pub fn after(&mut self, act: Act<'_>, is_done: bool) -> bool {
+    pub fn after(&mut self, act: FileOp<'_>, is_done: bool) -> bool {
         let before = self.state.clone();
-        if !matches!(act, Act::Sync(_) | Act::SyncDirectory(_)) {
+        if !matches!(act, FileOp::Sync(_) | FileOp::SyncDirectory(_)) {
             self.state.now = Content::read(&self.root, &before.now);
             self.note_names(&before.now);
         }
@@ -248,20 +248,20 @@ impl ModelDisk {
         }
     }
 
-    fn make_durable(&mut self, act: Act<'_>, inode: u64) {
+    fn make_durable(&mut self, act: FileOp<'_>, inode: u64) {
         let State { now, durable, .. } = &mut self.state;
         match act {
             // The inode's number may have belonged to another file before.
-            Act::Create(_) if self.is_new => drop(durable.files.remove(&inode)),
-            Act::MakeDirectory(_) if self.is_new => {
+            FileOp::Create(_) if self.is_new => drop(durable.files.remove(&inode)),
+            FileOp::MakeDirectory(_) if self.is_new => {
                 durable.directories.insert(inode, BTreeMap::new());
             }
-            Act::Sync(_) => {
+            FileOp::Sync(_) => {
                 if let Some(bytes) = now.files.get(&inode) {
                     durable.files.insert(inode, bytes.clone());
                 }
             }
-            Act::SyncDirectory(_) => {
+            FileOp::SyncDirectory(_) => {
                 // The directory that contains the volume is not part of the model.
                 if let Some(names) = now.directories.get(&inode) {
                     durable.directories.insert(inode, names.clone());
@@ -342,7 +342,7 @@ impl State {
 #[derive(Clone)]
 pub struct Left {
     tree: Tree,
-    /// The state at a kill, from which a later power cut can still take what was not fsynced.
+    /// The state at a kill, from which a later power loss can still take what was not fsynced.
     unsynced: Option<Arc<State>>,
 }
 
@@ -380,7 +380,7 @@ impl Left {
     }
 }
 
-/// The content of a volume, which can be written to a folder again. `None` is a directory.
+/// The content of a volume, which can be written to a directory again. `None` is a directory.
 #[derive(Clone, Default)]
 pub struct Tree(BTreeMap<PathBuf, Option<Blob>>);
 

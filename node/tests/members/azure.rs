@@ -1,4 +1,4 @@
-//! Tests backups in Azure's storage, played by its emulator, with an account's key and with a pod's identity.
+//! Tests backups to Azure Storage, using its emulator, with an account key and with workload identity.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep};
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
 use crate::backup::{applied_index, ordered, shipped, text};
-use crate::harness::{ASK_AGAIN, Cluster, PATIENCE};
+use crate::harness::{Cluster, POLL_INTERVAL, TIMEOUT};
 use crate::tasks::create;
 
 const ACCOUNT: &str = "acme";
@@ -41,7 +41,7 @@ impl Drop for Emulator {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "cargo verify azure brings the emulator and runs this"]
-async fn a_container_of_azure_holds_backups_by_a_key_and_by_the_identity_of_a_pod() {
+async fn azure_backups_work_with_an_account_key_and_with_workload_identity() {
     let cluster = Cluster::serving(1).await;
     let (address, key) = (
         own_address(),
@@ -134,10 +134,10 @@ fn emulator(cluster: &Cluster, address: Ipv4Addr, key: &str) -> Emulator {
 /// Creates the container with a token that the emulator accepts: it reads who signed a token but checks no
 /// signature.
 async fn make_container(cluster: &Cluster, address: Ipv4Addr) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while TcpStream::connect((address, PORT)).await.is_err() {
         assert!(Instant::now() < deadline, "the emulator does not listen");
-        sleep(ASK_AGAIN).await;
+        sleep(POLL_INTERVAL).await;
     }
     let mut roots = rustls::RootCertStore::empty();
     let ca = CertificateDer::from_pem_slice(cluster.authority.ca_pem().as_bytes());

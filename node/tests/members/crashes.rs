@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use taskstore_api::{TaskStoreClient, v1};
 
-use crate::harness::{Cluster, PATIENCE};
+use crate::harness::{Cluster, TIMEOUT};
 use crate::tasks::{claim_one, create};
 
 async fn settle(client: &TaskStoreClient, count: usize) {
@@ -33,7 +33,7 @@ pub async fn stats(client: &TaskStoreClient) -> (u64, u64) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_leader_and_a_kill_of_all_lose_nothing_acknowledged() {
     let mut cluster = Cluster::serving(3).await;
-    let client = cluster.client(&[0, 1, 2]).with_deadline(PATIENCE);
+    let client = cluster.client(&[0, 1, 2]).with_deadline(TIMEOUT);
     let leader = cluster.leader().await;
     let load = client.clone();
     let (halfway, reached) = tokio::sync::oneshot::channel();
@@ -67,7 +67,7 @@ async fn a_killed_leader_and_a_kill_of_all_lose_nothing_acknowledged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_is_asked_to_stop_hands_over_and_exits_cleanly() {
+async fn a_stopping_leader_transfers_leadership_and_exits_cleanly() {
     let mut cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;
     let client = cluster.client(&[leader, (leader + 1) % 3]);
@@ -90,7 +90,7 @@ async fn a_leader_that_is_asked_to_stop_hands_over_and_exits_cleanly() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_claim_that_waits_neither_holds_up_a_stop_nor_is_lost_by_it() {
+async fn a_waiting_claim_neither_delays_a_stop_nor_is_lost() {
     let mut cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;
     let other = (leader + 1) % 3;
@@ -109,7 +109,7 @@ async fn a_claim_that_waits_neither_holds_up_a_stop_nor_is_lost_by_it() {
     assert!(
         cluster.output(leader).contains("leadership handed over"),
         "{}",
-        cluster.last_words()
+        cluster.log_tails()
     );
     let elsewhere = cluster.client(&[other]);
     elsewhere.create(create("late")).await.unwrap();

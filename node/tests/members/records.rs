@@ -12,14 +12,14 @@ use crate::command_line::Store;
 use crate::harness::Cluster;
 use crate::tasks::{claim_one, create};
 
-/// An answer over HTTP.
-pub struct Answer {
+/// A response over HTTP.
+pub struct HttpResponse {
     pub status: u16,
     etag: String,
     body: Vec<u8>,
 }
 
-impl Answer {
+impl HttpResponse {
     pub fn json(&self) -> Value {
         serde_json::from_slice(&self.body)
             .unwrap_or_else(|_| panic!("{}", String::from_utf8_lossy(&self.body)))
@@ -27,13 +27,25 @@ impl Answer {
 }
 
 /// Sends a request to `/v1/namespaces/n/` and `path`. Each header is a whole line.
-pub fn ask(store: &Store, method: &str, path: &str, headers: &[&str], body: &[u8]) -> Answer {
+pub fn ask(store: &Store, method: &str, path: &str, headers: &[&str], body: &[u8]) -> HttpResponse {
+    let path = format!("/v1/namespaces/n/{path}");
+    send(store, method, &path, headers, body)
+}
+
+/// Sends a request to an absolute path, with the host `s`.
+pub fn send(
+    store: &Store,
+    method: &str,
+    path: &str,
+    headers: &[&str],
+    body: &[u8],
+) -> HttpResponse {
     let mut stream = TcpStream::connect(&store.address).unwrap();
     let headers: String = headers.iter().map(|line| format!("{line}\r\n")).collect();
     let bytes = body.len();
     write!(
         stream,
-        "{method} /v1/namespaces/n/{path} HTTP/1.1\r\nhost: s\r\nconnection: close\r\n\
+        "{method} {path} HTTP/1.1\r\nhost: s\r\nconnection: close\r\n\
          content-length: {bytes}\r\n{headers}\r\n"
     )
     .unwrap();
@@ -46,7 +58,7 @@ pub fn ask(store: &Store, method: &str, path: &str, headers: &[&str], body: &[u8
         .unwrap();
     let head = String::from_utf8(answer[..end].to_vec()).unwrap();
     let etag = head.lines().find_map(|line| line.strip_prefix("etag: "));
-    Answer {
+    HttpResponse {
         status: head[9..12].parse().unwrap(),
         etag: etag.unwrap_or_default().to_owned(),
         body: answer[end + 4..].to_vec(),
@@ -135,7 +147,7 @@ fn a_record_has_a_path_with_conditions_and_a_lease() {
 }
 
 #[test]
-fn a_lease_that_is_acquired_again_with_the_same_key_is_not_longer_than_it_is() {
+fn a_retried_acquire_reports_only_the_remaining_lease() {
     let store = Store::start();
     let acquire = || {
         let keyed = ["idempotency-key: k"];
@@ -227,7 +239,7 @@ fn records(client: TaskStoreClient) -> Records {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_written_is_read_on_another_member() {
+async fn a_write_is_visible_on_another_member() {
     let cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;
     let writer = records(cluster.client(&[leader]));
@@ -254,7 +266,7 @@ async fn last_index(cluster: &Cluster, index: usize) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn locks_are_waited_for_in_order_and_without_an_entry() {
+async fn locks_are_granted_in_order_and_waiting_writes_no_entry() {
     let cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;
     let lease = Duration::from_secs(60);
@@ -320,7 +332,7 @@ async fn a_wait_for_a_lock_outlives_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_watch_goes_on_at_another_member() {
+async fn a_watch_resumes_on_another_member() {
     let mut cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;
     let (first, second) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -354,7 +366,7 @@ async fn a_watch_goes_on_at_another_member() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_thousand_watchers_are_told_at_once() {
+async fn a_thousand_watchers_are_notified_promptly() {
     const WATCHERS: usize = 1_000;
     let cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;

@@ -9,12 +9,12 @@ use std::process::Command;
 use taskstore_api::v1;
 use tokio::time::{Duration, Instant, sleep};
 
-use crate::harness::{Cluster, PATIENCE};
+use crate::harness::{Cluster, TIMEOUT};
 use crate::tasks::create;
 
 const NEW: u64 = (2 << 32) + 2;
 const PAYLOAD_BYTES: usize = 256 << 10;
-/// The task after which a snapshot is cut, and the number of all tasks.
+/// The task after which a snapshot is taken, and the number of all tasks.
 const CUT: usize = 120;
 const TASKS: usize = 160;
 const SCRATCH: &str = "store-1/image";
@@ -51,10 +51,10 @@ fn payload(number: usize) -> Vec<u8> {
     vec![number as u8; PAYLOAD_BYTES]
 }
 
-/// Prepares the volume of one member: a snapshot, a log that goes on behind it, and scratch data.
+/// Prepares the volume of one member: a snapshot, a log that continues behind it, and scratch data.
 async fn prepared() -> (Cluster, PathBuf) {
     let mut cluster = Cluster::serving(1).await;
-    let client = cluster.client(&[0]).with_deadline(PATIENCE);
+    let client = cluster.client(&[0]).with_deadline(TIMEOUT);
     for number in 0..TASKS {
         let mut request = create(&id(number));
         request.task.as_mut().unwrap().payload = payload(number).into();
@@ -98,9 +98,9 @@ fn bytes(directory: &Path) -> u64 {
 }
 
 async fn until_output(cluster: &Cluster, words: &str) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while !cluster.output(0).contains(words) {
-        assert!(Instant::now() < deadline, "{}", cluster.last_words());
+        assert!(Instant::now() < deadline, "{}", cluster.log_tails());
         sleep(Duration::from_millis(20)).await;
     }
 }
@@ -127,7 +127,7 @@ async fn rewritten(cluster: &mut Cluster, prepared: &Path, is_too_small: bool) {
     fs::write(&go, "").unwrap();
     let status = cluster.until(0, |status| status.ready).await;
     assert!(status.raft.unwrap().leads);
-    let client = cluster.client(&[0]).with_deadline(PATIENCE);
+    let client = cluster.client(&[0]).with_deadline(TIMEOUT);
     for number in 0..TASKS {
         let get = v1::GetRequest {
             namespace: "shop".into(),
@@ -136,7 +136,7 @@ async fn rewritten(cluster: &mut Cluster, prepared: &Path, is_too_small: bool) {
             ..Default::default()
         };
         let task = client.get(get).await;
-        let task = task.unwrap_or_else(|error| panic!("{error}\n{}", cluster.last_words()));
+        let task = task.unwrap_or_else(|error| panic!("{error}\n{}", cluster.log_tails()));
         assert!(task.payload[..] == payload(number), "task {number}");
     }
     // Only the process and its children see the mounted disk.
@@ -152,7 +152,7 @@ async fn rewritten(cluster: &mut Cluster, prepared: &Path, is_too_small: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_can_be_had_again_makes_room_for_the_new_directory() {
+async fn redundant_data_is_removed_to_fit_the_new_directory() {
     let (mut cluster, prepared) = prepared().await;
     rewritten(&mut cluster, &prepared, false).await;
     assert!(
@@ -163,7 +163,7 @@ async fn what_can_be_had_again_makes_room_for_the_new_directory() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_disk_that_is_too_small_is_left_as_it_was_until_there_is_room() {
+async fn a_disk_that_is_too_small_is_unchanged_until_it_has_space() {
     let (mut cluster, prepared) = prepared().await;
     fs::remove_dir_all(prepared.join(SCRATCH)).unwrap();
     let mut snapshots = files(&prepared.join("store-1/snapshots"));

@@ -12,12 +12,12 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use crate::harness::{Cluster, PATIENCE, SERVER_NAME};
+use crate::harness::{Cluster, SERVER_NAME, TIMEOUT};
 use crate::removed::set_voters;
 
 const TASKS: &str = "/v1/namespaces/shop/queues/mail/tasks";
 
-/// Sends a request and returns the whole answer. The member closes the connection after it, whether or not the
+/// Sends a request and returns the whole response. The member closes the connection after it, whether or not the
 /// request asked for that.
 async fn ask(mut stream: impl AsyncRead + AsyncWrite + Unpin, request: &str) -> String {
     stream.write_all(request.as_bytes()).await.unwrap();
@@ -47,7 +47,7 @@ async fn post(cluster: &Cluster, index: usize, path: &str, body: &str) -> String
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_told_to_stop_serves_on_until_clients_are_sent_elsewhere() {
+async fn a_stopping_member_keeps_serving_until_clients_are_routed_elsewhere() {
     let mut cluster = Cluster::serving(3).await;
     let stopping = 0;
     cluster.kill(stopping);
@@ -62,7 +62,7 @@ async fn a_member_told_to_stop_serves_on_until_clients_are_sent_elsewhere() {
             expected_term: 0,
         };
         let handed = cluster.admin(leader).await.transfer_leader(request).await;
-        handed.unwrap_or_else(|error| panic!("{error}\n{}", cluster.last_words()));
+        handed.unwrap_or_else(|error| panic!("{error}\n{}", cluster.log_tails()));
     }
     let claim = format!("{TASKS}:claim");
     let wait = r#"{"wait_ms": 60000}"#;
@@ -84,7 +84,7 @@ async fn a_member_told_to_stop_serves_on_until_clients_are_sent_elsewhere() {
     let ready = ask(TcpStream::connect(health).await.unwrap(), probe).await;
     assert!(ready.starts_with("HTTP/1.1 503"), "{ready}");
 
-    // Each answer announces that the connection closes, and then it does.
+    // Each response announces that the connection closes, and then it does.
     let created = post(&cluster, stopping, TASKS, r#"{"id": "late"}"#).await;
     assert!(created.starts_with("HTTP/1.1 201"), "{created}");
     assert!(created.contains("connection: close"), "{created}");
@@ -93,17 +93,17 @@ async fn a_member_told_to_stop_serves_on_until_clients_are_sent_elsewhere() {
     assert!(claimed.contains(r#""id":"late""#), "{claimed}");
 
     cluster.terminate(stopping);
-    assert_eq!(cluster.exit(stopping, PATIENCE).await.code(), Some(0));
+    assert_eq!(cluster.exit(stopping, TIMEOUT).await.code(), Some(0));
 
     cluster.start_with(stopping, &["--shutdown-delay-ms=100".into()]);
     cluster.until(stopping, |status| status.ready).await;
     cluster.terminate(stopping);
-    assert_eq!(cluster.exit(stopping, PATIENCE).await.code(), Some(0));
+    assert_eq!(cluster.exit(stopping, TIMEOUT).await.code(), Some(0));
 }
 
 /// The removed member learns neither of its removal nor of a later leader.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_removed_member_serves_on_until_clients_are_sent_elsewhere() {
+async fn a_removed_member_keeps_serving_until_clients_are_routed_elsewhere() {
     let mut cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;
     let (removed, next) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -116,7 +116,7 @@ async fn a_removed_member_serves_on_until_clients_are_sent_elsewhere() {
         expected_term: 0,
     };
     let handed = cluster.admin(leader).await.transfer_leader(to_next).await;
-    handed.unwrap_or_else(|error| panic!("{error}\n{}", cluster.last_words()));
+    handed.unwrap_or_else(|error| panic!("{error}\n{}", cluster.log_tails()));
     // A request that came before the member was told to stop is answered once it has been told.
     let (waited, ()) = tokio::join!(
         post(&cluster, removed, TASKS, r#"{"id": "early"}"#),
@@ -127,7 +127,7 @@ async fn a_removed_member_serves_on_until_clients_are_sent_elsewhere() {
         assert!(created.starts_with("HTTP/1.1 201"), "{created}");
     }
     cluster.terminate(removed);
-    assert_eq!(cluster.exit(removed, PATIENCE).await.code(), Some(0));
+    assert_eq!(cluster.exit(removed, TIMEOUT).await.code(), Some(0));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -137,5 +137,5 @@ async fn a_member_without_others_does_not_wait_for_them() {
     cluster.start_with(0, &["--shutdown-delay-ms=600000".into()]);
     cluster.until(0, |status| status.ready).await;
     cluster.terminate(0);
-    assert_eq!(cluster.exit(0, PATIENCE).await.code(), Some(0));
+    assert_eq!(cluster.exit(0, TIMEOUT).await.code(), Some(0));
 }

@@ -11,7 +11,7 @@ use storage::start::StartError;
 use crate::member::{CLUSTER, Machine, Member};
 
 /// How long a member may take to win an election before the test asks another one.
-const ELECTION_PATIENCE: Duration = Duration::from_millis(100);
+const ELECTION_TIMEOUT: Duration = Duration::from_millis(100);
 
 pub struct Cluster {
     machines: Vec<Machine>,
@@ -35,8 +35,8 @@ impl Cluster {
         cluster
     }
 
-    /// Names the members to the founder. The operator repeats this, too, until a leader has told it that the store
-    /// began: the power may fail before the founder's disk has it.
+    /// Sends the initial voters to the founder. The operator also repeats this until a leader confirms it, because the
+    /// power may fail before the founder has persisted it.
     pub async fn initialize(&self) -> Result<(), ChangeError> {
         let machines = self.machines.iter();
         let voters: BTreeMap<u64, String> = machines
@@ -95,17 +95,17 @@ impl Cluster {
                 })
             });
             let first = futures::future::select_all(leads);
-            let Ok((leader, ..)) = tokio::time::timeout(ELECTION_PATIENCE, first).await else {
+            let Ok((leader, ..)) = tokio::time::timeout(ELECTION_TIMEOUT, first).await else {
                 continue;
             };
             let confirmed = self.running[&leader].consensus.confirm_leadership();
-            if let Ok(Ok(())) = tokio::time::timeout(ELECTION_PATIENCE, confirmed).await {
+            if let Ok(Ok(())) = tokio::time::timeout(ELECTION_TIMEOUT, confirmed).await {
                 return leader;
             }
         }
     }
 
-    /// Returns what each running member knows of the others, to explain a failed trial.
+    /// Returns each running member's view of the others, to explain a failure.
     pub fn views(&self) -> String {
         let members = self.running.values();
         let views = members.map(|member| member.consensus.watch_metrics().current().to_string());

@@ -32,10 +32,10 @@ use load::Load;
 use taskstore_api::v1::TaskState;
 
 /// The limit for every wait, far longer than any step takes. Only a cluster that never elects a leader uses it up.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// How long a power cut waits for an install that it could hit.
-const INSTALL_PATIENCE: Duration = Duration::from_millis(300);
-/// After each power cut the rows of all tasks are checked, but only this many payloads.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a power loss waits for an install that it could hit.
+const INSTALL_TIMEOUT: Duration = Duration::from_millis(300);
+/// After each power loss the rows of all tasks are checked, but only this many payloads.
 const PAYLOADS_READ: usize = 20;
 
 #[derive(Debug, Default)]
@@ -43,7 +43,7 @@ struct Seen {
     cuts: u64,
     acknowledged: u64,
     lost: u64,
-    /// Half-written frames that members found after a power cut.
+    /// Half-written frames that members found after a power loss.
     torn: u64,
     halfway_installed: u64,
     snapshots: u64,
@@ -64,13 +64,13 @@ impl Seen {
     }
 }
 
-/// One cluster that goes through a number of power cuts.
+/// One cluster that goes through a number of power losses.
 struct Trial {
     rng: fastrand::Rng,
     cluster: Cluster,
     ledger: Arc<Mutex<Ledger>>,
     numbers: Arc<AtomicU64>,
-    patience: Duration,
+    limit: Duration,
     seen: Seen,
 }
 
@@ -83,7 +83,7 @@ impl Trial {
             ledger: Arc::default(),
             numbers: Arc::default(),
             // A cluster whose lying disks lost data may never elect a leader.
-            patience: if is_lying { PATIENCE / 30 } else { PATIENCE },
+            limit: if is_lying { TIMEOUT / 30 } else { TIMEOUT },
             seen: Seen::default(),
         };
         let ended = trial.cut_and_check(cuts).await;
@@ -107,9 +107,7 @@ impl Trial {
                 // The member that was away may need a snapshot. The power should fail during its install.
                 1..4 if is_back => {
                     let installing = self.cluster.installing();
-                    tokio::time::timeout(INSTALL_PATIENCE, installing)
-                        .await
-                        .ok();
+                    tokio::time::timeout(INSTALL_TIMEOUT, installing).await.ok();
                 }
                 _ => {
                     self.check().await?;
@@ -120,14 +118,13 @@ impl Trial {
             drop(load);
             self.seen.cuts += 1;
             is_back = away.is_some();
-            // Before the first answer the founder may be the only one that knows the members, so all must
-            // start.
+            // Before the first response the founder may be the only one that knows the members, so all must start.
             let may_leave = !is_back && !self.ledger.lock().unwrap().tasks.is_empty();
             away = (may_leave && self.rng.u32(0..3) == 0).then(|| self.rng.u64(1..4));
             let booted = self.cluster.boot(&mut self.rng, away).await;
             booted.map_err(|refused| refused.to_string())?;
             if self.ledger.lock().unwrap().tasks.is_empty() {
-                // A founder that has begun refuses, and nothing changes.
+                // A founder that has begun rejects, and nothing changes.
                 let _ = self.cluster.initialize().await;
             }
             for member in self.cluster.running.values() {
@@ -162,7 +159,7 @@ impl Trial {
         let mut acknowledged = self.ledger.lock().unwrap().acknowledged.subscribe();
         let upto = *acknowledged.borrow() + more;
         let reached = acknowledged.wait_for(|count| *count >= upto);
-        let reached = tokio::time::timeout(self.patience, reached).await;
+        let reached = tokio::time::timeout(self.limit, reached).await;
         reached
             .map(drop)
             .map_err(|_| "clients are not answered".into())
@@ -171,7 +168,7 @@ impl Trial {
     /// Checks that the leader holds what was acknowledged, and that all running members hold the same state.
     async fn check(&mut self) -> Result<(), String> {
         let leader = self.cluster.leader(&mut self.rng);
-        let leader = tokio::time::timeout(self.patience, leader).await;
+        let leader = tokio::time::timeout(self.limit, leader).await;
         let leader = leader.map_err(|_| format!("nobody leads: {}", self.cluster.views()))?;
         let leader = &self.cluster.running[&leader];
         let ids = {
@@ -189,7 +186,7 @@ impl Trial {
                 return Err(format!("{id} has another payload"));
             }
         }
-        let hashes = tokio::time::timeout(self.patience, self.cluster.hashes()).await;
+        let hashes = tokio::time::timeout(self.limit, self.cluster.hashes()).await;
         let hashes = hashes.map_err(|_| "not all catch up")?;
         if hashes.iter().any(|hash| *hash != hashes[0]) {
             return Err(format!("the members differ: {hashes:x?}"));
@@ -201,7 +198,7 @@ impl Trial {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_power_cut_of_a_whole_cluster_loses_an_acknowledged_task() {
+async fn no_power_loss_of_a_whole_cluster_loses_an_acknowledged_task() {
     // RUST_LOG chooses which logs of the members are shown.
     let filter = tracing_subscriber::EnvFilter::from_default_env();
     tracing_subscriber::fmt()
@@ -232,9 +229,9 @@ async fn no_power_cut_of_a_whole_cluster_loses_an_acknowledged_task() {
     );
 }
 
-/// Proves that the trials can fail: these disks answer each fsync one too early.
+/// Proves that the test can fail: these disks acknowledge each fsync one too early.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_disk_that_answers_before_it_holds_what_it_was_given_is_found_out() {
+async fn a_disk_that_acknowledges_fsyncs_too_early_is_detected() {
     let mut rng = fastrand::Rng::with_seed(trials::seed("--test power_cuts"));
     let mut seen = Seen::default();
     while seen.lost == 0 && seen.cuts < 200 {

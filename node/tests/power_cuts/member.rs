@@ -1,4 +1,4 @@
-//! One machine: a volume that survives power cuts, and the member that runs on it.
+//! One machine: a volume that survives power losses, and the member that runs on it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use raft::loopback::own_address;
 use raft::transport::peers::Peers;
 use raft::transport::server::Forwarded;
 use raft::transport::tls::TlsStore;
-use raft::transport::wire::Facts;
+use raft::transport::wire::MemberReport;
 use raft::transport::{Me, Options, PEER_PORT};
 use service::Service;
 use service::metrics::Metrics;
@@ -50,7 +50,7 @@ const LOG: &str = "store-1/log";
 const SYNC_TAKES_MAX: Duration = Duration::from_millis(5);
 /// Some disks are this slow, so that their members lag behind what the others have committed.
 const SLOW_SYNC_TAKES_MAX: Duration = Duration::from_millis(50);
-/// The parts of a machine that survive a power cut.
+/// The parts of a machine that survive a power loss.
 pub struct Machine {
     pub number: u64,
     volume: TempDir,
@@ -69,12 +69,12 @@ pub struct Member {
     peers: Arc<Peers>,
     stop: CancellationToken,
     server: JoinHandle<()>,
-    _ready: watch::Sender<Facts>,
+    _ready: watch::Sender<MemberReport>,
 }
 
 #[derive(Debug, Clone, Copy)]
 pub struct Found {
-    /// Whether an install was under way.
+    /// Whether an install was in progress.
     pub was_installing: bool,
     pub torn_frames: u32,
     log_end: u64,
@@ -154,7 +154,7 @@ impl Machine {
             volume::open(self.volume.path(), &identity, disk.clone(), options, ignore).await?;
         let mut opened = opened.expect("the volume was formatted");
         // A real member makes room before it starts Raft, and verifies its snapshots before it serves.
-        opened.make_room().await;
+        opened.compact_if_full().await;
         opened.store.snapshots().verify()?;
         let (mut log, store) = (opened.log, opened.store);
         let log_end = log.get_log_state().await?.last_log_id;
@@ -174,9 +174,9 @@ impl Machine {
         )
         .await;
         let consensus = consensus.unwrap();
-        let (ready, facts) = watch::channel(Facts {
+        let (ready, facts) = watch::channel(MemberReport {
             ready: true,
-            ..Facts::default()
+            ..MemberReport::default()
         });
         let service = Arc::new(Service::new(
             consensus.clone(),
@@ -247,17 +247,17 @@ impl Member {
         purged.is_some_and(|purged| purged.index > self.found.log_end)
     }
 
-    /// Cuts a snapshot in the background and purges the log behind the older snapshot. A log that is nearly
-    /// full is purged behind the newest one. The power may fail in the middle.
+    /// Takes a snapshot in the background and purges the log after the older snapshot. A log that is nearly full is
+    /// purged up to the newest one. The power may fail in the middle.
     pub fn cutting(&self, is_nearly_full: bool) {
         let (log, store, consensus) =
             (self.log.clone(), self.store.clone(), self.consensus.clone());
         tokio::spawn(async move {
             let flushed = async |log_id| log.flushed(log_id).await;
-            let Ok(Some(cut)) = store.cut_snapshot(flushed).await else {
+            let Ok(Some(cut)) = store.take_snapshot(flushed).await else {
                 return;
             };
-            consensus.learn_of_snapshot(cut.position().index).await;
+            consensus.register_snapshot(cut.position().index).await;
             let kept = store.snapshots().positions();
             if let Some(upto) = kept.get(usize::from(!is_nearly_full)) {
                 consensus.purge(upto.index).await;

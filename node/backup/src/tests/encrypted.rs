@@ -14,20 +14,26 @@ use crate::delete::{delete, prune};
 use crate::error::Error;
 use crate::list::{State, backups};
 use crate::log::ship::{End, Step, first_indexes, read, step};
-use crate::progress::Noted;
-use crate::retention::Keep;
+use crate::progress::ProgressReporter;
+use crate::retention::RetentionPolicy;
 use crate::verify::verify;
 use crate::write::{find, write};
 use storage::snapshot::Position;
 
 async fn write_as(bucket: &Bucket, text: &str, salt: &str) {
     let cut = cut(salt, 5);
-    let written = write(&ours(bucket), &cut.handle, &order(text), &Noted::default()).await;
+    let written = write(
+        &ours(bucket),
+        &cut.handle,
+        &order(text),
+        &ProgressReporter::default(),
+    )
+    .await;
     written.expect("written");
 }
 
 async fn read_back(bucket: &Bucket, text: &str) -> Result<(), Error> {
-    let read = verify(&ours(bucket), &name(text), &Noted::default()).await;
+    let read = verify(&ours(bucket), &name(text), &ProgressReporter::default()).await;
     read.map(drop)
 }
 
@@ -47,13 +53,13 @@ fn is_locked(read: Result<(), Error>, object: &str, key: &str) {
 }
 
 #[tokio::test]
-async fn nothing_in_the_bucket_tells_what_is_in_a_backup() {
+async fn the_bucket_reveals_nothing_about_the_content_of_a_backup() {
     let store = Arc::new(InMemory::new());
     let (_folder, keys) = keys(&["a"]);
     let bucket = bucket_over(store.clone()).with_keys(keys);
     let cut = cut("salt-that-is-in-every-row", 5);
-    let noted = Noted::default();
-    let manifest = write(&ours(&bucket), &cut.handle, &order("b-1"), &noted).await;
+    let reporter = ProgressReporter::default();
+    let manifest = write(&ours(&bucket), &cut.handle, &order("b-1"), &reporter).await;
     let manifest = manifest.expect("written");
     let state_hash = format!("{:032x}", cut.handle.header.state_hash);
     for (path, content) in objects(&store).await {
@@ -66,13 +72,13 @@ async fn nothing_in_the_bucket_tells_what_is_in_a_backup() {
             );
         }
     }
-    // The repeated order finds the existing backup, also on another member with the same snapshot.
-    let again = write(&ours(&bucket), &cut.handle, &order("b-1"), &noted).await;
+    // A retry finds the existing backup, also on another member with the same snapshot.
+    let again = write(&ours(&bucket), &cut.handle, &order("b-1"), &reporter).await;
     assert_eq!(again.expect("there"), manifest);
 }
 
 #[tokio::test]
-async fn a_backup_whose_keys_have_not_come_yet_is_tried_again() {
+async fn a_backup_whose_keys_are_not_mounted_yet_is_retryable() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
     let (_folder, some) = keys(&["a"]);
     write_as(&bucket.clone().with_keys(some), "b-1", "salt").await;
@@ -82,7 +88,7 @@ async fn a_backup_whose_keys_have_not_come_yet_is_tried_again() {
 }
 
 #[tokio::test]
-async fn a_new_key_counts_at_once_and_backups_stay_readable_as_long_as_theirs_is_there() {
+async fn a_new_key_applies_at_once_and_old_backups_stay_readable_with_theirs() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
     write_as(&bucket, "plain", "plain").await;
     let (folder, keys) = keys(&["2026-01"]);
@@ -92,7 +98,7 @@ async fn a_new_key_counts_at_once_and_backups_stay_readable_as_long_as_theirs_is
     let february = folder.path().join("2026-02");
     fs::write(&february, "c2hvcnQ=").expect("written");
     let refused = bucket.newest_key().await.expect_err("it is too short");
-    let words = "encryption_keys has a file 2026-02 that must be 32 bytes";
+    let words = "encryption_keys has a file 2026-02 that must contain 32 bytes";
     assert!(refused.to_string().starts_with(words), "{refused}");
     assert!(!refused.to_string().contains("c2hvcnQ"), "{refused}");
     let (other, _) = rig::keys(&["2026-02"]);
@@ -120,16 +126,16 @@ async fn a_new_key_counts_at_once_and_backups_stay_readable_as_long_as_theirs_is
         &ours(&bucket),
         &cut.handle,
         &order("none"),
-        &Noted::default(),
+        &ProgressReporter::default(),
     )
     .await;
     let refused = refused.expect_err("it must not be written without a key");
-    assert_eq!(refused.to_string(), "encryption_keys holds no key");
+    assert_eq!(refused.to_string(), "encryption_keys contains no key");
     assert!(!refused.is_final());
 }
 
 #[tokio::test]
-async fn without_any_key_backups_are_listed_and_deleted_and_not_read() {
+async fn without_keys_backups_can_be_listed_and_deleted_but_not_read() {
     let store = Arc::new(InMemory::new());
     let (_folder, keys) = keys(&["a"]);
     let bucket = bucket_over(store.clone()).with_keys(keys);
@@ -153,9 +159,9 @@ async fn without_any_key_backups_are_listed_and_deleted_and_not_read() {
     is_locked(read_back(&bucket, "b-1").await, "/b-1/", "a");
     let segment = read(&ours(&bucket), 1).await.map(drop);
     is_locked(segment, "/log/00000000000000000001.segment", "a");
-    let keep = Keep {
+    let keep = RetentionPolicy {
         count: Some(1),
-        ..Keep::default()
+        ..RetentionPolicy::default()
     };
     let pruned = prune(&ours(&bucket), &keep, 0).await.expect("pruned");
     assert_eq!(pruned.deleted.len(), 1);

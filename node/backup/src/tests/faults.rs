@@ -1,5 +1,5 @@
-//! A store that fails in every way that a real one sometimes does. However often it fails, every listed backup is
-//! complete, and in the end there is one.
+//! An object store with every kind of transient failure. However often it fails, every listed backup is complete, and
+//! in the end there is exactly one.
 
 use std::sync::{Arc, Mutex};
 
@@ -7,18 +7,18 @@ use object_store::memory::InMemory;
 
 use super::rig::{Cut, cut, objects, order, ours, proven};
 use crate::error::Error;
-use crate::progress::Noted;
-use crate::testing::{Fated, bucket_over, fates};
+use crate::progress::ProgressReporter;
+use crate::testing::{FaultyStore, bucket_over, random_faults};
 use crate::write::write;
 
 const RUNS: u64 = 120;
-/// How often a run may repeat its order before the backup must be there.
+/// How many attempts a run may need.
 const ORDERS_MAX: usize = 60;
 
 /// Returns a store that fails one request in six, in a way that fits the kind of request.
-pub fn unreliable(memory: &Arc<InMemory>, seed: u64) -> Arc<Fated> {
-    let fate = Mutex::new(fates(seed, 6));
-    Fated::new(memory.clone(), move |access, _| {
+pub fn unreliable(memory: &Arc<InMemory>, seed: u64) -> Arc<FaultyStore> {
+    let fate = Mutex::new(random_faults(seed, 6));
+    FaultyStore::new(memory.clone(), move |access, _| {
         fate.lock().expect("no panic under it")(access)
     })
 }
@@ -26,14 +26,14 @@ pub fn unreliable(memory: &Arc<InMemory>, seed: u64) -> Arc<Fated> {
 async fn run(seed: u64, cuts: [&Cut; 2]) {
     let memory = Arc::new(InMemory::new());
     let archive = ours(&bucket_over(unreliable(&memory, seed)));
-    let (asked, noted) = (order("b-1"), Noted::default());
+    let (asked, reporter) = (order("b-1"), ProgressReporter::default());
     let mut ordered = 0;
     let manifest = loop {
         assert!(ordered < ORDERS_MAX, "seed {seed}: never done");
         // Two members work at once, as if the operator had lost sight of the first.
         let (one, two) = tokio::join!(
-            write(&archive, &cuts[ordered % 2].handle, &asked, &noted),
-            write(&archive, &cuts[(ordered + 1) % 2].handle, &asked, &noted),
+            write(&archive, &cuts[ordered % 2].handle, &asked, &reporter),
+            write(&archive, &cuts[(ordered + 1) % 2].handle, &asked, &reporter),
         );
         ordered += 1;
         let listed = proven(&memory).await;
@@ -53,7 +53,7 @@ async fn run(seed: u64, cuts: [&Cut; 2]) {
         &ours(&bucket_over(memory.clone())),
         &cuts[0].handle,
         &asked,
-        &noted,
+        &reporter,
     )
     .await;
     assert_eq!(again.expect("there is one"), manifest, "seed {seed}");
@@ -65,7 +65,7 @@ async fn run(seed: u64, cuts: [&Cut; 2]) {
 }
 
 #[tokio::test]
-async fn whatever_the_store_does_there_is_one_backup_in_the_end_and_never_half_a_one() {
+async fn random_faults_end_with_one_backup_and_never_a_partial_one() {
     let first = trials::seed("--lib backup::tests::faults");
     let (one, two) = (cut("one", 5), cut("two", 5));
     for seed in first..first + trials::count(RUNS / 6, RUNS) {

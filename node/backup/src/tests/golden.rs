@@ -7,13 +7,13 @@ use object_store::path::Path;
 
 use super::entries::log;
 use super::rig::{bucket_over, cut, lineage, name, order, ours};
-use crate::encryption::{Fresh, added_bytes, decrypt, encrypt};
+use crate::encryption::keys::Key;
+use crate::encryption::{ObjectSecrets, added_bytes, decrypt, encrypt};
 use crate::error::Error;
-use crate::keys::Key;
 use crate::log::segment::{Head, decode, encode};
 use crate::manifest::{Encryption, Manifest, ManifestRef};
-use crate::progress::Noted;
-use crate::write::{Order, write};
+use crate::progress::ProgressReporter;
+use crate::write::{BackupSpec, write};
 use state::testing::START_MS;
 use storage::snapshot::Position;
 use storage::store::position;
@@ -26,7 +26,7 @@ const OBJECT: &str = include_str!("encrypted.hex");
 
 #[tokio::test]
 async fn a_manifest_keeps_its_golden_text() {
-    let asked = Order {
+    let asked = BackupSpec {
         previous: Some(ManifestRef {
             name: name("b-0"),
             checksum: "00".repeat(32),
@@ -35,7 +35,13 @@ async fn a_manifest_keeps_its_golden_text() {
     };
     let bucket = bucket_over(Arc::new(InMemory::new()));
     let cut = cut("golden", 0);
-    let written = write(&ours(&bucket), &cut.handle, &asked, &Noted::default()).await;
+    let written = write(
+        &ours(&bucket),
+        &cut.handle,
+        &asked,
+        &ProgressReporter::default(),
+    )
+    .await;
     let text = String::from_utf8(written.expect("written").encode()).expect("text");
     assert!(text == GOLDEN, "the manifest now is:\n{text}");
 }
@@ -66,9 +72,9 @@ fn the_manifest_of_an_encrypted_backup_keeps_its_golden_text() {
 }
 
 #[test]
-fn an_encrypted_object_keeps_its_golden_bytes_and_no_byte_can_change_unseen() {
+fn an_encrypted_object_keeps_its_golden_bytes_and_any_change_is_detected() {
     let key = Key::new("2026-01", &[7; 32]);
-    let fresh = Fresh {
+    let fresh = ObjectSecrets {
         data_key: [8; 32],
         nonce: [9; 12],
     };
@@ -88,7 +94,7 @@ fn an_encrypted_object_keeps_its_golden_bytes_and_no_byte_can_change_unseen() {
 }
 
 #[test]
-fn a_later_format_is_refused_by_its_number_and_another_lineage_or_name_by_theirs() {
+fn a_newer_format_another_lineage_and_another_name_are_rejected() {
     let read = |text: &str, lineage: &_, at: &str| {
         Manifest::decode(text.as_bytes(), "m", lineage, &name(at)).map(drop)
     };
@@ -105,7 +111,7 @@ fn a_later_format_is_refused_by_its_number_and_another_lineage_or_name_by_theirs
     later.snapshot.format += 1;
     let later = String::from_utf8(later.sealed().encode()).expect("text");
     let refused = read(&later, &lineage(), "b-1").expect_err("newer");
-    let words = "m has snapshot format 2, this version knows snapshot formats up to 1";
+    let words = "m has snapshot format 2, but this version supports snapshot formats up to 1";
     assert_eq!(refused.to_string(), words);
     let other = crate::layout::lineage("c-1", 2).expect("a lineage");
     assert!(matches!(
@@ -119,7 +125,7 @@ fn a_later_format_is_refused_by_its_number_and_another_lineage_or_name_by_theirs
 }
 
 #[test]
-fn no_byte_of_a_manifest_can_change_unseen() {
+fn any_change_to_a_manifest_is_detected() {
     let read = |bytes: &[u8]| Manifest::decode(bytes, "m", &lineage(), &name("b-1"));
     for at in 0..GOLDEN.len() {
         for bit in 0..8 {
@@ -132,7 +138,7 @@ fn no_byte_of_a_manifest_can_change_unseen() {
 }
 
 #[test]
-fn a_segment_keeps_its_golden_bytes_and_no_byte_can_change_unseen() {
+fn a_segment_keeps_its_golden_bytes_and_any_change_is_detected() {
     let mut log = log(9);
     log.entries.truncate(2);
     let head = Head {

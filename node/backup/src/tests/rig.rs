@@ -1,4 +1,4 @@
-//! Tools for the tests: snapshots of small states, buckets in memory, and a store that fails as a test tells it.
+//! Test fixtures: snapshots of small states, in-memory buckets and encryption keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,21 +13,23 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
 use tempfile::TempDir;
 
 use crate::bucket::Bucket;
-use crate::keys::Keys;
+use crate::encryption::keys::Keys;
 use crate::layout::{self, Archive, BackupName};
 use crate::list::{State, backups};
 use crate::manifest::{Creator, Manifest};
-use crate::progress::Noted;
-pub use crate::testing::{Fate, Fated, SLOW, bucket_over};
+use crate::progress::ProgressReporter;
+pub use crate::testing::{Fault, FaultyStore, SLOW, bucket_over};
 use crate::verify::verify;
-use crate::write::Order;
+use crate::write::BackupSpec;
 use state::command::NewTask;
 use state::row::PayloadFacts;
 use state::testing::records::{acquire, put};
 use state::testing::{START_MS, World, task};
 use storage::codec;
 use storage::identity::Lineage;
-use storage::snapshot::{Frozen, Look, PayloadSource, Position, SnapshotHandle, Snapshots, survey};
+use storage::snapshot::{
+    Frozen, PayloadSource, Position, SnapshotHandle, Snapshots, Verification, scan,
+};
 use storage::types::{MemberName, Membership, StoredMembership};
 
 pub const CLUSTER: &str = "c-1";
@@ -48,8 +50,8 @@ pub fn name(text: &str) -> BackupName {
     BackupName::parse(text).expect("a name")
 }
 
-pub fn order(text: &str) -> Order {
-    Order {
+pub fn order(text: &str) -> BackupSpec {
+    BackupSpec {
         name: name(text),
         asked_by: None,
         previous: None,
@@ -62,13 +64,14 @@ pub fn order(text: &str) -> Order {
     }
 }
 
-/// A verified snapshot. Its folder is removed when this is dropped.
+/// A verified snapshot. Its directory is removed when this is dropped.
 pub struct Cut {
     pub handle: SnapshotHandle,
     _folder: TempDir,
 }
 
-/// Cuts a snapshot of a state with `large` tasks of 1 MiB, and with records if there are such tasks. Each `salt` gives another snapshot.
+/// Takes a snapshot of a state with `large` tasks of 1 MiB, and with records if there are such tasks. Each `salt` gives
+/// another snapshot.
 pub fn cut(salt: &str, large: usize) -> Cut {
     let mut world = World::new();
     if large > 0 {
@@ -91,14 +94,14 @@ pub fn cut(salt: &str, large: usize) -> Cut {
     cut_of(&world, world.state.tables().meta.feature_level)
 }
 
-/// Cuts a snapshot of this feature level, which may be that of a later version.
+/// Takes a snapshot of this feature level, which may be that of a later version.
 pub fn cut_at_level(feature_level: u32) -> Cut {
     cut_of(&World::new(), feature_level)
 }
 
 fn cut_of(world: &World, feature_level: u32) -> Cut {
-    let folder = tempfile::tempdir().expect("a folder");
-    let surveyed = survey(folder.path(), &lineage(), Look::Whole).expect("surveyed");
+    let folder = tempfile::tempdir().expect("a directory");
+    let surveyed = scan(folder.path(), &lineage(), Verification::Full).expect("surveyed");
     let snapshots = Snapshots::open(folder.path(), lineage(), surveyed).expect("opened");
     let members = BTreeMap::from([((1 << 32) + 1, MemberName("demo-1-1.demo-peers".into()))]);
     let voters = BTreeSet::from([(1 << 32) + 1]);
@@ -133,9 +136,9 @@ impl PayloadSource for Payloads<'_> {
     }
 }
 
-/// Creates a folder with these keys, laid out like a mounted Secret. The same id always gives the same key.
+/// Creates a directory with these keys, laid out like a mounted Secret. The same id always gives the same key.
 pub fn keys(ids: &[&str]) -> (TempDir, Keys) {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a directory");
     for id in ids {
         let secret = BASE64_STANDARD.encode(blake3::hash(id.as_bytes()).as_bytes());
         std::fs::write(folder.path().join(id), secret + "\n").expect("written");
@@ -152,7 +155,7 @@ pub async fn proven(store: &Arc<InMemory>) -> Vec<Manifest> {
     for listed in backups(&ours(&bucket)).await.expect("listed") {
         match listed.state {
             State::Complete(manifest) => {
-                let read = verify(&ours(&bucket), &listed.name, &Noted::default()).await;
+                let read = verify(&ours(&bucket), &listed.name, &ProgressReporter::default()).await;
                 let read = read.expect("what is listed is good");
                 assert_eq!(read.checksum, manifest.checksum);
                 whole.push(read);

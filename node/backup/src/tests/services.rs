@@ -1,4 +1,4 @@
-//! Backups in the storage of S3, Google and Azure: whole ones, and what each service says when it cannot serve them.
+//! Backups on mocks of S3, Google Cloud Storage and Azure, and each service's errors.
 
 use bytes::Bytes;
 use object_store::path::Path;
@@ -6,14 +6,14 @@ use object_store::path::Path;
 use super::cloud::{ACCOUNT, Cloud, REGION, Refusal, SERVICES, Service, connect};
 use super::rig::{cut, order, ours};
 use crate::bucket::Created;
-use crate::check::{Unfit, check};
-use crate::credentials::Credentials;
+use crate::bucket::credentials::Credentials;
+use crate::bucket::destination::Destination;
+use crate::check::{CheckError, check};
 use crate::delete::{delete, prune};
-use crate::destination::Destination;
 use crate::error::{Access, Error};
 use crate::list::backups;
-use crate::progress::Noted;
-use crate::retention::Keep;
+use crate::progress::ProgressReporter;
+use crate::retention::RetentionPolicy;
 use crate::verify::verify;
 use crate::write::write;
 
@@ -33,24 +33,24 @@ async fn a_bucket_of_each_service_holds_backups() {
     for service in SERVICES {
         let (cloud, bucket) = Cloud::start(service, busy).await;
         check(&ours(&bucket), "1").await.expect("it is fit");
-        let noted = Noted::default();
+        let reporter = ProgressReporter::default();
         for name in ["b-1", "b-2"] {
             let cut = cut(name, 2);
-            let written = write(&ours(&bucket), &cut.handle, &order(name), &noted).await;
+            let written = write(&ours(&bucket), &cut.handle, &order(name), &reporter).await;
             let written = written.expect("written");
-            let read = verify(&ours(&bucket), &written.name, &noted).await;
+            let read = verify(&ours(&bucket), &written.name, &reporter).await;
             assert_eq!(read.expect("it is good"), written);
         }
-        let keep = Keep {
+        let keep = RetentionPolicy {
             count: Some(1),
-            ..Keep::default()
+            ..RetentionPolicy::default()
         };
         let pruned = prune(&ours(&bucket), &keep, u64::MAX).await;
         assert_eq!(pruned.expect("pruned").deleted.len(), 1, "{service:?}");
         let listed = backups(&ours(&bucket)).await.expect("listed");
         assert_eq!(listed.len(), 1, "{service:?}");
         assert!(cloud.keys().iter().all(|key| key.starts_with("team/")));
-        // No folder is left of a deleted backup either.
+        // No directory is left of a deleted backup either.
         let folders = cloud.folders();
         assert!(!folders.iter().any(|it| it.contains("/b-1")), "{folders:?}");
         assert_eq!(folders.is_empty(), service != Service::Azure);
@@ -59,7 +59,7 @@ async fn a_bucket_of_each_service_holds_backups() {
 
 /// S3 demands a checksum where a bucket has a default retention.
 #[tokio::test]
-async fn what_is_written_to_s3_carries_its_checksum() {
+async fn writes_to_s3_carry_a_checksum() {
     let (cloud, bucket) = Cloud::start(Service::S3, |_, _| None).await;
     let path = Path::from("one");
     bucket.put(&path, "content".into()).await.expect("written");
@@ -72,17 +72,21 @@ async fn what_is_written_to_s3_carries_its_checksum() {
 }
 
 #[tokio::test]
-async fn a_deleted_backup_keeps_its_name_and_nothing_else_gets_it() {
+async fn the_name_of_a_deleted_backup_cannot_be_reused() {
     let (_, bucket) = Cloud::start(Service::S3, |_, _| None).await;
-    let (before, after, noted) = (cut("before", 2), cut("after", 2), Noted::default());
+    let (before, after, reporter) = (
+        cut("before", 2),
+        cut("after", 2),
+        ProgressReporter::default(),
+    );
     let (chosen, scheduled) = (order("before-upgrade"), order("demo-i1-202611251303"));
     for order in [&chosen, &scheduled] {
-        write(&ours(&bucket), &before.handle, order, &noted)
+        write(&ours(&bucket), &before.handle, order, &reporter)
             .await
             .expect("written");
         delete(&ours(&bucket), &order.name).await.expect("deleted");
     }
-    let refused = write(&ours(&bucket), &after.handle, &chosen, &noted).await;
+    let refused = write(&ours(&bucket), &after.handle, &chosen, &reporter).await;
     let words = refused
         .expect_err("the name stands for another state")
         .to_string();
@@ -90,12 +94,12 @@ async fn a_deleted_backup_keeps_its_name_and_nothing_else_gets_it() {
         words.contains("was deleted") && words.contains("choose another name"),
         "{words}"
     );
-    let again = write(&ours(&bucket), &after.handle, &scheduled, &noted).await;
+    let again = write(&ours(&bucket), &after.handle, &scheduled, &reporter).await;
     again.expect("nobody chose this name");
 }
 
 #[tokio::test]
-async fn a_right_that_is_missing_is_named_whatever_the_service() {
+async fn a_missing_permission_is_named_on_every_service() {
     let rights = [
         Access::Write,
         Access::Read,
@@ -110,7 +114,7 @@ async fn a_right_that_is_missing_is_named_whatever_the_service() {
         let plan = move |asked: Access, _: usize| (asked == right).then(|| service.denied());
         let (cloud, bucket) = Cloud::start(service, plan).await;
         let checked = check(&ours(&bucket), "1").await;
-        let Err(Unfit::Lacks { missing, reason }) = checked else {
+        let Err(CheckError::MissingPermission { missing, reason }) = checked else {
             panic!("{service:?} {right}: {checked:?}");
         };
         assert_eq!(missing, right, "{service:?}: {reason}");
@@ -121,7 +125,7 @@ async fn a_right_that_is_missing_is_named_whatever_the_service() {
     }
 }
 
-/// Asks for one object in every way.
+/// Tries every operation on one object.
 async fn asked(service: Service, refusal: Refusal) -> Vec<(Access, Error)> {
     let (_cloud, bucket) = Cloud::start(service, move |_, _| Some(refusal)).await;
     let (path, content) = (Path::from("a"), Bytes::new());
@@ -141,7 +145,7 @@ async fn asked(service: Service, refusal: Refusal) -> Vec<(Access, Error)> {
 }
 
 #[tokio::test]
-async fn a_wrong_bucket_region_or_key_is_named_whatever_was_asked() {
+async fn a_wrong_bucket_region_or_key_is_named_for_every_operation() {
     let redirect = Refusal(301, "PermanentRedirect", "Use the specified endpoint.");
     let malformed = "The authorization header is malformed; the region 'us-east-1' is wrong; \
                      expecting 'eu-west-1'";
@@ -150,8 +154,8 @@ async fn a_wrong_bucket_region_or_key_is_named_whatever_was_asked() {
         (Service::S3, Service::S3.no_bucket(), "url names a bucket"),
         (Service::Google, Service::Google.no_bucket(), "url names a bucket"),
         (Service::Azure, Service::Azure.no_bucket(), "url names a bucket"),
-        (Service::S3, redirect, "region is not the bucket's"),
-        (Service::S3, Refusal(400, "AuthorizationHeaderMalformed", malformed), "region is not the bucket's"),
+        (Service::S3, redirect, "region does not match the bucket"),
+        (Service::S3, Refusal(400, "AuthorizationHeaderMalformed", malformed), "region does not match the bucket"),
         (Service::S3, Refusal(403, "InvalidAccessKeyId", "It is unknown."), "credentials are not accepted"),
         (Service::S3, Refusal(403, "SignatureDoesNotMatch", "Check your key."), "credentials are not accepted"),
         (Service::S3, Refusal(400, "ExpiredToken", "It has expired."), "credentials are not accepted"),
@@ -169,7 +173,7 @@ async fn a_wrong_bucket_region_or_key_is_named_whatever_was_asked() {
 }
 
 #[tokio::test]
-async fn a_check_of_what_is_no_bucket_says_so_and_speaks_of_no_right() {
+async fn checking_a_missing_bucket_does_not_report_a_missing_permission() {
     let plan = |_: Access, _: usize| Some(Service::S3.no_bucket());
     let (_cloud, bucket) = Cloud::start(Service::S3, plan).await;
     let refused = check(&ours(&bucket), "1").await.expect_err("refused");
@@ -178,7 +182,7 @@ async fn a_check_of_what_is_no_bucket_says_so_and_speaks_of_no_right() {
 }
 
 #[tokio::test]
-async fn two_writers_at_once_are_no_sign_of_an_object() {
+async fn a_write_conflict_does_not_mean_that_the_object_exists() {
     let conflict = "A conflicting conditional operation is currently in progress.";
     let conflict = Refusal(409, "ConditionalRequestConflict", conflict);
     let plan = move |access: Access, request: usize| {
@@ -206,7 +210,7 @@ async fn two_writers_at_once_are_no_sign_of_an_object() {
 }
 
 #[tokio::test]
-async fn who_may_not_list_is_told_so_where_an_object_is_missing() {
+async fn a_missing_list_permission_is_reported_for_a_missing_object() {
     for service in [Service::S3, Service::Google] {
         let plan =
             move |access: Access, _: usize| (access == Access::List).then(|| service.denied());
@@ -216,12 +220,15 @@ async fn who_may_not_list_is_told_so_where_an_object_is_missing() {
             .await
             .expect_err("not there");
         let told = refused.to_string();
-        assert!(told.starts_with("no right to list "), "{service:?}: {told}");
+        assert!(
+            told.starts_with("no permission to list "),
+            "{service:?}: {told}"
+        );
     }
 }
 
 #[tokio::test]
-async fn a_store_without_conditional_writes_is_refused_at_once() {
+async fn an_object_store_without_conditional_writes_is_rejected_at_once() {
     let none = "A header you provided implies functionality that is not implemented";
     let none = Refusal(501, "NotImplemented", none);
     let plan = move |access: Access, _: usize| (access == Access::Create).then_some(none);
@@ -229,14 +236,14 @@ async fn a_store_without_conditional_writes_is_refused_at_once() {
     let checked = check(&ours(&bucket), "1").await;
     let lacks_create = matches!(
         &checked,
-        Err(Unfit::Lacks { missing: Access::Create, reason }) if reason.contains(none.2)
+        Err(CheckError::MissingPermission { missing: Access::Create, reason }) if reason.contains(none.2)
     );
     assert!(lacks_create, "{checked:?}");
     assert!(cloud.keys().is_empty());
 }
 
 #[tokio::test]
-async fn the_usual_variables_in_a_secret_say_where_the_store_is() {
+async fn standard_variables_in_a_secret_set_the_endpoint() {
     let (cloud, endpoint) = Cloud::listen(Service::S3, |_, _| None).await;
     let at = |url: &str| Destination {
         url: url.into(),
@@ -307,7 +314,7 @@ async fn the_usual_variables_in_a_secret_say_where_the_store_is() {
 }
 
 #[tokio::test]
-async fn no_secret_is_shown_with_what_was_refused() {
+async fn errors_contain_no_secrets() {
     let refusal = Refusal(400, "InvalidRequest", "No.");
     let rows = [
         (
@@ -338,8 +345,8 @@ async fn no_secret_is_shown_with_what_was_refused() {
             "{shown}"
         );
     }
-    let folder = tempfile::tempdir().expect("a folder");
-    let credentials = Credentials::Folder(folder.path().to_owned());
+    let folder = tempfile::tempdir().expect("a directory");
+    let credentials = Credentials::Directory(folder.path().to_owned());
     let google = Destination {
         url: "gs://bucket".into(),
         ..Destination::default()

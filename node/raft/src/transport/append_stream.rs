@@ -1,10 +1,10 @@
-//! The leader's end of an append stream: many requests in flight on one connection, with answers in order.
+//! The leader's end of an append stream: pipelined requests on one connection, with replies in order.
 //!
-//! The stream runs in openraft's own replication task, so a request goes from there to the socket without
-//! another task.
+//! The stream runs in openraft's replication task, so requests reach the socket without a task switch.
 //!
-//! After each commit, openraft sends a request without entries, which only says what is committed. It is held back for
-//! a moment, because the next entries say the same. A follower on which somebody waits for commits gets it at once.
+//! After each commit, openraft sends a request without entries that only carries the commit index. It is delayed
+//! briefly, because the next entries carry the same information. A follower with requests waiting for commits gets it
+//! immediately.
 
 use std::time::Duration;
 
@@ -18,20 +18,22 @@ use super::append::put_append;
 use super::dial::DialError;
 use super::frame::{Frame, FrameError, Tag};
 use super::peers::{Leased, Peer};
-use super::wire::{AppendAnswer, AppendOutcome};
+use super::wire::{AppendOutcome, AppendReply};
 use super::{COMMIT_WANTED_FOR, Options};
 use limits::APPENDS_IN_FLIGHT_MAX;
 use storage::types::TypeConfig;
 
-/// Bytes queued on the connection at which no more of the log is read.
+/// Backpressure: stop reading the log once this many bytes are queued on the connection.
 const QUEUED_BYTES_MAX: usize = 4 << 20;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum AppendError {
-    #[error("no answer within {0:?}")]
+    #[error("no response within {0:?}")]
     Timeout(Duration),
     /// The engine sends a snapshot instead.
-    #[error("the follower lags: it has the log up to {matched}, which is purged up to {purged}")]
+    #[error(
+        "the follower is lagging: it has the log up to {matched}, but the log is purged up to {purged}"
+    )]
     LeftBehind { matched: u64, purged: u64 },
     #[error(transparent)]
     Frame(#[from] FrameError),
@@ -44,8 +46,8 @@ pub(crate) struct AppendStream<I> {
     /// `None` once the input is exhausted.
     input: Option<I>,
     session: u64,
-    unanswered: usize,
-    /// A request without entries, and when it has to leave.
+    in_flight: usize,
+    /// A delayed request without entries, and its send deadline.
     held: Option<(Request, Instant)>,
     commit_delay: Duration,
     timeout: Duration,
@@ -70,7 +72,7 @@ pub(crate) async fn open<I>(
         lease,
         input: Some(input),
         session,
-        unanswered: 0,
+        in_flight: 0,
         held: None,
         commit_delay: options.commit_delay,
         timeout,
@@ -80,9 +82,9 @@ pub(crate) async fn open<I>(
     })
 }
 
-/// Returns the answers. The stream ends after a conflict, a higher vote or an error, and once the input is
-/// exhausted and all of it is answered.
-pub(crate) fn answers<I>(
+/// Returns the replies. The stream ends after a conflict, a higher vote or an error, or once every request of the input
+/// has a reply.
+pub(crate) fn replies<I>(
     stream: AppendStream<I>,
 ) -> impl Stream<Item = Result<AppendOutcome, AppendError>> + Send
 where
@@ -108,19 +110,19 @@ impl<I: Stream<Item = Request> + Send + Unpin> AppendStream<I> {
             return Ok(None);
         };
         loop {
-            if self.input.is_none() && self.unanswered == 0 {
+            if self.input.is_none() && self.in_flight == 0 {
                 return Ok(None);
             }
-            // A follower that only lags answers all the time, so this is soon noticed without waiting for it.
+            // A lagging follower keeps replying, so this check runs often enough without its own wake-up.
             if self.purged.has_changed().unwrap_or(false) {
                 let purged = *self.purged.borrow_and_update();
                 if let Some(matched) = self.matched.filter(|matched| *matched < purged) {
                     return Err(AppendError::LeftBehind { matched, purged });
                 }
             }
-            let room = self.unanswered < APPENDS_IN_FLIGHT_MAX
+            let room = self.in_flight < APPENDS_IN_FLIGHT_MAX
                 && conn.writer.queued_bytes() < QUEUED_BYTES_MAX;
-            let dead_at = (self.unanswered > 0).then_some(self.dead_at);
+            let dead_at = (self.in_flight > 0).then_some(self.dead_at);
             let due_at = self.held.as_ref().map(|(_, due_at)| *due_at);
             let wake_at = dead_at.into_iter().chain(due_at).min();
             let next = tokio::select! {
@@ -130,15 +132,15 @@ impl<I: Stream<Item = Request> + Send + Unpin> AppendStream<I> {
                     None
                 }
                 frame = conn.reader.next() => match read(frame?, self.session)? {
-                    Some(Heard::Answer(outcome)) => {
+                    Some(FollowerMessage::Reply(outcome)) => {
                         if let AppendOutcome::Matched(Some(last)) = outcome {
                             self.matched = Some(last.index);
                         }
-                        self.unanswered = self.unanswered.saturating_sub(1);
+                        self.in_flight = self.in_flight.saturating_sub(1);
                         self.dead_at = Instant::now() + self.timeout;
                         return Ok(Some(outcome));
                     }
-                    Some(Heard::CommitWanted) => {
+                    Some(FollowerMessage::CommitWanted) => {
                         conn.commit_wanted_until = Instant::now() + COMMIT_WANTED_FOR;
                         self.held.take().map(|(held, _)| held)
                     }
@@ -147,7 +149,7 @@ impl<I: Stream<Item = Request> + Send + Unpin> AppendStream<I> {
                 request = next_request(&mut self.input), if room && self.input.is_some() => match request {
                     Some(request) => {
                         let held = self.held.take();
-                        // The first request also asks how much of the log the follower has.
+                        // The first request also probes how much of the log the follower has.
                         let says_more = !request.entries.is_empty() || self.matched.is_none();
                         if says_more || conn.wants_commits() {
                             Some(request)
@@ -176,10 +178,10 @@ impl<I: Stream<Item = Request> + Send + Unpin> AppendStream<I> {
                 conn.writer.push_with(Tag::Append, |buffer| {
                     put_append(self.session, &request, buffer)
                 })?;
-                if self.unanswered == 0 {
+                if self.in_flight == 0 {
                     self.dead_at = Instant::now() + self.timeout;
                 }
-                self.unanswered += 1;
+                self.in_flight += 1;
             }
         }
     }
@@ -192,20 +194,19 @@ async fn next_request<I: Stream + Unpin>(input: &mut Option<I>) -> Option<I::Ite
     }
 }
 
-/// A message of the follower.
-enum Heard {
-    Answer(AppendOutcome),
+enum FollowerMessage {
+    Reply(AppendOutcome),
     CommitWanted,
 }
 
-/// Returns `None` for an answer to an older session on this connection.
-fn read(frame: Option<Frame>, session: u64) -> Result<Option<Heard>, FrameError> {
+/// Returns `None` for a reply from an earlier session on this connection.
+fn read(frame: Option<Frame>, session: u64) -> Result<Option<FollowerMessage>, FrameError> {
     let frame = frame.ok_or_else(|| FrameError::Io(std::io::ErrorKind::UnexpectedEof.into()))?;
     match frame.tag {
-        Tag::CommitWanted => Ok(Some(Heard::CommitWanted)),
-        Tag::AppendAnswer => {
-            let answer: AppendAnswer = frame.decode()?;
-            Ok((answer.session == session).then_some(Heard::Answer(answer.outcome)))
+        Tag::CommitWanted => Ok(Some(FollowerMessage::CommitWanted)),
+        Tag::AppendReply => {
+            let reply: AppendReply = frame.decode()?;
+            Ok((reply.session == session).then_some(FollowerMessage::Reply(reply.outcome)))
         }
         other => Err(FrameError::Unexpected(other)),
     }

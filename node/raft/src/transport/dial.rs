@@ -1,5 +1,4 @@
-//! Opens a connection to a member: looks up its name, connects, runs TLS for the synthetic name and shakes
-//! hands.
+//! Dials a member: DNS lookup, TCP connect, TLS with the synthetic name, and handshake.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -16,12 +15,12 @@ use storage::types::MemberName;
 
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
-    /// Nobody listens at the address, so the process is gone.
+    /// Nothing listens at the address, so the process is gone.
     #[error("{name}: connection refused")]
     ConnectionRefused { name: MemberName },
     #[error("{name}: {source}")]
     Io { name: MemberName, source: io::Error },
-    #[error("{name}: not connected within {timeout_ms} ms")]
+    #[error("{name}: connection timed out after {timeout_ms} ms")]
     Timeout { name: MemberName, timeout_ms: u128 },
     #[error("{name}: {source}")]
     Handshake {
@@ -38,8 +37,8 @@ pub(crate) struct Link {
     pub(super) local: Arc<Local>,
     pub to: u64,
     pub name: MemberName,
-    /// The last failure that was logged, so that a peer that stays away does not fill the log.
-    said: Arc<Mutex<String>>,
+    /// The last logged error, so that an unreachable peer does not flood the log.
+    last_error: Arc<Mutex<String>>,
 }
 
 impl Link {
@@ -48,33 +47,33 @@ impl Link {
             local: Arc::clone(&peers.local),
             to,
             name: name.clone(),
-            said: Arc::default(),
+            last_error: Arc::default(),
         }
     }
 
-    /// Opens a connection, and logs why that failed.
+    /// Logs a failure unless it repeats the previous one.
     pub async fn dial(&self, lane: Lane) -> Result<Conn, DialError> {
         let conn = dial(self, lane)
             .await
             .inspect_err(|error| self.report(error))?;
-        lock(&self.said).clear();
+        lock(&self.last_error).clear();
         Ok(conn)
     }
 
     fn report(&self, error: &DialError) {
         let text = error.to_string();
-        let mut said = lock(&self.said);
-        if *said == text {
+        let mut last_error = lock(&self.last_error);
+        if *last_error == text {
             return;
         }
         match error {
             DialError::Handshake {
-                source: HandshakeError::RefusedByPeer(_) | HandshakeError::RefusedPeer(_),
+                source: HandshakeError::RejectedByPeer(_) | HandshakeError::RejectedPeer(_),
                 ..
-            } => tracing::warn!(peer = self.to, %error, "handshake refused"),
-            _ => tracing::info!(peer = self.to, %error, "peer not reached"),
+            } => tracing::warn!(peer = self.to, %error, "peer handshake rejected"),
+            _ => tracing::info!(peer = self.to, %error, "peer unreachable"),
         }
-        *said = text;
+        *last_error = text;
     }
 }
 
@@ -104,7 +103,7 @@ async fn dial(link: &Link, lane: Lane) -> Result<Conn, DialError> {
                 name: name.clone(),
                 source,
             })?;
-        addresses.note_met(to, at);
+        addresses.record_address(to, at);
         Ok(conn)
     };
     timeout(options.connect_timeout, attempt)

@@ -1,8 +1,7 @@
-//! One connection that carries many calls at once, answered in any order.
+//! Multiplexes concurrent calls over one connection. Replies arrive in any order.
 //!
-//! One task owns the connection. For each failed call it reports whether the call's bytes may have reached
-//! the peer. The task dials when there is a call to send. The control connection is opened in advance,
-//! because an election must not wait for it.
+//! One task owns the connection, and reports for each failed call whether it may have reached the peer. It dials on
+//! demand, except for the control connection, which is opened in advance so that an election never waits for it.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -19,15 +18,14 @@ use super::dial::{DialError, Link};
 use super::frame::{Frame, FrameError, Tag};
 use super::peers::PeerEvent;
 use super::wire::Lane;
-use super::{Conn, pauses};
+use super::{Conn, backoff_delays};
 
-/// Bytes queued on a connection at which further calls wait.
+/// Backpressure: further calls wait once this many bytes are queued on the connection.
 const QUEUED_BYTES_MAX: usize = 4 << 20;
 const PINGS_LOST_MAX: u32 = 3;
-/// Pause between two attempts to reach a member while no call waits for it.
+/// Delay between connection attempts while no call is waiting.
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
-/// A connection that ends sooner than this is followed by a pause. Otherwise two connections that replace
-/// each other would do so without end.
+/// Back off after a connection that ends sooner than this, or two connections could replace each other forever.
 const SHORT_LIVED: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -36,7 +34,7 @@ pub enum CallError {
     #[error("not sent: {0}")]
     NotSent(String),
     /// The peer may have seen the call.
-    #[error("no answer: {0}")]
+    #[error("no response: {0}")]
     Unknown(String),
 }
 
@@ -50,7 +48,7 @@ const WAITING: u8 = 0;
 const SENT: u8 = 1;
 const GIVEN_UP: u8 = 2;
 
-/// Moves a waiting call to the next stage. Returns false if the call no longer waits.
+/// Moves a waiting call to the next stage. Returns false if it is no longer waiting.
 fn ends_waiting(stage: &AtomicU8, next: u8) -> bool {
     let moved = stage.compare_exchange(WAITING, next, Ordering::AcqRel, Ordering::Acquire);
     moved.is_ok()
@@ -62,21 +60,21 @@ struct Call {
     head: Bytes,
     body: Bytes,
     stage: Arc<AtomicU8>,
-    answer: oneshot::Sender<Result<Bytes, CallError>>,
+    reply: oneshot::Sender<Result<Bytes, CallError>>,
 }
 
 impl Call {
     fn fail(self, error: CallError) {
-        // A caller that is gone needs no answer.
-        let _ = self.answer.send(Err(error));
+        // The send fails if the caller is gone.
+        let _ = self.reply.send(Err(error));
     }
 
     fn is_abandoned(&self) -> bool {
-        self.answer.is_closed() || self.stage.load(Ordering::Acquire) == GIVEN_UP
+        self.reply.is_closed() || self.stage.load(Ordering::Acquire) == GIVEN_UP
     }
 }
 
-/// Tells the peer that nobody waits for the answer any more.
+/// Cancels the call at the peer.
 struct CancelOnDrop<'a> {
     cancels: &'a mpsc::UnboundedSender<u64>,
     number: Option<u64>,
@@ -85,14 +83,14 @@ struct CancelOnDrop<'a> {
 impl Drop for CancelOnDrop<'_> {
     fn drop(&mut self) {
         if let Some(number) = self.number {
-            // The channel is unbounded, but it holds one number for each call at most, and calls are bounded.
+            // The channel is unbounded, but holds at most one number per call, and calls are limited.
             let _ = self.cancels.send(number);
         }
     }
 }
 
 impl Mux {
-    /// Starts the task that owns the connection. `calls_max` bounds the calls that wait to be sent.
+    /// Starts the task that owns the connection. `calls_max` limits the calls waiting to be sent.
     pub(super) fn start(link: Link, lane: Lane, calls_max: usize) -> Mux {
         let (calls, calls_rx) = mpsc::channel(calls_max);
         let (cancels, cancels_rx) = mpsc::unbounded_channel();
@@ -111,7 +109,7 @@ impl Mux {
         }
     }
 
-    /// Sends a call and returns its answer. `head` goes before `body` in the frame.
+    /// Sends a call and returns its reply. `head` precedes `body` in the frame.
     pub async fn call(
         &self,
         tag: Tag,
@@ -122,25 +120,25 @@ impl Mux {
         let not_sent = |reason: &str| CallError::NotSent(reason.into());
         let stopped = || not_sent("the connection is closing");
         let permit = self.calls.try_reserve().map_err(|error| match error {
-            TrySendError::Full(()) => not_sent("too many calls wait for this member"),
+            TrySendError::Full(()) => not_sent("too many calls are queued for this member"),
             TrySendError::Closed(()) => stopped(),
         })?;
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let stage = Arc::new(AtomicU8::new(WAITING));
-        let (answer, answered) = oneshot::channel();
+        let (reply, replied) = oneshot::channel();
         permit.send(Call {
             number,
             tag,
             head,
             body,
             stage: Arc::clone(&stage),
-            answer,
+            reply,
         });
         let mut cancel = CancelOnDrop {
             cancels: &self.cancels,
             number: Some(number),
         };
-        match timeout_at(deadline, answered).await {
+        match timeout_at(deadline, replied).await {
             Ok(outcome) => {
                 cancel.number = None;
                 outcome.unwrap_or_else(|_| Err(stopped()))
@@ -169,34 +167,33 @@ struct Task {
 
 impl Task {
     async fn run(mut self) {
-        let mut pause = pauses(&self.link.local.options);
+        let mut pause = backoff_delays(&self.link.local.options);
         let mut not_before = Instant::now();
         let mut idle_until = (self.lane == Lane::Control).then_some(not_before);
-        // Whether the peer was reached since it was last reported down. Only then does a refused connection report
-        // it again.
-        let mut was_met = false;
+        // Whether the peer was reached since it was last reported down, so that each outage is reported once.
+        let mut was_connected = false;
         while self.has_reason_to_dial(idle_until).await {
             sleep_until(not_before).await;
             match self.link.dial(self.lane).await {
                 Ok(conn) => {
                     let since = Instant::now();
-                    was_met = true;
-                    if self.converse(conn).await == Ended::NoCallers {
+                    was_connected = true;
+                    if self.run_session(conn).await == Ended::NoCallers {
                         return;
                     }
                     not_before = Instant::now();
                     if since.elapsed() < SHORT_LIVED {
                         not_before += pause.next().unwrap_or_default();
                     } else {
-                        pause = pauses(&self.link.local.options);
+                        pause = backoff_delays(&self.link.local.options);
                     }
                     idle_until = idle_until.map(|_| not_before);
                 }
                 Err(error) => {
                     let is_down = matches!(error, DialError::ConnectionRefused { .. });
-                    if is_down && was_met {
-                        self.link.local.tell(PeerEvent::PeerDown(self.link.to));
-                        was_met = false;
+                    if is_down && was_connected {
+                        self.link.local.publish(PeerEvent::PeerDown(self.link.to));
+                        was_connected = false;
                     }
                     not_before = Instant::now() + pause.next().unwrap_or_default();
                     idle_until = idle_until.map(|_| Instant::now() + IDLE_PAUSE);
@@ -206,7 +203,7 @@ impl Task {
         }
     }
 
-    /// Returns true once a call waits or `idle_until` has passed, and false once no more calls can come.
+    /// Returns true once a call is waiting or `idle_until` has passed, and false once all callers are gone.
     async fn has_reason_to_dial(&mut self, idle_until: Option<Instant>) -> bool {
         while self.waiting.is_empty() {
             let next = self.calls.recv();
@@ -243,13 +240,13 @@ impl Task {
         }
     }
 
-    async fn converse(&mut self, conn: Conn) -> Ended {
-        let mut talk = Talk {
+    async fn run_session(&mut self, conn: Conn) -> Ended {
+        let mut session = Session {
             conn,
-            unanswered: HashMap::new(),
+            in_flight: HashMap::new(),
             pings_lost: 0,
         };
-        let ended = self.talk(&mut talk).await;
+        let ended = self.session(&mut session).await;
         let reason = match &ended {
             Ok(ended) => format!("{ended:?}"),
             Err(error) => {
@@ -257,46 +254,46 @@ impl Task {
                 error.to_string()
             }
         };
-        for answer in talk.unanswered.into_values() {
-            let _ = answer.send(Err(CallError::Unknown(format!(
+        for reply in session.in_flight.into_values() {
+            let _ = reply.send(Err(CallError::Unknown(format!(
                 "the connection was lost: {reason}"
             ))));
         }
         ended.unwrap_or(Ended::ByPeer)
     }
 
-    async fn talk(&mut self, talk: &mut Talk) -> Result<Ended, FrameError> {
+    async fn session(&mut self, session: &mut Session) -> Result<Ended, FrameError> {
         let keep_alive = self.link.local.options.keep_alive;
         let mut ping_at = Instant::now() + keep_alive;
         for call in std::mem::take(&mut self.waiting) {
-            talk.send(call);
+            session.send(call);
         }
         loop {
-            let room = talk.conn.writer.queued_bytes() < QUEUED_BYTES_MAX;
+            let room = session.conn.writer.queued_bytes() < QUEUED_BYTES_MAX;
             tokio::select! {
                 biased;
-                written = talk.conn.writer.drive(), if talk.conn.writer.has_work() => written?,
-                frame = talk.conn.reader.next() => {
+                written = session.conn.writer.drive(), if session.conn.writer.has_work() => written?,
+                frame = session.conn.reader.next() => {
                     let Some(frame) = frame? else { return Ok(Ended::ByPeer) };
                     ping_at = Instant::now() + keep_alive;
-                    talk.pings_lost = 0;
-                    talk.receive(frame)?;
+                    session.pings_lost = 0;
+                    session.receive(frame)?;
                 }
                 call = self.calls.recv(), if room => {
                     let Some(call) = call else { return Ok(Ended::NoCallers) };
-                    talk.send(call);
-                    // Calls that are made at the same moment leave in the same write.
+                    session.send(call);
+                    // Coalesce concurrent calls into one write.
                     yield_now().await;
-                    while talk.conn.writer.queued_bytes() < QUEUED_BYTES_MAX
+                    while session.conn.writer.queued_bytes() < QUEUED_BYTES_MAX
                         && let Ok(call) = self.calls.try_recv()
                     {
-                        talk.send(call);
+                        session.send(call);
                     }
                 }
-                Some(number) = self.cancels.recv() => talk.cancel(number)?,
+                Some(number) = self.cancels.recv() => session.cancel(number)?,
                 () = sleep_until(ping_at) => {
                     ping_at = Instant::now() + keep_alive;
-                    talk.ping()?;
+                    session.ping()?;
                 }
             }
         }
@@ -309,28 +306,28 @@ enum Ended {
     ByPeer,
 }
 
-struct Talk {
+struct Session {
     conn: Conn,
-    unanswered: HashMap<u64, oneshot::Sender<Result<Bytes, CallError>>>,
+    in_flight: HashMap<u64, oneshot::Sender<Result<Bytes, CallError>>>,
     pings_lost: u32,
 }
 
-impl Talk {
+impl Session {
     fn send(&mut self, call: Call) {
-        // Once the call counts as sent, the peer may see it.
-        if call.answer.is_closed() || !ends_waiting(&call.stage, SENT) {
+        // Once the call is marked as sent, the peer may see it.
+        if call.reply.is_closed() || !ends_waiting(&call.stage, SENT) {
             return;
         }
         let writer = &mut self.conn.writer;
         match writer.push_call(call.tag, call.number, &call.head, &call.body) {
-            Ok(()) => drop(self.unanswered.insert(call.number, call.answer)),
+            Ok(()) => drop(self.in_flight.insert(call.number, call.reply)),
             // Only this call fails, because it is too long. The connection is fine.
             Err(error) => call.fail(CallError::NotSent(error.to_string())),
         }
     }
 
     fn cancel(&mut self, number: u64) -> Result<(), FrameError> {
-        if self.unanswered.remove(&number).is_none() {
+        if self.in_flight.remove(&number).is_none() {
             return Ok(());
         }
         self.conn.writer.push_call(Tag::Cancel, number, &[], &[])
@@ -347,10 +344,10 @@ impl Talk {
     fn receive(&mut self, frame: Frame) -> Result<(), FrameError> {
         let (number, mut body) = match frame.tag {
             Tag::Pong => return Ok(()),
-            Tag::Answer | Tag::NotTaken => take_number(frame.tag, frame.body)?,
+            Tag::Reply | Tag::NotTaken => take_number(frame.tag, frame.body)?,
             other => return Err(FrameError::Unexpected(other)),
         };
-        let Some(answer) = self.unanswered.remove(&number) else {
+        let Some(reply) = self.in_flight.remove(&number) else {
             return Ok(());
         };
         let outcome = match frame.tag {
@@ -361,7 +358,7 @@ impl Talk {
             }
             _ => Ok(body),
         };
-        let _ = answer.send(outcome);
+        let _ = reply.send(outcome);
         Ok(())
     }
 }
@@ -369,7 +366,7 @@ impl Talk {
 /// Splits the call's number off the front of a body.
 pub(super) fn take_number(tag: Tag, mut body: Bytes) -> Result<(u64, Bytes), FrameError> {
     if body.len() < 8 {
-        return Err(tag.malformed("no room for a call's number"));
+        return Err(tag.malformed("missing call number"));
     }
     let number = body.get_u64();
     Ok((number, body))

@@ -1,5 +1,5 @@
-//! The answering end of multiplexed calls. Each call runs on its own and is answered when it is done. It is
-//! dropped when the caller cancels it or the connection is lost.
+//! The serving end of multiplexed calls. Each call runs in its own task, which is aborted if the caller cancels or the
+//! connection is lost.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,14 +15,14 @@ use super::append::outcome_out;
 use super::frame::{Frame, FrameError, Tag, decode, decode_whole, encoded};
 use super::mux::take_number;
 use super::peers::{PeerEvent, Peers};
-use super::server::{Forwarded, RaftDoor};
+use super::server::{Forwarded, RaftHandler};
 use super::wire::{
-    ForwardHead, Heartbeat, HeartbeatAnswer, TransferAnswer, TransferAsk, VoteAnswer, VoteAsk,
+    ForwardHead, Heartbeat, HeartbeatReply, TransferArgs, TransferReply, VoteArgs, VoteReply,
 };
 use limits::{CONTROL_CALLS_MAX, FORWARDS_MAX};
 
-/// Serves the control calls of member `from`. `peers` is told whenever a heartbeat of `from` is accepted.
-pub(super) async fn serve_control<R: RaftDoor>(
+/// Serves the control calls of member `from`, and records its accepted heartbeats in `peers`.
+pub(super) async fn serve_control<R: RaftHandler>(
     conn: &mut Conn,
     from: u64,
     raft: &Arc<R>,
@@ -36,7 +36,7 @@ pub(super) async fn serve_control<R: RaftDoor>(
     .await
 }
 
-async fn control<R: RaftDoor>(
+async fn control<R: RaftHandler>(
     raft: &R,
     peers: &Peers,
     from: u64,
@@ -46,7 +46,7 @@ async fn control<R: RaftDoor>(
     match tag {
         Tag::Heartbeat => {
             let beat: Heartbeat = decode_whole(tag, body)?;
-            peers.note_beat(from, beat.vote.term);
+            peers.record_heartbeat(from, beat.vote.term);
             let request = AppendEntriesRequest {
                 vote: beat.vote.into(),
                 prev_log_id: beat.prev.map(Into::into),
@@ -56,30 +56,32 @@ async fn control<R: RaftDoor>(
             let prev = request.prev_log_id;
             let appended = raft.append(request).await?;
             if let (AppendEntriesResponse::Conflict, Some(gone)) = (&appended, prev) {
-                // A heartbeat names the last entry that this member has acknowledged to the leader. No answer
-                // follows, because the leader must not go on with a member that has lost it.
-                peers.local.tell(PeerEvent::LogLost { index: gone.index });
+                // A heartbeat names the last entry that this member acknowledged. Do not reply, because the leader must
+                // not continue with a member that has lost it.
+                peers
+                    .local
+                    .publish(PeerEvent::LogLost { index: gone.index });
                 return Err(std::io::Error::other("the log lost an acknowledged entry").into());
             }
             if !matches!(appended, AppendEntriesResponse::HigherVote(_)) {
-                peers.note_led_by(from);
+                peers.record_leader(from);
             }
             let outcome = outcome_out(appended, prev, prev);
-            let facts = raft.facts();
-            encoded(tag, &HeartbeatAnswer { outcome, facts })
+            let report = raft.report();
+            encoded(tag, &HeartbeatReply { outcome, report })
         }
         Tag::Vote => {
-            let ask: VoteAsk = decode_whole(tag, body)?;
-            encoded(tag, &VoteAnswer::from(&raft.vote(ask.into()).await?))
+            let args: VoteArgs = decode_whole(tag, body)?;
+            encoded(tag, &VoteReply::from(&raft.vote(args.into()).await?))
         }
         Tag::PreVote => {
-            let ask: VoteAsk = decode_whole(tag, body)?;
-            encoded(tag, &VoteAnswer::from(&raft.pre_vote(ask.into()).await?))
+            let args: VoteArgs = decode_whole(tag, body)?;
+            encoded(tag, &VoteReply::from(&raft.pre_vote(args.into()).await?))
         }
         Tag::TransferLeader => {
-            let ask: TransferAsk = decode_whole(tag, body)?;
-            let answer = raft.transfer_leader(ask.into()).await?;
-            encoded(tag, &TransferAnswer::from(answer))
+            let args: TransferArgs = decode_whole(tag, body)?;
+            let reply = raft.transfer_leader(args.into()).await?;
+            encoded(tag, &TransferReply::from(reply))
         }
         other => Err(FrameError::Unexpected(other)),
     }
@@ -107,20 +109,19 @@ pub(super) async fn serve_forward<F: Forwarded>(
     .await
 }
 
-/// Longest deadline of a forwarded request. Longer ones are cut to it; the longest wait of a claim is a
-/// minute.
+/// Cap on the deadline of a forwarded request. A claim waits at most a minute.
 const DEADLINE_MS_MAX: u64 = 3_600_000;
 
 #[derive(Default)]
 struct Running {
-    /// The calls under way. Each task ends with the number of its call, and the answer.
+    /// The calls in progress. Each task yields its call number and reply.
     tasks: JoinSet<(u64, Result<Bytes, FrameError>)>,
-    /// The calls that nobody has cancelled.
+    /// The calls that have not been cancelled.
     by_number: HashMap<u64, AbortHandle>,
 }
 
-/// Serves calls until the connection ends. `begin` reads a call and returns the work that answers it. An
-/// error of `begin` closes the connection.
+/// Serves calls until the connection ends. `begin` decodes a call and returns the future of its reply; if it fails, the
+/// connection is closed.
 async fn serve<W>(
     conn: &mut Conn,
     idle: Duration,
@@ -137,11 +138,11 @@ where
             biased;
             written = conn.writer.drive(), if conn.writer.has_work() => written?,
             Some(done) = running.tasks.join_next(), if !running.tasks.is_empty() => {
-                running.answer(conn, done)?;
-                // Answers that are ready at the same moment leave in the same write.
+                running.reply(conn, done)?;
+                // Coalesce replies that are ready into one write.
                 yield_now().await;
                 while let Some(done) = running.tasks.try_join_next() {
-                    running.answer(conn, done)?;
+                    running.reply(conn, done)?;
                 }
             }
             frame = conn.reader.next() => {
@@ -178,7 +179,7 @@ impl Running {
             return Ok(());
         }
         if self.tasks.len() >= calls_max {
-            let reason = b"too many calls are running for this member";
+            let reason = b"too many calls from this member are in progress";
             return conn.writer.push_call(Tag::NotTaken, number, &[], reason);
         }
         let work = begin(frame.tag, body)?;
@@ -187,17 +188,17 @@ impl Running {
         Ok(())
     }
 
-    fn answer(
+    fn reply(
         &mut self,
         conn: &mut Conn,
         done: Result<(u64, Result<Bytes, FrameError>), JoinError>,
     ) -> Result<(), FrameError> {
         match done {
-            // A call can be cancelled when its answer is already there.
+            // A call can be cancelled after its reply is ready.
             Ok((number, _)) if self.by_number.remove(&number).is_none() => Ok(()),
-            Ok((number, body)) => conn.writer.push_call(Tag::Answer, number, &[], &body?),
+            Ok((number, body)) => conn.writer.push_call(Tag::Reply, number, &[], &body?),
             Err(ended) if ended.is_cancelled() => Ok(()),
-            // The caller cannot know what was done. Losing the connection tells it so.
+            // The outcome is unknown, and closing the connection tells the caller so.
             Err(ended) => Err(std::io::Error::other(ended).into()),
         }
     }

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use openraft::errors::MembershipError;
 use openraft::raft::TransferLeaderError::{LogNotFlushed, VoteChanged};
 use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse};
 use serde::{Deserialize, Serialize};
@@ -14,7 +15,7 @@ use storage::types::{self, MemberName, TypeConfig};
 
 pub const VERSION_MIN: u16 = 1;
 pub const VERSION_MAX: u16 = 2;
-/// From this version on, a follower says when it wants to hear of commits at once.
+/// From this version on, a follower asks for immediate commit notifications when it needs them.
 pub const VERSION_OF_COMMIT_WANTED: u16 = 2;
 
 /// The purpose of a connection.
@@ -42,7 +43,7 @@ pub struct Hello {
     pub lane: Lane,
 }
 
-/// The acceptor's answer, with the version that both sides speak from here on.
+/// The acceptor's reply, with the negotiated version.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Welcome {
     pub version: u16,
@@ -52,17 +53,17 @@ pub struct Welcome {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Refuse {
-    pub cause: RefuseCause,
+pub struct Reject {
+    pub cause: RejectCause,
     pub reason: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum RefuseCause {
+pub enum RejectCause {
     Version,
     ClusterId,
     Incarnation,
-    /// The dialer wanted another member, or names an id of its own that it cannot have.
+    /// The dialer wanted another member, or claims an id that it cannot have.
     MemberId,
     /// The certificate does not belong to the member that the dialer says it is.
     Certificate,
@@ -93,7 +94,7 @@ pub struct Membership {
 /// The header of an append frame. The entries follow it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppendHead {
-    /// Answers repeat this number, and answers to an older session are dropped.
+    /// Replies echo this number, so that replies from an earlier session can be dropped.
     pub session: u64,
     pub vote: Vote,
     pub prev: Option<LogId>,
@@ -119,7 +120,7 @@ pub enum EntryKind {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AppendAnswer {
+pub struct AppendReply {
     pub session: u64,
     pub outcome: AppendOutcome,
 }
@@ -141,14 +142,14 @@ pub struct Heartbeat {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HeartbeatAnswer {
+pub struct HeartbeatReply {
     pub outcome: AppendOutcome,
-    pub facts: Facts,
+    pub report: MemberReport,
 }
 
-/// A member's report about itself to its leader.
+/// The status that a member reports to its leader.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Facts {
+pub struct MemberReport {
     pub ready: bool,
     pub disk_high_water: bool,
     pub feature_level_max: u32,
@@ -156,28 +157,28 @@ pub struct Facts {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct VoteAsk {
+pub struct VoteArgs {
     pub vote: Vote,
     pub last: Option<LogId>,
     pub leadership_transfer: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct VoteAnswer {
+pub struct VoteReply {
     pub vote: Vote,
     pub granted: bool,
     pub last: Option<LogId>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TransferAsk {
+pub struct TransferArgs {
     pub from_leader: Vote,
     pub to: u64,
     pub last: Option<LogId>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum TransferAnswer {
+pub enum TransferReply {
     Accepted,
     VoteChanged {
         expected: Vote,
@@ -194,7 +195,7 @@ pub enum TransferAnswer {
 pub struct ForwardHead {
     /// The time that was left when the request was sent.
     pub deadline_ms: u64,
-    /// Always 1: the receiver answers or refuses the request and never forwards it again.
+    /// Always 1: a request is never forwarded twice.
     pub hop: u8,
 }
 
@@ -270,38 +271,39 @@ impl From<&types::Membership> for Membership {
 }
 
 impl TryFrom<Membership> for types::Membership {
-    type Error = String;
+    type Error = MembershipError<u64>;
 
-    fn try_from(Membership { configs, members }: Membership) -> Result<types::Membership, String> {
+    fn try_from(
+        Membership { configs, members }: Membership,
+    ) -> Result<types::Membership, Self::Error> {
         let members = members.into_iter().map(|(id, name)| (id, MemberName(name)));
         types::Membership::new(configs, BTreeMap::from_iter(members))
-            .map_err(|error| format!("impossible membership: {error}"))
     }
 }
 
-impl From<&VoteRequest<TypeConfig>> for VoteAsk {
-    fn from(ask: &VoteRequest<TypeConfig>) -> VoteAsk {
-        VoteAsk {
-            vote: ask.vote.into(),
-            last: ask.last_log_id.map(Into::into),
-            leadership_transfer: ask.leadership_transfer,
+impl From<&VoteRequest<TypeConfig>> for VoteArgs {
+    fn from(args: &VoteRequest<TypeConfig>) -> VoteArgs {
+        VoteArgs {
+            vote: args.vote.into(),
+            last: args.last_log_id.map(Into::into),
+            leadership_transfer: args.leadership_transfer,
         }
     }
 }
 
-impl From<VoteAsk> for VoteRequest<TypeConfig> {
-    fn from(ask: VoteAsk) -> VoteRequest<TypeConfig> {
+impl From<VoteArgs> for VoteRequest<TypeConfig> {
+    fn from(args: VoteArgs) -> VoteRequest<TypeConfig> {
         VoteRequest {
-            vote: ask.vote.into(),
-            last_log_id: ask.last.map(Into::into),
-            leadership_transfer: ask.leadership_transfer,
+            vote: args.vote.into(),
+            last_log_id: args.last.map(Into::into),
+            leadership_transfer: args.leadership_transfer,
         }
     }
 }
 
-impl From<&VoteResponse<TypeConfig>> for VoteAnswer {
-    fn from(answer: &VoteResponse<TypeConfig>) -> VoteAnswer {
-        VoteAnswer {
+impl From<&VoteResponse<TypeConfig>> for VoteReply {
+    fn from(answer: &VoteResponse<TypeConfig>) -> VoteReply {
+        VoteReply {
             vote: answer.vote.into(),
             granted: answer.vote_granted,
             last: answer.last_log_id.map(Into::into),
@@ -309,8 +311,8 @@ impl From<&VoteResponse<TypeConfig>> for VoteAnswer {
     }
 }
 
-impl From<VoteAnswer> for VoteResponse<TypeConfig> {
-    fn from(answer: VoteAnswer) -> VoteResponse<TypeConfig> {
+impl From<VoteReply> for VoteResponse<TypeConfig> {
+    fn from(answer: VoteReply) -> VoteResponse<TypeConfig> {
         VoteResponse {
             vote: answer.vote.into(),
             vote_granted: answer.granted,
@@ -319,31 +321,31 @@ impl From<VoteAnswer> for VoteResponse<TypeConfig> {
     }
 }
 
-impl From<&TransferLeaderRequest<TypeConfig>> for TransferAsk {
-    fn from(ask: &TransferLeaderRequest<TypeConfig>) -> TransferAsk {
-        TransferAsk {
-            from_leader: (*ask.from_leader()).into(),
-            to: *ask.to_node_id(),
-            last: ask.last_log_id().copied().map(Into::into),
+impl From<&TransferLeaderRequest<TypeConfig>> for TransferArgs {
+    fn from(args: &TransferLeaderRequest<TypeConfig>) -> TransferArgs {
+        TransferArgs {
+            from_leader: (*args.from_leader()).into(),
+            to: *args.to_node_id(),
+            last: args.last_log_id().copied().map(Into::into),
         }
     }
 }
 
-impl From<TransferAsk> for TransferLeaderRequest<TypeConfig> {
-    fn from(ask: TransferAsk) -> TransferLeaderRequest<TypeConfig> {
-        TransferLeaderRequest::new(ask.from_leader.into(), ask.to, ask.last.map(Into::into))
+impl From<TransferArgs> for TransferLeaderRequest<TypeConfig> {
+    fn from(args: TransferArgs) -> TransferLeaderRequest<TypeConfig> {
+        TransferLeaderRequest::new(args.from_leader.into(), args.to, args.last.map(Into::into))
     }
 }
 
-impl From<TransferLeaderResponse<TypeConfig>> for TransferAnswer {
-    fn from(answer: TransferLeaderResponse<TypeConfig>) -> TransferAnswer {
+impl From<TransferLeaderResponse<TypeConfig>> for TransferReply {
+    fn from(answer: TransferLeaderResponse<TypeConfig>) -> TransferReply {
         match answer {
-            Ok(()) => TransferAnswer::Accepted,
-            Err(VoteChanged { expected, actual }) => TransferAnswer::VoteChanged {
+            Ok(()) => TransferReply::Accepted,
+            Err(VoteChanged { expected, actual }) => TransferReply::VoteChanged {
                 expected: expected.into(),
                 actual: actual.into(),
             },
-            Err(LogNotFlushed { expected, actual }) => TransferAnswer::LogNotFlushed {
+            Err(LogNotFlushed { expected, actual }) => TransferReply::LogNotFlushed {
                 expected: expected.map(Into::into),
                 actual: actual.map(Into::into),
             },
@@ -351,15 +353,15 @@ impl From<TransferLeaderResponse<TypeConfig>> for TransferAnswer {
     }
 }
 
-impl From<TransferAnswer> for TransferLeaderResponse<TypeConfig> {
-    fn from(answer: TransferAnswer) -> TransferLeaderResponse<TypeConfig> {
+impl From<TransferReply> for TransferLeaderResponse<TypeConfig> {
+    fn from(answer: TransferReply) -> TransferLeaderResponse<TypeConfig> {
         match answer {
-            TransferAnswer::Accepted => Ok(()),
-            TransferAnswer::VoteChanged { expected, actual } => Err(VoteChanged {
+            TransferReply::Accepted => Ok(()),
+            TransferReply::VoteChanged { expected, actual } => Err(VoteChanged {
                 expected: expected.into(),
                 actual: actual.into(),
             }),
-            TransferAnswer::LogNotFlushed { expected, actual } => Err(LogNotFlushed {
+            TransferReply::LogNotFlushed { expected, actual } => Err(LogNotFlushed {
                 expected: expected.map(Into::into),
                 actual: actual.map(Into::into),
             }),

@@ -1,17 +1,15 @@
-//! Opens the log. Recovery reads and checks every frame in use. What follows the last good frame decides
-//! how recovery ends:
+//! Opens the log, verifying every frame in use. The data after the last valid frame decides the outcome:
 //!
 //! - Only zeros: the log ends here.
-//! - Zeros and some sectors of the next frame: that frame is torn. It was never acknowledged, so it is
-//!   cut.
+//! - Zeros and some sectors of the next frame: that frame is torn. It was never acknowledged, so it is truncated.
 //! - Anything else: the log is damaged, and Raft does not start.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use super::disk::Disk;
-use super::frame::{self, Found, Header};
-use super::index::{Index, LogRange, Place};
+use super::frame::{self, FrameCheck, Header};
+use super::index::{FramePosition, Index, LogRange};
 use super::sector::{SECTOR_BYTES, Sector, classify};
 use super::segment::{Segments, Window};
 use super::{Geometry, LogError, bail_damage};
@@ -31,7 +29,7 @@ pub struct Head {
     pub checksum: u32,
     /// The oldest generation still needed, as named by the last frame.
     pub oldest: u32,
-    /// Whether the last frame only carried `synced_to` and the committed id.
+    /// Whether the last frame only advanced `synced_to` and the committed id.
     pub is_carried: bool,
 }
 
@@ -57,12 +55,12 @@ pub struct Recovered<D> {
     pub committed: Option<LogId>,
     pub index: Index,
     pub frames: u64,
-    /// Frames cut because sectors were missing: 0 or 1.
+    /// Number of torn frames that were truncated: 0 or 1.
     pub torn_frames: u32,
 }
 
-/// Reads the whole log and cuts a torn frame. Then it syncs the tail, because after a kill the last frames
-/// may be only in the page cache.
+/// Reads the whole log and truncates a torn frame. Then syncs the tail, because after a kill the last frames may exist
+/// only in the page cache.
 pub fn recover<D: Disk>(
     directory: &Path,
     geometry: Geometry,
@@ -71,26 +69,26 @@ pub fn recover<D: Disk>(
 ) -> Result<Recovered<D>, LogError> {
     let segments = Arc::new(Segments::open(directory, geometry, salt, disk)?);
     let newest = newest_generation(&segments)?;
-    let mut walk = Walk::new(&segments);
+    let mut scan = Scan::new(&segments);
     if let Some(newest) = newest {
-        walk.oldest = oldest_generation(&segments, newest)?;
-        for generation in walk.oldest..=newest {
-            walk.segment(generation, generation == newest)?;
+        scan.oldest = oldest_generation(&segments, newest)?;
+        for generation in scan.oldest..=newest {
+            scan.segment(generation, generation == newest)?;
         }
     }
-    walk.check_coverage()?;
+    scan.check_coverage()?;
     let mark = segments.read_mark()?;
-    let last = walk.log.head.sequence;
+    let last = scan.log.head.sequence;
     if mark > last {
-        bail_damage!("frame {mark} was on the disk before, but the log now ends at frame {last}");
+        bail_damage!("frame {mark} was durable, but the log now ends at frame {last}");
     }
-    walk.tail(newest)?;
-    if walk.log.frames == 0 {
-        walk.log.index.enter_segment(1);
+    scan.tail(newest)?;
+    if scan.log.frames == 0 {
+        scan.log.index.enter_segment(1);
     }
-    segments.sync(Step::LogTailSync, walk.log.head.generation)?;
+    segments.sync(Step::LogTailSync, scan.log.head.generation)?;
     segments.sync_directory()?;
-    Ok(walk.log)
+    Ok(scan.log)
 }
 
 fn newest_generation<D: Disk>(segments: &Segments<D>) -> Result<Option<u32>, LogError> {
@@ -114,8 +112,8 @@ fn newest_generation<D: Disk>(segments: &Segments<D>) -> Result<Option<u32>, Log
     Ok(newest)
 }
 
-/// Returns the oldest generation that the last whole frame needs. The value only tells the walk where to
-/// begin; the walk itself checks everything.
+/// Returns the oldest generation that the last complete frame needs. This is only where the scan starts; the scan
+/// verifies it.
 fn oldest_generation<D: Disk>(segments: &Segments<D>, newest: u32) -> Result<u32, LogError> {
     for generation in [newest, newest.saturating_sub(1)] {
         if generation == 0 {
@@ -131,7 +129,7 @@ fn oldest_generation<D: Disk>(segments: &Segments<D>, newest: u32) -> Result<u32
             let count = frame::sectors_at(first, segments.salt);
             let sectors = window.sectors(at, count)?;
             match frame::check(sectors, segments.salt, generation, sequence) {
-                Found::Frame { header, .. } => oldest = Some(header.oldest),
+                FrameCheck::Frame { header, .. } => oldest = Some(header.oldest),
                 _ => break,
             }
             at += count;
@@ -142,20 +140,20 @@ fn oldest_generation<D: Disk>(segments: &Segments<D>, newest: u32) -> Result<u32
             None => {}
         }
     }
-    bail_damage!("segments {newest} and the one before hold no whole frame")
+    bail_damage!("neither segment {newest} nor its predecessor holds a complete frame")
 }
 
-struct Walk<'a, D> {
+struct Scan<'a, D> {
     segments: &'a Segments<D>,
     window: Window<'a, D>,
-    /// The generation at which the walk begins.
+    /// The generation at which the scan starts.
     oldest: u32,
     /// The log up to the last frame that was read.
     log: Recovered<D>,
 }
 
-impl<'a, D: Disk> Walk<'a, D> {
-    fn new(segments: &'a Arc<Segments<D>>) -> Walk<'a, D> {
+impl<'a, D: Disk> Scan<'a, D> {
+    fn new(segments: &'a Arc<Segments<D>>) -> Scan<'a, D> {
         let log = Recovered {
             segments: segments.clone(),
             head: Head {
@@ -173,7 +171,7 @@ impl<'a, D: Disk> Walk<'a, D> {
             frames: 0,
             torn_frames: 0,
         };
-        Walk {
+        Scan {
             segments,
             window: Window::new(segments, 1, READ_BYTES),
             oldest: 1,
@@ -183,7 +181,7 @@ impl<'a, D: Disk> Walk<'a, D> {
 
     fn segment(&mut self, generation: u32, is_newest: bool) -> Result<(), LogError> {
         let (salt, sectors) = (self.segments.salt, self.segments.geometry().sectors());
-        self.window.turn_to(generation);
+        self.window.switch_to(generation);
         let mut at = 0;
         while at < sectors {
             let first = self.window.sectors(at, 1)?;
@@ -196,16 +194,16 @@ impl<'a, D: Disk> Walk<'a, D> {
             };
             let count = frame::sectors_at(first, salt);
             match frame::check(self.window.sectors(at, count)?, salt, generation, sequence) {
-                Found::Frame { header, checksum } => {
-                    let place = Place {
+                FrameCheck::Frame { header, checksum } => {
+                    let position = FramePosition {
                         generation,
                         sector: at,
                         sequence,
                     };
-                    self.frame(place, header, checksum, count)?;
+                    self.frame(position, header, checksum, count)?;
                 }
-                Found::Gap => break,
-                Found::Damage(reason) => bail_damage!("segment {generation}: {reason}"),
+                FrameCheck::Gap => break,
+                FrameCheck::Damage(reason) => bail_damage!("segment {generation}: {reason}"),
             }
             at += count;
         }
@@ -217,7 +215,7 @@ impl<'a, D: Disk> Walk<'a, D> {
         }
         while at < sectors {
             if classify(self.window.sectors(at, 1)?, salt) != Sector::Zero {
-                bail_damage!("segment {generation} holds data behind its last frame");
+                bail_damage!("segment {generation} holds data after its last frame");
             }
             at += 1;
         }
@@ -226,12 +224,12 @@ impl<'a, D: Disk> Walk<'a, D> {
 
     fn frame(
         &mut self,
-        place: Place,
+        position: FramePosition,
         header: Header,
         checksum: u32,
         count: usize,
     ) -> Result<(), LogError> {
-        let (log, frame) = (&mut self.log, place.sequence);
+        let (log, frame) = (&mut self.log, position.sequence);
         let begins = log.frames == 0;
         if begins && self.oldest > 1 {
             let first = header.synced_to.map_or(0, |id| id.index + 1);
@@ -247,26 +245,26 @@ impl<'a, D: Disk> Walk<'a, D> {
             let (follows, last) = (header.synced_to, log.range.last);
             bail_damage!("frame {frame}: follows {follows:?}, not {last:?}");
         }
-        if !(log.head.oldest..=place.generation).contains(&header.oldest) {
+        if !(log.head.oldest..=position.generation).contains(&header.oldest) {
             let oldest = header.oldest;
             bail_damage!("frame {frame}: names segment {oldest} as the oldest");
         }
-        if begins || place.generation != log.head.generation {
-            log.index.enter_segment(place.generation);
+        if begins || position.generation != log.head.generation {
+            log.index.enter_segment(position.generation);
         }
         if let Some(to) = header.truncate {
             log.range.truncate(to);
             log.index.truncate(log.range.next());
         }
         if header.purged < log.range.purged {
-            bail_damage!("frame {frame}: its purge point is before the last one");
+            bail_damage!("frame {frame}: the purge point moved backwards");
         }
         if let Some(purged) = header.purged {
             log.range.purge(purged);
         }
         let first = log.range.next();
         let mut entries = None;
-        let sectors = self.window.sectors(place.sector, count)?;
+        let sectors = self.window.sectors(position.sector, count)?;
         for head in frame::heads(&header, sectors) {
             let id = head.map_err(LogError::damage)?.log_id;
             if !log.range.follows(id.index) {
@@ -276,15 +274,15 @@ impl<'a, D: Disk> Walk<'a, D> {
             entries = Some((entries.map_or(id.index, |(first, _)| first), id.index));
         }
         if let Some((first, last)) = entries {
-            log.index.add_entries(place, first, last);
+            log.index.add_entries(position, first, last);
         }
         log.index.purge(log.range.purged);
         let is_carried = header.is_empty() && header.vote == log.vote && !begins;
         (log.vote, log.committed) = (header.vote, header.committed);
         log.head = Head {
-            generation: place.generation,
-            sector: place.sector + count,
-            sequence: place.sequence,
+            generation: position.generation,
+            sector: position.sector + count,
+            sequence: position.sequence,
             checksum,
             oldest: header.oldest,
             is_carried,
@@ -312,7 +310,7 @@ impl<'a, D: Disk> Walk<'a, D> {
         Ok(())
     }
 
-    /// Checks everything behind the last good frame: the rest of its segment, and the next segment.
+    /// Checks everything after the last valid frame: the rest of its segment, and the next segment.
     fn tail(&mut self, newest: Option<u32>) -> Result<(), LogError> {
         let (generation, sector) = (self.log.head.generation, self.log.head.sector);
         let torn = match newest {
@@ -329,8 +327,7 @@ impl<'a, D: Disk> Walk<'a, D> {
                 }
                 here.or(next)
             }
-            // The newest segment begins with a torn frame. The walk saw only zeros behind the last good
-            // one.
+            // The newest segment starts with a torn frame. The scan found only zeros after the last valid one.
             Some(newest) => self.torn(newest, 0)?,
             None => self.torn(1, 0)?,
         };
@@ -344,9 +341,8 @@ impl<'a, D: Disk> Walk<'a, D> {
         Ok(())
     }
 
-    /// Returns the sectors of a torn frame at `from`, if there is one. Anything other than zeros and
-    /// sectors of the next frame is damage. So is a next frame whose first sector does not follow the last
-    /// good frame.
+    /// Returns the sectors of a torn frame at `from`, if any. Anything but zeros and sectors of the next frame is
+    /// damage, as is a next frame that does not follow the last valid one.
     fn torn(
         &mut self,
         generation: u32,
@@ -356,10 +352,10 @@ impl<'a, D: Disk> Walk<'a, D> {
         let next = self.log.head.sequence + 1;
         let mut frame_sectors = usize::MAX;
         let mut count = 0;
-        self.window.turn_to(generation);
+        self.window.switch_to(generation);
         let mut at = from;
         while at < geometry.sectors() {
-            // Usually everything here is zeros, so one comparison of a large piece saves time.
+            // This is usually all zeros, so compare a large chunk at once.
             let ahead = self.window.sectors(at, ZEROS.len() / SECTOR_BYTES)?;
             if ahead == &ZEROS[..ahead.len()] {
                 at += ahead.len() / SECTOR_BYTES;
@@ -394,9 +390,7 @@ impl<'a, D: Disk> Walk<'a, D> {
                     && found + geometry.segments == generation => {}
                 found => {
                     let last = next - 1;
-                    bail_damage!(
-                        "segment {generation}, sector {at}: {found:?} behind frame {last}"
-                    );
+                    bail_damage!("segment {generation}, sector {at}: {found:?} after frame {last}");
                 }
             }
             at += 1;

@@ -1,11 +1,11 @@
-//! The segment files: a ring of files of equal size, reserved when the volume is formatted. Once
-//! everything in a file is purged, the file is reused under a new generation.
+//! The segment files: a ring of equal-sized files, preallocated when the volume is formatted. A fully purged file is
+//! reused under a new generation.
 //!
-//! Generation g is in file (g - 1) modulo the number of files. So the newest frame alone determines which
-//! files must exist and what each may hold.
+//! Generation g is stored in file (g - 1) modulo the number of files, so the newest frame alone determines which files
+//! must exist and what each may hold.
 //!
-//! The file `synced` names a frame that is known to be on the disk. The `synced_to` of the next frame
-//! cannot reveal a loss if the disk zeroed a block that held both frames.
+//! The mark file `synced` names a frame that is known to be durable. It detects the loss that the next frame's
+//! `synced_to` cannot: a zeroed block that held both frames.
 
 use std::fs::OpenOptions;
 use std::io;
@@ -15,13 +15,15 @@ use std::path::{Path, PathBuf};
 use super::disk::{Disk, SegmentFile};
 use super::sector::{SECTOR_BYTES, Sector, classify};
 use super::{Geometry, LogError, bail_damage};
-use crate::files::{ChangedFile, create_directory, free_bytes, if_there, paths_in, sync_directory};
-use crate::step::{Act, Step, take};
+use crate::files::{
+    WritableFile, create_directory, free_bytes, if_exists, paths_in, sync_directory,
+};
+use crate::step::{FileOp, Step, run_step};
 
-/// Size of one write of zeros. After longer writes, Linux caches a file in larger pieces, and each sync of a frame
-/// looks through its whole piece: with 1 MiB, that took a quarter more processor time.
+/// Size of one write of zeros. After larger writes Linux caches the file in larger folios, and each frame's sync scans
+/// its whole folio: 1 MiB cost 25% more CPU time.
 const ZERO_CHUNK_BYTES: usize = 64 << 10;
-/// Zeros that may wait for the disk while frames are written. With 64 MiB, a frame waited for up to 130 ms.
+/// Limit on unsynced zeros while frames are being written. With 64 MiB, a frame waited up to 130 ms.
 const ZEROS_WAITING_BYTES: u64 = 4 << 20;
 /// Size of the mark file: two blocks with one sector each, written alternately.
 const MARK_BYTES: u64 = 8192;
@@ -51,14 +53,14 @@ pub enum Space {
     FirstSegment,
 }
 
-/// Creates the files of an empty log and reserves their space. All of it is on the disk when this returns.
+/// Creates and preallocates the files of an empty log. They are durable when this returns.
 pub fn format(directory: &Path, geometry: Geometry, space: Space) -> io::Result<()> {
     geometry.check()?;
     create_directory(Step::LogDirectory, directory)?;
     let segment_bytes = geometry.segment_bytes;
     let mut waits = false;
     for slot in 0..geometry.segments {
-        let file = ChangedFile::create_new(Step::SegmentCreate, &path_of(directory, slot))?;
+        let file = WritableFile::create_new(Step::SegmentCreate, &path_of(directory, slot))?;
         if waits {
             file.resize(Step::SegmentResize, segment_bytes.into())?;
             file.sync(Step::SegmentResizeSync)?;
@@ -77,23 +79,22 @@ pub fn format(directory: &Path, geometry: Geometry, space: Space) -> io::Result<
         }
         file.sync(Step::SegmentSync)?;
     }
-    forget_mark(directory)?;
+    clear_mark(directory)?;
     sync_directory(Step::LogNamesSync, directory)
 }
 
-/// Forgets which frame was on the disk before, so that the log may end earlier. Whatever came after its end is then
-/// lost without an error.
-pub fn forget_mark(directory: &Path) -> io::Result<()> {
-    let mark = ChangedFile::open_or_create(Step::MarkCreate, &mark_path_of(directory))?;
+/// Clears the mark file, so that recovery accepts a shorter log. Entries after its end are then lost silently.
+pub fn clear_mark(directory: &Path) -> io::Result<()> {
+    let mark = WritableFile::open_or_create(Step::MarkCreate, &mark_path_of(directory))?;
     mark.write_at(Step::MarkFill, &[0; MARK_BYTES as usize], 0)?;
     mark.sync(Step::MarkSync)
 }
 
-/// Reserves the space that `format` left for later. Existing data is kept, so the log may be in use.
+/// Preallocates the space that `format` deferred. Keeps existing data, so the log may be in use.
 pub fn reserve(directory: &Path, geometry: Geometry) -> io::Result<()> {
     for slot in 0..geometry.segments {
         let path = path_of(directory, slot);
-        let file = ChangedFile::open_or_create(Step::LaterOpen, &path)?;
+        let file = WritableFile::open_or_create(Step::LaterOpen, &path)?;
         match file.reserve(Step::LaterReserve, geometry.segment_bytes.into()) {
             // On such a file system, `format` has already written the files in full.
             Err(error) if is_unsupported(&error) => return Ok(()),
@@ -135,7 +136,7 @@ impl<D: Disk> Segments<D> {
         disk: D,
     ) -> Result<Segments<D>, LogError> {
         geometry.check()?;
-        let Some(mut names) = if_there(paths_in(directory))? else {
+        let Some(mut names) = if_exists(paths_in(directory))? else {
             bail_damage!("{} is missing", directory.display());
         };
         names.sort();
@@ -147,7 +148,7 @@ impl<D: Disk> Segments<D> {
             bail_damage!("{} is missing", missing.display());
         }
         if let Some(extra) = names.iter().find(|path| !expected.contains(path)) {
-            bail_damage!("{} is not a file of the log", extra.display());
+            bail_damage!("{} is not a log file", extra.display());
         }
         let mut files = Vec::with_capacity(expected.len());
         for (slot, path) in expected.iter().enumerate() {
@@ -158,15 +159,15 @@ impl<D: Disk> Segments<D> {
                 false => geometry.segment_bytes.into(),
             };
             if bytes != should {
-                bail_damage!("{} has {bytes} bytes, not {should}", path.display());
+                bail_damage!("{} has {bytes} bytes, expected {should}", path.display());
             }
             let file = SegmentFile {
                 slot: slot as u32,
                 path: path.clone(),
                 file,
             };
-            take(Step::LogForgetCached, Act::Sync(path), || {
-                disk.forget_cached(&file)
+            run_step(Step::LogDropCache, FileOp::Sync(path), || {
+                disk.drop_cache(&file)
             })?;
             files.push(file);
         }
@@ -217,13 +218,13 @@ impl<D: Disk> Segments<D> {
         bytes: &[u8],
         offset_bytes: u64,
     ) -> io::Result<()> {
-        take(step, Act::Write(&file.path), || {
+        run_step(step, FileOp::Write(&file.path), || {
             self.disk.write_at(file, bytes, offset_bytes)
         })
     }
 
     fn sync_file(&self, step: Step, file: &SegmentFile) -> io::Result<()> {
-        take(step, Act::Sync(&file.path), || self.disk.sync(file))
+        run_step(step, FileOp::Sync(&file.path), || self.disk.sync(file))
     }
 
     pub fn read(&self, generation: u32, sector: usize, into: &mut [u8]) -> Result<(), LogError> {
@@ -244,7 +245,7 @@ impl<D: Disk> Segments<D> {
         sync()
     }
 
-    /// Records durably that this frame is on the disk. `mark` holds the bytes of a one-sector frame.
+    /// Durably records that this frame is synced. `mark` is a one-sector frame.
     pub fn write_mark(&self, sequence: u64, mark: &[u8]) -> io::Result<()> {
         let file = &self.files[self.geometry.segments as usize];
         let offset = sequence % 2 * (MARK_BYTES / 2);
@@ -263,7 +264,7 @@ impl<D: Disk> Segments<D> {
                 Sector::Zero => {}
                 Sector::Good { sequence, .. } => newest = newest.max(sequence),
                 Sector::Bad => {
-                    bail_damage!("the mark of the last frame does not match its checksum");
+                    bail_damage!("checksum mismatch in the log's mark file");
                 }
             }
         }
@@ -298,7 +299,7 @@ impl<'a, D: Disk> Window<'a, D> {
     }
 
     /// Switches to another segment and keeps the allocated memory.
-    pub fn turn_to(&mut self, generation: u32) {
+    pub fn switch_to(&mut self, generation: u32) {
         self.generation = generation;
         self.bytes.clear();
     }

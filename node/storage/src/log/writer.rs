@@ -1,9 +1,8 @@
-//! The thread that writes the log. Everything queued during one flush goes into the next frame.
+//! The log writer thread. It group-commits: everything queued during one flush goes into the next frame.
 //!
-//! A frame is written and fsynced before its callers are answered, and only then is the next one written.
-//! If a write or an fsync fails, the process ends without a retry (I6). When the log is quiet, and
-//! periodically under load, the writer also records the last frame in the mark file, after the callers
-//! were answered.
+//! A frame is written and fsynced before it is acknowledged and before the next one starts. A failed write or fsync
+//! exits the process without a retry (I6). When the log is idle, and periodically under load, the writer also records
+//! the last acknowledged frame in the mark file.
 
 use std::io;
 use std::sync::Arc;
@@ -14,7 +13,7 @@ use tokio::sync::watch;
 
 use super::disk::Disk;
 use super::frame::{HEADER_BYTES, Header};
-use super::index::{LogRange, Place};
+use super::index::{FramePosition, LogRange};
 use super::queue::{Batch, Shared};
 use super::recovery::Head;
 use super::sector::{FrameBuffer, SECTOR_DATA_BYTES, sectors_for};
@@ -24,11 +23,11 @@ use crate::step::Step;
 use crate::types::{LogId, Vote};
 use limits::FRAME_BYTES_MAX;
 
-/// The channels by which the rest of the member follows the log. Both close when the writer ends.
+/// Watch channels for the log's durable state. Both close when the writer stops.
 pub struct OnDisk {
-    /// The last entry on the disk. It changes with every frame.
+    /// The last durable entry.
     pub last: watch::Receiver<Option<LogId>>,
-    /// How much of its room the log uses, in percent.
+    /// Percentage of the log's usable space that is in use.
     pub used_percent: watch::Receiver<u64>,
 }
 
@@ -62,7 +61,7 @@ fn used_percent(head: &Head, geometry: Geometry) -> u64 {
 type Failure = (&'static str, io::Error);
 
 fn full() -> Failure {
-    let error = io::Error::new(io::ErrorKind::StorageFull, "the log's budget is used up");
+    let error = io::Error::new(io::ErrorKind::StorageFull, "the log is full");
     ("log budget", error)
 }
 
@@ -110,7 +109,7 @@ impl<D: Disk> Writer<D> {
                 (self.hooks.fatal)(what, &error);
                 let reason = format!("{what}: {error}");
                 self.shared.fail(&reason);
-                batch.answer(|| Err(io::Error::other(reason.clone())));
+                batch.notify(|| Err(io::Error::other(reason.clone())));
                 break;
             }
         }
@@ -152,7 +151,7 @@ impl<D: Disk> Writer<D> {
             purged: self.range.purged,
             truncate: batch.truncate,
         };
-        let place = Place {
+        let position = FramePosition {
             generation: self.head.generation,
             sector: self.head.sector,
             sequence: self.head.sequence + 1,
@@ -163,15 +162,20 @@ impl<D: Disk> Writer<D> {
             self.buffer.put(&entry.body);
         }
         let (salt, header) = (self.segments.salt, header.encode());
-        let (bytes, checksum) = self
-            .buffer
-            .seal(&header, salt, place.generation, place.sequence);
+        let (bytes, checksum) =
+            self.buffer
+                .seal(&header, salt, position.generation, position.sequence);
         let begun = Instant::now();
         self.segments
-            .write(Step::FrameWrite, place.generation, place.sector, bytes)
+            .write(
+                Step::FrameWrite,
+                position.generation,
+                position.sector,
+                bytes,
+            )
             .map_err(|e| ("log write", e))?;
         self.segments
-            .sync(Step::FrameSync, place.generation)
+            .sync(Step::FrameSync, position.generation)
             .map_err(|e| ("log fsync", e))?;
         if let Some(hook) = &self.hooks.wrote {
             hook(begun.elapsed());
@@ -181,9 +185,9 @@ impl<D: Disk> Writer<D> {
             self.range.append(entry.id);
         }
         self.head = Head {
-            generation: place.generation,
-            sector: place.sector + sectors,
-            sequence: place.sequence,
+            generation: position.generation,
+            sector: position.sector + sectors,
+            sequence: position.sequence,
             checksum,
             oldest,
             is_carried,
@@ -194,7 +198,7 @@ impl<D: Disk> Writer<D> {
         if let (Some(hook), Some(to)) = (&self.hooks.purged, batch.purge) {
             hook(to).map_err(|e| ("purge", e))?;
         }
-        self.shared.flushed(batch, place, &self.head, self.vote);
+        self.shared.flushed(batch, position, &self.head, self.vote);
         self.last.send_replace(self.range.last);
         let used = used_percent(&self.head, self.segments.geometry());
         self.used_percent

@@ -1,6 +1,5 @@
-//! Supplies the payloads of a replayed state. Payloads that came with the log are read from it again, and
-//! all others from the source of the loaded state. They are requested in the order of their tasks, which
-//! is the order of the log, so each piece of the log is read once.
+//! Supplies the payloads of a replayed state. Payloads from the log are re-read from it; the others come from the
+//! snapshot. They are requested in task order, which is log order, so each part of the log is read once.
 
 use std::collections::{HashMap, VecDeque};
 use std::io;
@@ -15,17 +14,16 @@ use crate::types::Entry;
 use state::command::Command;
 use state::row::PayloadFacts;
 
-/// Reads log entries a second time: some consecutive ones from this index on, or none if there is no entry with this
-/// index. It blocks.
-pub type Again = Box<dyn FnMut(u64) -> io::Result<Vec<Entry>> + Send + Sync>;
+/// Blocks to read some consecutive log entries from this index. Returns none if the index is not in the log.
+pub type ReadEntries = Box<dyn FnMut(u64) -> io::Result<Vec<Entry>> + Send + Sync>;
 
 /// The payload source of a replayed state. It must not be used on an async thread.
 pub struct Payloads {
     /// Payloads that did not come with the log.
     cold: Cold,
-    log: Again,
+    log: ReadEntries,
     /// (task, index of its entry), sorted.
-    places: Vec<(u64, u64)>,
+    locations: Vec<(u64, u64)>,
     /// Entries that were read together with the last requested one.
     ahead: VecDeque<Entry>,
     /// The index of the last requested entry, and its payloads by their hashes.
@@ -33,11 +31,11 @@ pub struct Payloads {
 }
 
 impl Payloads {
-    pub(super) fn new(cold: Cold, log: Again, places: Vec<(u64, u64)>) -> Payloads {
+    pub(super) fn new(cold: Cold, log: ReadEntries, locations: Vec<(u64, u64)>) -> Payloads {
         Payloads {
             cold,
             log,
-            places,
+            locations,
             ahead: VecDeque::new(),
             opened: (u64::MAX, HashMap::new()),
         }
@@ -75,13 +73,13 @@ fn payloads_of(entry: Entry) -> io::Result<HashMap<[u8; 16], Bytes>> {
 
 impl PayloadSource for Payloads {
     fn payload(&mut self, wanted: &PayloadFacts) -> io::Result<Bytes> {
-        let place = self
-            .places
-            .binary_search_by_key(&wanted.seq, |place| place.0);
-        let Ok(at) = place else {
+        let location = self
+            .locations
+            .binary_search_by_key(&wanted.seq, |location| location.0);
+        let Ok(at) = location else {
             return self.cold.payload(wanted);
         };
-        let found = self.in_log(self.places[at].1, wanted)?;
+        let found = self.in_log(self.locations[at].1, wanted)?;
         checked(wanted, found)
     }
 }

@@ -1,6 +1,6 @@
-//! Applies log entries to a state, one by one. `replay` applies the whole log of a volume. This includes
-//! the uncommitted tail, because lost members may have acknowledged it. The volume is not changed, so it
-//! can still start as the old member, without that tail. A log over `ReadOnlyDisk` is enough.
+//! Applies log entries to a state. `replay` applies a volume's whole log, including the uncommitted tail, which lost
+//! members may have acknowledged. It does not change the volume, so a log over `ReadOnlyDisk` is enough and the old
+//! member can still start.
 
 use std::io;
 
@@ -8,31 +8,31 @@ use futures::TryStreamExt;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
 use tokio::runtime::Handle;
 
-use super::Rescued;
-use super::payloads::{Again, Payloads};
+use super::RecoveredState;
+use super::payloads::{Payloads, ReadEntries};
 use crate::background::blocking;
-use crate::files::bail_bad;
+use crate::files::bail_corrupt;
 use crate::log::disk::Disk;
 use crate::log_store::LogStore;
 use crate::machine::decode;
 use crate::snapshot::SnapshotHandle;
-use crate::store::Held;
+use crate::store::AppliedState;
 use crate::types::{Entry, LogId};
 use limits::{APPEND_BYTES_MAX, REPLAY_PLACES_MORE};
 use state::numbers::Seq;
 use state::{Bounds, State};
 
 /// Number of entries decoded at a time.
-const ENTRIES_A_PIECE: usize = 64;
+const ENTRIES_PER_CHUNK: usize = 64;
 
-/// A state to which entries are applied one by one, and the places of the payloads in those entries.
+/// A state that is being replayed, and the log entry that holds each of its payloads.
 pub struct Replay {
-    held: Held,
+    held: AppliedState,
     incarnation: u16,
-    /// (task, index of its entry). Tasks that no longer exist are removed once there are many places.
-    places: Vec<(u64, u64)>,
-    /// Number of places that were left after the last removal.
-    places_kept: usize,
+    /// (task, index of its entry). Pruned of deleted tasks whenever it has doubled.
+    locations: Vec<(u64, u64)>,
+    /// Length of `locations` after the last pruning.
+    locations_kept: usize,
 }
 
 impl Replay {
@@ -43,14 +43,14 @@ impl Replay {
         bounds: Bounds,
     ) -> io::Result<Replay> {
         let held = match snapshot {
-            Some(snapshot) => Held::load(snapshot, bounds)?,
-            None => Held::new(bounds),
+            Some(snapshot) => AppliedState::load(snapshot, bounds)?,
+            None => AppliedState::new(bounds),
         };
         Ok(Replay {
             held,
             incarnation,
-            places: Vec::new(),
-            places_kept: 0,
+            locations: Vec::new(),
+            locations_kept: 0,
         })
     }
 
@@ -62,44 +62,43 @@ impl Replay {
     pub fn apply(&mut self, entry: Entry) -> io::Result<()> {
         let (index, next) = (entry.log_id.index, self.next_index());
         if index != next {
-            bail_bad!("found entry {index} where entry {next} was expected");
+            bail_corrupt!("expected entry {next}, found entry {index}");
         }
         self.held.step(self.incarnation, decode(entry)?)?;
-        // A replay has no waiting requests, and millions of changes would pile up for them.
+        // No request waits during a replay, so discard the notifications before millions pile up.
         self.held.state.take_touched();
         self.held.state.take_finished();
         let fresh = self.held.payloads.take_fresh();
-        self.places.extend(fresh.map(|seq| (seq, index)));
-        if self.places.len() >= 2 * self.places_kept + REPLAY_PLACES_MORE {
+        self.locations.extend(fresh.map(|seq| (seq, index)));
+        if self.locations.len() >= 2 * self.locations_kept + REPLAY_PLACES_MORE {
             let tasks = &self.held.state.tables().tasks;
-            self.places
+            self.locations
                 .retain(|(seq, _)| tasks.get(Seq(*seq)).is_some());
-            self.places_kept = self.places.len();
+            self.locations_kept = self.locations.len();
         }
         Ok(())
     }
 
     /// Returns the state, its last entry and its payloads. There is no last entry if nothing was loaded or applied.
-    pub fn finish(mut self, log: Again) -> (State, Option<LogId>, Payloads) {
-        self.places.sort_unstable();
-        let payloads = Payloads::new(self.held.payloads.cold, log, self.places);
+    pub fn finish(mut self, log: ReadEntries) -> (State, Option<LogId>, Payloads) {
+        self.locations.sort_unstable();
+        let payloads = Payloads::new(self.held.payloads.cold, log, self.locations);
         (self.held.state, self.held.applied, payloads)
     }
 }
 
-/// Applies the whole log to the state of the snapshot. Returns `None` if there is no entry, and so nothing to
-/// rescue.
+/// Applies the whole log to the snapshot's state. Returns `None` if there is no entry to recover.
 pub async fn replay<D: Disk>(
     snapshot: Option<SnapshotHandle>,
     mut log: LogStore<D>,
     incarnation: u16,
     bounds: Bounds,
-) -> io::Result<Option<(Rescued, Payloads)>> {
+) -> io::Result<Option<(RecoveredState, Payloads)>> {
     let begun = blocking(move || Replay::begin(snapshot.as_ref(), incarnation, bounds));
     let mut replay = begun.await?;
     let mut reader = log.clone();
     let entries = reader.entries_stream(replay.next_index()..u64::MAX).await;
-    let mut pieces = std::pin::pin!(entries.try_chunks(ENTRIES_A_PIECE));
+    let mut pieces = std::pin::pin!(entries.try_chunks(ENTRIES_PER_CHUNK));
     while let Some(piece) = pieces.try_next().await.map_err(|broken| broken.1)? {
         for entry in piece {
             replay.apply(entry)?;
@@ -113,5 +112,5 @@ pub async fn replay<D: Disk>(
     };
     let voted = log.read_vote().await?.map_or(0, |vote| vote.leader_id.term);
     let term = voted.max(last.leader_id.term);
-    Ok(Some((Rescued { state, last, term }, payloads)))
+    Ok(Some((RecoveredState { state, last, term }, payloads)))
 }

@@ -30,7 +30,7 @@ fn stamp() -> Stamp {
 }
 
 /// Returns the facts of a log with the entries `(purged, last]`, all of term 2.
-fn log(purged: Option<u64>, last: u64) -> Result<LogFacts, String> {
+fn log(purged: Option<u64>, last: u64) -> Result<LogFacts, Damage> {
     let mut range = LogRange::default();
     purged
         .into_iter()
@@ -62,7 +62,7 @@ fn starts(base: Base, install: Install) -> Option<(Base, Install)> {
 }
 
 #[test]
-fn every_row_of_the_start_table_ends_as_it_says() {
+fn every_row_of_the_start_table_gives_its_decision() {
     let (good, bad) = (true, false);
     let finish = Install::Finish(log_id(2, 50));
     let empty = Ok(LogFacts {
@@ -228,7 +228,7 @@ fn every_row_of_the_start_table_ends_as_it_says() {
         (
             "log damage",
             stamp(),
-            Err("bad".into()),
+            Err(Damage("bad".into())),
             found(snapshot(50, good), None, None),
             None,
         ),

@@ -1,4 +1,4 @@
-//! Tells requests that wait what applied entries have changed.
+//! Notifies waiting requests of what the applied entries changed.
 
 use std::collections::BTreeSet;
 
@@ -6,8 +6,8 @@ use super::{Shared, Store, take};
 use state::State;
 use state::id::{Key, Name};
 
-/// Most changes that are kept one by one. With more, `Touched::all` stands for them.
-const NAMED_MAX: usize = 100_000;
+/// Limit on individually tracked changes. Beyond it, `Touched::all` replaces them.
+const TRACKED_MAX: usize = 100_000;
 
 /// The changes since the last call of `next_touched`.
 #[derive(Debug, Default)]
@@ -15,7 +15,7 @@ pub struct Touched {
     pub records: BTreeSet<(Name, Key)>,
     /// Tasks that are finished, by their `seq`.
     pub finished: Vec<u64>,
-    /// Anything may have changed: the state was replaced, or there were more than `NAMED_MAX` changes.
+    /// Anything may have changed: the state was replaced, or there were more than `TRACKED_MAX` changes.
     pub all: bool,
 }
 
@@ -56,7 +56,7 @@ impl Shared {
             all.records.extend(touched.records);
             all.finished.extend(touched.finished);
             all.all |= touched.all;
-            if all.records.len() + all.finished.len() > NAMED_MAX {
+            if all.records.len() + all.finished.len() > TRACKED_MAX {
                 *all = Touched::all();
             }
         });

@@ -1,4 +1,4 @@
-//! Records what clients asked and were told, and checks it.
+//! Records the clients' requests and responses, and checks them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use super::call::{Call, Effect, Event, Outcome, Seen, Write};
 use super::search::{is_linearizable, shortest};
-use crate::harness::PATIENCE;
+use crate::harness::TIMEOUT;
 
 /// Records in use at a time.
 const RECORDS: usize = 4;
@@ -87,7 +87,7 @@ impl History {
         let mut done = self.writes_done.subscribe();
         let enough = *done.borrow() + more;
         let wait = done.wait_for(|done| *done >= enough);
-        let waited = tokio::time::timeout(PATIENCE, wait).await;
+        let waited = tokio::time::timeout(TIMEOUT, wait).await;
         assert!(waited.is_ok(), "the members that are left do no writes");
     }
 
@@ -156,7 +156,7 @@ impl Told {
         Ok(())
     }
 
-    /// Whether the answer shows every write up to its revision, and that revision is at least the one that was asked
+    /// Whether the response shows every write up to its revision, and that revision is at least the one that was asked
     /// for.
     fn allows(&self, read: &ReadByAny) -> bool {
         let writes = self.calls.iter().filter_map(Call::done);
