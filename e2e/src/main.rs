@@ -5,7 +5,7 @@ use clap::{Parser, Subcommand};
 use e2e::cluster::{Cluster, install, local};
 use e2e::progress::say;
 use e2e::release::{artifacts, manifest};
-use e2e::{demo, operator_only, peers, tests, verify};
+use e2e::{demo, operator_only, tests, verify};
 use std::process::ExitCode;
 
 #[derive(Parser)]
@@ -38,8 +38,8 @@ enum Command {
     Images(artifacts::Images),
     /// Regenerate `charts/install.yaml` from both charts
     Manifest,
-    /// The speed of the store beside that of Redis with two replicas.
-    Peers(peers::Settings),
+    /// Regenerate the README's screenshot of the web UI
+    Screenshot,
     /// Run end-to-end tests on Kubernetes
     #[command(alias = "stories")]
     E2e(tests::Selection),
@@ -103,8 +103,8 @@ async fn run(command: Command) -> Result<ExitCode> {
             .map(|()| ExitCode::SUCCESS),
         Command::Images(settings) => artifacts::push(&settings).await.map(|()| ExitCode::SUCCESS),
         Command::Manifest => manifest::write().await.map(|()| ExitCode::SUCCESS),
-        Command::Peers(settings) => peers::main(&settings).await.map(|()| ExitCode::SUCCESS),
         Command::E2e(selection) => tests::main(&selection).await,
+        Command::Screenshot => e2e::ui::screenshot().await.map(|()| ExitCode::SUCCESS),
         Command::Verify(selection) => verify::main(&selection).await,
     }
 }

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
 /// The package in the checkout.
-pub const PACKAGE: &str = "node/api/python";
+pub const PACKAGE: &str = "node/clients/python";
 const PAGE: &str = "docs/python.md";
 /// Timeout of the docs script and its background jobs.
 const SECONDS_MAX: &str = "120";

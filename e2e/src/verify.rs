@@ -6,7 +6,7 @@ use crate::process::{output, program};
 use crate::programs::{Build, NODE, OPERATOR, cargo, workspace};
 use crate::progress::say;
 use crate::release::{charts, images, manifest};
-use crate::{binaries, operator_only, page, python, tests};
+use crate::{binaries, operator_only, python, tests, ui};
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use futures::future::BoxFuture;
@@ -77,7 +77,7 @@ fn checks() -> Vec<Check> {
         "workflow" "lints of the release workflow" => |_| workflow();
         "charts" "Helm charts, alerts and charts/install.yaml" => |_| charts();
         "images" "both images contain one file and run as non-root; with --all, their size" => image_contents;
-        "ui" "the web UI in a real browser" => |_| page::check();
+        "ui" "the web UI in a real browser" => |_| ui::check();
         "operator" "operator crashes during a create, and its load with 20 clusters, against a real API server" => |_| operator_scenario();
         "e2e" "end-to-end tests on a real Kubernetes cluster" => e2e;
     }

@@ -1,7 +1,7 @@
 //! Conventions that the compiler cannot check: which code is pure, who may use openraft and sled, and file headers.
 
-#[path = "tidy/operator.rs"]
-mod operator;
+#[path = "tidy/imports.rs"]
+mod imports;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 const PURE: &[&str] = &[
     "node/state/src",
     "operator/src/actions",
-    "operator/src/jobs",
+    "operator/src/plan",
     "operator/src/resources",
     "operator/src/restores/next.rs",
     "operator/src/status",

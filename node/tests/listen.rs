@@ -15,10 +15,10 @@ use server::handlers::dispatch::Dispatcher;
 use server::health::Health;
 use server::net::listen::{Security, Settings, serve};
 use server::net::tls::{CERTIFICATE_FILE, ClientTls, KEY_FILE, client_port_tls};
-use service::Door;
+use service::Backend;
 use service::metrics::Metrics;
 use service::request::{Error, Request, Response};
-use state::command::{Command, Created, Outcome};
+use state::commands::{Command, Created, Outcome};
 use taskstore_api::{Endpoints, Identity, Pem, TaskStoreClient, Trust, v1};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -34,7 +34,7 @@ struct Gate {
     through: Semaphore,
 }
 
-impl Door for Gate {
+impl Backend for Gate {
     fn call(&self, request: Request, _: Instant) -> BoxFuture<'_, Result<Response, Error>> {
         Box::pin(async move {
             let Request::Write(Command::Create(create)) = request else {
@@ -479,7 +479,7 @@ async fn the_command_line_creates_a_task() {
         panic!()
     };
     assert_eq!(
-        args.run(task::act).await.unwrap(),
+        args.run(task::execute).await.unwrap(),
         std::process::ExitCode::SUCCESS
     );
     let line = format!("taskstore task get a1 --endpoint={}", port.address);
@@ -487,7 +487,7 @@ async fn the_command_line_creates_a_task() {
         panic!()
     };
     assert_eq!(
-        args.run(task::act).await.unwrap(),
+        args.run(task::execute).await.unwrap(),
         std::process::ExitCode::FAILURE
     );
     port.stop.cancel();

@@ -20,5 +20,5 @@ fn a_transient_read_error_exits_the_process() {
         .unwrap();
     let said = String::from_utf8_lossy(&ended.stderr);
     assert_eq!(ended.status.code(), Some(74), "{said}");
-    assert!(said.contains("the process ends"), "{said}");
+    assert!(said.contains("cannot run the member; exiting"), "{said}");
 }

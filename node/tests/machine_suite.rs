@@ -12,7 +12,7 @@ use openraft::StorageError;
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::testing::log::{StoreBuilder, Suite};
-use state::Bounds;
+use state::model::Limits;
 use storage::identity::Lineage;
 use storage::log_store::LogStore;
 use storage::machine::{Builder, Machine};
@@ -27,7 +27,7 @@ fn store(directory: &Path, from: Option<&Path>) -> Arc<Store> {
         cluster_id: "suite".into(),
         incarnation: 1,
     };
-    Store::open(directory, identity, from, Bounds::default()).expect("opened")
+    Store::open(directory, identity, from, Limits::default()).expect("opened")
 }
 
 struct ReopeningMachine {

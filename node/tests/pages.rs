@@ -31,7 +31,7 @@ fn the_manuals_examples_work_against_a_dev_store() {
     let mut runs = 0;
     for page in &pages {
         let text = fs::read_to_string(page).expect("a page is readable");
-        let script = docs::script(&text, docs::Place::Dev);
+        let script = docs::script(&text, docs::Target::Dev);
         let script = script.unwrap_or_else(|why| panic!("{}: {why}", page.display()));
         if let Some(script) = script {
             run(page, &script);
@@ -44,7 +44,10 @@ fn the_manuals_examples_work_against_a_dev_store() {
 fn pages() -> Vec<PathBuf> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let listed = fs::read_dir(root.join("docs")).expect("there are pages");
-    let mut pages: Vec<PathBuf> = listed.map(|page| page.expect("listed").path()).collect();
+    let mut pages: Vec<PathBuf> = listed
+        .map(|page| page.expect("listed").path())
+        .filter(|path| path.extension().is_some_and(|extension| extension == "md"))
+        .collect();
     pages.push(root.join("README.md"));
     pages.sort();
     pages

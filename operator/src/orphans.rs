@@ -48,7 +48,7 @@ pub async fn fail_backups(
         }
         let message = format!("TaskStoreCluster {} not found in this namespace", key.1);
         let mut wanted = object.as_ref().clone();
-        wanted.status = Some(failed(&seen, message).told(seen.generation, now));
+        wanted.status = Some(failed(&seen, message).with_conditions(seen.generation, now));
         let (namespace, context) = (Namespace::of(client, &wanted), "update backup status");
         match namespace.replace_status(context, &wanted).await {
             // The watch event for the newer version triggers a retry.

@@ -26,7 +26,7 @@ spec:
           annotations:
             summary: {{ include "taskstore.store" "is not ready: {{ $labels.reason }}." }}
             description: See the Ready condition of the TaskStoreCluster.
-            runbook_url: {{ include "taskstore.page" (list . "operating.md#ask-with-kubectl") }}
+            runbook_url: {{ include "taskstore.page" (list . "operating.md#status-conditions") }}
         - alert: TaskStoreDegraded
           expr: max by (namespace, taskstore_dev_cluster, reason) (taskstore_operator_cluster_trouble{condition="Degraded",status="True"}) > 0
           for: 15m
@@ -34,7 +34,7 @@ spec:
           annotations:
             summary: {{ include "taskstore.store" "is degraded: {{ $labels.reason }}." }}
             description: The cluster has less redundancy than requested, or needs manual intervention. See its Degraded condition.
-            runbook_url: {{ include "taskstore.page" (list . "operating.md#ask-with-kubectl") }}
+            runbook_url: {{ include "taskstore.page" (list . "operating.md#status-conditions") }}
         - alert: TaskStoreBackupNotReady
           expr: max by (namespace, taskstore_dev_cluster, reason) (taskstore_operator_cluster_trouble{condition="BackupReady"}) > 0
           for: 15m
@@ -66,7 +66,7 @@ spec:
           annotations:
             summary: {{ include "taskstore.store" "is paused. The operator does not reconcile it, and no other alert reports its problems." }}
             description: Unset spec.paused of the TaskStoreCluster when maintenance is finished.
-            runbook_url: {{ include "taskstore.page" (list . "operating.md#pause-hibernate-fence") }}
+            runbook_url: {{ include "taskstore.page" (list . "operating.md#pausing-hibernation-and-fencing") }}
         - alert: TaskStoreSpecInvalid
           expr: max by (namespace, taskstore_dev_cluster) (taskstore_operator_cluster_trouble{condition="Progressing",reason="InvalidSpec"}) > 0
           for: 5m
@@ -74,7 +74,7 @@ spec:
           annotations:
             summary: {{ include "taskstore.store" "has an invalid spec, which is not applied." }}
             description: The Progressing condition of the TaskStoreCluster names the field and the rule. Without an earlier valid spec, the cluster is not reconciled and no other alert reports its problems.
-            runbook_url: {{ include "taskstore.page" (list . "operating.md#change-a-store") }}
+            runbook_url: {{ include "taskstore.page" (list . "operating.md#rolling-updates") }}
         - alert: TaskStoreLogNotShipped
           expr: max by (namespace, taskstore_dev_cluster) (taskstore_operator_cluster_data_loss_window_seconds{log_shipping="true"}) > 300
           for: 1m

@@ -18,7 +18,7 @@ spec:
           annotations:
             summary: {{ include "taskstore.store" "has {{ $value }} available tasks in queue {{ $labels.queue_namespace }}/{{ $labels.queue }}, more than twice as many as an hour ago." }}
             description: Tasks arrive faster than workers complete them. Add workers, or find out why they are slow.
-            runbook_url: {{ include "taskstore.page" (list . "monitoring.md#when-a-queue-does-not-empty") }}
+            runbook_url: {{ include "taskstore.page" (list . "monitoring.md#growing-backlog") }}
         - alert: TaskStoreTaskWaitsTooLong
           expr: max by (namespace, taskstore_dev_cluster, queue_namespace, queue) (taskstore_queue_oldest_available_seconds) > {{ int (.Values.metrics.alerts.taskAgeSecondsMax | default 3600) }}
           for: 5m
@@ -26,7 +26,7 @@ spec:
           annotations:
             summary: {{ include "taskstore.store" "has a task in queue {{ $labels.queue_namespace }}/{{ $labels.queue }} that has been unclaimed for {{ $value | humanizeDuration }}." }}
             description: No worker is claiming from the queue, or higher-priority tasks are starving this one.
-            runbook_url: {{ include "taskstore.page" (list . "monitoring.md#when-a-queue-does-not-empty") }}
+            runbook_url: {{ include "taskstore.page" (list . "monitoring.md#growing-backlog") }}
         - alert: TaskStoreTasksFail
           expr: sum by (namespace, taskstore_dev_cluster, queue_namespace, queue) (increase(taskstore_queue_events_total{event=~"failed|abandoned"}[15m])) > 10 and sum by (namespace, taskstore_dev_cluster, queue_namespace, queue) (increase(taskstore_queue_events_total{event=~"failed|abandoned"}[15m])) > sum by (namespace, taskstore_dev_cluster, queue_namespace, queue) (increase(taskstore_queue_events_total{event="completed"}[15m]))
           for: 5m
@@ -34,7 +34,7 @@ spec:
           annotations:
             summary: {{ include "taskstore.store" "had {{ $value | humanize }} failed attempts in queue {{ $labels.queue_namespace }}/{{ $labels.queue }} in 15 minutes, more than it completed." }}
             description: See the last error of the tasks. Lease expirations count as failed attempts.
-            runbook_url: {{ include "taskstore.page" (list . "monitoring.md#when-tasks-fail") }}
+            runbook_url: {{ include "taskstore.page" (list . "monitoring.md#failing-tasks") }}
         # The ratios are computed per pod, so a queue is not counted twice during a failover.
         - alert: TaskStoreQueueNearLimit
           expr: max by (namespace, taskstore_dev_cluster, queue_namespace, queue, setting) (label_replace(sum without (state) (taskstore_queue_tasks) / taskstore_queue_max_length, "setting", "max_length", "", "") or label_replace(taskstore_queue_unfinished_bytes / taskstore_queue_max_bytes, "setting", "max_bytes", "", "")) >= 0.8
@@ -43,7 +43,7 @@ spec:
           annotations:
             summary: {{ include "taskstore.store" "has queue {{ $labels.queue_namespace }}/{{ $labels.queue }} at {{ $value | humanizePercentage }} of its {{ $labels.setting }}." }}
             description: At the limit, new tasks for this queue are rejected with QUEUE_FULL. Add workers, slow down the producers, or raise the limit.
-            runbook_url: {{ include "taskstore.page" (list . "queues.md") }}
+            runbook_url: {{ include "taskstore.page" (list . "queues.md#queue-length-and-size-limits") }}
         - alert: TaskStoreDiskNearlyFull
           expr: max by (namespace, taskstore_dev_cluster, pod) (taskstore_disk_high_water) > 0
           for: 1m
@@ -67,5 +67,5 @@ spec:
           annotations:
             summary: {{ include "taskstore.store" "has a member, {{ $labels.pod }}, that is {{ $value }} log entries behind." }}
             description: Its disk, node or network is too slow. The cluster has less redundancy until it catches up.
-            runbook_url: {{ include "taskstore.page" (list . "operating.md#lost-members") }}
+            runbook_url: {{ include "taskstore.page" (list . "operating.md#member-replacement") }}
 {{- end }}

@@ -37,7 +37,7 @@ tests:
             exp_annotations:
               summary: 'TaskStore cluster shop/dead is not ready: NoLeader.'
               description: See the Ready condition of the TaskStoreCluster.
-              runbook_url: https://docs.example.com/taskstore/docs/operating.md#ask-with-kubectl
+              runbook_url: https://docs.example.com/taskstore/docs/operating.md#status-conditions
 
   - name: a pause and a missing restore test alert late, a missing operator early
     interval: 4m
@@ -102,7 +102,7 @@ tests:
             exp_annotations:
               summary: TaskStore cluster shop/demo has a task in queue default/idle that has been unclaimed for 1h 40m 0s.
               description: No worker is claiming from the queue, or higher-priority tasks are starving this one.
-              runbook_url: https://docs.example.com/taskstore/docs/monitoring.md#when-a-queue-does-not-empty
+              runbook_url: https://docs.example.com/taskstore/docs/monitoring.md#growing-backlog
 
   - name: a queue alerts at 80 % of its length or size limit
     interval: 1m

@@ -154,7 +154,9 @@ mod tests {
     fn every_page_with_cluster_examples_has_a_test() {
         let root = workspace();
         let listed = fs::read_dir(root.join("docs")).expect("there are pages");
-        let pages = listed.map(|page| page.expect("listed").path());
+        let pages = listed
+            .map(|page| page.expect("listed").path())
+            .filter(|path| path.extension().is_some_and(|extension| extension == "md"));
         let own = include_str!("docs.rs");
         for page in pages.chain([root.join("README.md")]) {
             let text = fs::read_to_string(&page).expect("a page is readable");

@@ -8,10 +8,10 @@ use std::time::Instant;
 use limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX, SCHEDULES_MAX};
 use prost::Message;
 use service::schedules::tick_of;
-use state::command::{Command, Entry, Outcome};
-use state::id::Name;
-use state::schedule::command::{Change, Set};
-use state::{At, Bounds, PayloadEffect, State};
+use state::State;
+use state::commands::{Command, Entry, Outcome, ScheduleChange, SetSchedule};
+use state::model::{Limits, LogPosition, Name};
+use state::store::PayloadEffect;
 use taskstore_api::v1;
 
 /// Midnight of some day in 2026, in milliseconds since 1970.
@@ -34,7 +34,7 @@ impl Bench {
         let mut effects: Vec<PayloadEffect> = Vec::new();
         let outcomes = self
             .state
-            .apply(At::new(1, self.index), entry, &mut effects);
+            .apply(LogPosition::new(1, self.index), entry, &mut effects);
         outcomes.expect("a known level")
     }
 }
@@ -47,7 +47,7 @@ fn resident_bytes() -> u64 {
 
 fn main() {
     let mut bench = Bench {
-        state: State::with_bounds(Bounds::default()),
+        state: State::with_limits(Limits::default()),
         index: 0,
         wall_time_ms: MIDNIGHT_MS - 1,
     };
@@ -66,13 +66,13 @@ fn main() {
             }),
             ..Default::default()
         };
-        let set = Set {
+        let set = SetSchedule {
             namespace: name("shop"),
             name: name(&format!("report-{number}")),
             definition: schedule.encode_to_vec().into(),
             next_ms: MIDNIGHT_MS,
         };
-        bench.apply(vec![Command::Schedule(Change::Set(set))]);
+        bench.apply(vec![Command::Schedule(ScheduleChange::Set(set))]);
     }
     let bytes = (resident_bytes() - before) / SCHEDULES_MAX as u64;
     println!(
@@ -90,7 +90,7 @@ fn main() {
         }
         let ticks = due.into_iter();
         let ticks = ticks.map(|(namespace, row)| tick_of(namespace, &row, MIDNIGHT_MS));
-        let ticks = Change::TickAll(ticks.collect());
+        let ticks = ScheduleChange::TickAll(ticks.collect());
         bench.apply(vec![Command::Schedule(ticks)]);
         entries += 1;
     }

@@ -6,14 +6,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use state::command::{
-    Claim, Command, CreateTasks, Creation, Entry, Lease, Outcome, RulesChange, SetRules, Settle,
-    SettleAction,
+use state::State;
+use state::commands::{
+    Claim, Command, ConfigureQueue, Entry, Lease, Outcome, SettingsChange, Settle, SettleAction,
 };
-use state::encoded::Encoded;
-use state::id::Name;
-use state::tables::Tables;
-use state::{At, Bounds, FEATURE_LEVEL, State};
+use state::format::Tables;
+use state::model::{CreateTasks, Creation, Encoded, FEATURE_LEVEL, Limits, LogPosition, Name};
 use taskstore_api::v1;
 
 /// Some day in 2026.
@@ -70,7 +68,7 @@ impl Bench {
     fn apply(&mut self, command: Command, spent: &mut Duration) -> Outcome {
         self.index += 1;
         self.wall_time_ms = START_MS + self.index;
-        let at = At::new(1, self.index);
+        let at = LogPosition::new(1, self.index);
         let entry = Entry {
             lease_time_ms: self.index,
             wall_time_ms: self.wall_time_ms,
@@ -103,12 +101,12 @@ impl Bench {
                 starts_max: 1_000_000,
                 ..Default::default()
             };
-            let set = SetRules {
+            let set = ConfigureQueue {
                 namespace: name("ns"),
                 queue: self.queue(number),
-                change: RulesChange::Rules(Encoded(rules)),
+                change: SettingsChange::Settings(Encoded(rules)),
             };
-            self.apply(Command::SetRules(set), unmeasured);
+            self.apply(Command::ConfigureQueue(set), unmeasured);
         }
     }
 
@@ -182,12 +180,12 @@ impl Bench {
 }
 
 fn bench() -> Bench {
-    let bounds = Bounds {
+    let bounds = Limits {
         payloads_bytes_max: u64::MAX,
-        ..Bounds::default()
+        ..Limits::default()
     };
     Bench {
-        state: State::with_bounds(bounds),
+        state: State::with_limits(bounds),
         ..Bench::default()
     }
 }

@@ -19,7 +19,7 @@ use member::process;
 use raft::certs::Authority;
 use raft::loopback::own_address;
 use raft::transport::tls::member_name;
-use server::client_tls::{CERTIFICATE_FILE, KEY_FILE};
+use server::net::tls::{CERTIFICATE_FILE, KEY_FILE};
 
 mod access;
 pub mod backup;

@@ -2,11 +2,11 @@
 //! `_BYTES`, `_CHARS`, `_MS`.
 
 /// Limits of single fields, generated from the `.proto` files.
-pub use taskstore_api::v1::bounds::*;
+pub use taskstore_proto::v1::bounds::*;
 
 pub const PAYLOAD_BYTES_MAX: usize = NEW_TASK_PAYLOAD_BYTES_MAX;
 /// The error text kept for a failed attempt.
-pub use taskstore_api::ERROR_BYTES_MAX;
+pub use taskstore_proto::ERROR_BYTES_MAX;
 pub const TASK_ID_BYTES_MAX: usize = 128;
 /// Applies to namespaces and queues. A prefix may be a whole name.
 pub const NAME_CHARS_MAX: usize = LIST_QUEUES_PREFIX_BYTES_MAX;
@@ -255,9 +255,7 @@ pub const REPLAY_PLACES_MORE: usize = 65_536;
 pub const LOG_CREATES_PERCENT_MAX: u64 = 95;
 /// Calls in flight on all streams of one client connection, and the size of one request. Clients enforce the same
 /// limits.
-pub use taskstore_api::frames::{
-    CALLS_MAX as STREAM_CALLS_MAX, REQUEST_BYTES_MAX as STREAM_REQUEST_BYTES_MAX,
-};
+pub use taskstore_proto::{STREAM_CALLS_MAX, STREAM_REQUEST_BYTES_MAX};
 /// Streams of calls on one client connection. Proxies may pass on several.
 pub const STREAMS_MAX: usize = 16;
 /// Response slots on one stream beyond those of the running calls, reserved for rejections.

@@ -106,7 +106,7 @@ async fn make(
 ) -> Result<Manifest, Error> {
     let archive = target.archive(&running.store_dir.stamp().identity).await?;
     if let Some(manifest) = find(&archive, &spec.name, spec.asked_by.as_ref()).await? {
-        running.service.note_backup(manifest.created_at_ms);
+        running.service.record_backup(manifest.created_at_ms);
         return Ok(manifest);
     }
     // The bucket may have been slow to respond. The backup will contain everything acknowledged up to now.
@@ -116,12 +116,12 @@ async fn make(
     caught_up
         .await
         .map_err(|reason| Error::Behind(reason.to_string()))?;
-    let cut = running.snapshots.cut_now().await;
+    let cut = running.snapshots.take_now().await;
     // The file stays open until the upload ends, so it can be read even after newer snapshots have replaced
     // it.
     let snapshot = cut.map_err(io::Error::other)?;
     let manifest = write(&archive, &snapshot, &spec, &reporter).await?;
-    running.service.note_backup(manifest.created_at_ms);
+    running.service.record_backup(manifest.created_at_ms);
     tracing::info!(
         name = %manifest.name,
         index = manifest.log_id.index,

@@ -8,7 +8,7 @@ use backup::bucket::destination::Destination;
 use backup::restore::RestoreSource;
 use limits::{LOG_BUDGET_BYTES_MIN, SHUTDOWN_DELAY_MS_MAX};
 use raft::config::Timings;
-use state::access::row::AccessRow;
+use state::model::AccessRow;
 use storage::identity::Identity;
 use storage::types::MemberName;
 

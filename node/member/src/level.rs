@@ -10,8 +10,8 @@ use super::Member;
 use super::running::{AdminError, Running, SILENT_FOR};
 use service::level::FIRST;
 use service::request::Error;
-use state::access::row::AccessRow;
-use state::command::{Command, Rejection};
+use state::commands::Command;
+use state::model::{AccessRow, Rejection};
 use storage::version::feature_level_known;
 
 /// How long a new store waits to reach the level that its members support. An unreachable member prevents it.

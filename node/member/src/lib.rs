@@ -34,7 +34,7 @@ use crate::config::Config;
 use raft::transport::tls::TlsStore;
 use raft::transport::wire::MemberReport;
 use service::metrics::Metrics;
-use state::access::row::AccessRow;
+use state::model::AccessRow;
 use storage::identity::Identity;
 use storage::log_store::LogDisk;
 use storage::snapshot::Position;

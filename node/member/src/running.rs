@@ -14,9 +14,9 @@ use raft::view;
 use service::metrics::Metrics;
 use service::request::Error;
 use service::snapshots::Snapshots;
-use service::{Service, recent};
+use service::{Service, recent_stats};
 use state::State;
-use state::command::{Command, Outcome, ReserveMembers};
+use state::commands::{Command, Outcome, ReserveMembers};
 use storage::identity::StoreDir;
 use storage::log_store::LogStore;
 use storage::store::Store;
@@ -168,7 +168,7 @@ impl Running {
             gauges.records.set(state.record_rows());
             gauges.record_bytes.set(state.record_bytes());
         });
-        let (survey, queues) = recent::survey(&self.state);
+        let (survey, queues) = recent_stats::survey(&self.state);
         gauges.queues.set(survey.queues());
         gauges
             .oldest_available

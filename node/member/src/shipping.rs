@@ -20,7 +20,7 @@ use backup::log::chain::{self, ChainBackup, Tail};
 use backup::log::ship::{End, Source, Step, diverged, round};
 use limits::BACKUP_SEGMENT_BYTES;
 use service::clock::now_ms;
-use service::snapshots::Hold;
+use service::snapshots::LogHold;
 use storage::store::{Progress, position};
 use storage::types::{Entry, wall_time_ms_of};
 
@@ -130,7 +130,7 @@ impl Shipper {
     async fn run(self) {
         let hold = self.running.snapshots.hold();
         // Retain the whole log until the bucket's position is known.
-        hold.behind(0);
+        hold.retain_after(0);
         let mut pause = None;
         loop {
             let before = self.shipped.borrow().shipped_to;
@@ -148,7 +148,7 @@ impl Shipper {
 
     /// Ships until an error occurs. With `is_given_up`, an unreadable chain in the bucket is left behind and
     /// a new one is started.
-    async fn ship(&self, is_given_up: bool, hold: &Hold) -> Result<Infallible, Error> {
+    async fn ship(&self, is_given_up: bool, hold: &LogHold) -> Result<Infallible, Error> {
         let identity = self.running.store_dir.stamp().identity;
         let archive = self.spec.target.archive(&identity).await?;
         // If the bucket's outage was shorter than the log reaches back, its newest segment starts within the log.
@@ -165,7 +165,7 @@ impl Shipper {
         let mut progress = self.running.state.progress();
         let mut waits_since = None;
         loop {
-            hold.behind(at.last.index);
+            hold.retain_after(at.last.index);
             let is_idle = self.running.applied().0 <= at.last.index;
             match is_idle {
                 // The pending entries may already be purged, in which case a full backup must come first. So do not
@@ -184,13 +184,13 @@ impl Shipper {
             let next_round = Instant::now() + SHIP_EVERY;
             let source = self.running.as_ref();
             let note = |at: &End| {
-                hold.behind(at.last.index);
+                hold.retain_after(at.last.index);
                 self.note(at, waits_since);
             };
             let (upto, _) = source.applied();
             let round = round(&archive, &mut at, upto, source, note);
             if round.await? == Step::Gap {
-                hold.behind(u64::MAX);
+                hold.retain_after(u64::MAX);
                 // If the entries after the last backup were purged before that backup was complete, the next
                 // one runs without a limit.
                 let rate_limit = rate_limit.filter(|_| !at.begins_chain());
@@ -238,7 +238,7 @@ impl Shipper {
     /// Records that the bucket has everything up to `at`. Later entries have been waiting since `waits_since` at the
     /// earliest.
     fn note(&self, at: &End, waits_since: Option<Instant>) {
-        self.running.service.note_backup(at.wall_time_ms);
+        self.running.service.record_backup(at.wall_time_ms);
         let (applied_index, wall_time_ms) = self.running.applied();
         let behind_ms = match applied_index > at.last.index {
             true => behind_ms(wall_time_ms, at.wall_time_ms, waits_since),
@@ -265,7 +265,7 @@ impl Shipper {
         archive: &Archive,
         ended: Option<End>,
         bytes_per_second_max: Option<u64>,
-        hold: &Hold,
+        hold: &LogHold,
     ) -> Result<End, Error> {
         self.publish(|shipped| {
             shipped.starting = true;
@@ -286,9 +286,9 @@ impl Shipper {
                     bytes_per_second_max,
                 };
                 let cut = async || {
-                    let cut = self.running.snapshots.cut_now().await;
+                    let cut = self.running.snapshots.take_now().await;
                     let cut = cut.map_err(io::Error::other)?;
-                    hold.behind(cut.position().index);
+                    hold.retain_after(cut.position().index);
                     Ok(cut)
                 };
                 chain::start(archive, ended, source, maker, cut).await?

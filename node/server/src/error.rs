@@ -9,7 +9,7 @@ use tonic::Code;
 
 use limits::KEY_BYTES_MAX;
 use service::request::{Error, UnavailableCause};
-use state::command::{Limit, Rejection, TaskState};
+use state::model::{LimitKind, QueueLimit, Rejection, TaskState};
 use state::validate::{Invalid, shortened};
 
 /// The `domain` of every `ErrorInfo`.
@@ -246,7 +246,7 @@ impl From<Rejection> for Problem {
             Rejection::IdTooOld { id } => problem(Reason::IdTooOld).with("id", id),
             Rejection::PayloadGone { id } => problem(Reason::PayloadGone).with("id", id),
             Rejection::ParentStarted { id } => problem(Reason::WrongState).with("id", id),
-            Rejection::GivenUp { id, state } => match state {
+            Rejection::AlreadyEnded { id, state } => match state {
                 TaskState::Cancelled => problem(Reason::TaskCancelled).with("id", id),
                 _ => problem(Reason::TaskDiscarded).with("id", id),
             },
@@ -270,16 +270,28 @@ impl From<Rejection> for Problem {
             }
             Rejection::Full { bound } => problem(Reason::QueueFull).with_limit(bound),
             Rejection::Quota { bound } => problem(Reason::Quota).with_limit(bound),
-            Rejection::AtLimit { limit, most } => {
+            Rejection::AtLimit { limit, max } => {
                 let reason = match limit {
-                    Limit::WriteBytes => Reason::Quota,
+                    LimitKind::WriteBytes => Reason::Quota,
                     _ => Reason::QueueFull,
                 };
-                problem(reason).with_limit(format!("{most} {}", limit.words()))
+                problem(reason).with_limit(format!("{max} {}", limit.unit()))
             }
+            Rejection::QueueFull {
+                queue,
+                setting,
+                limit,
+            } => problem(Reason::QueueFull)
+                .with("queue", queue)
+                .with("setting", setting)
+                .with_limit(limit.to_string()),
+            Rejection::PayloadOverQueueLimit { queue, limit, .. } => problem(Reason::TooLarge)
+                .with("queue", queue)
+                .with("setting", QueueLimit::Bytes)
+                .with("bound", limit),
             Rejection::NotAllowed(denial) => problem(Reason::NotAllowed)
                 .with("caller", denial.caller)
-                .with("right", denial.right)
+                .with("right", denial.permission)
                 .with("scope", denial.scope),
         }
     }
@@ -293,7 +305,7 @@ mod tests {
     use tonic_types::StatusExt;
 
     use super::*;
-    use state::id::TaskId;
+    use state::model::TaskId;
 
     fn id() -> TaskId {
         TaskId::parse("a-1").unwrap()
@@ -314,8 +326,8 @@ mod tests {
             (Error::Rejected(Rejection::IdTooOld { id: id() }), Code::InvalidArgument, 400, "ID_TOO_OLD", None),
             (Error::Rejected(Rejection::Full { bound: "b".into() }), Code::ResourceExhausted, 429, "QUEUE_FULL", Some("1")),
             (Error::Rejected(Rejection::FeatureNotActive { level: 2 }), Code::Unimplemented, 501, "FEATURE_NOT_ACTIVE", None),
-            (Error::Rejected(Rejection::GivenUp { id: id(), state: TaskState::Cancelled }), Code::AlreadyExists, 409, "TASK_CANCELLED", None),
-            (Error::Rejected(Rejection::GivenUp { id: id(), state: TaskState::Discarded }), Code::AlreadyExists, 409, "TASK_DISCARDED", None),
+            (Error::Rejected(Rejection::AlreadyEnded { id: id(), state: TaskState::Cancelled }), Code::AlreadyExists, 409, "TASK_CANCELLED", None),
+            (Error::Rejected(Rejection::AlreadyEnded { id: id(), state: TaskState::Discarded }), Code::AlreadyExists, 409, "TASK_DISCARDED", None),
             (Error::Rejected(Rejection::WrongState { id: id(), state: TaskState::Completed }), Code::FailedPrecondition, 409, "WRONG_STATE", None),
             (Error::Rejected(Rejection::PayloadGone { id: id() }), Code::FailedPrecondition, 409, "PAYLOAD_GONE", None),
             (unavailable(UnavailableCause::NoLeader), Code::Unavailable, 503, "NO_LEADER", Some("1")),

@@ -17,9 +17,9 @@ const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// Path, content type and content.
 const FILES: [(&str, &str, &str); 3] = [
-    ("/ui/", HTML, include_str!("page/index.html")),
-    ("/ui/style.css", CSS, include_str!("page/style.css")),
-    ("/ui/script.js", SCRIPT, include_str!("page/script.js")),
+    ("/ui/", HTML, include_str!("ui/index.html")),
+    ("/ui/style.css", CSS, include_str!("ui/style.css")),
+    ("/ui/script.js", SCRIPT, include_str!("ui/script.js")),
 ];
 
 /// The UI may load only its own files and connect only to the member that served it. Its icon is a data URL.

@@ -95,7 +95,7 @@ impl Clock {
                 _ = sample.tick() => {}
                 changed = role.changed() => if changed.is_err() { return },
             }
-            let is_isolated = self.consensus.is_left_by_quorum(silence);
+            let is_isolated = self.consensus.has_lost_quorum(silence);
             self.lock().is_isolated = is_isolated;
             self.stamp();
             let ignored_jump = self.lock().ignored_jump;

@@ -53,7 +53,7 @@ use self::recent_stats::RecentStats;
 use self::request::{Error, Request, Response, UnavailableCause};
 use raft::consensus::{Consensus, ProposeError, Role};
 use raft::transport::peers::Peers;
-use raft::transport::wire::Facts;
+use raft::transport::wire::MemberReport;
 use storage::store::Store;
 
 /// The retry delay suggested to callers while no leader is known.
@@ -77,7 +77,7 @@ pub struct Service {
     long_polls: Arc<LongPolls>,
     peers: Arc<Peers>,
     /// What this member reports to its peers. Requests are served only while `ready` is set.
-    own_report: watch::Receiver<Facts>,
+    own_report: watch::Receiver<MemberReport>,
     access_rules: AccessRules,
     is_leaving: AtomicBool,
     recent: Arc<RecentStats>,
@@ -113,7 +113,7 @@ impl Service {
         consensus: Consensus,
         state: Arc<Store>,
         peers: Arc<Peers>,
-        own_report: watch::Receiver<Facts>,
+        own_report: watch::Receiver<MemberReport>,
         metrics: Arc<Metrics>,
     ) -> Service {
         let clock = Clock::start(

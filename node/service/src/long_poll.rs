@@ -263,7 +263,7 @@ async fn monitor_leader(consensus: Consensus, peers: Arc<Peers>, has_leader: wat
         }
         let leads = matches!(consensus.role(), Role::Leads { .. });
         if heartbeats.has_changed().unwrap_or(false)
-            || leads && !consensus.is_left_by_quorum(LEADER_LOSS_TIMEOUT)
+            || leads && !consensus.has_lost_quorum(LEADER_LOSS_TIMEOUT)
         {
             heartbeats.mark_unchanged();
             last_contact = Instant::now();

@@ -182,7 +182,11 @@ mod tests {
         let metrics = Metrics::default();
         metrics.record_request("create", "OK", Duration::from_millis(3));
         metrics.set_tasks("available", 7);
-        metrics.set_queues(vec![ListedQueue { max_length: 1, max_bytes: 1, ..ListedQueue::default() }]);
+        metrics.set_queues(vec![ListedQueue {
+            max_length: 1,
+            max_bytes: 1,
+            ..ListedQueue::default()
+        }]);
         let exported = metrics.text();
         let chart = concat!(env!("CARGO_MANIFEST_DIR"), "/../../charts/taskstore");
         for (file, min) in [

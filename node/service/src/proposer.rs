@@ -185,11 +185,11 @@ async fn wait_for_pipeline(
     // The caller has already taken one command from the queue.
     while !pipeline.may_start(|| waiting.len() + 1) {
         let changed = tokio::time::timeout(QUORUM_TIMEOUT, pipeline.changed()).await;
-        if changed.is_err() && consensus.is_left_by_quorum(QUORUM_TIMEOUT) {
+        if changed.is_err() && consensus.has_lost_quorum(QUORUM_TIMEOUT) {
             return false;
         }
     }
-    pipeline.is_empty() || !consensus.is_left_by_quorum(QUORUM_TIMEOUT)
+    pipeline.is_empty() || !consensus.has_lost_quorum(QUORUM_TIMEOUT)
 }
 
 /// Waits until the log has space for this entry and those in flight. Returns false if leadership or the quorum is lost,
@@ -197,7 +197,7 @@ async fn wait_for_pipeline(
 async fn wait_for_log_space(bytes: usize, pipeline: &Pipeline, consensus: &Consensus) -> bool {
     while !consensus.budget().has_room(pipeline.bytes() + bytes) {
         let leads = matches!(consensus.role(), Role::Leads { .. });
-        if !leads || consensus.is_left_by_quorum(QUORUM_TIMEOUT) {
+        if !leads || consensus.has_lost_quorum(QUORUM_TIMEOUT) {
             return false;
         }
         tokio::time::sleep(LOG_FULL_PAUSE).await;

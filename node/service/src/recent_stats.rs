@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 use crate::clock::now_ms;
 use limits::{QUEUES_MEASURED_MAX, QUEUES_SAMPLES_MAX};
-use raft::transport::wire::Facts;
+use raft::transport::wire::MemberReport;
 use state::query::Survey;
 use storage::store::Store;
 
@@ -75,7 +75,7 @@ impl RecentStats {
 pub async fn run(
     recent: Weak<RecentStats>,
     state: Weak<Store>,
-    mut own_report: watch::Receiver<Facts>,
+    mut own_report: watch::Receiver<MemberReport>,
 ) {
     // Counters from before the member has caught up would show the log replay as a burst of tasks.
     if own_report.wait_for(|facts| facts.ready).await.is_err() {

@@ -248,13 +248,13 @@ impl Job {
     async fn snapshot(&self) -> SnapshotResult {
         let snapshot = self
             .store
-            .cut_snapshot(|log_id| self.log.flushed(log_id))
+            .take_snapshot(|log_id| self.log.flushed(log_id))
             .await?;
         if let Some(snapshot) = snapshot {
             self.metrics.snapshots.inc();
             // openraft does not take snapshots itself, so register the finished file.
             let index = snapshot.position().index;
-            self.consensus.learn_of_snapshot(index).await;
+            self.consensus.register_snapshot(index).await;
         }
         self.purge().await;
         self.store
@@ -271,7 +271,7 @@ impl Job {
         };
         let budget = self.log.budget();
         let since = match (self.due_since, disk.is_high()) {
-            (None, false) => return budget.set_pace(None),
+            (None, false) => return budget.set_rate_limit(None),
             (since, _) => since.map_or(Duration::ZERO, |at| at.elapsed()),
         };
         let left = left_for_creates(
@@ -279,7 +279,7 @@ impl Job {
             self.bytes_since_snapshot(),
             budget.creates_bytes_max(),
         );
-        budget.set_pace(Some(create_rate(left, since, self.took)));
+        budget.set_rate_limit(Some(create_rate(left, since, self.took)));
     }
 
     async fn purge(&self) {

@@ -14,20 +14,20 @@ use member::{Member, Phase};
 use service::metrics::Metrics;
 use storage::background::blocking;
 use storage::codec::log_id;
+use storage::compaction::compact_if_full;
 use storage::files::is_damage;
-use storage::identity::{Content, Home, Identity, Lineage, Volume};
+use storage::identity::{Content, Identity, Lineage, StoreDir, Volume};
 use storage::log::disk::SystemDisk;
 use storage::log::{self, Geometry, LogHooks, PurgedHook, end_process};
 use storage::log_store::{LogOptions, LogStore};
 use storage::rewrite::Successor;
-use storage::room::make_room;
-use storage::snapshot::{self, Look, SnapshotHandle, Snapshots, Surveyed};
+use storage::snapshot::{self, ScannedSnapshot, SnapshotHandle, Snapshots, Verification};
 use storage::spill::Scratch;
 use storage::start::{
     Base, Decision, FoundOnDisk, LogRead, SnapshotFacts, StartError, StartOptions, begin, decide,
     facts_of, read_log,
 };
-use storage::store::{Held, Store};
+use storage::store::{AppliedState, Store};
 use storage::version::{bounds, feature_level_known};
 
 const LOCK_RETRY: Duration = Duration::from_millis(100);
@@ -40,7 +40,7 @@ pub enum Opened {
 
 /// An open disk. It holds the volume's lock until it is dropped.
 pub struct Disk {
-    pub home: Home,
+    pub home: StoreDir,
     pub log: LogStore,
     pub store: Arc<Store>,
     _volume: Arc<Volume>,
@@ -78,7 +78,7 @@ async fn open_disk(member: &Arc<Member>, metrics: &Arc<Metrics>) -> Result<Disk,
         None => {
             if !config.standalone {
                 member.enter(Phase::Blank);
-                member.format_ordered().await;
+                member.format_requested().await;
             }
             let (volume, identity) = (volume.clone(), identity.clone());
             let geometry = Geometry::for_budget(config.log_budget_bytes);
@@ -105,7 +105,7 @@ async fn open_disk(member: &Arc<Member>, metrics: &Arc<Metrics>) -> Result<Disk,
             "truncated a torn, unacknowledged frame at the end of the log after a power loss"
         );
     }
-    make_room(&mut loaded.log, &loaded.store).await?;
+    compact_if_full(&mut loaded.log, &loaded.store).await?;
     tracing::info!(base = ?loaded.base, "disk accepted");
     Ok(Disk {
         home,
@@ -125,18 +125,18 @@ pub struct Loaded<D: log::disk::Disk> {
 
 /// Reads the log and the snapshots, decides what to start from, and loads the state.
 pub async fn load<D: log::disk::Disk>(
-    home: &Home,
+    home: &StoreDir,
     identity: &Identity,
     options: StartOptions<D>,
 ) -> Result<Loaded<D>, StartError> {
     let read = read_log(home, options.disk.clone()).await?;
-    let chosen = match choose(home, identity, &read, Look::Ends).await {
+    let chosen = match choose(home, identity, &read, Verification::HeaderOnly).await {
         // The quick check reads only both ends of a snapshot, and misses corruption in between.
         Err(StartError::Damaged(_))
         | Ok(Chosen {
             decision: Decision::Damaged(_),
             ..
-        }) => choose(home, identity, &read, Look::Whole).await?,
+        }) => choose(home, identity, &read, Verification::Full).await?,
         chosen => chosen?,
     };
     let fatal = options.hooks.fatal.clone();
@@ -165,31 +165,32 @@ pub async fn load<D: log::disk::Disk>(
 /// The startup decision and the state loaded for it.
 struct Chosen {
     decision: Decision,
-    held: Held,
-    surveyed: Vec<Surveyed>,
+    held: AppliedState,
+    surveyed: Vec<ScannedSnapshot>,
 }
 
 /// Decides what to start from and loads it, without writing to the volume.
 async fn choose<D: log::disk::Disk>(
-    home: &Home,
+    home: &StoreDir,
     identity: &Identity,
     read: &LogRead<D>,
-    look: Look,
+    look: Verification,
 ) -> Result<Chosen, StartError> {
     let (mut surveyed, found) = survey(home, identity.lineage(), look).await?;
     let decision = decide(&home.stamp(), identity, facts_of(read), found);
     let snapshot = decision.base().and_then(|base| base_of(&surveyed, base));
     blocking(move || {
         let held = match snapshot {
-            None => Held::new(bounds()),
+            None => AppliedState::new(bounds()),
             Some(snapshot) => {
                 let classify = |error| classify_read_error("reading the snapshot", error);
                 let loaded = snapshot::load(&snapshot, bounds()).map_err(classify)?;
-                let is_loaded = |one: &&mut Surveyed| one.file.position == snapshot.position();
+                let is_loaded =
+                    |one: &&mut ScannedSnapshot| one.file.position == snapshot.position();
                 if let Some(one) = surveyed.iter_mut().find(is_loaded) {
                     one.good = Some(loaded.snapshot.clone());
                 }
-                Held::of(loaded).map_err(classify)?
+                AppliedState::of(loaded).map_err(classify)?
             }
         };
         Ok(Chosen {
@@ -203,7 +204,7 @@ async fn choose<D: log::disk::Disk>(
 
 /// Returns the volume's active directory, or `None` if it is blank. Every start calls this first, because it rejects a
 /// feature level above this build's, whose formats may differ.
-pub async fn stamped(volume: &Arc<Volume>) -> Result<Option<Home>, StartError> {
+pub async fn stamped(volume: &Arc<Volume>) -> Result<Option<StoreDir>, StartError> {
     let volume = volume.clone();
     let Content::Stamped(home) = blocking(move || volume.content()).await? else {
         return Ok(None);
@@ -215,7 +216,7 @@ pub async fn stamped(volume: &Arc<Volume>) -> Result<Option<Home>, StartError> {
 }
 
 /// Completes an identity rewrite that was interrupted after its switch. Call it only for a verified directory.
-pub async fn finish_switch(volume: &Arc<Volume>, home: &Home) -> Result<(), StartError> {
+pub async fn finish_switch(volume: &Arc<Volume>, home: &StoreDir) -> Result<(), StartError> {
     let (volume, home) = (volume.clone(), home.clone());
     Ok(blocking(move || volume.finish_switch(&home)).await?)
 }
@@ -254,7 +255,7 @@ pub fn successor(config: &Config, log: Geometry) -> Successor {
 }
 
 /// Returns the snapshot that `base` refers to, if any.
-pub fn base_of(surveyed: &[Surveyed], base: Base) -> Option<SnapshotHandle> {
+pub fn base_of(surveyed: &[ScannedSnapshot], base: Base) -> Option<SnapshotHandle> {
     match base {
         Base::Empty | Base::LogFromStart => None,
         Base::Snapshot(index) => surveyed.get(index)?.good.clone(),
@@ -263,16 +264,16 @@ pub fn base_of(surveyed: &[Surveyed], base: Base) -> Option<SnapshotHandle> {
 
 /// Checks which of the two newest snapshots are intact.
 pub async fn survey(
-    home: &Home,
+    home: &StoreDir,
     lineage: Lineage,
-    look: Look,
-) -> Result<(Vec<Surveyed>, FoundOnDisk), StartError> {
+    look: Verification,
+) -> Result<(Vec<ScannedSnapshot>, FoundOnDisk), StartError> {
     let dir = home.snapshots_directory();
     blocking(move || {
-        let surveyed = snapshot::survey(&dir, &lineage, look)?;
+        let surveyed = snapshot::scan(&dir, &lineage, look)?;
         let installing = snapshot::installing(&dir)
             .map_err(|error| classify_read_error("the installing marker", error))?;
-        let facts = |one: &Surveyed| SnapshotFacts {
+        let facts = |one: &ScannedSnapshot| SnapshotFacts {
             log_id: log_id(one.file.position.term, one.file.position.index),
             good: one.good.is_some(),
         };

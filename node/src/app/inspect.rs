@@ -10,9 +10,9 @@ use taskstore_api::v1;
 use super::disk;
 use member::{Inspected, Member, Phase};
 use raft::inspect;
-use storage::identity::{Home, Stamp, Volume};
+use storage::identity::{Stamp, StoreDir, Volume};
 use storage::log::disk::ReadOnlyDisk;
-use storage::snapshot::Look;
+use storage::snapshot::Verification;
 use storage::start::{Decision, StartError, decide, facts_of, read_log};
 
 /// An error is not a verdict on the disk, so a restart may succeed.
@@ -59,14 +59,14 @@ pub async fn inspect_volume(member: &Member, volume: &Arc<Volume>) -> Result<Pha
 }
 
 /// Returns the Raft status of the stamped member, and whether it has no membership yet.
-async fn read(home: &Home, stamp: &Stamp) -> Result<(v1::RaftStatus, bool), StartError> {
+async fn read(home: &StoreDir, stamp: &Stamp) -> Result<(v1::RaftStatus, bool), StartError> {
     let lineage = stamp.identity.lineage();
-    let (surveyed, found) = disk::survey(home, lineage, Look::Whole).await?;
+    let (surveyed, found) = disk::survey(home, lineage, Verification::Full).await?;
     let read = read_log(home, ReadOnlyDisk).await?;
     let decision = decide(stamp, &stamp.identity, facts_of(&read), found);
     let (recovered, base) = match (decision, read) {
         (Decision::Removed, _) => return Err(StartError::Removed),
-        (Decision::Damaged(reason), _) | (_, Err(reason)) => {
+        (Decision::Damaged(reason), _) | (_, Err(storage::start::Damage(reason))) => {
             return Err(StartError::Damaged(reason));
         }
         (Decision::Start { base, .. }, Ok(recovered)) => (recovered, base),

@@ -39,8 +39,8 @@ use raft::transport::server::Forwarded;
 use raft::transport::tls::TlsStore;
 use raft::transport::{Me, Options};
 use raft::{engine, leader};
-use server::callers::Callers;
-use server::client_tls::ClientTls;
+use server::auth::Authenticator;
+use server::net::tls::ClientTls;
 use service::metrics::Metrics;
 use service::snapshots::Snapshots;
 use service::{Service, schedules};
@@ -55,7 +55,7 @@ pub struct Shutdown {
 
 /// Runs a member until shutdown, or until its disk fails.
 pub async fn run(config: Config, shutdown: Shutdown) -> anyhow::Result<()> {
-    config.validate().map_err(|reason| anyhow!(reason))?;
+    config.validate()?;
     let tls = Arc::new(TlsStore::load(&config.tls_dir).context("certificates")?);
     let metrics = Arc::new(Metrics::default());
     let client_tls = match config.client_tls {
@@ -68,11 +68,17 @@ pub async fn run(config: Config, shutdown: Shutdown) -> anyhow::Result<()> {
     let client_tls = client_tls.map(Arc::new);
     let member = Arc::new(Member::new(config, tls.clone()));
     let tokens_dir = member.config.tokens_dir.as_deref();
-    let callers = Arc::new(Callers::new(tokens_dir, member.unknown_key.clone()));
+    let authenticator = Arc::new(Authenticator::new(tokens_dir, member.unknown_key.clone()));
     let serving = CancellationToken::new();
-    let (peer_listener, mut ports) =
-        Ports::open(&member, client_tls.clone(), &callers, &metrics, &serving).await?;
-    let reloading = reload::run(member.clone(), client_tls, callers);
+    let (peer_listener, mut ports) = Ports::open(
+        &member,
+        client_tls.clone(),
+        &authenticator,
+        &metrics,
+        &serving,
+    )
+    .await?;
+    let reloading = reload::run(member.clone(), client_tls, authenticator);
     tokio::spawn(serving.clone().run_until_cancelled_owned(reloading));
 
     let result = run_lifecycle(
@@ -166,7 +172,7 @@ async fn run_lifecycle(
         peers.clone(),
         &consensus,
         opened.store.clone(),
-        move || facts_of.facts(),
+        move || facts_of.report(),
         Arc::new(ForwardedHandler(service.clone())),
         peers_token.clone(),
     );
@@ -177,7 +183,7 @@ async fn run_lifecycle(
         consensus: consensus.clone(),
         service: service.clone(),
         state: opened.store,
-        home: opened.home.clone(),
+        store_dir: opened.home.clone(),
         log: log.clone(),
         peers,
         snapshots,
@@ -280,7 +286,7 @@ async fn catch_up(
     running: Arc<Running>,
     deferred_gate: Option<Arc<ClientGate>>,
 ) {
-    let mut watch = running.consensus.watch_standing();
+    let mut watch = running.consensus.watch_server_metrics();
     let mut metrics = watch.current();
     while !metrics
         .membership_config
@@ -295,8 +301,8 @@ async fn catch_up(
     member.enter(Phase::Recovering);
     if running.consensus.recovered().await {
         if let Some(gate) = deferred_gate {
-            running.begin_at_known_level().await;
-            running.begin_with_rules(&member).await;
+            running.wait_for_initial_level().await;
+            running.wait_for_initial_access(&member).await;
             gate.open(running.service.clone(), member.watch_fenced());
         }
         member.set_ready(true);
@@ -309,7 +315,7 @@ async fn step_down(member: &Member, running: &Running, ports: &Ports, shutdown: 
     let delay = Duration::from_millis(member.config.shutdown_delay_ms);
     let closes_at = Instant::now() + delay;
     ports.gate.close_at(closes_at);
-    running.consensus.stand_for_election(false);
+    running.consensus.enable_elections(false);
     running.service.leave();
     let mut role = running.consensus.watch_role();
     loop {
@@ -334,7 +340,9 @@ async fn transfer_leadership(running: &Running) {
         return;
     }
     let started_at = Instant::now();
-    let transferred = running.hand_over(None, fence::TRANSFER_TIMEOUT).await;
+    let transferred = running
+        .transfer_leadership(None, fence::TRANSFER_TIMEOUT)
+        .await;
     let elapsed_ms = started_at.elapsed().as_millis() as u64;
     match transferred {
         Ok(successor) => tracing::info!(successor, elapsed_ms, "transferred leadership"),
@@ -347,6 +355,6 @@ struct ForwardedHandler(Arc<Service>);
 
 impl Forwarded for ForwardedHandler {
     async fn handle(&self, _from: u64, request: Bytes, deadline: tokio::time::Instant) -> Bytes {
-        self.0.answer_peer(request, deadline.into_std()).await
+        self.0.serve_peer(request, deadline.into_std()).await
     }
 }

@@ -18,18 +18,18 @@ use tokio_util::sync::CancellationToken;
 use limits::{ADMIN_CONNECTIONS_MAX, CONNECTIONS_MAX, HEALTH_CONNECTIONS_MAX};
 use member::config::Config;
 use member::{Member, Readiness};
+use server::admin;
 use server::admin::AdminService;
-use server::callers::Callers;
-use server::calls::Calls;
-use server::client_tls::ClientTls;
+use server::auth::Authenticator;
+use server::auth::origin_check::OriginCheck;
+use server::handlers::dispatch::Dispatcher;
 use server::health::{self, Health};
-use server::listen::{self, Security, Settings};
-use server::sites::Sites;
-use server::{self, admin_requests, admin_tls};
+use server::net::listen::{self, Security, Settings};
+use server::net::tls::ClientTls;
 use service::metrics::{Gauge, Metrics};
 use service::request::{Error, Request, Response, UnavailableCause};
-use service::{Door, Rules, Service, level};
-use state::command::Claim;
+use service::{AccessRules, Backend, Service};
+use state::commands::Claim;
 
 /// Grace period for connections after their port closes.
 const GRACE: Duration = Duration::from_secs(1);
@@ -59,7 +59,7 @@ impl<D> Default for ClientGate<D> {
     }
 }
 
-impl<D: Door> ClientGate<D> {
+impl<D: Backend> ClientGate<D> {
     pub fn open(&self, service: Arc<D>, fenced: watch::Receiver<bool>) {
         let _ = self.service.set((service, fenced));
     }
@@ -109,20 +109,26 @@ impl<D: Door> ClientGate<D> {
             }
         }
     }
+
+    /// Returns the service and the fence, unless the member is starting or fenced.
+    fn serving(&self) -> Result<&(Arc<D>, watch::Receiver<bool>), Error> {
+        match self.service.get() {
+            Some((_, fenced)) if *fenced.borrow() => Err(not_ready("the member is fenced")),
+            Some(open) => Ok(open),
+            None => Err(match &*self.readiness.borrow() {
+                Readiness::NotReady(reason) => not_ready(reason),
+                Readiness::Ready => not_ready("the member has just started"),
+            }),
+        }
+    }
 }
 
-impl<D: Door> Door for ClientGate<D> {
+impl<D: Backend> Backend for ClientGate<D> {
     fn call(&self, request: Request, deadline: Instant) -> BoxFuture<'_, Result<Response, Error>> {
-        let reject = |reason: &str| Box::pin(ready(Err(not_ready(reason))));
-        let Some((service, fenced)) = self.service.get() else {
-            return match &*self.readiness.borrow() {
-                Readiness::NotReady(reason) => reject(reason),
-                Readiness::Ready => reject("the member has just started"),
-            };
+        let (service, fenced) = match self.serving() {
+            Ok(open) => open,
+            Err(error) => return Box::pin(ready(Err(error))),
         };
-        if *fenced.borrow() {
-            return reject("the member is fenced");
-        }
         match request {
             Request::Claim { claim, wait_ms } if wait_ms > 0 => {
                 let waiting = self.claim(&**service, fenced.clone(), (claim, wait_ms), deadline);
@@ -132,13 +138,12 @@ impl<D: Door> Door for ClientGate<D> {
         }
     }
 
-    fn feature_level(&self) -> u32 {
-        let service = self.service.get();
-        service.map_or(level::FIRST, |(service, _)| service.feature_level())
+    fn feature_level(&self) -> Result<u32, Error> {
+        self.serving()?.0.feature_level()
     }
 
-    fn rules(&self) -> Option<&Rules> {
-        self.service.get()?.0.rules()
+    fn access_rules(&self) -> Option<&AccessRules> {
+        self.service.get()?.0.access_rules()
     }
 
     fn store_id(&self) -> &str {
@@ -176,7 +181,7 @@ impl Ports {
     pub async fn open(
         member: &Arc<Member>,
         client_tls: Option<Arc<ClientTls>>,
-        callers: &Arc<Callers>,
+        authenticator: &Arc<Authenticator>,
         metrics: &Arc<Metrics>,
         serving: &CancellationToken,
     ) -> anyhow::Result<(TcpListener, Ports)> {
@@ -188,7 +193,7 @@ impl Ports {
         let plain = |connections_max| Settings {
             security: Security::Plain,
             connections_max,
-            newest_first: false,
+            evict_oldest: false,
             connections: Gauge::default(),
             connections_refused: Counter::default(),
             grace: GRACE,
@@ -204,7 +209,7 @@ impl Ports {
             member: member.clone(),
         });
         let admin_router = tonic::service::Routes::new(admin).into_axum_router();
-        let admin_router = admin_requests::counted(admin_router, metrics.clone());
+        let admin_router = admin::metrics::counted(admin_router, metrics.clone());
         let gate = Arc::new(ClientGate {
             store_id: config.member.cluster_id.clone(),
             readiness: member.watch_readiness(),
@@ -214,7 +219,8 @@ impl Ports {
             security: match client_tls.clone() {
                 Some(tls) => {
                     let gate = gate.clone();
-                    let has_rules = move || gate.rules().is_some_and(|it| it.borrow().is_some());
+                    let has_rules =
+                        move || gate.access_rules().is_some_and(|it| it.borrow().is_some());
                     Security::Tls(Arc::new(move || tls.current(has_rules())))
                 }
                 None => Security::Plain,
@@ -226,13 +232,12 @@ impl Ports {
         };
         let admin_member = member.clone();
         let cluster_id = config.member.cluster_id.clone();
-        let initial = admin_tls::server_config(&member.tls.current(), &cluster_id)
-            .map_err(anyhow::Error::msg)?;
+        let initial = admin::tls::server_config(&member.tls.current(), &cluster_id)?;
         let admin_tls = Security::Tls(Arc::new(move || {
             let tls = admin_member.tls.current();
-            let config = admin_tls::server_config(&tls, &cluster_id).unwrap_or_else(|error| {
+            let config = admin::tls::server_config(&tls, &cluster_id).unwrap_or_else(|error| {
                 tracing::warn!(
-                    error,
+                    %error,
                     "cannot use the reloaded certificates for the admin port"
                 );
                 initial.clone()
@@ -243,14 +248,15 @@ impl Ports {
             security: admin_tls,
             ..plain(ADMIN_CONNECTIONS_MAX)
         };
-        let calls = Calls::new(gate.clone(), metrics.clone()).with_callers(callers.clone());
-        let sites = match config.client_tls {
-            true => Sites::Https,
-            false => Sites::Http {
+        let dispatcher = Dispatcher::new(gate.clone(), metrics.clone())
+            .with_authenticator(authenticator.clone());
+        let origin_check = match config.client_tls {
+            true => OriginCheck::Https,
+            false => OriginCheck::Http {
                 hosts: config.hosts.clone(),
             },
         };
-        let router = server::router(calls, config.member.incarnation, sites);
+        let router = server::router(dispatcher, config.member.incarnation, origin_check);
         let clients_token = serving.child_token();
         let clients = tokio::spawn(serve_all(
             client_listeners,
@@ -260,7 +266,7 @@ impl Ports {
         ));
         // Other callers must not be able to starve the kubelet's probes.
         let health_settings = Settings {
-            newest_first: true,
+            evict_oldest: true,
             ..plain(HEALTH_CONNECTIONS_MAX)
         };
         let others = vec![
@@ -351,7 +357,7 @@ mod tests {
     use tokio::sync::Semaphore;
 
     use super::*;
-    use state::command::Claim;
+    use state::commands::Claim;
     use state::testing::{claim_of, id, name};
 
     const SOON: Duration = Duration::from_secs(20);
@@ -359,7 +365,7 @@ mod tests {
     /// A service in which claims wait forever, and other requests wait for a permit.
     struct Slow(Semaphore);
 
-    impl Door for Slow {
+    impl Backend for Slow {
         fn call(
             &self,
             request: Request,
@@ -431,7 +437,7 @@ mod tests {
     async fn a_claim_waits_no_longer_than_the_member_serves() {
         /// Fails with the requested wait as its reason.
         struct Waits;
-        impl Door for Waits {
+        impl Backend for Waits {
             fn call(&self, request: Request, _: Instant) -> BoxFuture<'_, Result<Response, Error>> {
                 let Request::Claim { wait_ms, .. } = request else {
                     unreachable!("only claims are made")
@@ -459,7 +465,7 @@ mod tests {
     #[tokio::test]
     async fn a_claim_cut_short_by_shutdown_is_retryable() {
         struct Empty;
-        impl Door for Empty {
+        impl Backend for Empty {
             fn call(&self, _: Request, _: Instant) -> BoxFuture<'_, Result<Response, Error>> {
                 Box::pin(async { Ok(Response::Claimed(Vec::new())) })
             }

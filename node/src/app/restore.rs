@@ -20,14 +20,14 @@ use taskstore_api::v1;
 
 use super::disk;
 use super::inspect;
-use backup::claims::{begin_reading, claim, has_read};
 use backup::error::Error;
 use backup::layout::lineage;
-use backup::progress::Noted;
-use backup::restore::{Facts, restore};
-use member::config::RestoreOrder;
+use backup::progress::ProgressReporter;
+use backup::restore::reservations::{begin_reading, has_read, reserve};
+use backup::restore::{RestoreSummary, restore};
+use member::config::RestoreRequest;
 use member::{Member, Phase, log_id};
-use storage::files::if_there;
+use storage::files::if_exists;
 use storage::identity::{RESTORING, Volume};
 use storage::log::Geometry;
 use storage::rewrite::Successor;
@@ -43,17 +43,17 @@ const RECEIPT_FILE: &str = "facts.json";
 #[derive(Serialize, Deserialize)]
 struct Receipt {
     #[serde(flatten)]
-    facts: Facts,
+    facts: RestoreSummary,
     #[serde(default)]
     is_claimed: bool,
 }
 
 /// An error is not a verdict on the disk, so a restart may succeed.
-pub async fn run(member: &Arc<Member>, order: &RestoreOrder) -> anyhow::Result<()> {
+pub async fn run(member: &Arc<Member>, order: &RestoreRequest) -> anyhow::Result<()> {
     inspect::report(member, restore_and_inspect(member, order).await)
 }
 
-async fn restore_and_inspect(member: &Member, order: &RestoreOrder) -> Result<Phase, StartError> {
+async fn restore_and_inspect(member: &Member, order: &RestoreRequest) -> Result<Phase, StartError> {
     let volume = &disk::open_volume(member).await?;
     let mut backoff = BACKOFF_MIN;
     while disk::stamped(volume).await?.is_none() {
@@ -92,9 +92,9 @@ async fn restore_and_inspect(member: &Member, order: &RestoreOrder) -> Result<Ph
 async fn fill_with_progress(
     member: &Member,
     volume: &Arc<Volume>,
-    order: &RestoreOrder,
+    order: &RestoreRequest,
 ) -> Result<(), Error> {
-    let noted = Noted::default();
+    let noted = ProgressReporter::default();
     let mut progress = noted.watch();
     let report = async {
         loop {
@@ -121,18 +121,18 @@ async fn fill_with_progress(
 pub async fn fill(
     volume: &Arc<Volume>,
     successor: Successor,
-    order: &RestoreOrder,
-    noted: &Noted,
-) -> Result<Facts, Error> {
+    order: &RestoreRequest,
+    noted: &ProgressReporter,
+) -> Result<RestoreSummary, Error> {
     let dir = restore_dir(volume);
     // An earlier attempt may have left files.
-    if_there(fs::remove_dir_all(&dir))?;
+    if_exists(fs::remove_dir_all(&dir))?;
     fs::create_dir(&dir)?;
     let bucket = order.from.connect(&order.credentials).await?;
     let store = &order.wanted.lineage.cluster_id;
     let identity = &successor.identity;
     let new_lineage = lineage(&identity.cluster_id, identity.incarnation)?;
-    let is_claimed = order.claims_incarnation && claim(&bucket, store, &new_lineage).await?;
+    let is_claimed = order.claims_incarnation && reserve(&bucket, store, &new_lineage).await?;
     let reading = match order.claims_incarnation {
         true => None,
         false => begin_reading(&bucket, store).await,
@@ -140,7 +140,7 @@ pub async fn fill(
     let filled = async {
         let mut restored = restore(&bucket, &order.wanted, &dir, noted).await?;
         if order.is_closed {
-            restored.rescued.state.let_nobody_in();
+            restored.rescued.state.deny_all();
         }
         tracing::info!(facts = ?restored.facts, is_claimed, "downloaded the backup");
         let receipt = Receipt {
@@ -180,7 +180,7 @@ fn write_receipt(dir: &Path, receipt: &Receipt) -> io::Result<()> {
 
 /// Returns `None` if the receipt is lost, which does not affect the member.
 fn read_receipt(dir: &Path) -> io::Result<Option<Receipt>> {
-    let bytes = if_there(fs::read(dir.join(RECEIPT_FILE)))?;
+    let bytes = if_exists(fs::read(dir.join(RECEIPT_FILE)))?;
     Ok(bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok()))
 }
 

@@ -21,13 +21,13 @@ use super::disk::{self, classify_read_error, stamped};
 use super::inspect;
 use member::{Member, Phase};
 use storage::background::blocking;
-use storage::identity::{Home, Identity, Stamp, Volume};
+use storage::identity::{Identity, Stamp, StoreDir, Volume};
 use storage::log::disk::ReadOnlyDisk;
 use storage::log::{LogHooks, end_process};
 use storage::log_store::LogOptions;
 use storage::rewrite::replay::replay;
-use storage::rewrite::{rewrite, spare};
-use storage::snapshot::{Look, SnapshotHandle, Surveyed};
+use storage::rewrite::rewrite;
+use storage::snapshot::{ScannedSnapshot, SnapshotHandle, Verification};
 use storage::start::{Decision, LogRead, StartError, begin_log, decide, facts_of, read_log};
 use storage::version::bounds;
 
@@ -77,11 +77,11 @@ async fn rewrite_and_inspect(member: &Member, before: Option<u64>) -> Result<Pha
 
 /// Deletes everything but the log and this snapshot. Returns false if there is nothing to delete.
 async fn delete_rebuildable_files(
-    home: Home,
+    home: StoreDir,
     kept: Option<SnapshotHandle>,
 ) -> Result<bool, StartError> {
     tracing::warn!("the disk is full; deleting files that can be rebuilt");
-    Ok(blocking(move || spare(&home, kept.as_ref())).await?)
+    Ok(blocking(move || storage::rewrite::free_space(&home, kept.as_ref())).await?)
 }
 
 /// Accepts any member of an earlier incarnation, even a removed one.
@@ -104,16 +104,16 @@ fn empty_log() -> StartError {
 
 /// The volume as the former member would start on it.
 struct FormerMember {
-    home: Home,
+    home: StoreDir,
     incarnation: u16,
     read: LogRead<ReadOnlyDisk>,
-    surveyed: Vec<Surveyed>,
+    surveyed: Vec<ScannedSnapshot>,
     decision: Decision,
 }
 
 impl FormerMember {
     async fn read(
-        home: &Home,
+        home: &StoreDir,
         stamp: Stamp,
         before: &Identity,
     ) -> Result<FormerMember, StartError> {
@@ -124,8 +124,8 @@ impl FormerMember {
             return Err(StartError::Removed);
         }
         let read = read_log(home, ReadOnlyDisk).await?;
-        let log = facts_of(&read).map_err(StartError::Damaged)?;
-        let (surveyed, found) = disk::survey(home, before.lineage(), Look::Whole).await?;
+        let log = facts_of(&read)?;
+        let (surveyed, found) = disk::survey(home, before.lineage(), Verification::Full).await?;
         if log.range.last.is_none() && surveyed.is_empty() {
             return Err(empty_log());
         }

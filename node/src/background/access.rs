@@ -4,17 +4,23 @@
 use std::sync::Arc;
 
 use crate::app::ports::ClientGate;
-use server::client_tls::ClientTls;
-use service::Rules;
+use server::net::tls::ClientTls;
+use service::AccessRules;
 
 /// Runs until the store is closed.
-pub async fn run(mut rules: Rules, gate: Arc<ClientGate>, client_tls: Option<Arc<ClientTls>>) {
+pub async fn run(
+    mut rules: AccessRules,
+    gate: Arc<ClientGate>,
+    client_tls: Option<Arc<ClientTls>>,
+) {
     let mut had_rules = rules.borrow_and_update().is_some();
     while rules.changed().await.is_ok() {
         let has_rules = rules.borrow_and_update().is_some();
         match (had_rules, has_rules) {
             (false, true) => gate.reject_waiting_claims(),
-            (true, false) => client_tls.iter().for_each(|tls| tls.end_open()),
+            (true, false) => client_tls
+                .iter()
+                .for_each(|tls| tls.close_optional_auth_connections()),
             _ => {}
         }
         had_rules = has_rules;

@@ -19,10 +19,10 @@ pub async fn run(member: Arc<Member>, running: Arc<Running>) {
     let mut has_warned = false;
     loop {
         let is_fenced = *fenced.borrow_and_update();
-        running.consensus.stand_for_election(!is_fenced);
+        running.consensus.enable_elections(!is_fenced);
         let leads = matches!(*role.borrow_and_update(), Role::Leads { .. });
         if is_fenced && leads {
-            match running.hand_over(None, TRANSFER_TIMEOUT).await {
+            match running.transfer_leadership(None, TRANSFER_TIMEOUT).await {
                 Ok(successor) => {
                     has_warned = false;
                     tracing::info!(successor, "fenced; transferred leadership");

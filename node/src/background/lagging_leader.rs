@@ -16,7 +16,7 @@ pub async fn run(running: Arc<Running>) {
         .leads_without_serving(CATCH_UP_TIMEOUT)
         .await
     {
-        match running.hand_over(None, TRANSFER_TIMEOUT).await {
+        match running.transfer_leadership(None, TRANSFER_TIMEOUT).await {
             Ok(successor) => {
                 tracing::info!(successor, "still applying the log; transferred leadership")
             }

@@ -5,14 +5,18 @@ use std::time::Duration;
 
 use member::Member;
 use raft::transport::tls::Reloaded;
-use server::callers::Callers;
-use server::client_tls::ClientTls;
+use server::auth::Authenticator;
+use server::net::tls::ClientTls;
 
 /// The kubelet renews mounted Secrets about once a minute.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Runs until it is dropped.
-pub async fn run(member: Arc<Member>, client_tls: Option<Arc<ClientTls>>, callers: Arc<Callers>) {
+pub async fn run(
+    member: Arc<Member>,
+    client_tls: Option<Arc<ClientTls>>,
+    authenticator: Arc<Authenticator>,
+) {
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         match member.tls.reload(&member.config.tls_dir) {
@@ -20,9 +24,9 @@ pub async fn run(member: Arc<Member>, client_tls: Option<Arc<ClientTls>>, caller
             Ok(Reloaded::Unchanged) => {}
             Err(error) => tracing::warn!(%error, "cannot reload certificates yet"),
         }
-        callers.reload();
+        authenticator.reload();
         if let Some(Err(error)) = client_tls.as_ref().map(|tls| tls.reload()) {
-            tracing::warn!(error, "cannot reload the client port's certificate yet");
+            tracing::warn!(%error, "cannot reload the client port's certificate yet");
         }
     }
 }

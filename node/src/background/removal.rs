@@ -12,7 +12,7 @@ use raft::consensus::Consensus;
 /// Resolves once the removal is committed.
 pub async fn removed(consensus: Consensus, member_id: u64) {
     let mut was_in = false;
-    let mut watch = consensus.watch_standing();
+    let mut watch = consensus.watch_server_metrics();
     loop {
         let metrics = watch.current();
         let committed = &metrics.committed_membership_config;

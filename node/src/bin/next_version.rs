@@ -3,7 +3,7 @@
 
 use std::process::ExitCode;
 
-use state::command::Command;
+use state::commands::Command;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -12,7 +12,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const NEW_KIND: &str = "of-the-next-version";
 
 fn main() -> ExitCode {
-    storage::version::play_next(|command| match command {
+    storage::version::simulate_next_version(|command| match command {
         Command::CreateTasks(create) => {
             let mut tasks = create.tasks.iter();
             tasks.any(|new| new.task.kind == NEW_KIND)

@@ -20,9 +20,9 @@ use backup::delete::{delete, prune};
 use backup::download::download;
 use backup::layout::{Archive, BackupName, lineage};
 use backup::list::{archives, backups};
-use backup::log::replay::{Upto, replay};
-use backup::progress::Noted;
-use backup::retention::Keep;
+use backup::log::replay::{RecoveryTarget, replay};
+use backup::progress::ProgressReporter;
+use backup::retention::RetentionPolicy;
 use backup::verify::{read_manifest, verify};
 use service::clock::now_ms;
 
@@ -47,11 +47,11 @@ pub async fn run(args: BackupArgs) -> anyhow::Result<ExitCode> {
         }
         Action::Verify { name, with_log } => {
             let (archive, name) = find_backup(&bucket_args, &name).await?;
-            let manifest = verify(&archive, &name, &Noted::default()).await?;
+            let manifest = verify(&archive, &name, &ProgressReporter::default()).await?;
             let reached = match with_log {
                 true => {
                     let after = manifest.log_id;
-                    Some(replay(&archive, after, Upto::Latest, |_, _| Ok(())).await?)
+                    Some(replay(&archive, after, RecoveryTarget::Latest, |_, _| Ok(())).await?)
                 }
                 false => None,
             };
@@ -64,7 +64,7 @@ pub async fn run(args: BackupArgs) -> anyhow::Result<ExitCode> {
         }
         Action::Export { name, file } => {
             let (archive, name) = find_backup(&bucket_args, &name).await?;
-            let manifest = download(&archive, &name, &file, &Noted::default()).await?;
+            let manifest = download(&archive, &name, &file, &ProgressReporter::default()).await?;
             show::verified(is_json, &manifest, None);
         }
         Action::Delete { name } => {
@@ -141,12 +141,12 @@ fn status_error(status: tonic::Status) -> anyhow::Error {
     anyhow!("{}", status.message())
 }
 
-fn keep(args: Prune) -> anyhow::Result<Keep> {
+fn keep(args: Prune) -> anyhow::Result<RetentionPolicy> {
     if args.keep_count.is_none() && args.keep_days.is_none() {
         bail!("--keep-count or --keep-days is required");
     }
     let in_use = args.in_use.iter().map(|name| BackupName::parse(name));
-    Ok(Keep {
+    Ok(RetentionPolicy {
         count: args.keep_count,
         age_ms: args.keep_days.map(|days| days.saturating_mul(DAY_MS)),
         in_use: in_use.collect::<Result<_, _>>()?,

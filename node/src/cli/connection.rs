@@ -15,7 +15,7 @@ use taskstore_api::{
 use tonic::Code;
 
 use super::output::print_json_or;
-use server::json::Shown;
+use server::json::JsonMessage;
 use server::protocol;
 
 /// Lists shared flags after those of the subcommand.
@@ -207,7 +207,7 @@ impl Session {
         text: impl FnOnce(&M),
     ) {
         let (encoded, is_full) = (response.encode_to_vec(), view == v1::View::Full);
-        let shown = Shown::new(protocol::message(M::NAME), &encoded, is_full);
+        let shown = JsonMessage::new(protocol::message(M::NAME), &encoded, is_full);
         print_json_or(self.is_json, &shown, || text(response));
     }
 

@@ -13,7 +13,7 @@ use prost::{Message, Name};
 use serde_json::{Map, Value};
 use taskstore_api::v1;
 
-use server::json::{self, Shown};
+use server::json::{self, JsonMessage};
 use server::protocol::{self, Field, Kind};
 
 /// Stands for 0 in queue settings, where a literal 0 could be misread as "allow none".
@@ -129,7 +129,7 @@ impl Setting {
 /// Returns all values of a message, including those of unset fields.
 pub fn values<M: Message + Name>(message: &M) -> Values {
     let encoded = message.encode_to_vec();
-    let shown = Shown::new(protocol::message(M::NAME), &encoded, true);
+    let shown = JsonMessage::new(protocol::message(M::NAME), &encoded, true);
     match serde_json::to_value(shown) {
         Ok(Value::Object(values)) => values,
         other => panic!("a message serializes to an object, not {other:?}"),

@@ -10,7 +10,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::MemberArgs;
 use crate::app::{self, Shutdown};
 use member::config::{Config, Ports};
-use member::process::{raise_open_files, refuse_huge_pages};
+use member::process::{disable_huge_pages, raise_open_files};
 use raft::config::Timings;
 use storage::identity::Identity;
 
@@ -68,7 +68,7 @@ pub fn serve(config: Config) -> anyhow::Result<ExitCode> {
         .with_ansi(std::io::stderr().is_terminal())
         .init();
     raise_open_files();
-    refuse_huge_pages();
+    disable_huge_pages();
     let delay = Duration::from_millis(config.shutdown_delay_ms);
     block_on(async {
         let shutdown = Shutdown::default();

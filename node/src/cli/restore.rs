@@ -14,15 +14,15 @@ use super::backup::{BucketArgs, restored, single_archive};
 use super::dev;
 use crate::app::disk;
 use crate::app::restore::fill;
-use backup::claims::highest;
-use backup::credentials::{Credentials, referred};
-use backup::destination::Destination;
+use backup::bucket::credentials::{Credentials, referred};
+use backup::bucket::destination::Destination;
 use backup::error::Error;
 use backup::layout::{Archive, BackupName, lineage};
-use backup::log::replay::Upto;
-use backup::progress::Noted;
-use backup::restore::Wanted;
-use member::config::RestoreOrder;
+use backup::log::replay::RecoveryTarget;
+use backup::progress::ProgressReporter;
+use backup::restore::RestoreSource;
+use backup::restore::reservations::highest;
+use member::config::RestoreRequest;
 use storage::identity::{Content, Volume};
 use storage::log::Geometry;
 
@@ -57,10 +57,10 @@ pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
     let highest = highest(&bucket, &lineage.cluster_id).await?;
     let incarnation = highest.max(lineage.incarnation).checked_add(1);
     let incarnation = incarnation.context("the store has reached the maximum incarnation")?;
-    let order = RestoreOrder {
+    let order = RestoreRequest {
         from: args.bucket_args.destination()?,
         credentials: args.bucket_args.credentials(),
-        wanted: Wanted {
+        wanted: RestoreSource {
             lineage,
             backup: args.backup.as_deref().map(BackupName::parse).transpose()?,
             upto: upto(
@@ -79,17 +79,17 @@ pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
     let config = dev::config(&args.data_dir, incarnation);
     let log = Geometry::for_budget(config.log_budget_bytes);
     let successor = disk::successor(&config, log);
-    let facts = fill(&volume, successor, &order, &Noted::default()).await?;
+    let facts = fill(&volume, successor, &order, &ProgressReporter::default()).await?;
     restored(args.json, &facts, &args.data_dir);
     Ok(ExitCode::SUCCESS)
 }
 
-fn upto(index: Option<u64>, time_ms: Option<i64>) -> Result<Upto, Error> {
+fn upto(index: Option<u64>, time_ms: Option<i64>) -> Result<RecoveryTarget, Error> {
     let invalid = |field, reason| Err(Error::invalid(field, reason));
     match (index, time_ms.map(u64::try_from)) {
-        (None, None) => Ok(Upto::Latest),
-        (Some(index), None) => Ok(Upto::Index(index)),
-        (None, Some(Ok(time_ms))) => Ok(Upto::WallTimeMs(time_ms)),
+        (None, None) => Ok(RecoveryTarget::Latest),
+        (Some(index), None) => Ok(RecoveryTarget::Index(index)),
+        (None, Some(Ok(time_ms))) => Ok(RecoveryTarget::WallTimeMs(time_ms)),
         (None, Some(Err(_))) => invalid("time", "must not be before 1970"),
         (Some(_), Some(_)) => invalid("upto", "must have at most one of index and time"),
     }
@@ -128,8 +128,8 @@ impl FromStr for RestoreSpec {
 }
 
 impl RestoreSpec {
-    pub fn validate(self, credentials_dir: Option<&Path>) -> Result<RestoreOrder, Error> {
-        Ok(RestoreOrder {
+    pub fn validate(self, credentials_dir: Option<&Path>) -> Result<RestoreRequest, Error> {
+        Ok(RestoreRequest {
             credentials: Credentials::referred(credentials_dir, &self.credentials)?,
             from: Destination {
                 url: self.url,
@@ -144,7 +144,7 @@ impl RestoreSpec {
                     &self.encryption_keys,
                 )?,
             },
-            wanted: Wanted {
+            wanted: RestoreSource {
                 lineage: lineage(&self.cluster_id, self.incarnation)?,
                 backup: self.backup.as_deref().map(BackupName::parse).transpose()?,
                 upto: upto(self.upto_index, self.upto_time_ms)?,
@@ -167,11 +167,11 @@ mod tests {
         let order: RestoreSpec = order.parse().unwrap();
         let order = order.validate(Some(Path::new("/credentials"))).unwrap();
         let dir = PathBuf::from("/credentials/restore");
-        assert_eq!(order.credentials, Credentials::Folder(dir));
+        assert_eq!(order.credentials, Credentials::Directory(dir));
         let keys = PathBuf::from("/credentials/keys");
         assert_eq!(order.from.encryption_keys, Some(keys));
         assert_eq!(order.wanted.lineage, lineage("c", 3).unwrap());
-        assert_eq!(order.wanted.upto, Upto::WallTimeMs(5));
+        assert_eq!(order.wanted.upto, RecoveryTarget::WallTimeMs(5));
         assert!(order.from.path_style);
     }
 

@@ -10,7 +10,7 @@ use self::show::line;
 use super::connection::{PAGE_SIZE, Session};
 use super::output::table::{fields, is_set, print_lines};
 use super::task::print_created;
-use server::convert::mint;
+use server::handlers::new_id;
 
 pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
     let namespace = store.namespace.clone();
@@ -40,7 +40,7 @@ pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
             let request = v1::RunScheduleRequest {
                 namespace,
                 name,
-                id: mint(),
+                id: new_id(),
             };
             store.call(request, print_created).await?;
         }

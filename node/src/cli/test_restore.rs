@@ -7,10 +7,10 @@ use clap::Args;
 use serde_json::json;
 
 use super::restore::RestoreSpec;
-use backup::drill::{Drilled, drill};
 use backup::error::Error;
 use backup::layout::Archive;
-use backup::progress::Noted;
+use backup::progress::ProgressReporter;
+use backup::restore_test::{self, RestoreTestReport};
 
 #[derive(Debug, Clone, Args)]
 pub struct TestRestoreArgs {
@@ -41,7 +41,7 @@ pub async fn run(args: TestRestoreArgs) -> anyhow::Result<ExitCode> {
     Ok(result.map(|_| ExitCode::SUCCESS)?)
 }
 
-async fn execute(args: &TestRestoreArgs) -> Result<Drilled, Error> {
+async fn execute(args: &TestRestoreArgs) -> Result<RestoreTestReport, Error> {
     let credentials_dir = args.backup_credentials_dir.as_deref();
     let order = args.request.clone().validate(credentials_dir)?;
     let bucket = order.from.connect(&order.credentials).await?;
@@ -50,10 +50,10 @@ async fn execute(args: &TestRestoreArgs) -> Result<Drilled, Error> {
 }
 
 /// Runs a restore test in a temporary directory under `scratch_dir`.
-pub async fn in_scratch(archive: &Archive, scratch_dir: &Path) -> Result<Drilled, Error> {
+pub async fn in_scratch(archive: &Archive, scratch_dir: &Path) -> Result<RestoreTestReport, Error> {
     let dir = scratch_dir.join(format!("drill-{}", uuid::Uuid::new_v4().simple()));
     std::fs::create_dir_all(&dir)?;
-    let drilled = drill(archive, &dir, &Noted::default()).await;
+    let drilled = restore_test::test_restore(archive, &dir, &ProgressReporter::default()).await;
     let removed = std::fs::remove_dir_all(&dir);
     let drilled = drilled?;
     removed?;

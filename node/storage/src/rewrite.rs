@@ -30,7 +30,8 @@ use super::log::{FatalHook, Geometry, LogError, LogHooks};
 use super::log_store::{LogOptions, LogStore};
 use super::snapshot::{Frozen, PayloadSource, Snapshots};
 use super::types::{LogId, MemberName, Membership, StoredMembership, Vote};
-use state::{At, State};
+use state::State;
+use state::model::LogPosition;
 
 /// The member to which the volume will belong.
 #[derive(Debug, Clone)]
@@ -99,7 +100,7 @@ async fn write(
 
 fn frozen(mut state: State, last: LogId, successor: &Successor) -> Frozen {
     let identity = &successor.identity;
-    let at = At::new(identity.incarnation, last.index);
+    let at = LogPosition::new(identity.incarnation, last.index);
     state.rewrite(at, identity.member_id);
     let names = BTreeMap::from([(identity.member_id, successor.name.clone())]);
     let voters = vec![BTreeSet::from([identity.member_id])];

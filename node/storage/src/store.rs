@@ -33,11 +33,9 @@ use super::types::{LogId, Membership, StoredMembership, TypeConfig};
 use super::worker::Worker;
 use crate::background;
 use limits::PAYLOADS_READ_BYTES_MAX;
-use state::access::row::AccessRow;
-use state::clocks::Deadlines;
-use state::command::{self, Outcome};
-use state::id::Name;
-use state::{Bounds, State};
+use state::commands::{Deadlines, Outcome};
+use state::model::{AccessRow, Limits, Name};
+use state::{State, commands};
 
 pub struct Store {
     // The thread must end before the data that it writes is dropped.
@@ -51,7 +49,7 @@ struct Shared {
     held: RwLock<AppliedState>,
     scratch: Scratch,
     snapshots: Snapshots,
-    bounds: Bounds,
+    bounds: Limits,
     fatal: FatalHook,
     /// Aborts a snapshot in progress.
     is_closing: AtomicBool,
@@ -80,7 +78,7 @@ pub struct DecodedEntry {
 
 pub enum Decoded {
     Blank,
-    Commands(command::Entry),
+    Commands(commands::Entry),
     Membership(Membership),
 }
 
@@ -90,7 +88,7 @@ impl Store {
         snapshots: Snapshots,
         scratch: Scratch,
         held: AppliedState,
-        bounds: Bounds,
+        bounds: Limits,
         fatal: FatalHook,
     ) -> io::Result<Arc<Store>> {
         let ended = fatal.clone();
@@ -170,7 +168,7 @@ impl Store {
             .into_iter()
             .map(|step| held.step(incarnation, step))
             .collect::<io::Result<Vec<_>>>()?;
-        let gained = held.state.take_gained();
+        let gained = held.state.take_ready_queues();
         let touched = Touched::take(&mut held.state);
         let progress = held.progress();
         let rules = held.state.access().cloned();

@@ -1,4 +1,4 @@
-//! The types that openraft is instantiated with. An entry's data is an encoded `state::command::Entry`: the
+//! The types that openraft is instantiated with. An entry's data is an encoded `state::commands::Entry`: the
 //! leader encodes it once, the log and the peers pass the bytes on, and each member decodes them when it
 //! applies the entry.
 
@@ -9,7 +9,7 @@ use derive_more::Display;
 use openraft::impls::leader_id_std;
 
 use super::files::corrupt;
-use state::command::Outcome;
+use state::commands::Outcome;
 
 openraft::declare_raft_types!(
     /// Standard Raft: one leader per term, and member ids of type u64.
@@ -22,7 +22,7 @@ openraft::declare_raft_types!(
         LeaderId = leader_id_std::LeaderId<u64, u64>,
 );
 
-/// An encoded `state::command::Entry`.
+/// An encoded `state::commands::Entry`.
 #[derive(Clone, PartialEq, Eq, Display)]
 #[display("entry of {} bytes", _0.len())]
 pub struct EntryBytes(pub Bytes);
@@ -54,7 +54,7 @@ pub fn wall_time_ms_of(entry: &Entry) -> std::io::Result<Option<u64>> {
     let openraft::EntryPayload::Normal(bytes) = &entry.payload else {
         return Ok(None);
     };
-    let clocks = state::command::Entry::clocks(&bytes.0);
+    let clocks = state::commands::Entry::clocks(&bytes.0);
     let (_, wall_time_ms) = clocks.map_err(|error| corrupt(error.to_string()))?;
     Ok(Some(wall_time_ms))
 }

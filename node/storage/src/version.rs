@@ -3,8 +3,8 @@
 
 use std::sync::OnceLock;
 
-use state::command::Command;
-use state::{Bounds, FEATURE_LEVEL};
+use state::commands::Command;
+use state::model::{FEATURE_LEVEL, Limits};
 
 /// Selects the commands that require the simulated level.
 type Starts = fn(&Command) -> bool;
@@ -17,10 +17,10 @@ pub fn feature_level_known() -> u32 {
 }
 
 /// The limits for every `apply` on a store's state.
-pub fn bounds() -> Bounds {
-    Bounds {
+pub fn bounds() -> Limits {
+    Limits {
         feature_level_max: feature_level_known(),
-        ..Bounds::default()
+        ..Limits::default()
     }
 }
 

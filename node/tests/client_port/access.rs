@@ -14,9 +14,8 @@ use server::auth::Authenticator;
 use server::auth::origin_check::OriginCheck;
 use server::handlers::dispatch::Dispatcher;
 use service::request::{Error, Request, Response};
-use service::{Door, Rules};
-use state::access::read;
-use state::access::row::AccessRow;
+use service::{AccessRules, Backend};
+use state::model::AccessRow;
 use taskstore_api::v1::{self, CallRequest};
 use tokio::sync::watch;
 use tonic::Code;
@@ -37,7 +36,7 @@ pub fn rules(rules: Vec<v1::AccessRule>) -> Arc<AccessRow> {
         rules,
         ..v1::Access::default()
     };
-    Arc::new(read::access(&access).unwrap())
+    Arc::new(state::model::parse_access(&access).unwrap())
 }
 
 pub fn rule(token: &str, may: &[&str], namespace: &str) -> v1::AccessRule {
@@ -60,7 +59,7 @@ fn port() -> (Port, watch::Sender<Option<Arc<AccessRow>>>) {
     let (sender, current) = watch::channel(Some(rules(each.collect())));
     let mut port = Port::succeeding();
     port.authenticator = authenticator(&PERMISSIONS);
-    assert!(port.door.rules.set(current).is_ok());
+    assert!(port.backend.rules.set(current).is_ok());
     (port, sender)
 }
 
@@ -132,7 +131,7 @@ async fn a_denial_names_caller_permission_and_scope_but_no_token() {
     let (_, _, problem) = port.send(request).await;
     assert_eq!(
         problem["detail"],
-        "the token Work lacks the right Read on queue q of namespace n"
+        "token Work lacks the Read permission on queue q in namespace n"
     );
     assert_eq!(problem["right"], "Read");
     let request = http::Request::get("/v1/namespaces/n/queues/q/stats")
@@ -147,14 +146,14 @@ async fn a_denial_names_caller_permission_and_scope_but_no_token() {
     );
 }
 
-struct Hanging(Rules);
+struct Hanging(AccessRules);
 
-impl Door for Hanging {
+impl Backend for Hanging {
     fn call(&self, _: Request, _: Instant) -> BoxFuture<'_, Result<Response, Error>> {
         Box::pin(std::future::pending())
     }
 
-    fn rules(&self) -> Option<&Rules> {
+    fn access_rules(&self) -> Option<&AccessRules> {
         Some(&self.0)
     }
 }

@@ -15,19 +15,17 @@ use server::auth::Authenticator;
 use server::auth::origin_check::OriginCheck;
 use server::handlers::dispatch::Dispatcher;
 use service::metrics::Metrics;
-use service::request::{Error, Here, MemberView, Records, Request, Response, Schedules};
-use service::{Door, Rules};
-use state::clocks::{DelayTime, WallTime};
-use state::command::*;
-use state::encoded::Encoded;
-use state::id::{Key, Name, TaskId, Token};
-use state::numbers::NamespaceId;
-use state::record::command::{Change, Changes, Effect, Record, Write, Written};
-use state::record::effects::ExtendLease;
-use state::schedule::row::ScheduleRow;
-use state::task::queues::QueuePlace;
-use state::task::read::Page;
-use state::task::show::Shown;
+use service::request::{Error, LocalRequest, MemberView, Records, Request, Response, Schedules};
+use service::{AccessRules, Backend};
+use state::commands::{
+    Claimed, Command, Created, Effect, ExtendLease, Outcome, Settle, Settled, Target, Write,
+    WriteResult,
+};
+use state::model::{
+    DelayTime, Encoded, Key, Name, NamespaceId, NewTask, ScheduleRow, TaskId, TaskState, TaskView,
+    Token, WallTime,
+};
+use state::query::{QueueCursor, Record, RecordChange, RecordChanges, TaskPage};
 use taskstore_api::v1;
 use taskstore_api::v1::tasks_client::TasksClient;
 use tower::ServiceExt;
@@ -39,23 +37,23 @@ pub const INCARNATION: u16 = 2;
 pub struct FakeService {
     pub script: Script,
     pub seen: Mutex<VecDeque<(Request, Instant)>>,
-    pub rules: OnceLock<Rules>,
+    pub rules: OnceLock<AccessRules>,
 }
 
-impl Door for FakeService {
+impl Backend for FakeService {
     fn call(&self, request: Request, deadline: Instant) -> BoxFuture<'_, Result<Response, Error>> {
         let response = (self.script)(&request);
         self.seen.lock().unwrap().push_back((request, deadline));
         Box::pin(async { response })
     }
 
-    fn rules(&self) -> Option<&Rules> {
+    fn access_rules(&self) -> Option<&AccessRules> {
         self.rules.get()
     }
 }
 
 pub struct Port {
-    pub door: Arc<FakeService>,
+    pub backend: Arc<FakeService>,
     pub metrics: Arc<Metrics>,
     pub authenticator: Arc<Authenticator>,
 }
@@ -64,13 +62,13 @@ impl Port {
     pub fn new(
         script: impl Fn(&Request) -> Result<Response, Error> + Send + Sync + 'static,
     ) -> Port {
-        let door = Arc::new(FakeService {
+        let backend = Arc::new(FakeService {
             script: Box::new(script),
             seen: Mutex::default(),
             rules: OnceLock::new(),
         });
         Port {
-            door,
+            backend,
             metrics: Arc::default(),
             authenticator: Arc::default(),
         }
@@ -85,7 +83,7 @@ impl Port {
     }
 
     pub fn router(&self) -> axum::Router {
-        let dispatcher = Dispatcher::new(self.door.clone(), self.metrics.clone());
+        let dispatcher = Dispatcher::new(self.backend.clone(), self.metrics.clone());
         let dispatcher = dispatcher.with_authenticator(self.authenticator.clone());
         let origin_check = OriginCheck::Http {
             hosts: vec!["tasks.example.com".to_owned()],
@@ -98,7 +96,7 @@ impl Port {
     }
 
     pub fn seen(&self) -> Option<Request> {
-        self.door
+        self.backend
             .seen
             .lock()
             .unwrap()
@@ -136,7 +134,7 @@ pub fn name(text: &str) -> Name {
     Name::parse(text).unwrap()
 }
 
-pub fn task_view(id: &str) -> Shown {
+pub fn task_view(id: &str) -> TaskView {
     let task = v1::Task {
         namespace: "n".into(),
         queue: "q".into(),
@@ -156,10 +154,10 @@ pub fn task_view(id: &str) -> Shown {
         revision: (1 << 48) + 8,
         ..v1::Task::default()
     };
-    Shown {
+    TaskView {
         seq: 7,
         task,
-        ..Shown::default()
+        ..TaskView::default()
     }
 }
 
@@ -195,7 +193,7 @@ pub fn schedule() -> ScheduleRow {
 }
 
 fn written() -> Outcome {
-    Outcome::Written(Ok(Written {
+    Outcome::Written(Ok(WriteResult {
         done: true,
         revision: (1 << 48) + 8,
         added: vec![-1],
@@ -241,7 +239,7 @@ pub fn success(request: &Request) -> Response {
                 Ok(Created {
                     id: new.task.id.clone(),
                     revision: 1 << 60,
-                    existed: new.extras.unique.is_some(),
+                    existed: new.options.unique.is_some(),
                 })
             });
             Response::Outcome(Outcome::Created(created.collect()))
@@ -273,7 +271,7 @@ pub fn success(request: &Request) -> Response {
             };
             Response::Outcome(Outcome::Acted(ids.iter().map(available).collect()))
         }
-        Request::Write(Command::SetRules(_)) => {
+        Request::Write(Command::ConfigureQueue(_)) => {
             Response::Outcome(Outcome::Queue(Ok(Encoded(queue()))))
         }
         Request::Write(Command::Schedule(_)) => {
@@ -286,7 +284,7 @@ pub fn success(request: &Request) -> Response {
             lease_ms: 30_000,
         }]),
         Request::Get { .. } => Response::Task(Box::new(task_view("a"))),
-        Request::List(_) => Response::Page(Page {
+        Request::List(_) => Response::Page(TaskPage {
             tasks: vec![task_view("a")],
             next_after_seq: 7,
             revision: 44,
@@ -298,8 +296,8 @@ pub fn success(request: &Request) -> Response {
             }),
             ..queue()
         })),
-        Request::Called { request, .. } => success(request),
-        Request::TellTime => Response::Time { unix_ms: 1 },
+        Request::WithCaller { request, .. } => success(request),
+        Request::GetTime => Response::Time { unix_ms: 1 },
         Request::GetRecords { .. } | Request::ListRecords(_) => Response::Records(Records {
             records: vec![record("a/b")],
             more: true,
@@ -321,9 +319,9 @@ pub fn success(request: &Request) -> Response {
             });
             Response::Outcomes(each.collect())
         }
-        Request::Here(Here::Read { read, .. }) => success(read),
-        Request::Here(Here::Changes { .. }) => Response::Changes(Changes {
-            changes: vec![Change {
+        Request::Local(LocalRequest::Read { read, .. }) => success(read),
+        Request::Local(LocalRequest::Changes { .. }) => Response::Changes(RecordChanges {
+            changes: vec![RecordChange {
                 record: record("a/b"),
                 removed: false,
             }],
@@ -338,7 +336,7 @@ pub fn success(request: &Request) -> Response {
                 stats: Some(v1::QueueStatsResponse::default()),
                 ..Default::default()
             }];
-            let next = Some(QueuePlace {
+            let next = Some(QueueCursor {
                 namespace: "n".into(),
                 queue: "r".into(),
             });
@@ -349,7 +347,7 @@ pub fn success(request: &Request) -> Response {
             id: 1,
             name: "m-1".into(),
             is_voter: true,
-            said: None,
+            status: None,
         }]),
         Request::ListSchedules(_) => Response::Schedules(Schedules {
             schedules: vec![schedule()],

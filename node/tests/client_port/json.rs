@@ -4,7 +4,8 @@ use bytes::Bytes;
 use http::Method;
 use serde_json::json;
 use service::request::{Request, Response};
-use state::command::*;
+use state::commands::{Command, SettleAction};
+use state::model::NewTask;
 
 use crate::fixture::*;
 

@@ -36,7 +36,7 @@ async fn the_document_is_valid() {
     assert!(body["queues"].is_null(), "the path names it");
     assert_eq!(
         body["tasks_max"]["description"],
-        "0 means 1. At most 1,000."
+        "Maximum number of tasks; 0 means 1. At most 1,000."
     );
 }
 

@@ -9,8 +9,10 @@ use http_body_util::BodyExt;
 use limits::*;
 use serde_json::{Value, json};
 use service::request::{Request, Response};
-use state::command::*;
-use state::id::{TaskId, Token};
+use state::commands::{
+    Action, Command, Created, Lease, Outcome, Settle, SettleAction, Target, TaskAction,
+};
+use state::model::{Rejection, TaskId, TaskState, Token};
 use taskstore_api::v1;
 use tonic::Code;
 use tonic_types::StatusExt;
@@ -95,7 +97,7 @@ async fn a_claim_waits_no_longer_than_the_clients_deadline() {
     let claimed = port.grpc().claim(with_timeout).await.unwrap().into_inner();
     assert_eq!(claimed.tasks[0].lease_token, (1 << 48) + 9);
     assert_eq!(claimed.tasks[0].task.as_ref().unwrap().payload, "abc");
-    let (request, deadline) = port.door.seen.lock().unwrap().pop_front().unwrap();
+    let (request, deadline) = port.backend.seen.lock().unwrap().pop_front().unwrap();
     let Request::Claim { claim, wait_ms } = request else {
         panic!()
     };
@@ -315,7 +317,7 @@ async fn retry_cancel_and_delete_take_one_task_or_many() {
     let of = |ids: &[&str], action: Action| {
         let ids = ids.iter().map(|id| TaskId::parse(id).unwrap()).collect();
         let (namespace, target) = (name("n"), Target::Ids(ids));
-        Some(Request::Write(Command::Act(Act {
+        Some(Request::Write(Command::Act(TaskAction {
             namespace,
             target,
             action,

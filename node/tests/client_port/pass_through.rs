@@ -13,11 +13,11 @@ use prost::encoding::{bytes as nested, double, string};
 use serde_json::json;
 use server::auth::origin_check::OriginCheck;
 use server::handlers::dispatch::Dispatcher;
-use service::Door;
+use service::Backend;
 use service::request::{Error, Request, Response};
-use state::command::{Command, Outcome};
+use state::commands::{Command, Outcome};
+use state::model::{FEATURE_LEVEL, Limits};
 use state::testing::{World, id, name};
-use state::{Bounds, FEATURE_LEVEL};
 use taskstore_api::frames::{HEAD_BYTES, put_bytes};
 use taskstore_api::v1;
 use tower::ServiceExt;
@@ -36,7 +36,7 @@ impl Store {
     }
 }
 
-impl Door for Store {
+impl Backend for Store {
     fn call(&self, request: Request, _: Instant) -> BoxFuture<'_, Result<Response, Error>> {
         let mut world = self.0.lock().unwrap();
         let response = match request {
@@ -49,7 +49,7 @@ impl Door for Store {
                 Response::Claimed(
                     tasks
                         .iter()
-                        .flat_map(|one| world.state.show_claimed(one))
+                        .flat_map(|one| world.state.view_claimed(one))
                         .collect(),
                 )
             }
@@ -68,8 +68,8 @@ impl Door for Store {
         Box::pin(async { Ok(response) })
     }
 
-    fn feature_level(&self) -> u32 {
-        FEATURE_LEVEL
+    fn feature_level(&self) -> Result<u32, Error> {
+        Ok(FEATURE_LEVEL)
     }
 }
 
@@ -82,7 +82,7 @@ struct Client {
 
 impl Client {
     async fn new(has_stream: bool) -> Client {
-        let world = World::at_level(FEATURE_LEVEL, Bounds::default());
+        let world = World::at_level(FEATURE_LEVEL, Limits::default());
         let store = Arc::new(Store(Mutex::new(world), Mutex::default()));
         let router = server::router(
             Dispatcher::new(store.clone(), Arc::default()),

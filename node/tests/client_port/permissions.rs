@@ -10,7 +10,7 @@ use server::handlers::operations::{self, Content};
 use server::http::routes as route;
 use server::json as encode;
 use server::protocol::{self, Kind};
-use service::request::{Here, Request};
+use service::request::{LocalRequest, Request};
 use taskstore_api::frames;
 use taskstore_api::v1::{self, CallRequest};
 use tokio::sync::watch;
@@ -154,7 +154,7 @@ impl Protocols {
         let mut port = Port::succeeding();
         port.authenticator = authenticator(&names);
         let (_, current) = watch::channel(Some(rules(all)));
-        assert!(port.door.rules.set(current).is_ok());
+        assert!(port.backend.rules.set(current).is_ok());
         let stream = CallStream::open(port.router()).await;
         Protocols {
             port,
@@ -289,8 +289,8 @@ impl Protocols {
 
 fn names_caller(request: &Request) -> bool {
     match request {
-        Request::Here(Here::Read { read, .. }) => names_caller(read),
-        Request::Here(Here::Changes { by, .. }) => by.is_some(),
+        Request::Local(LocalRequest::Read { read, .. }) => names_caller(read),
+        Request::Local(LocalRequest::Changes { by, .. }) => by.is_some(),
         request => request.content().1.is_some(),
     }
 }

@@ -5,8 +5,7 @@ use limits::SCHEDULE_PAYLOAD_BYTES_MAX;
 use prost::Message as _;
 use serde_json::json;
 use service::request::{Request, Response, Schedules};
-use state::command::Command;
-use state::schedule::command::Change;
+use state::commands::{Command, ScheduleChange};
 use taskstore_api::v1;
 use taskstore_api::v1::schedules_client::SchedulesClient;
 
@@ -43,7 +42,7 @@ async fn a_schedule_is_the_same_in_both_protocols() {
     let set = grpc.set(request).await.unwrap().into_inner();
     assert_eq!((set.queue.as_str(), set.every_ms), ("q", 60_000));
     assert_eq!(port.seen().unwrap(), by_http);
-    let Request::Write(Command::Schedule(Change::Set(set))) = by_http else {
+    let Request::Write(Command::Schedule(ScheduleChange::Set(set))) = by_http else {
         panic!("{by_http:?}")
     };
     let kept = v1::Schedule::decode(&set.definition[..]).unwrap();

@@ -3,11 +3,10 @@
 use axum::body::Body;
 use http::header::AUTHORIZATION;
 use serde_json::{Value, json};
-use service::request::{Error, Here, Records, Request, Response, UnavailableCause};
-use state::access::{Caller, Denial, Right, Scope};
-use state::command::{Claimed, Command, Outcome, Rejection};
-use state::id::{TaskId, Token};
-use state::record::command::{Condition, Record, Refused};
+use service::request::{Error, LocalRequest, Records, Request, Response, UnavailableCause};
+use state::commands::{Claimed, Command, Condition, Outcome};
+use state::model::{Caller, Denial, Permission, Rejection, Scope, TaskId, Token, WriteRejection};
+use state::query::Record;
 use taskstore_api::v1;
 use tokio::sync::watch;
 
@@ -25,8 +24,8 @@ fn queue(
     Port::new(move |mut request| {
         loop {
             request = match request {
-                Request::Called { request, .. } => request,
-                Request::Here(Here::Read { read, .. }) => read,
+                Request::WithCaller { request, .. } => request,
+                Request::Local(LocalRequest::Read { read, .. }) => read,
                 Request::GetRecords { .. } => {
                     let record = Record {
                         value: settings.to_string().into(),
@@ -101,7 +100,7 @@ async fn receipt_handle_actions_need_work_on_the_queue_in_the_url() {
     let mut port = queue(json!({}), |_| None);
     port.authenticator = authenticator(&names);
     let (_sender, current) = watch::channel(Some(rules(all)));
-    assert!(port.door.rules.set(current).is_ok());
+    assert!(port.backend.rules.set(current).is_ok());
     let entry = json!({"ReceiptHandle": "5-a", "VisibilityTimeout": 0});
     for (action, body) in [
         ("DeleteMessage", entry.clone()),
@@ -121,7 +120,7 @@ async fn delete_with_a_stale_handle_reports_a_failed_fallback() {
     let for_item = |rejection| Ok(Response::Outcome(Outcome::Acted(vec![Err(rejection)])));
     let not_allowed = Rejection::NotAllowed(Box::new(Denial {
         caller: Caller::Token("worker".into()),
-        right: Right::Manage,
+        permission: Permission::Manage,
         scope: Scope::Queue(name("n"), name("q")),
     }));
     let quota = Rejection::Quota { bound: "b".into() };
@@ -157,9 +156,9 @@ async fn a_full_queue_is_a_throttling_error() {
     for attributes in [json!({}), json!({"FifoQueue": "true"})] {
         let port = queue(attributes, move |request| {
             Some(Ok(Response::Outcome(match request {
-                Request::WriteRecords { .. } => Outcome::Written(Err(Refused {
+                Request::WriteRecords { .. } => Outcome::Written(Err(WriteRejection {
                     at: None,
-                    why: full(),
+                    rejection: full(),
                 })),
                 _ => Outcome::Created(vec![Err(full())]),
             })))

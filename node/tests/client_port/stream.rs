@@ -13,7 +13,7 @@ use http_body_util::BodyExt;
 use prost::Message;
 use server::auth::origin_check::OriginCheck;
 use server::handlers::dispatch::Dispatcher;
-use service::Door;
+use service::Backend;
 use service::metrics::Metrics;
 use service::request::{Error, Request, Response};
 use taskstore_api::frames::{CALLS_MAX, Frames, PATH, REQUEST_BYTES_MAX, put};
@@ -161,7 +161,7 @@ async fn a_malformed_stream_ends_with_an_error() {
 /// A service that lets one request through for each permit.
 struct Gate(Semaphore);
 
-impl Door for Gate {
+impl Backend for Gate {
     fn call(&self, request: Request, _: Instant) -> BoxFuture<'_, Result<Response, Error>> {
         Box::pin(async move {
             self.0.acquire().await.unwrap().forget();
@@ -218,7 +218,7 @@ async fn a_client_that_does_not_read_gets_backpressure() {
             calls.send(create(number)).await.unwrap();
         }
     });
-    let started = || port.door.seen.lock().unwrap().len();
+    let started = || port.backend.seen.lock().unwrap().len();
     let mut before = 0;
     while started() == 0 || started() > before {
         before = started();
@@ -237,7 +237,7 @@ async fn a_client_that_does_not_read_gets_backpressure() {
 /// A service that yields a hundred times before it responds.
 struct Yielding;
 
-impl Door for Yielding {
+impl Backend for Yielding {
     fn call(&self, request: Request, _: Instant) -> BoxFuture<'_, Result<Response, Error>> {
         Box::pin(async move {
             let mut times = 100;

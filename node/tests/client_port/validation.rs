@@ -191,7 +191,7 @@ async fn size_limits_are_exact_and_reported() {
     );
     assert_eq!(
         problem["bound"],
-        "must be at most 1048576 bytes, and has 1048577"
+        "must be at most 1048576 bytes, got 1048577"
     );
     let million = base64_of(PAYLOAD_BYTES_MAX);
     let task = json!({"payload": million});

@@ -9,15 +9,14 @@ use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::storage::RaftStateMachine;
 
-use state::command::{
-    self, Claimed, Command, Create, CreateTasks, Extras, Lease, NewTask, Outcome, Settle, Unique,
+use state::commands;
+use state::commands::{Claimed, Command, Effect, Lease, Outcome, Settle};
+use state::legacy::LegacyCreate;
+use state::model::{
+    CreateEffect, CreateTasks, Limits, LogPosition, NewTask, TaskOptions, UniqueKey, payload_hash,
 };
-use state::hash::of_payload;
-use state::record::command::Effect;
-use state::record::effects::CreateTask;
 use state::testing::records::{add, put, write};
 use state::testing::{World, claim_of, complete, discard, fail, id, name, task};
-use state::{At, Bounds};
 use storage::codec::log_id;
 use storage::identity::Lineage;
 use storage::machine::Machine;
@@ -41,7 +40,7 @@ fn commands(index: u64, claimed: &mut Vec<Claimed>) -> Vec<Command> {
     let new = |n: u64| {
         let payload = Bytes::from(vec![n as u8; (n * 37 % 700) as usize]);
         NewTask {
-            payload_hash: of_payload(&payload),
+            payload_hash: payload_hash(&payload),
             payload,
             ..task(&format!("t{n}"))
         }
@@ -50,9 +49,9 @@ fn commands(index: u64, claimed: &mut Vec<Claimed>) -> Vec<Command> {
     match index % 4 {
         0 if index == SECOND_LEVEL => vec![Command::SetLevel(2)],
         0 if index > SECOND_LEVEL => {
-            let create = Effect::Create(CreateTask {
+            let create = Effect::Create(CreateEffect {
                 queue,
-                new: (new(2 * index), Extras::default()).into(),
+                new: (new(2 * index), TaskOptions::default()).into(),
             });
             let effects = vec![add("n", 1), put(&format!("k{}", index % 5), "v"), create];
             let write = write(&format!("w{index}"), vec![], effects);
@@ -60,7 +59,7 @@ fn commands(index: u64, claimed: &mut Vec<Claimed>) -> Vec<Command> {
         }
         0 => vec![Command::Tick],
         1 if index > SECOND_LEVEL && index % 8 == 5 => {
-            let unique = Unique {
+            let unique = UniqueKey {
                 key: format!("k{index}"),
                 running: true,
                 replace: false,
@@ -70,11 +69,11 @@ fn commands(index: u64, claimed: &mut Vec<Claimed>) -> Vec<Command> {
                 queue,
                 tasks: vec![
                     (new(2 * index), Some(unique).into()).into(),
-                    (new(2 * index + 1), Extras::default()).into(),
+                    (new(2 * index + 1), TaskOptions::default()).into(),
                 ],
             })]
         }
-        1 => vec![Command::Create(Create {
+        1 => vec![Command::Create(LegacyCreate {
             namespace,
             queue,
             tasks: vec![new(2 * index), new(2 * index + 1)],
@@ -115,7 +114,7 @@ impl History {
         let mut claimed = Vec::new();
         for index in 1..ENTRIES {
             let commands = commands(index, &mut claimed);
-            let entry = command::Entry {
+            let entry = commands::Entry {
                 lease_time_ms: world.lease_time_ms,
                 wall_time_ms: world.wall_time_ms,
                 commands: commands.clone(),
@@ -143,7 +142,7 @@ impl History {
         let EntryPayload::Normal(bytes) = &mut self.entries[index].payload else {
             panic!("entry {index} has no commands");
         };
-        let mut entry: command::Entry = postcard::from_bytes(&bytes.0).unwrap();
+        let mut entry: commands::Entry = postcard::from_bytes(&bytes.0).unwrap();
         let Some(Command::Create(create)) = entry.commands.first_mut() else {
             panic!("entry {index} creates nothing");
         };
@@ -182,14 +181,14 @@ impl History {
         for entry in &self.entries[..=last.index as usize] {
             if let (EntryPayload::Normal(bytes), true) = (&entry.payload, entry.log_id <= last) {
                 let commands = postcard::from_bytes(&bytes.0).unwrap();
-                let at = At::new(1, entry.log_id.index);
+                let at = LogPosition::new(1, entry.log_id.index);
                 world.state.apply(at, commands, &mut Vec::new()).unwrap();
             }
         }
         let incarnation = (member_id >> 32) as u16;
         world
             .state
-            .rewrite(At::new(incarnation, last.index), member_id);
+            .rewrite(LogPosition::new(incarnation, last.index), member_id);
         world.state.hash()
     }
 
@@ -208,7 +207,7 @@ impl History {
             cluster_id: "c".into(),
             incarnation: 1,
         };
-        let store = Store::open(directory, identity, None, Bounds::default()).unwrap();
+        let store = Store::open(directory, identity, None, Limits::default()).unwrap();
         apply(&mut Machine::new(store.clone()), self.slice(0..index + 1)).await;
         cut(&store).await.expect("something new")
     }

@@ -15,7 +15,7 @@ use member::{Member, Phase};
 use raft::certs::Authority;
 use raft::transport::tls::TlsStore;
 use service::metrics::Metrics;
-use state::task::show::Shown;
+use state::model::TaskView;
 use state::testing::name;
 use storage::identity::{Content, Identity, Lineage, Volume};
 use storage::log::Geometry;
@@ -220,7 +220,7 @@ impl Driver {
 
     /// Returns a task whose payload should be there and cannot be read, if there is one.
     pub async fn task_without_payload(&self) -> Option<u64> {
-        let tasks: Vec<Shown> = self.disk.store.read(|state| {
+        let tasks: Vec<TaskView> = self.disk.store.read(|state| {
             let rows = state.tables().tasks.values();
             let whole = rows.filter(|row| row.payload().is_some());
             whole

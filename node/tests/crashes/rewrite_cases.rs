@@ -207,11 +207,11 @@ async fn a_damaged_volume_or_that_of_another_member_is_not_rewritten() {
     refused(&rig, lab.root(), MEMBER, "Removed").await;
 
     let lab = Lab::formatted(&rig, "");
-    refused(&rig, lab.root(), MEMBER, "holds no entry").await;
+    refused(&rig, lab.root(), MEMBER, "the log is empty").await;
     let mut member = lab.start().await;
     member.vote(Vote::new(1, 1)).await;
     member.stop();
-    refused(&rig, lab.root(), MEMBER, "holds no entry").await;
+    refused(&rig, lab.root(), MEMBER, "the log is empty").await;
 
     for (from, to, words) in [
         (MEMBER, MEMBER, "rewrite-from must be"),
@@ -277,7 +277,7 @@ async fn has_no_room(rig: &Rig, root: &Path) {
     let refused = rig.rewrite(root, MEMBER, NEW_MEMBER).await.err();
     let said = refused.expect("it is refused");
     assert!(
-        said.contains("has no room for a second directory"),
+        said.contains("has no space for a second directory"),
         "{said}"
     );
 }

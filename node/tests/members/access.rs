@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use raft::certs::Authority;
 use serde_json::json;
-use server::callers::signer::Signer;
+use server::auth::signer::Signer;
 use service::clock::now_ms;
 use taskstore_api::{CallError, Endpoints, Identity, Pem, TaskStoreClient, Trust, v1};
 
@@ -268,7 +268,7 @@ async fn callers_authenticate_with_a_certificate_or_a_revocable_token() {
     let known = known.unwrap();
     known.create(create("a")).await.unwrap();
     let refused = known.claim(claim(0)).await.unwrap_err();
-    let said = "the certificate taskstore lacks the right Work on queue mail of namespace shop";
+    let said = "certificate taskstore lacks the Work permission on queue mail in namespace shop";
     assert!(refused.message.contains(said), "{refused:?}");
 
     let shown = cluster.dir.path().join("shown");
@@ -285,7 +285,7 @@ async fn callers_authenticate_with_a_certificate_or_a_revocable_token() {
     let both = known.with_token_file(&shown);
     let refused = both.claim(claim(0)).await.unwrap_err();
     assert!(
-        refused.message.contains("the token on-call lacks"),
+        refused.message.contains("token on-call lacks"),
         "{refused:?}"
     );
     fs::remove_dir_all(&tokens).unwrap();

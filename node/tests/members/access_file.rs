@@ -8,7 +8,7 @@ use http::Method;
 use member::config::Ports;
 use raft::loopback::own_address;
 use serde_json::{Value, json};
-use server::operations;
+use server::handlers::operations;
 use taskstore_api::v1;
 use tempfile::TempDir;
 

@@ -251,7 +251,7 @@ fn the_backup_commands_print_json_on_request_including_check() {
     let said: serde_json::Value = serde_json::from_str(&said).unwrap();
     assert_eq!(said["fit"], true);
     let plain = text(&taskstore(&url, &["check"]));
-    assert_eq!(plain, "backups can be written here\n");
+    assert_eq!(plain, "the destination is writable\n");
 }
 
 /// Ships the log and waits until the bucket has this entry.
@@ -516,7 +516,10 @@ async fn dev_restores_from_the_bucket_of_a_lost_cluster() {
     );
     let again = restore(&[]);
     let complaint = String::from_utf8_lossy(&again.stderr).into_owned();
-    assert!(complaint.contains("holds a store already"), "{complaint}");
+    assert!(
+        complaint.contains("already contains a store"),
+        "{complaint}"
+    );
 
     let address = own_address();
     let mut process = dev(laptop.path(), address);

@@ -45,7 +45,7 @@ async fn an_encrypted_backup_can_be_read_only_with_its_key() {
         &url,
         &[&verify[..], &["--encryption-keys-dir", &keys]].concat(),
     ));
-    assert!(verified.contains("the log behind it is good"), "{verified}");
+    assert!(verified.contains("shipped log verified"), "{verified}");
 }
 
 /// Creates and settles this many tasks, each of which fills a log entry.

@@ -13,7 +13,7 @@ use raft::loopback::own_address;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::harness::{ASK_AGAIN, Cluster, PATIENCE};
+use crate::harness::{Cluster, POLL_INTERVAL, TIMEOUT};
 
 pub const TASKSTORE: &str = env!("CARGO_BIN_EXE_taskstore");
 
@@ -75,10 +75,10 @@ impl Store {
             dir,
             address: format!("{ip}:{}", Ports::default().client),
         };
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while run(&store.address, &["task", "stats", "any"]).code != Some(0) {
             assert!(Instant::now() < deadline, "{}", store.log());
-            std::thread::sleep(ASK_AGAIN);
+            std::thread::sleep(POLL_INTERVAL);
         }
         store
     }
@@ -238,7 +238,7 @@ fn an_unreachable_store_fails_fast_with_its_endpoint_and_a_hint() {
     // The client port of a member opens before its volume is formatted.
     let cluster = Cluster::blank(1);
     let member = cluster.members[0].client_address();
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     let output = loop {
         let output = run(&member, &["task", "stats", "q"]);
         if !output.err.contains("refused") || Instant::now() > deadline {
@@ -267,10 +267,10 @@ fn dev_listens_on_both_localhost_addresses() {
         address: format!("127.0.0.1:{client}"),
     };
     for endpoint in [store.address.clone(), format!("[::1]:{client}")] {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while run(&endpoint, &["task", "stats", "any"]).code != Some(0) {
             assert!(Instant::now() < deadline, "{endpoint}: {}", store.log());
-            std::thread::sleep(ASK_AGAIN);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 }

@@ -107,11 +107,38 @@ async fn a_waiting_claim_neither_delays_a_stop_nor_is_lost() {
     let took = asked.elapsed();
     assert!(took < Duration::from_secs(3), "the stop took {took:?}");
     assert!(
-        cluster.output(leader).contains("leadership handed over"),
+        cluster.output(leader).contains("transferred leadership"),
         "{}",
         cluster.log_tails()
     );
     let elsewhere = cluster.client(&[other]);
     elsewhere.create(create("late")).await.unwrap();
     assert_eq!(parked.await.unwrap().id, "late");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restarting_member_never_rejects_a_feature_that_the_store_has() {
+    let mut cluster = Cluster::serving(3).await;
+    let labelled = || {
+        let mut request = create("");
+        request.task.as_mut().unwrap().labels = vec!["a".into()];
+        request
+    };
+    cluster.client(&[0]).create(labelled()).await.unwrap();
+    for index in 0..3 {
+        cluster.kill(index);
+    }
+    // Without a quorum, the member serves its client port but cannot catch up.
+    cluster.start(0);
+    cluster.until(0, |status| !status.ready).await;
+    let client = cluster.client(&[0]);
+    let impatient = client.clone().with_deadline(Duration::from_secs(1));
+    let error = impatient.create(labelled()).await.unwrap_err();
+    assert_ne!(error.reason(), "FEATURE_NOT_ACTIVE");
+    cluster.start(1);
+    client
+        .with_deadline(TIMEOUT)
+        .create(labelled())
+        .await
+        .unwrap();
 }

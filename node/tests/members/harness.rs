@@ -11,7 +11,7 @@ use std::time::Duration;
 use member::config::Ports;
 use raft::certs::Authority;
 use raft::loopback::own_address;
-use server::client_tls::{CERTIFICATE_FILE, KEY_FILE};
+use server::net::tls::{CERTIFICATE_FILE, KEY_FILE};
 use taskstore_api::v1;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};

@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Lines};
 use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
 
 use crate::command_line::{Store, TASKSTORE};
-use crate::harness::ASK_AGAIN;
+use crate::harness::POLL_INTERVAL;
 
 /// A command under a lock, whose output is read line by line.
 struct Locked {
@@ -61,7 +61,7 @@ fn until_term_is_caught(child: &Child) {
         u64::from_str_radix(mask.unwrap().trim(), 16).unwrap()
     };
     while caught() & TERM == 0 {
-        std::thread::sleep(ASK_AGAIN);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 

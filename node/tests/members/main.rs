@@ -18,6 +18,7 @@ mod levels;
 mod lists;
 mod lock_command;
 mod queue_command;
+mod queue_limits;
 mod recipes;
 mod record_command;
 mod records;

@@ -159,7 +159,7 @@ fn a_queue_is_deleted_with_its_tasks_only_on_request() {
     store.done(&["task", "create", "mail", "--id", "a"]);
     let rejected = store.run(&["queue", "delete", "mail"]);
     assert_eq!(rejected.code, Some(1));
-    assert!(rejected.err.contains("1 tasks"), "{rejected:?}");
+    assert!(rejected.err.contains("1 unfinished tasks"), "{rejected:?}");
     assert!(store.done(&["task", "get", "a"]).contains("available"));
     let deleted = store.done(&["queue", "delete", "mail", "--with-tasks"]);
     assert_eq!(deleted, "mail deleted\n");

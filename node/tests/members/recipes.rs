@@ -1,6 +1,6 @@
 //! Runs the recipes in the client's examples.
 
-#[path = "../../api/examples/recipes/main.rs"]
+#[path = "../../clients/rust/examples/recipes/main.rs"]
 #[allow(dead_code)]
 mod example;
 
@@ -9,5 +9,5 @@ use crate::harness::Cluster;
 #[tokio::test]
 async fn each_recipe_does_what_it_says() {
     let cluster = Cluster::serving(1).await;
-    example::show_all(&cluster.client(&[0])).await.unwrap();
+    example::run_all(&cluster.client(&[0])).await.unwrap();
 }

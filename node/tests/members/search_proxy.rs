@@ -17,7 +17,7 @@ use self::example::table::now_ms;
 use self::example::tasks::{Status, Task, sha256};
 use crate::harness::Cluster;
 
-#[path = "../../api/examples/search_proxy/main.rs"]
+#[path = "../../clients/rust/examples/search_proxy/main.rs"]
 mod example;
 
 const LEASE: Duration = Duration::from_secs(30);

@@ -1,4 +1,4 @@
-//! Tests a volume that is handed to a new member while it has no room for a second directory. The small disk is
+//! Tests a volume that is handed to a new member while it has no space for a second directory. The small disk is
 //! mounted for that process alone and vanishes with it.
 
 use std::fs;
@@ -120,7 +120,7 @@ async fn rewritten(cluster: &mut Cluster, prepared: &Path, is_too_small: bool) {
     if is_too_small {
         until_output(cluster, "everything is as before").await;
         let output = cluster.output(0);
-        assert!(output.contains("has no room for a second directory"));
+        assert!(output.contains("has no space for a second directory"));
         assert!(output.contains("ended with code 74"));
     }
     cluster.until(0, |status| status.raft.is_some()).await;
@@ -158,7 +158,7 @@ async fn redundant_data_is_removed_to_fit_the_new_directory() {
     assert!(
         cluster
             .output(0)
-            .contains("what can be had again is removed")
+            .contains("deleting files that can be rebuilt")
     );
 }
 

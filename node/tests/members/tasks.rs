@@ -175,3 +175,29 @@ async fn an_idle_member_uses_almost_no_cpu() {
         assert!(spent < 30, "an idle member took {spent} % of a processor");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_reports_progress() {
+    let cluster = Cluster::serving(1).await;
+    let client = cluster.client(&[0]);
+    client.create(create("a")).await.unwrap();
+    let extend = v1::ExtendRequest {
+        lease: Some(claim_one(&client).await),
+        progress: "page 7".into(),
+        ..Default::default()
+    };
+    let write = taskstore_api::Records::new(client.clone(), "shop")
+        .write()
+        .put("page", &7);
+    write
+        .settle(v1::settle::Action::Extend(extend))
+        .send()
+        .await
+        .unwrap();
+    let get = v1::GetRequest {
+        namespace: "shop".into(),
+        id: "a".into(),
+        ..Default::default()
+    };
+    assert_eq!(client.call(get).await.unwrap().progress, "page 7");
+}

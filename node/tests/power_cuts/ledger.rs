@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use state::id::{Name, TaskId};
+use state::model::{Name, TaskId};
 use storage::store::Store;
 use taskstore_api::v1::{Task, TaskState};
 use tokio::sync::watch;

@@ -7,12 +7,13 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use service::request::{Error, Request, Response};
 use service::{Origin, Service};
-use state::command::{Claim, Command, Create, Lease, NewTask, Outcome, Settle, SettleAction};
-use state::id::TaskId;
+use state::commands::{Claim, Command, Lease, Outcome, Settle, SettleAction};
+use state::legacy::LegacyCreate;
+use state::model::{NewTask, TaskId};
 use taskstore_api::v1::Task;
 use tokio::task::JoinHandle;
 
-use state::hash::of_payload;
+use state::model::payload_hash;
 
 use crate::ledger::{Ledger, name, namespace, payload_of};
 
@@ -102,10 +103,10 @@ impl Client {
             not_before_ms: 0,
             lease_ms: LEASE_MS,
             attempts_max: 3,
-            payload_hash: of_payload(&payload_of(id)),
+            payload_hash: payload_hash(&payload_of(id)),
             payload: payload_of(id),
         });
-        let create = Create {
+        let create = LegacyCreate {
             namespace: namespace(),
             queue: name("q"),
             tasks: tasks.collect(),

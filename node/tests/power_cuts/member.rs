@@ -84,7 +84,7 @@ struct FromPeers(Arc<Service>);
 
 impl Forwarded for FromPeers {
     async fn handle(&self, _from: u64, request: Bytes, deadline: tokio::time::Instant) -> Bytes {
-        self.0.answer_peer(request, deadline.into_std()).await
+        self.0.serve_peer(request, deadline.into_std()).await
     }
 }
 

@@ -9,11 +9,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
-use state::command::{
-    Claim, Command, Create, Entry as Commands, Lease, NewTask, Settle, SettleAction,
-};
-use state::hash::of_payload;
-use state::id::{Name, TaskId, Token};
+use state::commands::{Claim, Command, Entry as Commands, Lease, Settle, SettleAction};
+use state::legacy::LegacyCreate;
+use state::model::{Name, NewTask, TaskId, Token, payload_hash};
 use storage::codec::log_id;
 use storage::identity::Identity;
 use storage::log::Geometry;
@@ -314,7 +312,7 @@ fn commands(index: u64) -> Vec<u8> {
     let id = |number: u64| TaskId::parse(&format!("t{number}")).unwrap();
     let (round, step) = (index / 4, index % 4);
     let command = match step {
-        0 | 1 => Command::Create(Create {
+        0 | 1 => Command::Create(LegacyCreate {
             namespace: name("n"),
             queue: name("q"),
             tasks: vec![NewTask {
@@ -325,7 +323,7 @@ fn commands(index: u64) -> Vec<u8> {
                 not_before_ms: 0,
                 lease_ms: 60_000,
                 attempts_max: 3,
-                payload_hash: of_payload(&[index as u8; 1_200]),
+                payload_hash: payload_hash(&[index as u8; 1_200]),
                 payload: Bytes::from(vec![index as u8; 1_200]),
             }],
         }),

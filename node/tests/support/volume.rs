@@ -18,7 +18,7 @@ use storage::machine::Machine;
 use storage::start::{Base, StartError, StartOptions};
 use storage::store::Store;
 use storage::types::{Entry, LogId, TypeConfig};
-use taskstore::app::disk::{clears_marker, load};
+use taskstore::app::disk::{load, purge_hook};
 
 /// The limit for every wait, far longer than any step takes. Only a deadlock uses it up.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
@@ -54,7 +54,7 @@ pub async fn open<D: Disk>(
         log,
         disk,
         hooks: LogHooks {
-            purged: Some(clears_marker(home.snapshots_directory())),
+            purged: Some(purge_hook(home.snapshots_directory())),
             ..LogHooks::only_fatal(fatal)
         },
     };

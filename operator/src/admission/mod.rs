@@ -4,7 +4,7 @@
 pub mod accepted;
 pub mod dry_run;
 
-use crds::validate::obstacles;
+use crds::validate::blocking_violations;
 use crds::{TaskStoreCluster, TaskStoreClusterSpec, Violation};
 
 use crate::context::Context;
@@ -17,7 +17,7 @@ pub async fn admit(
     ctx: &Context,
     cluster: &TaskStoreCluster,
 ) -> Result<(Option<TaskStoreClusterSpec>, Vec<Violation>)> {
-    let (key, mut rejected) = (&key(cluster), obstacles(cluster));
+    let (key, mut rejected) = (&key(cluster), blocking_violations(cluster));
     let verified = ctx.memory(key, |memory| memory.verified_generation);
     if rejected.is_empty() && !dry_run::is_due(cluster, verified) {
         return Ok((Some(cluster.spec.clone()), rejected));

@@ -68,5 +68,5 @@ pub fn roster(
 /// Whether this is the new member of an in-place restore, which is outside the membership until the cutover.
 pub fn is_restoring_in_place(progress: &TaskStoreClusterStatus, member: MemberId) -> bool {
     let job = progress.operation.as_ref().map(|operation| &operation.job);
-    matches!(job, Some(Job::RestoreInPlace(step)) if step.ordered().new == member)
+    matches!(job, Some(Job::RestoreInPlace(step)) if step.target().new == member)
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use anyhow::Result;
 use crds::conditions::message;
 use crds::status::Operation;
-use crds::validate::obstacles;
+use crds::validate::blocking_violations;
 use crds::{ConditionType, Reason, TaskStoreCluster, Violation};
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
@@ -17,7 +17,11 @@ use crate::plan::{Plan, plan};
 use crate::world::{list, recorded, rfc3339, short};
 
 pub async fn run(session: &Session) -> Result<String> {
-    let mut rejected = Vec::from_iter(obstacles(&session.cluster).iter().map(Violation::to_string));
+    let mut rejected = Vec::from_iter(
+        blocking_violations(&session.cluster)
+            .iter()
+            .map(Violation::to_string),
+    );
     if rejected.is_empty() {
         rejected.extend(dry_run_error(&session.cluster).map(str::to_owned));
     }

@@ -14,7 +14,7 @@ pub mod next;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crds::conditions::shortened;
+use crds::conditions::truncate_message;
 use crds::names::label;
 use crds::{TaskStoreCluster, TaskStoreRestore};
 use futures::{StreamExt, stream};
@@ -89,12 +89,14 @@ pub async fn reconcile(restore: Arc<TaskStoreRestore>, ctx: Arc<Context>) -> Res
             None => {}
             // A quota, policy or permission can be changed, so keep retrying.
             Some(rejection) if rejection.is_forbidden() => {
-                next.status.message = Some(shortened(rejection.message))
+                next.status.message = Some(truncate_message(rejection.message))
             }
             Some(rejection) => next::fail(&mut next.status, now, rejection.message),
         }
     }
-    next.status = next.status.told(restore.metadata.generation, now);
+    next.status = next
+        .status
+        .with_conditions(restore.metadata.generation, now);
     let polls = next.polls || next.makes_cluster;
     if restore.status.as_ref() != Some(&next.status) {
         let mut wanted = restore.as_ref().clone();

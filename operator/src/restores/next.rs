@@ -11,7 +11,7 @@
 //! operator can resume after any step.
 
 use crds::backup::BackupPhase;
-use crds::conditions::{get, is_true, shortened};
+use crds::conditions::{get, is_true, truncate_message};
 use crds::names::label;
 use crds::restore::{BucketSource, RestorePhase};
 use crds::status::Restored;
@@ -153,7 +153,7 @@ fn is_made_by(restore: &TaskStoreRestore, cluster: &TaskStoreCluster) -> bool {
 fn was_asked_for(restore: &TaskStoreRestore, cluster: &TaskStoreCluster) -> bool {
     cluster.labels().contains_key(label::RESTORE_UID)
         && cluster.spec.restored_by == restore.metadata.name
-        && restored(cluster).is_none_or(|restored| restore.spec.asks_for(restored))
+        && restored(cluster).is_none_or(|restored| restore.spec.is_satisfied_by(restored))
 }
 
 fn restored(cluster: &TaskStoreCluster) -> Option<&Restored> {
@@ -205,7 +205,8 @@ fn follow(
     if status.restored.is_none() && is(Reason::RestoreRefused) {
         return Err(RestoreError::Rejected(message.to_owned()));
     }
-    status.message = Some(shortened(message.to_owned())).filter(|message| !message.is_empty());
+    status.message =
+        Some(truncate_message(message.to_owned())).filter(|message| !message.is_empty());
     let is_ready = is_true(&theirs.conditions, ConditionType::Ready);
     status.phase = match (&status.restored, is_ready) {
         (None, false) => RestorePhase::Restoring,
@@ -223,6 +224,6 @@ fn follow(
 /// Failure is final: retrying needs a new TaskStoreRestore.
 pub fn fail(status: &mut TaskStoreRestoreStatus, now: Timestamp, message: String) {
     status.phase = RestorePhase::Failed;
-    status.message = Some(shortened(message));
+    status.message = Some(truncate_message(message));
     status.completed_at = Some(Time(now));
 }

@@ -1,7 +1,7 @@
 //! Computes the status conditions. Every wait in the plan is reported in one of them.
 
-use crds::conditions::{Course, State, is_true, remove, set, set_course};
-use crds::job::{Fields, Job};
+use crds::conditions::{Kstatus, State, is_true, remove, set, set_kstatus};
+use crds::job::{FlatJob, Job};
 use crds::status::{LogId, Role, TaskStoreClusterStatus};
 use crds::{ConditionType, MemberId, Reason, TaskStoreCluster, Violation};
 use jiff::Timestamp;
@@ -87,11 +87,11 @@ pub fn write(
     for (kind, (state, reason, message)) in updates {
         if kind == ConditionType::Progressing {
             let course = match state {
-                _ if reason.needs_a_person() => Course::Stalled,
-                State::True => Course::UnderWay,
-                State::False | State::Unknown => Course::Done,
+                _ if reason.needs_intervention() => Kstatus::Stalled,
+                State::True => Kstatus::InProgress,
+                State::False | State::Unknown => Kstatus::Current,
             };
-            set_course(conditions, course, reason, &message, generation, &now);
+            set_kstatus(conditions, course, reason, &message, generation, &now);
         }
         set(conditions, kind, state, reason, message, generation, &now);
     }
@@ -203,7 +203,7 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
         && let Some(deadline) = &operation.deadline
         && deadline.0 <= view.now
     {
-        let Fields { kind, step, .. } = operation.job.fields();
+        let FlatJob { kind, step, .. } = operation.job.fields();
         let message = format!("{kind:?} is overdue at step {step:?}: {}", waits.join("; "));
         return yes(Reason::OperationOverdue, message);
     }

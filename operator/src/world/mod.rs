@@ -20,7 +20,7 @@ mod volume;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crds::job::{Job, Ordered};
+use crds::job::{InPlaceTarget, Job};
 use crds::status::{Identity, LogId};
 use crds::{MemberId, TaskStoreCluster, TaskStoreClusterStatus, Violation};
 
@@ -162,14 +162,14 @@ impl Observed {
         match (&self.restore, job(cluster)) {
             (Some(Restore::Resolved(request)), _) => Some(request),
             (_, Some(Job::RestoreInPlace(step))) => {
-                self.in_place_of(step.ordered())?.request.as_ref()
+                self.in_place_of(step.target())?.request.as_ref()
             }
             _ => None,
         }
     }
 
     /// Returns the in-place restore of an operation, unless it was deleted or has finished.
-    pub fn in_place_of(&self, job: &Ordered) -> Option<&InPlaceRestore> {
+    pub fn in_place_of(&self, job: &InPlaceTarget) -> Option<&InPlaceRestore> {
         self.in_place.iter().find(|it| it.uid == job.restore_uid)
     }
 

@@ -13,7 +13,7 @@ use crate::world::{World, runs};
 use crds::cluster::{TaskStoreClusterSpec, VolumePolicy};
 use crds::conditions::get;
 use crds::validate::cases::{Verdict, cases};
-use crds::validate::{RULES, obstacles};
+use crds::validate::{RULES, blocking_violations};
 use crds::{ConditionType, Reason, TaskStoreCluster};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::world::{App, Budget, Lifecycle, Observed, Pod, PodProblem, Volume, VolumeState};
@@ -386,7 +386,7 @@ fn overlapping_changes_converge_to_the_last_spec() {
 fn bad_specs() -> Vec<(String, TaskStoreClusterSpec)> {
     let rejected = cases().into_iter().filter(|case| case.old.is_none());
     let rejected = rejected.filter_map(|case| match case.verdict {
-        Verdict::Refused { field, .. } | Verdict::RefusedLater { field, .. } => {
+        Verdict::Rejected { field, .. } | Verdict::RejectedByOperator { field, .. } => {
             Some((field, case.new["spec"].clone()))
         }
         _ => None,
@@ -406,7 +406,8 @@ fn bad_specs() -> Vec<(String, TaskStoreClusterSpec)> {
         .chain(more)
         .map(|(field, spec)| (field.to_owned(), read(&spec)));
     // Some of the specs are invalid only under another cluster name, and some stop only the backups.
-    let is_bad = |(_, cluster): &(String, TaskStoreCluster)| !obstacles(cluster).is_empty();
+    let is_bad =
+        |(_, cluster): &(String, TaskStoreCluster)| !blocking_violations(cluster).is_empty();
     let bad = specs.filter(is_bad);
     bad.map(|(field, cluster)| (field, cluster.spec)).collect()
 }

@@ -21,15 +21,15 @@ pub async fn commands(test: TestContext) -> Result<()> {
     let shown = plugin.run(&["status", name]).await?;
     let of_leader = shown.lines().find(|line| line.contains(&leader));
     ensure!(
-        of_leader.is_some_and(|line| line.contains("Voter, leads"))
+        of_leader.is_some_and(|line| line.contains("Voter, leader"))
             && shown.contains("3 of 3 voters Ready")
-            && shown.contains("leads in term")
-            && shown.contains("No operation is in flight"),
+            && shown.contains(", commit index ")
+            && shown.contains("No operation in progress"),
         "status says:\n{shown}"
     );
     let idle = plugin.run(&["plan", name]).await?;
     ensure!(
-        idle.contains("would do nothing"),
+        idle.contains("Nothing to do"),
         "at rest the plan is:\n{idle}"
     );
 
@@ -63,7 +63,7 @@ pub async fn commands(test: TestContext) -> Result<()> {
     let file = viewer.path().to_string_lossy();
     let seen = plugin.run(&["status", name, "--kubeconfig", &file]).await?;
     ensure!(
-        seen.contains("5 of 5 voters Ready") && seen.contains("is not known: read the Secret"),
+        seen.contains("5 of 5 voters Ready") && seen.contains("lag is unknown: get Secret"),
         "for a user with the role view, status says:\n{seen}"
     );
     let refused = plugin
@@ -73,7 +73,7 @@ pub async fn commands(test: TestContext) -> Result<()> {
         .err()
         .context("a user with the role view could switch over")?;
     ensure!(
-        format!("{refused:#}").contains("read the Secret"),
+        format!("{refused:#}").contains("get Secret"),
         "a user with the role view gets {refused:#}"
     );
     load.finish().await.map(drop)
@@ -96,7 +96,9 @@ impl Plugin {
     /// Returns the hash of everything that a store holds.
     pub async fn state(&self, store: &Store) -> Result<String> {
         let shown = self.run(&["status", &store.name]).await?;
-        let found = shown.lines().find_map(|line| line.split_once(", state "));
+        let found = shown
+            .lines()
+            .find_map(|line| line.split_once(", state hash "));
         let (_, hash) = found.with_context(|| format!("status shows no state:\n{shown}"))?;
         Ok(hash.to_owned())
     }

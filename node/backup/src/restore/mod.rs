@@ -161,7 +161,7 @@ pub async fn restore(
         tasks: state.tables().tasks.len() as u64,
         is_end: reached.is_end && is_after_end(source.upto, &manifest, &reached),
     };
-    state.forget_rules();
+    state.reset_access();
     Ok(Restored {
         facts,
         object,

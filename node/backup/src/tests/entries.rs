@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::log::ship::Source;
-use state::command;
+use state::commands;
 use state::testing::START_MS;
 use storage::codec::EntryHead;
 use storage::types::Entry;
@@ -29,7 +29,7 @@ pub fn log(entries: u64) -> Log {
         let is_first = 3 * (index - 1) / (entries + 1) + 1 != term || index == 1;
         let body = match is_first {
             true => Vec::new(),
-            false => command::Entry::assemble(index, time_at(index), &[vec![index as u8; 300]]),
+            false => commands::Entry::assemble(index, time_at(index), &[vec![index as u8; 300]]),
         };
         // Kind, term, index and length, in the format of the storage codec.
         let mut head = vec![if is_first { 1 } else { 2 }];

@@ -21,8 +21,7 @@ use crate::progress::ProgressReporter;
 pub use crate::testing::{Fault, FaultyStore, SLOW, bucket_over};
 use crate::verify::verify;
 use crate::write::BackupSpec;
-use state::command::NewTask;
-use state::row::PayloadFacts;
+use state::model::{NewTask, PayloadFacts};
 use state::testing::records::{acquire, put};
 use state::testing::{START_MS, World, task};
 use storage::codec;
@@ -85,7 +84,7 @@ pub fn cut(salt: &str, large: usize) -> Cut {
         let mut payload = vec![n as u8; 1 << 20];
         payload[..salt.len()].copy_from_slice(salt.as_bytes());
         let large = NewTask {
-            payload_hash: state::hash::of_payload(&payload),
+            payload_hash: state::model::payload_hash(&payload),
             payload: payload.into(),
             ..task(&format!("{salt}-large-{n}"))
         };

@@ -28,7 +28,7 @@ use crate::retention::RetentionPolicy;
 use crate::verify::verify;
 use crate::write::{BackupSpec, write};
 use limits::RESTORE_MS_MAX;
-use state::Bounds;
+use state::model::Limits;
 use state::testing::START_MS;
 use storage::snapshot::{SnapshotHandle, load};
 use storage::version::feature_level_known;
@@ -85,7 +85,7 @@ async fn a_downloaded_backup_is_the_original_snapshot() {
         let again = back.expect("downloaded");
         let handle = SnapshotHandle::open(&to, &lineage()).expect("good");
         assert_eq!((again, &handle.id), (manifest, &cut.handle.id));
-        let loaded = load(&handle, Bounds::default()).expect("loaded");
+        let loaded = load(&handle, Limits::default()).expect("loaded");
         assert_eq!(loaded.state.hash(), cut.handle.header.state_hash);
         let refused = download(&ours(&bucket), &name("b-1"), &to, &reporter).await;
         assert!(

@@ -3,7 +3,7 @@
 use std::fs;
 
 use serde_json::json;
-use server::callers::signer::Signer;
+use server::auth::signer::Signer;
 use service::clock::now_ms;
 use taskstore_api::v1;
 

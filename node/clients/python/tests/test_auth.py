@@ -44,7 +44,7 @@ def test_token_grants_only_its_permissions(rbac_member: Member, tmp_path: Path) 
             store.create("mail", 1)
         file.write_text("web" * 16 + "\n")
         store.create("mail", 1)
-        with pytest.raises(NotAllowedError, match="the token web lacks the right Work on queue mail"):
+        with pytest.raises(NotAllowedError, match="token web lacks the Work permission on queue mail"):
             store.claim("mail")
         file.write_text("mailer" * 16)
         (task,) = store.claim("mail")

@@ -58,9 +58,9 @@ def test_documented_celery_permissions_are_sufficient(
 
 def test_missing_permission_or_token_is_reported(rbac_member: RbacMember) -> None:
     with Connection(url(rbac_member, "cron")) as connection:
-        with pytest.raises(NotAllowedError, match="lacks the right Create on queue other"):
+        with pytest.raises(NotAllowedError, match="lacks the Create permission on queue other"):
             connection.Producer().publish("no", routing_key="other")
-        with pytest.raises(NotAllowedError, match="lacks the right Read"):
+        with pytest.raises(NotAllowedError, match="lacks the Read permission"):
             Queue("celery", Exchange("news", type="fanout"))(connection).declare()
     with Connection(url(rbac_member, "nobody")) as connection:
         with pytest.raises(NotAllowedError, match="TOKEN_MISSING"):

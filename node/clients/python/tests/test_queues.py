@@ -70,7 +70,7 @@ def test_task_waits_for_its_children_and_learns_how_many_failed(store: Store) ->
 def test_queue_is_deleted_with_its_tasks_only_on_request(store: Store) -> None:
     store.set_queue("mail", running_max=1)
     store.create("mail", id="a")
-    with pytest.raises(StoreError, match="1 tasks that are not finished"):
+    with pytest.raises(StoreError, match="1 unfinished tasks"):
         store.delete_queue("mail")
     store.delete_queue("mail", with_tasks=True)
     assert store.queues() == []

@@ -50,13 +50,13 @@ def test_paused_schedule_does_not_tick(store: Store) -> None:
 
 
 def test_invalid_schedule_is_rejected(store: Store) -> None:
-    with pytest.raises(StoreError, match="cron or every_ms must be given"):
+    with pytest.raises(StoreError, match="cron or every_ms is required"):
         store.set_schedule("never", "reports")
-    with pytest.raises(StoreError, match="time_zone must be a name of the IANA database") as rejected:
+    with pytest.raises(StoreError, match="time_zone must be an IANA time zone") as rejected:
         store.set_schedule("never", "reports", cron="0 0 * * *", time_zone="Mars")
     assert (rejected.value.reason, rejected.value.facts["field"]) == ("INVALID_FIELD", "time_zone")
     for call in (store.schedule, store.pause_schedule, store.resume_schedule):
-        with pytest.raises(ScheduleNotFoundError, match="there is no schedule never"):
+        with pytest.raises(ScheduleNotFoundError, match="schedule never not found"):
             call("never")
 
 

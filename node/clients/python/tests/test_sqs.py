@@ -148,10 +148,10 @@ def test_signature_authenticates_the_caller(rbac_member: Member) -> None:
     client.send_message(QueueUrl=url, MessageBody="ä  b")
     (message,) = client.receive_message(QueueUrl=url)["Messages"]
     client.delete_message(QueueUrl=url, ReceiptHandle=message["ReceiptHandle"])
-    with pytest.raises(ClientError, match=r"AccessDenied.*the token laravel lacks the right"):
+    with pytest.raises(ClientError, match=r"AccessDenied.*token laravel lacks the \w+ permission"):
         client.create_queue(QueueName="other")
     for pair in (("laravel", "wrong"), ("nobody", "secret" * 8)):
-        with pytest.raises(ClientError, match=r"UnrecognizedClient.*the signature is refused"):
+        with pytest.raises(ClientError, match=r"UnrecognizedClient.*invalid signature"):
             client_of(rbac_member, pair=pair).list_queues()
 
 

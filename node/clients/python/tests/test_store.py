@@ -80,9 +80,9 @@ def test_errors_have_the_reason_of_the_store(store: Store) -> None:
     with pytest.raises(DuplicateError) as duplicate:
         store.create("mail", 2, id="a")
     assert (duplicate.value.reason, duplicate.value.facts) == ("DUPLICATE", {"id": "a"})
-    with pytest.raises(TaskNotFoundError, match="there is no task b"):
+    with pytest.raises(TaskNotFoundError, match="task b not found"):
         store.get("b")
-    with pytest.raises(StoreError, match="priority must be 0 to 9, and is 12") as invalid:
+    with pytest.raises(StoreError, match="priority must be 0 to 9, got 12") as invalid:
         store.create("mail", priority=12)
     assert (invalid.value.reason, invalid.value.facts["field"]) == ("INVALID_FIELD", "priority")
     with pytest.raises(StoreError, match="INVALID_FIELD"):

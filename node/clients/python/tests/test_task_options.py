@@ -49,7 +49,7 @@ def test_timeout_cancels_and_fails_the_attempt(store: Store) -> None:
     # The worker may give up a moment before the store does.
     until(lambda: store.get(created.id).state == "RETRYABLE")
     failed = store.get(created.id)
-    assert (failed.attempts, failed.error) == (1, "the attempt took too long")
+    assert (failed.attempts, failed.error) == (1, "the attempt timed out")
 
 
 def test_hung_thread_loses_its_slot_after_the_timeout(store: Store) -> None:

@@ -29,8 +29,9 @@ use crate::transport::server::{Forwarded, PeerServer};
 use crate::transport::tls::TlsStore;
 use crate::transport::wire::MemberReport;
 use crate::transport::{Me, Options};
-use state::Bounds;
-use state::command::{Command, Create, Entry};
+use state::commands::{Command, Entry};
+use state::legacy::LegacyCreate;
+use state::model::Limits;
 use state::testing::{START_MS, name, task};
 use storage::identity::Lineage;
 use storage::log::recovery::recover;
@@ -231,9 +232,9 @@ impl<S: Above> ClusterOf<S> {
             incarnation: 1,
         };
         let known = self.feature_levels.get(&n).copied();
-        let bounds = Bounds {
+        let bounds = Limits {
             feature_level_max: known.unwrap_or(feature_level_known()),
-            ..Bounds::default()
+            ..Limits::default()
         };
         let store = Store::open(dir, identity, None, bounds).unwrap();
 
@@ -387,7 +388,7 @@ pub fn tick() -> EntryBytes {
 }
 
 pub fn create(text: &str) -> EntryBytes {
-    entry(Command::Create(Create {
+    entry(Command::Create(LegacyCreate {
         namespace: name("ns"),
         queue: name("q"),
         tasks: vec![task(text)],

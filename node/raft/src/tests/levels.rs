@@ -26,7 +26,7 @@ async fn mixed_versions_serve_and_the_older_member_stops_before_the_new_level() 
     let raised = cluster.member(leader).raft.client_write(raise(next));
     raised.await.unwrap();
     let ended = cluster.member(3).consensus.ended().await;
-    let words = format!("feature level {next} is not known");
+    let words = format!("feature level {next} is not supported");
     assert!(ended.contains(&words), "{ended}");
     let level = |cluster: &Cluster, n| {
         let store = &cluster.member(n).store;

@@ -27,8 +27,9 @@ use crate::transport::tls::TlsStore;
 use crate::transport::wire::MemberReport;
 use crate::transport::{Me, Options};
 use limits::PAYLOADS_MEMORY_BYTES_MAX;
-use state::Bounds;
-use state::command::{Command, Create, NewTask};
+use state::commands::Command;
+use state::legacy::LegacyCreate;
+use state::model::{Limits, NewTask};
 use state::testing::{name, task};
 use storage::codec::log_id;
 use storage::identity::Lineage;
@@ -78,7 +79,7 @@ fn store(dir: &TempDir) -> Arc<Store> {
     };
     let snapshots = Snapshots::open(&dir.path().join("snapshots"), identity, Vec::new()).unwrap();
     let scratch = Scratch::open(&dir.path().join("scratch"), u64::MAX).unwrap();
-    let (bounds, fatal) = (Bounds::default(), end_process());
+    let (bounds, fatal) = (Limits::default(), end_process());
     let nothing = storage::store::AppliedState::new(bounds);
     Store::with(snapshots, scratch, nothing, bounds, fatal).unwrap()
 }
@@ -142,11 +143,11 @@ fn founded(voter: u64) -> Entry {
 fn creates(index: u64) -> Entry {
     let payload = vec![index as u8; PAYLOAD_BYTES];
     let create = |number: u64| NewTask {
-        payload_hash: state::hash::of_payload(&payload),
+        payload_hash: state::model::payload_hash(&payload),
         payload: payload.clone().into(),
         ..task(&format!("t{index}-{number}"))
     };
-    let command = Command::Create(Create {
+    let command = Command::Create(LegacyCreate {
         namespace: name("ns"),
         queue: name("q"),
         tasks: (0..3).map(create).collect(),

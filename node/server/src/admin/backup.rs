@@ -8,16 +8,16 @@ use tonic::Status;
 use uuid::Uuid;
 
 use super::{ResponseStream, missing};
-use backup::check::{Unfit, check as check_archive};
-use backup::claims;
-use backup::credentials::{Credentials, referred};
+use backup::bucket::credentials::{Credentials, referred};
+use backup::bucket::destination::Destination;
+use backup::check::{CheckError, check as check_archive};
 use backup::delete;
-use backup::destination::Destination;
 use backup::error::Error;
 use backup::layout::{Archive, BackupName};
 use backup::manifest::ManifestRef;
-use backup::retention::Keep;
-use backup::write::Order;
+use backup::restore::reservations;
+use backup::retention::RetentionPolicy;
+use backup::write::BackupSpec;
 use limits::BACKUPS_LISTED_MAX;
 use member::Member;
 use member::backups::Target;
@@ -32,7 +32,7 @@ pub fn backup(
     request: v1::BackupRequest,
 ) -> Result<ResponseStream<v1::BackupProgress>, Status> {
     let target = target(member, request.destination)?;
-    let order = Order {
+    let order = BackupSpec {
         name: BackupName::parse(&request.name).map_err(status)?,
         asked_by: Some(request.uid).filter(|uid| !uid.is_empty()),
         previous: request.previous.map(previous).transpose()?,
@@ -54,13 +54,13 @@ pub fn ship_log(
     request: v1::ShipLogRequest,
 ) -> Result<ResponseStream<v1::LogShipped>, Status> {
     let order = match request.destination {
-        Some(requested) => Some(shipping::Order {
+        Some(requested) => Some(shipping::ShippingSpec {
             target: target(member, Some(requested))?,
             bytes_per_second_max: request.bytes_per_second_max,
         }),
         None => None,
     };
-    let Some(shipped) = member.shipping.order(running, &member.backups, order) else {
+    let Some(shipped) = member.shipping.configure(running, &member.backups, order) else {
         return Ok(Box::pin(futures::stream::empty()));
     };
     // The stream ends when the job is stopped or replaced.
@@ -79,22 +79,28 @@ pub async fn check(
     request: v1::CheckDestinationRequest,
 ) -> Result<v1::CheckDestinationResponse, Status> {
     let target = target(member, request.destination)?;
-    target.destination.make_folder().await.map_err(status)?;
+    target
+        .destination
+        .create_directory()
+        .await
+        .map_err(status)?;
     let archive = connect(member, &target).await?;
     let unique = Uuid::new_v4().simple().to_string();
-    let highest = claims::highest(&archive.bucket, &archive.lineage.cluster_id);
+    let highest = reservations::highest(&archive.bucket, &archive.lineage.cluster_id);
     match check_archive(&archive, &unique).await {
         Ok(()) => Ok(v1::CheckDestinationResponse {
             incarnation_max: highest.await.map_err(status)?.into(),
             ..v1::CheckDestinationResponse::default()
         }),
-        Err(Unfit::Lacks { missing, reason }) => Ok(v1::CheckDestinationResponse {
-            missing: missing.to_string(),
-            reason,
-            // A member that lacks one permission, such as delete, may still be able to read.
-            incarnation_max: highest.await.unwrap_or(0).into(),
-        }),
-        Err(Unfit::Failed(error)) => Err(status(error)),
+        Err(CheckError::MissingPermission { missing, reason }) => {
+            Ok(v1::CheckDestinationResponse {
+                missing: missing.to_string(),
+                reason,
+                // A member that lacks one permission, such as delete, may still be able to read.
+                incarnation_max: highest.await.unwrap_or(0).into(),
+            })
+        }
+        Err(CheckError::Failed(error)) => Err(status(error)),
     }
 }
 
@@ -107,7 +113,7 @@ pub async fn prune(
         return Err(Status::invalid_argument(bound));
     }
     let in_use = request.in_use.iter().map(|name| BackupName::parse(name));
-    let keep = Keep {
+    let keep = RetentionPolicy {
         count: Some(request.keep_count)
             .filter(|count| *count > 0)
             .map(|count| usize::try_from(count).unwrap_or(usize::MAX)),

@@ -38,7 +38,8 @@ struct CountOnDrop {
 impl Drop for CountOnDrop {
     fn drop(&mut self) {
         if !self.is_unknown {
-            self.metrics.administered(std::mem::take(&mut self.method));
+            self.metrics
+                .record_admin_request(std::mem::take(&mut self.method));
         }
     }
 }

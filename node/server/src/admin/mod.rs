@@ -17,7 +17,7 @@ use taskstore_api::v1::change_membership_request::Change as Requested;
 use tonic::{Request, Response, Status};
 
 use member::changes::Changes;
-use member::running::{OrderError, Running};
+use member::running::{AdminError, Running};
 use member::{Member, log_id};
 use raft::membership::{Change, ChangeError};
 use storage::types::MemberName;
@@ -59,7 +59,7 @@ impl Admin for AdminService {
         self.member
             .format(&identity)
             .await
-            .map_err(Status::failed_precondition)?;
+            .map_err(|error| Status::failed_precondition(error.to_string()))?;
         Ok(Response::new(v1::FormatResponse {
             identity: Some(identity),
         }))
@@ -153,7 +153,7 @@ impl Admin for AdminService {
         }
         let to = Some(request.to).filter(|to| *to != 0);
         running
-            .hand_over(to, TRANSFER_TIMEOUT)
+            .transfer_leadership(to, TRANSFER_TIMEOUT)
             .await
             .map_err(request_status)?;
         let deadline = Instant::now() + TRANSFER_TIMEOUT;
@@ -183,7 +183,7 @@ impl Admin for AdminService {
         self.member
             .fence(request.into_inner().fenced)
             .await
-            .map_err(Status::failed_precondition)?;
+            .map_err(|error| Status::failed_precondition(error.to_string()))?;
         Ok(Response::new(v1::SetFencedResponse {}))
     }
 
@@ -206,9 +206,9 @@ impl Admin for AdminService {
         let running = self.running()?;
         let snapshot = running
             .snapshots
-            .cut_now()
+            .take_now()
             .await
-            .map_err(Status::unavailable)?;
+            .map_err(|error| Status::unavailable(error.to_string()))?;
         Ok(Response::new(v1::SnapshotResponse {
             log_id: Some(log_id(snapshot.position())),
             bytes: snapshot.bytes,
@@ -252,7 +252,7 @@ impl Admin for AdminService {
         request: Request<v1::SetAccessRequest>,
     ) -> RpcResult<v1::SetAccessResponse> {
         let access = request.into_inner().access;
-        let access = access.as_ref().map(state::access::read::access).transpose();
+        let access = access.as_ref().map(state::model::parse_access).transpose();
         let access = access.map_err(|malformed| Status::invalid_argument(malformed.0))?;
         self.member
             .set_access(access)
@@ -310,16 +310,16 @@ fn membership_status(error: ChangeError) -> Status {
     match error {
         ChangeError::NotLeader { .. } => Status::unavailable(text),
         ChangeError::Outdated(_) => Status::aborted(text),
-        ChangeError::Refused(_) => Status::failed_precondition(text),
+        ChangeError::Rejected(_) => Status::failed_precondition(text),
         ChangeError::Unknown(_) => Status::deadline_exceeded(text),
     }
 }
 
-fn request_status(error: OrderError) -> Status {
+fn request_status(error: AdminError) -> Status {
     let text = error.to_string();
     match error {
-        OrderError::Refused(_) => Status::failed_precondition(text),
-        OrderError::NotCommitted(_) | OrderError::NotInTime(_) => Status::unavailable(text),
+        AdminError::Rejected(_) => Status::failed_precondition(text),
+        AdminError::NotCommitted(_) | AdminError::TransferTimeout(_) => Status::unavailable(text),
     }
 }
 

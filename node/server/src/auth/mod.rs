@@ -24,8 +24,7 @@ use tokio::sync::watch;
 use crate::error::{ApiResult, Problem, Reason};
 use limits::{TOKEN_CHARS_MIN, TOKENS_KNOWN_MAX};
 use service::clock::now_ms;
-use state::access::Caller;
-use state::access::row::AccessRow;
+use state::model::{AccessRow, Caller};
 
 #[derive(Clone, Default)]
 pub struct Credentials {

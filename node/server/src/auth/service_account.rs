@@ -9,8 +9,7 @@ use serde::de::DeserializeOwned;
 use super::jwks::{self, Algorithm};
 use crate::error::{Problem, Reason};
 use limits::{TOKEN_CLOCKS_MS_MAX, TOKEN_LIFE_MS_MAX};
-use state::access::Caller;
-use state::access::row::AccessRow;
+use state::model::{AccessRow, Caller};
 
 /// The messages never quote the token.
 #[derive(Debug, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use super::signer::Signer;
 use super::*;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use state::access::row::Issuer;
+use state::model::Issuer;
 
 const ISSUER: &str = "https://kubernetes.default.svc";
 const AUDIENCE: &str = "https://demo.shop.svc";

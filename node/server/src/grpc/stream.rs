@@ -341,7 +341,7 @@ mod tests {
     use crate::auth::origin_check::OriginCheck;
     use crate::handlers::dispatch::Dispatcher;
     use crate::net::backpressure::ResponseBudget;
-    use service::{Door, request};
+    use service::{Backend, request};
 
     #[tokio::test]
     async fn an_idle_stream_has_no_unread_bytes() {
@@ -375,7 +375,7 @@ mod tests {
         end: Notify,
     }
 
-    impl Door for Slow {
+    impl Backend for Slow {
         fn call(
             &self,
             _: request::Request,

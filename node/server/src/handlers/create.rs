@@ -10,9 +10,7 @@ use crate::error::ApiResult;
 use limits::*;
 use service::level;
 use service::request::Request;
-use state::command::{CreateTasks, Creation, Rejection};
-use state::id::Name;
-use state::task::carried::{self, Carried};
+use state::model::{Carried, CreateTasks, Creation, Name, Rejection, carried};
 use state::validate::{Fields, REQUEST, each};
 
 pub fn create(request: v1::CreateRequest, context: RequestContext) -> ApiResult<Request> {
@@ -81,7 +79,7 @@ pub fn new_task(at: Fields, mut task: v1::NewTask, context: RequestContext) -> A
         let bound = "must not be before not_before_ms";
         return Err(at.invalid("start_by_ms", bound).into());
     }
-    let mut message = message(&task, context.sent.get(at.place()));
+    let mut message = message(&task, context.sent.get(at.index()));
     if task.id.is_empty() {
         task.id = new_id();
         // Protobuf keeps the last value of a field, so appending the id sets it.
@@ -93,11 +91,11 @@ pub fn new_task(at: Fields, mut task: v1::NewTask, context: RequestContext) -> A
     }
     at.new_task_id(&task.id)?;
     at.time_ms("not_before_ms", task.not_before_ms, context.now_ms)?;
-    let mut new = Creation::of_message(task, message);
+    let mut new = Creation::from_message(task, message);
     if context.level < 5 {
         downgrade(&mut new, context.level)?;
     }
-    if let Some(details) = &new.extras.details {
+    if let Some(details) = &new.options.details {
         let whole = "labels, traceparent and tracestate together";
         at.fits(whole, details.bytes(), DETAILS_BYTES_MAX)?;
     }
@@ -132,8 +130,8 @@ fn downgrade(new: &mut Creation, level: u32) -> ApiResult<()> {
         new.task.attempts_max = level::attempts_default(level);
     }
     // Clients add trace context automatically, so drop it rather than fail the create during an upgrade.
-    match new.extras.details.take() {
-        Some(details) if !details.deciding().is_empty() => {
+    match new.options.details.take() {
+        Some(details) if !details.encode_typed().is_empty() => {
             Err(Rejection::FeatureNotActive { level: 5 }.into())
         }
         _ => Ok(()),
@@ -142,7 +140,7 @@ fn downgrade(new: &mut Creation, level: u32) -> ApiResult<()> {
 
 #[cfg(test)]
 mod tests {
-    use state::command::Extras;
+    use state::model::TaskOptions;
 
     use super::*;
     use crate::handlers::operations::Call;
@@ -251,7 +249,7 @@ mod tests {
             ..CONTEXT
         };
         let new = new_task(REQUEST, task.clone(), context).unwrap();
-        assert_eq!(new.extras, Extras::default());
+        assert_eq!(new.options, TaskOptions::default());
         task.labels.push("customer=7".into());
         assert!(new_task(REQUEST, task, context).is_err());
     }

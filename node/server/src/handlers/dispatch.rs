@@ -18,12 +18,10 @@ use limits::{CALL_MS_MAX, CONNECTIONS_PASSED_ON_MAX};
 use service::clock::now_ms;
 use service::metrics::Metrics;
 use service::request::{Request, Response};
-use service::{Door, Rules, rights};
-use state::access::row::AccessRow;
-use state::access::{Caller, Right, Scope};
-use state::command::{Outcome, Rejection};
-use state::id::Name;
-use state::task::carried::Carried;
+use service::{AccessRules, Backend, authorization};
+use state::commands::Outcome;
+use state::model::FEATURE_LEVEL;
+use state::model::{AccessRow, Caller, Carried, Name, Permission, Rejection, Scope};
 
 /// A long poll ends this long before the client's deadline.
 const RESPONSE_MARGIN_MS: u64 = 200;
@@ -33,7 +31,7 @@ const RULES_RETRY_MS: u64 = 50;
 
 #[derive(Clone)]
 pub struct Dispatcher {
-    door: Arc<dyn Door>,
+    backend: Arc<dyn Backend>,
     metrics: Arc<Metrics>,
     authenticator: Arc<Authenticator>,
     /// `None` if the store had no access rules when the request arrived.
@@ -71,9 +69,9 @@ impl Deadline {
 }
 
 impl Dispatcher {
-    pub fn new(door: Arc<dyn Door>, metrics: Arc<Metrics>) -> Dispatcher {
+    pub fn new(backend: Arc<dyn Backend>, metrics: Arc<Metrics>) -> Dispatcher {
         Dispatcher {
-            door,
+            backend,
             metrics,
             authenticator: Arc::default(),
             credentials: None,
@@ -89,7 +87,7 @@ impl Dispatcher {
 
     /// Returns the dispatcher for one request. `credentials` is called only if the store has access rules.
     pub fn for_client(&self, credentials: impl FnOnce() -> Credentials) -> Cow<'_, Dispatcher> {
-        let rules = self.door.rules();
+        let rules = self.backend.access_rules();
         match rules.is_some_and(|rules| rules.borrow().is_some()) {
             false => Cow::Borrowed(self),
             true => Cow::Owned(Dispatcher {
@@ -107,7 +105,7 @@ impl Dispatcher {
             if let Some(operation) = operation {
                 let reason = problem.reason.as_str();
                 self.metrics
-                    .answered(&operation.name, reason, started.elapsed());
+                    .record_request(&operation.name, reason, started.elapsed());
             }
         })
     }
@@ -138,7 +136,7 @@ impl Dispatcher {
     }
 
     /// Checks a permission that the requests to the service do not imply.
-    pub fn authorize(&self, right: Right, scope: Scope) -> ApiResult<()> {
+    pub fn authorize(&self, right: Permission, scope: Scope) -> ApiResult<()> {
         if let Some((row, caller)) = self.caller()? {
             let checked = row.access.check(&caller, right, scope);
             checked.map_err(Rejection::NotAllowed)?;
@@ -148,7 +146,11 @@ impl Dispatcher {
 
     /// Returns the access rules and the authenticated caller, or `None` if authorization is disabled.
     fn caller(&self) -> ApiResult<Option<(Arc<AccessRow>, Caller)>> {
-        let Some(row) = self.door.rules().and_then(|rules| rules.borrow().clone()) else {
+        let Some(row) = self
+            .backend
+            .access_rules()
+            .and_then(|rules| rules.borrow().clone())
+        else {
             return Ok(None);
         };
         let credentials = self.credentials.as_ref();
@@ -158,7 +160,7 @@ impl Dispatcher {
     }
 
     pub fn store_id(&self) -> &str {
-        self.door.store_id()
+        self.backend.store_id()
     }
 
     /// Returns the leader to redirect clients to, if it is another member and this one has few enough connections to
@@ -166,12 +168,12 @@ impl Dispatcher {
     pub fn leader(&self) -> Option<String> {
         let connections = self.metrics.gauges.connections.get();
         let are_few = connections <= CONNECTIONS_PASSED_ON_MAX as u64;
-        are_few.then(|| self.door.leader()).flatten()
+        are_few.then(|| self.backend.leader()).flatten()
     }
 
     /// Whether the member is shutting down.
     pub fn is_closing(&self) -> bool {
-        self.door.is_closing()
+        self.backend.is_closing()
     }
 
     /// Runs an operation on an encoded request. Reads and large requests may use much CPU, so they are spawned off the
@@ -199,12 +201,21 @@ impl Dispatcher {
         sent: &[RawTask],
         deadline: Deadline,
     ) -> ApiResult<(Q::Response, Vec<Carried>)> {
+        let level = self.backend.feature_level();
         let context = RequestContext {
             now_ms: now_ms(),
-            level: self.door.feature_level(),
+            level: *level.as_ref().unwrap_or(&FEATURE_LEVEL),
             sent,
         };
-        let result = match request.prepare(context) {
+        // A request that was prepared for a guessed level must not run, even if the member is ready by now. The list
+        // of members is the same at every level, and is needed most while a member is not ready.
+        let prepared = request
+            .prepare(context)
+            .and_then(|prepared| match (level, &prepared.0) {
+                (Ok(_), _) | (_, Request::ListMembers) => Ok(prepared),
+                (Err(not_ready), _) => Err(not_ready.into()),
+            });
+        let result = match prepared {
             Ok((request, convert)) => {
                 let dispatched = self.dispatch(Q::RIGHT, deadline, request);
                 dispatched.await.and_then(|response| {
@@ -218,13 +229,13 @@ impl Dispatcher {
             .as_ref()
             .map_or_else(|problem| problem.reason.as_str(), |_| "OK");
         self.metrics
-            .answered(&Q::operation().name, code, deadline.started.elapsed());
+            .record_request(&Q::operation().name, code, deadline.started.elapsed());
         result
     }
 
     async fn dispatch(
         &self,
-        right: Right,
+        right: Permission,
         deadline: Deadline,
         mut request: Request,
     ) -> ApiResult<Response> {
@@ -233,13 +244,13 @@ impl Dispatcher {
             *wait_ms
         });
         let deadline = deadline.instant(wait_ms);
-        match self.door.rules() {
+        match self.backend.access_rules() {
             Some(rules) if self.credentials.is_some() || must_watch_rules(&request, wait_ms) => {
                 let call = self.dispatch_authorized(rules.clone(), right, request, deadline);
                 Box::pin(call).await
             }
             Some(rules) if rules.borrow().is_some() => Err(authorization_just_enabled()),
-            _ => Ok(self.door.call(request, deadline).await?),
+            _ => Ok(self.backend.call(request, deadline).await?),
         }
     }
 
@@ -247,8 +258,8 @@ impl Dispatcher {
     /// permission is revoked.
     async fn dispatch_authorized(
         &self,
-        mut rules: Rules,
-        right: Right,
+        mut rules: AccessRules,
+        right: Permission,
         mut request: Request,
         deadline: Instant,
     ) -> ApiResult<Response> {
@@ -270,10 +281,12 @@ impl Dispatcher {
             let retry = (wait_ms > 0).then(|| request.clone());
             let admitted = match &identity {
                 None => request,
-                Some((row, caller)) => rights::admit(&row.access, caller, right, request)
-                    .map_err(Rejection::NotAllowed)?,
+                Some((row, caller)) => {
+                    authorization::authorize(&row.access, caller, right, request)
+                        .map_err(Rejection::NotAllowed)?
+                }
             };
-            let call = self.door.call(admitted, deadline);
+            let call = self.backend.call(admitted, deadline);
             let Some(mut retry) = retry else {
                 return Ok(redact_unreadable(call.await?, namespace.as_ref(), identity));
             };
@@ -317,7 +330,7 @@ fn redact_unreadable(
     {
         for record in &mut written.found {
             let scope = Scope::Record(namespace.clone(), record.key.clone());
-            if !row.access.may(&caller, Right::Read, &scope) {
+            if !row.access.may(&caller, Permission::Read, &scope) {
                 record.value.clear();
             }
         }

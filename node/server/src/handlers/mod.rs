@@ -17,8 +17,8 @@ use uuid::Uuid;
 use self::unknown_fields::RawTask;
 use crate::error::ApiResult;
 use limits::PAGE_SIZE_DEFAULT;
-use service::request::{Here, Request};
-use state::id::Name;
+use service::request::{LocalRequest, Request};
+use state::model::Name;
 use state::validate::REQUEST;
 
 /// Makes the receiving member serve a read locally if it has a `min_revision` or a wait.
@@ -26,7 +26,7 @@ fn local_read(read: Request, min_revision: Option<u64>, wait_ms: u64) -> Request
     if min_revision.is_none() && wait_ms == 0 {
         return read;
     }
-    Request::Here(Here::Read {
+    Request::Local(LocalRequest::Read {
         read: Box::new(read),
         min_revision,
         wait_ms,

@@ -24,8 +24,8 @@ use super::{RequestContext, local_read, tasks};
 use crate::error::{ApiResult, Problem};
 use crate::protocol::{self, Kind};
 use service::request::{Request, Response};
-use state::access::Right;
-use state::command::Action;
+use state::commands::Action;
+use state::model::Permission;
 use state::validate::{Bounded, REQUEST};
 
 /// Each row is `Request -> Response, permission, HTTP routes => handler`. The handler returns the request for the
@@ -45,7 +45,7 @@ macro_rules! operations {
 
         $(impl Call for v1::$request {
             type Response = v1::$response;
-            const RIGHT: Right = Right::$right;
+            const RIGHT: Permission = Permission::$right;
 
             fn operation() -> &'static Operation {
                 static OPERATION: LazyLock<Operation> = LazyLock::new(|| {
@@ -205,7 +205,7 @@ pub trait Call: prost::Message + Name + Default + 'static {
     type Response: prost::Message + Name;
     /// The permission required on the queue or record. The service's authorization code lists the parts of a request
     /// that need another one.
-    const RIGHT: Right;
+    const RIGHT: Permission;
 
     fn operation() -> &'static Operation;
 

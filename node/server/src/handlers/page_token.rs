@@ -7,8 +7,8 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use crate::error::{ApiResult, Problem, Reason};
 use limits::KEY_BYTES_MAX;
 use service::request::{List, ListRecords};
-use state::id::{Key, Name};
-use state::task::queues::{QueueFilter, QueuePlace};
+use state::model::{Key, Name};
+use state::query::{QueueCursor, QueueFilter};
 
 const VERSION: u8 = 1;
 const CHECKSUM_BYTES: usize = 8;
@@ -34,17 +34,17 @@ pub fn decode_records(token: &str, list: &ListRecords) -> ApiResult<Key> {
     key.ok_or_else(|| invalid("prefix and order"))
 }
 
-pub fn encode_queues(next: &QueuePlace, filter: &QueueFilter) -> String {
+pub fn encode_queues(next: &QueueCursor, filter: &QueueFilter) -> String {
     let position = format!("{}/{}", next.namespace, next.queue);
     encode(position.as_bytes(), queues_scope(filter))
 }
 
-pub fn decode_queues(token: &str, filter: &QueueFilter) -> ApiResult<QueuePlace> {
+pub fn decode_queues(token: &str, filter: &QueueFilter) -> ApiResult<QueueCursor> {
     let position =
         decode(token, queues_scope(filter)).and_then(|bytes| String::from_utf8(bytes).ok());
     let position = position.ok_or_else(|| invalid("namespace and prefix"))?;
     let (namespace, queue) = position.split_once('/').unwrap_or((&position, ""));
-    Ok(QueuePlace {
+    Ok(QueueCursor {
         namespace: namespace.to_owned(),
         queue: queue.to_owned(),
     })
@@ -115,13 +115,13 @@ fn schedules_scope(namespace: &Name) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use state::command::TaskState;
+    use state::model::TaskState;
 
     fn list(queue: &str, states: Vec<TaskState>) -> List {
         List {
             namespace: Name::parse("n").unwrap(),
             queue: Name::parse(queue).unwrap(),
-            selection: state::command::Selection::of_states(states),
+            selection: state::query::Selection::of_states(states),
             page_size: 10,
             after_seq: 0,
             with_payload: false,
@@ -173,7 +173,7 @@ mod tests {
             namespace: namespace.map(|name| Name::parse(name).unwrap()),
             prefix: prefix.into(),
         };
-        let next = QueuePlace {
+        let next = QueueCursor {
             namespace: "shop".into(),
             queue: "mail".into(),
         };

@@ -7,8 +7,8 @@ use super::responses::expect_response;
 use crate::error::ApiResult;
 use limits::FINISHED_AGE_MS_MIN;
 use service::request::{Request, Response};
-use state::command::{Command, Outcome, RulesChange, SetRules};
-use state::encoded::Encoded;
+use state::commands::{Command, ConfigureQueue, Outcome, SettingsChange};
+use state::model::Encoded;
 use state::validate::REQUEST;
 
 pub fn get(request: &v1::GetQueueRequest) -> ApiResult<Request> {
@@ -19,12 +19,12 @@ pub fn get(request: &v1::GetQueueRequest) -> ApiResult<Request> {
 pub fn set(request: v1::SetQueueRequest) -> ApiResult<Request> {
     let rules = request.rules.unwrap_or_default();
     check(&rules)?;
-    let change = RulesChange::Rules(Encoded(rules));
+    let change = SettingsChange::Settings(Encoded(rules));
     self::change(&request.namespace, &request.queue, change)
 }
 
 pub fn pause(namespace: &str, queue: &str, paused: bool) -> ApiResult<Request> {
-    change(namespace, queue, RulesChange::Paused(paused))
+    change(namespace, queue, SettingsChange::Paused(paused))
 }
 
 pub fn delete(request: &v1::DeleteQueueRequest) -> ApiResult<Request> {
@@ -36,9 +36,9 @@ pub fn delete(request: &v1::DeleteQueueRequest) -> ApiResult<Request> {
     })
 }
 
-fn change(namespace: &str, queue: &str, change: RulesChange) -> ApiResult<Request> {
+fn change(namespace: &str, queue: &str, change: SettingsChange) -> ApiResult<Request> {
     let (namespace, queue) = queue_name(namespace, queue)?;
-    Ok(Request::Write(Command::SetRules(SetRules {
+    Ok(Request::Write(Command::ConfigureQueue(ConfigureQueue {
         namespace,
         queue,
         change,

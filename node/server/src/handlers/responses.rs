@@ -7,9 +7,9 @@ use taskstore_api::v1;
 use super::page_token;
 use crate::error::{ApiResult, Problem};
 use service::request::{List, MemberView, Response};
-use state::command::{Created, Outcome, Rejection, Settled};
-use state::encoded::Encoded;
-use state::task::queues::QueueFilter;
+use state::commands::{Created, Outcome, Settled};
+use state::model::{Encoded, Rejection};
+use state::query::QueueFilter;
 
 /// Matches the expected variants of a response. Any other is an internal error.
 macro_rules! expect_response {
@@ -98,7 +98,7 @@ fn changed(outcome: Outcome) -> ApiResult<v1::settle_result::Result> {
         Outcome::Settled(results) => Ok(Item::Settled(settle_response(one(results)??))),
         Outcome::Extended(result) => Ok(Item::Extended(v1::ExtendResponse { lease_ms: result? })),
         Outcome::Written(result) => {
-            let written = result.map_err(|failed| failed.why)?;
+            let written = result.map_err(|failed| failed.rejection)?;
             Ok(Item::Settled(v1::SettleResponse {
                 state: v1::TaskState::Unspecified.into(),
                 revision: written.revision,
@@ -215,16 +215,16 @@ fn member(view: MemberView) -> v1::ListedMember {
         votes: view.is_voter,
         ..v1::ListedMember::default()
     };
-    match view.said {
+    match view.status {
         None => named,
-        Some(said) => v1::ListedMember {
+        Some(status) => v1::ListedMember {
             answers: true,
-            leads: said.leads,
-            ready: said.ready,
-            disk_high_water: said.disk_high_water,
-            version: said.version,
-            applied_index: said.applied_index,
-            backup_ms: said.backup_ms,
+            leads: status.leads,
+            ready: status.ready,
+            disk_high_water: status.disk_high_water,
+            version: status.version,
+            applied_index: status.applied_index,
+            backup_ms: status.backup_ms,
             ..named
         },
     }

@@ -12,11 +12,8 @@ use crate::error::{ApiResult, Problem};
 use limits::*;
 use service::request::{ListSchedules, Request, Response, Schedules};
 use service::schedules::next_tick::next_tick;
-use state::clocks::WallTime;
-use state::command::{Command, Outcome, Rejection};
-use state::id::Name;
-use state::schedule::command::{Change, Set};
-use state::schedule::row::ScheduleRow;
+use state::commands::{Command, Outcome, ScheduleChange, SetSchedule};
+use state::model::{Name, Rejection, ScheduleRow, WallTime};
 use state::validate::{Bounded, REQUEST};
 
 /// Lists one schedule starting at the name, and checks that it is the requested one.
@@ -69,10 +66,13 @@ pub fn delete(
     request: v1::DeleteScheduleRequest,
 ) -> Prepared<impl MapResponse<v1::DeleteScheduleResponse>> {
     let (namespace, name) = names(&request.namespace, &request.name)?;
-    Ok((change(Change::Delete { namespace, name }), |response| {
-        let deleted = changed(response)?.is_some();
-        Ok(v1::DeleteScheduleResponse { deleted })
-    }))
+    Ok((
+        change(ScheduleChange::Delete { namespace, name }),
+        |response| {
+            let deleted = changed(response)?.is_some();
+            Ok(v1::DeleteScheduleResponse { deleted })
+        },
+    ))
 }
 
 pub fn run(request: v1::RunScheduleRequest) -> ApiResult<Request> {
@@ -102,13 +102,13 @@ pub fn set(
         ..Default::default()
     };
     next_tick(&schedule, context.now_ms, context.now_ms)?;
-    let set = Set {
+    let set = SetSchedule {
         namespace,
         name,
         definition: schedule.encode_to_vec().into(),
         next_ms: 0,
     };
-    Ok((change(Change::Set(set)), move |response| {
+    Ok((change(ScheduleChange::Set(set)), move |response| {
         let missing = || Problem::internal("the service returned no schedule");
         let row = changed(response)?.ok_or_else(missing)?;
         Ok(to_proto(&request.namespace, &row))
@@ -140,7 +140,7 @@ fn names(namespace: &str, name: &str) -> ApiResult<(Name, Name)> {
     ))
 }
 
-fn change(change: Change) -> Request {
+fn change(change: ScheduleChange) -> Request {
     Request::Write(Command::Schedule(change))
 }
 

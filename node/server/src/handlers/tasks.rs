@@ -10,14 +10,12 @@ use super::{local_read, or_default, or_new_id, page_size, queue_name};
 use crate::error::ApiResult;
 use limits::*;
 use service::request::{List, ListQueues, Request};
-use state::command::{
-    Act, Action, Claim, Command, Extend, Filter, Lease, Selection, Settle, SettleAction, Target,
-    TaskState,
+use state::commands::{
+    Action, Claim, Command, Extend, HeldLease, Lease, Settle, SettleAction, Target, TaskAction,
+    TaskFilter,
 };
-use state::id::Token;
-use state::record::command::Held;
-use state::task::failure;
-use state::task::queues::{QueueFilter, QueuePlace};
+use state::model::{TaskState, Token, failure};
+use state::query::{QueueCursor, QueueFilter, Selection};
 use state::validate::{Bounded, Fields, REQUEST, each, shortened};
 
 pub fn claim(request: v1::ClaimRequest) -> ApiResult<Request> {
@@ -38,7 +36,7 @@ pub fn claim(request: v1::ClaimRequest) -> ApiResult<Request> {
 pub fn extend(at: Fields, request: v1::ExtendRequest) -> ApiResult<Command> {
     let lease_ms = request.lease_ms;
     match records::held(at, request.lease)? {
-        (namespace, Held::Task { id, token }) => {
+        (namespace, HeldLease::Task { id, token }) => {
             let lease = Lease {
                 namespace,
                 id,
@@ -112,7 +110,9 @@ pub fn release(at: Fields, request: v1::ReleaseRequest) -> ApiResult<Settle> {
 /// Releases a task lease or a record lease.
 pub fn release_any(at: Fields, request: v1::ReleaseRequest) -> ApiResult<Command> {
     match records::held(at, request.lease.clone())? {
-        (namespace, Held::Record { key, token }) => Ok(records::release(namespace, key, token)),
+        (namespace, HeldLease::Record { key, token }) => {
+            Ok(records::release(namespace, key, token))
+        }
         _ => Ok(Command::Settle(vec![release(at, request)?])),
     }
 }
@@ -177,7 +177,7 @@ fn filter(filter: v1::Filter, action: Action) -> ApiResult<Target> {
     if selection.states.is_empty() && action == Action::Run {
         selection.states = vec![TaskState::Discarded];
     }
-    Ok(Target::Filter(Filter {
+    Ok(Target::Filter(TaskFilter {
         queue: at.name("queue", &filter.queue)?,
         selection,
         kind: filter.kind,
@@ -192,7 +192,7 @@ fn filter(filter: v1::Filter, action: Action) -> ApiResult<Target> {
 }
 
 fn act_on(namespace: &str, target: Target, action: Action) -> ApiResult<Request> {
-    Ok(Request::Write(Command::Act(Act {
+    Ok(Request::Write(Command::Act(TaskAction {
         namespace: REQUEST.name("namespace", namespace)?,
         target,
         action,
@@ -264,7 +264,7 @@ pub fn list_queues(request: v1::ListQueuesRequest) -> ApiResult<ListQueues> {
         prefix: request.prefix,
     };
     let from = match request.page_token.as_str() {
-        "" => QueuePlace::default(),
+        "" => QueueCursor::default(),
         token => page_token::decode_queues(token, &filter)?,
     };
     Ok(ListQueues {
@@ -307,7 +307,7 @@ fn selection(at: Fields, states: &[i32], labels: Vec<String>) -> ApiResult<Selec
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use state::command::Entry;
+    use state::commands::Entry;
     use storage::codec::{entry_bytes, log_id};
     use storage::types;
 

@@ -12,7 +12,8 @@ use taskstore_api::v1;
 
 use crate::error::{ApiResult, Problem};
 use crate::protocol::{self, Field, Kind, Message};
-use state::task::carried::{self, Carried, fields};
+use state::model::carried::fields;
+use state::model::{Carried, carried};
 
 /// A new task as the client encoded it.
 #[derive(Debug, Default)]

@@ -175,7 +175,7 @@ mod tests {
         assert_eq!(task.field_of_plain("json").unwrap().name, "payload");
         assert_eq!(task.field_of_plain("result_json").unwrap().name, "result");
         let abandonments = task.field("abandonments").unwrap();
-        assert_eq!(abandonments.about, "Counts leases that expired.");
+        assert_eq!(abandonments.about, "Number of lease expirations.");
         let Kind::Name(states) = &task.field("state").unwrap().kind else {
             panic!("{task:?}")
         };

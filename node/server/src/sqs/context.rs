@@ -11,7 +11,7 @@ use crate::handlers;
 use crate::handlers::dispatch::{Deadline, Dispatcher};
 use crate::handlers::operations::Call;
 use limits::CLAIM_CLAIM_ID_BYTES_MAX;
-use state::access::{Right, Scope};
+use state::model::{Permission, Scope};
 
 const NAMESPACE: &str = "default";
 /// The account id of the default namespace in responses. Clients expect twelve digits.
@@ -61,7 +61,7 @@ impl<'a> Context<'a> {
         }
     }
 
-    pub fn authorize(&self, right: Right, location: &QueueRef) -> ApiResult<()> {
+    pub fn authorize(&self, right: Permission, location: &QueueRef) -> ApiResult<()> {
         let (namespace, queue) = handlers::queue_name(&location.namespace, &location.queue)?;
         self.dispatcher
             .authorize(right, Scope::Queue(namespace, queue))

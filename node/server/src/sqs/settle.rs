@@ -12,7 +12,7 @@ use super::error::{ErrorCode, SqsError, SqsResult};
 use super::queue_record::{Queue, find};
 use super::receive::in_range;
 use crate::error::{Problem, Reason};
-use state::access::Right;
+use state::model::Permission;
 
 /// Identifies a task lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -104,7 +104,7 @@ pub async fn change_visibility_batch(
 /// deleted. So check the queue in the URL here.
 async fn find_for_worker(ctx: &Context<'_>, url: &str) -> SqsResult<Queue> {
     let queue = find(ctx, url).await?;
-    ctx.authorize(Right::Work, &queue.location)?;
+    ctx.authorize(Permission::Work, &queue.location)?;
     Ok(queue)
 }
 

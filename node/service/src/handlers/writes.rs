@@ -63,7 +63,7 @@ impl Service {
         }
         let encoded = self.proposer.encode(command, encoded);
         let encoded = encoded.map_err(AttemptError::Final)?;
-        if may_grow && !self.consensus.budget().is_turn(encoded.len()) {
+        if may_grow && !self.consensus.budget().try_acquire(encoded.len()) {
             Box::pin(self.throttle(encoded.len(), deadline)).await?;
         }
         let outcome = self.proposer.queue(encoded).map_err(AttemptError::Final)?;
@@ -77,7 +77,7 @@ impl Service {
         let until = deadline.checked_sub(COMMIT_MARGIN).unwrap_or(deadline);
         tokio::select! {
             biased;
-            () = self.consensus.budget().turn(bytes) => Ok(()),
+            () = self.consensus.budget().acquire(bytes) => Ok(()),
             // The next leader's log may have space.
             () = self.long_polls.stepped_down() => Err(AttemptError::NotLeader),
             () = tokio::time::sleep_until(until.into()) => Err(AttemptError::Final(Error::Overloaded {

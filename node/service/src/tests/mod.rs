@@ -25,7 +25,7 @@ use limits::{
 use raft::consensus::Consensus;
 use raft::testing::cluster::{Above, ClusterOf, id};
 use raft::transport::peers::Peers;
-use raft::transport::wire::Facts;
+use raft::transport::wire::MemberReport;
 use state::commands::{
     Acquire, Action, Claim, Claimed, Command, Effect, ExtendLease, HeldLease, Lease, Outcome,
     Settle, SettleAction, Target, TaskAction, TaskFilter,
@@ -48,7 +48,7 @@ impl Above for Service {
         consensus: Consensus,
         store: Arc<Store>,
         peers: Arc<Peers>,
-        own: watch::Receiver<Facts>,
+        own: watch::Receiver<MemberReport>,
     ) -> Service {
         Service::new(consensus, store, peers, own, Arc::new(Metrics::default()))
     }
@@ -350,7 +350,7 @@ async fn waiters_fail_immediately_when_leadership_is_lost() {
         cluster
             .member(leader)
             .consensus
-            .hand_over(id(to), SOON)
+            .transfer_leadership(id(to), SOON)
             .await
     );
     let answer = tokio::time::timeout(SOON / 4, waiting).await.unwrap();

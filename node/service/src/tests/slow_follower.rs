@@ -3,8 +3,8 @@
 use tokio::time::timeout;
 
 use super::sustained_load::with_snapshots;
-use raft::testing::cables::Line;
 use raft::testing::cluster::{Cluster, SOON, entry};
+use raft::testing::links::LinkState;
 use state::commands::Command;
 use state::legacy::LegacyCreate;
 use state::model::NewTask;
@@ -34,7 +34,7 @@ async fn a_slow_follower_gets_a_snapshot_before_the_leaders_log_is_full() {
     let cluster = Cluster::wired(3).await;
     let leader = cluster.leader().await;
     let slow = (1..=3).find(|n| *n != leader).unwrap();
-    cluster.cables.set(leader, slow, Line::Slow);
+    cluster.links.set(leader, slow, LinkState::Slow);
     let jobs = with_snapshots(&cluster);
 
     let member = cluster.member(leader);
@@ -42,14 +42,14 @@ async fn a_slow_follower_gets_a_snapshot_before_the_leaders_log_is_full() {
     let mut last = 0;
     for number in 0..ENTRIES {
         // Creates are throttled while a snapshot is due.
-        let turn = timeout(SOON, member.log.budget().turn(ENTRY_BYTES));
+        let turn = timeout(SOON, member.log.budget().acquire(ENTRY_BYTES));
         let disk = member.log.disk().unwrap();
         assert!(turn.await.is_ok(), "entry {number}: {disk:?}");
         let written = timeout(SOON, member.raft.client_write(entry.clone()));
         last = written.await.expect("committed").unwrap().log_id.index;
     }
 
-    cluster.cables.set(leader, slow, Line::Whole);
+    cluster.links.set(leader, slow, LinkState::Whole);
     cluster.applied(slow, last).await;
     let follower = &cluster.member(slow).store;
     let hash = |store: &storage::store::Store| store.read(|state| state.hash());

@@ -57,7 +57,9 @@ struct Parsed<const SEQUENCES: bool>(Values);
 impl<'de> Deserialize<'de> for QueueSettings {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<QueueSettings, D::Error> {
         let settings = queue_settings().collect();
-        Fields::<false>(settings).deserialize(from).map(QueueSettings)
+        Fields::<false>(settings)
+            .deserialize(from)
+            .map(QueueSettings)
     }
 }
 
@@ -134,9 +136,9 @@ impl<'de, const SEQUENCES: bool> Visitor<'de> for Fields<SEQUENCES> {
                     map.next_value_seed(inner)?.into()
                 }
                 _ if setting.field.is_list && SEQUENCES => map.next_value_seed(List(setting))?,
-                _ if setting.field.is_list => {
-                    map.next_value_seed(Scalar(|text: &str| List(setting).visit_str::<A::Error>(text)))?
-                }
+                _ if setting.field.is_list => map.next_value_seed(Scalar(|text: &str| {
+                    List(setting).visit_str::<A::Error>(text)
+                }))?,
                 _ if key != setting.field.name => map.next_value()?,
                 _ => map.next_value_seed(Scalar(|text: &str| setting.parse(text)))?,
             };

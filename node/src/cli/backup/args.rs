@@ -7,8 +7,8 @@ use clap::{Args, Subcommand};
 use taskstore_api::tls::ClientTls;
 use taskstore_api::v1;
 
-use backup::credentials::Credentials;
-use backup::destination::Destination;
+use backup::bucket::credentials::Credentials;
+use backup::bucket::destination::Destination;
 use backup::layout::BackupName;
 
 #[derive(Debug, Clone, Args)]
@@ -167,7 +167,7 @@ impl BucketArgs {
 
     pub fn credentials(&self) -> Credentials {
         match &self.credentials_dir {
-            Some(dir) => Credentials::Folder(dir.clone()),
+            Some(dir) => Credentials::Directory(dir.clone()),
             None => Credentials::Environment,
         }
     }

@@ -7,11 +7,11 @@ use taskstore_api::v1;
 
 use crate::cli::output::table::{line, print_table};
 use crate::cli::output::{print_json_or, time};
-use backup::drill::Drilled;
 use backup::list::{Listed, State};
-use backup::log::replay::Reached;
+use backup::log::replay::ReplaySummary;
 use backup::manifest::Manifest;
-use backup::restore::Facts;
+use backup::restore::RestoreSummary;
+use backup::restore_test::RestoreTestReport;
 use storage::identity::Lineage;
 
 const COLUMNS: [&str; 9] = [
@@ -26,7 +26,7 @@ const COLUMNS: [&str; 9] = [
     "error",
 ];
 
-pub fn restored(is_json: bool, facts: &Facts, data_dir: &Path) {
+pub fn restored(is_json: bool, facts: &RestoreSummary, data_dir: &Path) {
     print_json_or(is_json, facts, || {
         println!(
             "restored {} up to index {}, {}: {} tasks, state hash {}",
@@ -85,7 +85,7 @@ fn row(lineage: &Lineage, listed: &Listed) -> Value {
     row
 }
 
-pub fn verified(is_json: bool, manifest: &Manifest, log: Option<Reached>) {
+pub fn verified(is_json: bool, manifest: &Manifest, log: Option<ReplaySummary>) {
     let found = json!({
         "verified": true,
         "name": manifest.name,
@@ -97,7 +97,7 @@ pub fn verified(is_json: bool, manifest: &Manifest, log: Option<Reached>) {
             "segments": log.segments,
             "index": log.last.index,
             "wall_time_ms": log.wall_time_ms,
-            "begins_anew_at": log.begins_anew,
+            "begins_anew_at": log.starts_chain,
         })),
     });
     print_json_or(is_json, &found, || {
@@ -119,13 +119,13 @@ pub fn verified(is_json: bool, manifest: &Manifest, log: Option<Reached>) {
             log.last.index,
             time(log.wall_time_ms.max(manifest.wall_time_ms))
         );
-        if let Some(index) = log.begins_anew {
+        if let Some(index) = log.starts_chain {
             println!("the log has a gap there, and resumes at index {index} after another backup");
         }
     });
 }
 
-pub fn restore_tested(is_json: bool, drilled: &Drilled) {
+pub fn restore_tested(is_json: bool, drilled: &RestoreTestReport) {
     print_json_or(is_json, drilled, || {
         let restorable = &drilled.restorable;
         let backup = &restorable.backup;

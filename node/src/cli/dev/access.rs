@@ -1,4 +1,4 @@
-//! Reads the access rules of `taskstore dev --access`.
+//! Reads the access rules of `taskstore dev --parse_access`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,8 +8,7 @@ use serde::Deserialize;
 use taskstore_api::v1;
 
 use limits::TOKEN_CHARS_MIN;
-use state::access::read::access;
-use state::access::row::AccessRow;
+use state::model::{AccessRow, parse_access};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -34,17 +33,17 @@ pub fn read(path: &Path) -> anyhow::Result<(Option<AccessRow>, Option<PathBuf>)>
                 caller.namespace = "default".into();
             }
         }
-        let access = access(&v1::Access {
+        let parse_access = parse_access(&v1::Access {
             rules: rules.clone(),
             audiences: file.audiences,
             revoked: file.revoked,
             ..v1::Access::default()
         });
-        let access = access.map_err(|malformed| anyhow!(malformed.0))?;
+        let parse_access = parse_access.map_err(|malformed| anyhow!(malformed.0))?;
         let parent = path.parent().unwrap_or(Path::new(""));
         let tokens = file.tokens_secret_name.map(|name| parent.join(name));
         check_tokens(&rules, tokens.as_deref())?;
-        anyhow::Ok((Some(access), tokens))
+        anyhow::Ok((Some(parse_access), tokens))
     };
     read().with_context(|| path.display().to_string())
 }
@@ -79,7 +78,7 @@ fn check_tokens(rules: &[v1::AccessRule], dir: Option<&Path>) -> anyhow::Result<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use state::access::Caller;
+    use state::model::Caller;
 
     #[test]
     fn a_token_that_cannot_authenticate_is_rejected() {

@@ -6,13 +6,13 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use storage::identity::Home;
+use storage::identity::StoreDir;
 
 /// Contains its own inode number, which no longer matches in a copy.
 const INODE_FILE: &str = "inode";
 
 /// Prepares a copied store for its first start. Returns whether the directory is a copy.
-pub fn accept(data_dir: &Path, home: Option<&Home>) -> io::Result<bool> {
+pub fn accept(data_dir: &Path, home: Option<&StoreDir>) -> io::Result<bool> {
     let path = data_dir.join(INODE_FILE);
     let file = OpenOptions::new().create(true).append(true).open(&path)?;
     let number = file.metadata()?.ino().to_string();

@@ -6,11 +6,11 @@ use taskstore_api::v1;
 
 use crate::cli::connection::Session;
 use crate::cli::fields::{Setting, Values, changes, message, settings, values};
-use server::convert::Arrival;
-use server::operations::Call;
+use server::handlers::RequestContext;
+use server::handlers::operations::Call;
 use server::protocol;
 use service::clock::now_ms;
-use state::FEATURE_LEVEL;
+use state::model::FEATURE_LEVEL;
 
 const PAUSED: &str = "paused";
 
@@ -79,11 +79,11 @@ impl QueueSettings {
 
 /// Validates a request as a member would.
 pub fn validate(request: impl Call) -> anyhow::Result<()> {
-    let arrival = Arrival {
+    let context = RequestContext {
         now_ms: now_ms(),
         level: FEATURE_LEVEL,
         sent: &[],
     };
-    let checked = request.ask(arrival).map(drop);
+    let checked = request.prepare(context).map(drop);
     checked.map_err(|problem| anyhow!(problem.detail))
 }

@@ -1,7 +1,7 @@
 //! The outcome of each command. Members exchange outcomes as postcard: only append variants and fields.
 
 use serde::{Deserialize, Serialize};
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use crate::model::{
     Encoded, Name, Rejection, ScheduleRow, Seq, TaskId, TaskState, Token, WriteRejection,

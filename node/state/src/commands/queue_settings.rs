@@ -1,7 +1,7 @@
 //! Changes the settings of a queue, or pauses it.
 
 use serde::{Deserialize, Serialize};
-use taskstore_api::v1::{self, Queue};
+use taskstore_proto::v1::{self, Queue};
 
 use crate::model::{Encoded, Name, Rejection, SettingsRow};
 use crate::store::{Footprint, State};

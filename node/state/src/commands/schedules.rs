@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message;
 use serde::{Deserialize, Serialize};
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use super::actions::Action;
 use super::outcome::Outcome;

@@ -5,7 +5,7 @@ use std::mem::take;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use taskstore_api::v1::{self, QueueStatsResponse};
+use taskstore_proto::v1::{self, QueueStatsResponse};
 
 use crate::model::{Name, TaskId, TaskState, TaskView};
 

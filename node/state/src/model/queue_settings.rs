@@ -1,7 +1,7 @@
 //! Queue settings: as they are stored, and with their defaults filled in.
 
 use serde::{Deserialize, Serialize};
-use taskstore_api::v1::QueueRules;
+use taskstore_proto::v1::QueueRules;
 
 use super::encoded::Encoded;
 use super::limits::Limits;

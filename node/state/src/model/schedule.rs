@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use prost::Message;
 use serde::{Deserialize, Serialize};
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use super::clocks::{DelayTime, WallTime};
 use super::id::{Name, TaskId};

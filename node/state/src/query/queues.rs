@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use crate::model::{Caller, Name, NamespaceId, Permission, QueueId, ResourceKind, TaskState};
 use crate::store::State;

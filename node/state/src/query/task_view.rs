@@ -1,7 +1,7 @@
 //! Converts task rows into the messages that callers see.
 
 use bytes::Bytes;
-use taskstore_api::v1::{self, Wait};
+use taskstore_proto::v1::{self, Wait};
 
 use crate::model::{Carried, Phase, TaskRow, TaskState, TaskView, WallTime, failure};
 use crate::store::State;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use crate::State;
 use crate::commands::{

@@ -1,6 +1,6 @@
 //! Queue features in combination, and queue length limits.
 
-use taskstore_api::v1::{self, QueueRules};
+use taskstore_proto::v1::{self, QueueRules};
 
 use super::*;
 use crate::commands::{ConfigureQueue, Effect, ReportProgress, SettleTask};

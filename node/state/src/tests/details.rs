@@ -1,7 +1,7 @@
 //! Labels, timeouts, expiration, progress, carried fields and FIFO groups.
 
 use prost::Message;
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use super::*;
 use crate::commands::{ConfigureQueue, TaskFilter};

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use super::*;
 use crate::commands::{ConfigureQueue, Effect, ReserveMembers, Settled, TaskFilter, WithCaller};

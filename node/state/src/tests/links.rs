@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use taskstore_api::v1::{QueueRules, Wait};
+use taskstore_proto::v1::{QueueRules, Wait};
 
 use super::*;
 use crate::commands::{ConfigureQueue, SettingsChange};

@@ -1,6 +1,6 @@
 //! Unused queues and namespaces are removed.
 
-use taskstore_api::v1::QueueRules;
+use taskstore_proto::v1::QueueRules;
 
 use super::*;
 use crate::commands::{ConfigureQueue, Effect, SettingsChange, Write};

@@ -1,6 +1,6 @@
 //! Queue settings: what each limit allows, and which claims are woken when it lifts.
 
-use taskstore_api::v1::{QueueRules, Wait};
+use taskstore_proto::v1::{QueueRules, Wait};
 
 use super::*;
 use crate::commands::{ConfigureQueue, Effect, ExtendLease, HeldLease, SettingsChange};

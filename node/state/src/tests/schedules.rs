@@ -1,7 +1,7 @@
 //! Each tick of a schedule takes effect once, whatever the leaders propose.
 
 use prost::Message;
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use super::*;
 use crate::commands::{ScheduleChange, SetSchedule};

@@ -1,45 +1,7 @@
-//! Generated from the `.proto` files by `cargo program --bin protogen`; a test compares them.
+//! Generated from the `.proto` files by `cargo program --bin protogen`. Do not edit.
 
 use super::{Bounded, Fields, Invalid, each};
-use taskstore_api::v1::{self, bounds::*};
-
-impl Bounded for v1::GetRecordRequest {
-    fn check(&self, at: Fields) -> Result<(), Invalid> {
-        Ok(())
-    }
-}
-
-impl Bounded for v1::PutRecordRequest {
-    fn check(&self, at: Fields) -> Result<(), Invalid> {
-        at.fits("value", self.value.len(), PUT_RECORD_VALUE_BYTES_MAX)?;
-        at.at_most("ttl_ms", self.ttl_ms, PUT_RECORD_TTL_MS_MAX)?;
-        at.text("request_id", &self.request_id, PUT_RECORD_REQUEST_ID_BYTES_MAX)?;
-        Ok(())
-    }
-}
-
-impl Bounded for v1::DeleteRecordRequest {
-    fn check(&self, at: Fields) -> Result<(), Invalid> {
-        at.text("request_id", &self.request_id, DELETE_RECORD_REQUEST_ID_BYTES_MAX)?;
-        Ok(())
-    }
-}
-
-impl Bounded for v1::AcquireRecordRequest {
-    fn check(&self, at: Fields) -> Result<(), Invalid> {
-        at.text("holder", &self.holder, ACQUIRE_RECORD_HOLDER_BYTES_MAX)?;
-        at.within("lease_ms", self.lease_ms, 100, ACQUIRE_RECORD_LEASE_MS_MAX)?;
-        at.at_most("wait_ms", self.wait_ms, ACQUIRE_RECORD_WAIT_MS_MAX)?;
-        at.text("request_id", &self.request_id, ACQUIRE_RECORD_REQUEST_ID_BYTES_MAX)?;
-        Ok(())
-    }
-}
-
-impl Bounded for v1::ReleaseRecordRequest {
-    fn check(&self, at: Fields) -> Result<(), Invalid> {
-        Ok(())
-    }
-}
+use taskstore_proto::v1::{self, bounds::*};
 
 impl Bounded for v1::NewTask {
     fn check(&self, at: Fields) -> Result<(), Invalid> {
@@ -197,6 +159,44 @@ impl Bounded for v1::ListQueuesRequest {
 }
 
 impl Bounded for v1::ListMembersRequest {
+    fn check(&self, at: Fields) -> Result<(), Invalid> {
+        Ok(())
+    }
+}
+
+impl Bounded for v1::GetRecordRequest {
+    fn check(&self, at: Fields) -> Result<(), Invalid> {
+        Ok(())
+    }
+}
+
+impl Bounded for v1::PutRecordRequest {
+    fn check(&self, at: Fields) -> Result<(), Invalid> {
+        at.fits("value", self.value.len(), PUT_RECORD_VALUE_BYTES_MAX)?;
+        at.at_most("ttl_ms", self.ttl_ms, PUT_RECORD_TTL_MS_MAX)?;
+        at.text("request_id", &self.request_id, PUT_RECORD_REQUEST_ID_BYTES_MAX)?;
+        Ok(())
+    }
+}
+
+impl Bounded for v1::DeleteRecordRequest {
+    fn check(&self, at: Fields) -> Result<(), Invalid> {
+        at.text("request_id", &self.request_id, DELETE_RECORD_REQUEST_ID_BYTES_MAX)?;
+        Ok(())
+    }
+}
+
+impl Bounded for v1::AcquireRecordRequest {
+    fn check(&self, at: Fields) -> Result<(), Invalid> {
+        at.text("holder", &self.holder, ACQUIRE_RECORD_HOLDER_BYTES_MAX)?;
+        at.within("lease_ms", self.lease_ms, 100, ACQUIRE_RECORD_LEASE_MS_MAX)?;
+        at.at_most("wait_ms", self.wait_ms, ACQUIRE_RECORD_WAIT_MS_MAX)?;
+        at.text("request_id", &self.request_id, ACQUIRE_RECORD_REQUEST_ID_BYTES_MAX)?;
+        Ok(())
+    }
+}
+
+impl Bounded for v1::ReleaseRecordRequest {
     fn check(&self, at: Fields) -> Result<(), Invalid> {
         Ok(())
     }

@@ -11,8 +11,10 @@ use crate::log::Geometry;
 use crate::snapshot::{installing, list};
 use crate::types::{EntryBytes, MemberName, Membership};
 use crate::version::feature_level_known;
-use state::Bounds;
-use state::command::{self, Command, Create, Outcome};
+use state::commands;
+use state::commands::{Command, Outcome};
+use state::legacy::LegacyCreate;
+use state::model::Limits;
 use state::testing::{START_MS, claim_of, id, name, task};
 
 fn identity() -> Lineage {
@@ -23,7 +25,7 @@ fn identity() -> Lineage {
 }
 
 fn open(dir: &Path, from: Option<&Path>) -> (Machine, Arc<Store>) {
-    let store = Store::open(dir, identity(), from, Bounds::default()).expect("opened");
+    let store = Store::open(dir, identity(), from, Limits::default()).expect("opened");
     (Machine::new(store.clone()), store)
 }
 
@@ -35,7 +37,7 @@ fn entry(index: u64, payload: EntryPayload<EntryBytes, u64, MemberName>) -> Entr
 }
 
 fn commands(index: u64, commands: Vec<Command>) -> Entry {
-    let content = command::Entry {
+    let content = commands::Entry {
         lease_time_ms: 0,
         wall_time_ms: START_MS,
         commands,
@@ -51,7 +53,7 @@ fn commands(index: u64, commands: Vec<Command>) -> Entry {
 fn create(index: u64, text: &str) -> Entry {
     commands(
         index,
-        vec![Command::Create(Create {
+        vec![Command::Create(LegacyCreate {
             namespace: name("ns"),
             queue: name("q"),
             tasks: vec![task(text)],
@@ -122,7 +124,7 @@ async fn the_id_of_a_removed_member_is_not_reused_even_after_a_snapshot() {
     let files = list(store.snapshots().dir()).expect("listed");
     drop((machine, store));
     let (mut machine, store) = open(dir.path(), Some(&files[0].path));
-    let reserve = Command::ReserveMembers(command::ReserveMembers {
+    let reserve = Command::ReserveMembers(commands::ReserveMembers {
         operation_id: "grow".into(),
         count: 2,
         above: 3,
@@ -287,7 +289,7 @@ async fn a_snapshot_moves_to_another_member_and_survives_its_restart() {
     assert_eq!(hash(&store), hash(&leader_store));
     assert_eq!(
         store.progress().borrow().deadlines.lease_time_ms,
-        Some(state::clocks::LeaseTime(30_000))
+        Some(state::model::LeaseTime(30_000))
     );
 }
 
@@ -297,9 +299,9 @@ async fn a_snapshot_moves_to_another_member_and_survives_its_restart() {
 async fn an_unsupported_level_is_stamped_before_it_stops_the_member() {
     let unknown = feature_level_known() + 1;
     let dir = tempfile::tempdir().expect("a directory");
-    let newer = Bounds {
+    let newer = Limits {
         feature_level_max: unknown,
-        ..Bounds::default()
+        ..Limits::default()
     };
     let leader = Store::open(dir.path(), identity(), None, newer).expect("opened");
     let raise = commands(1, vec![Command::SetLevel(unknown)]);

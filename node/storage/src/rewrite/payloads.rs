@@ -11,8 +11,8 @@ use crate::snapshot::PayloadSource;
 use crate::store::Decoded;
 use crate::tiers::{Cold, checked};
 use crate::types::Entry;
-use state::command::Command;
-use state::row::PayloadFacts;
+use state::commands::Command;
+use state::model::PayloadFacts;
 
 /// Blocks to read some consecutive log entries from this index. Returns none if the index is not in the log.
 pub type ReadEntries = Box<dyn FnMut(u64) -> io::Result<Vec<Entry>> + Send + Sync>;

@@ -19,8 +19,8 @@ use crate::snapshot::SnapshotHandle;
 use crate::store::AppliedState;
 use crate::types::{Entry, LogId};
 use limits::{APPEND_BYTES_MAX, REPLAY_PLACES_MORE};
-use state::numbers::Seq;
-use state::{Bounds, State};
+use state::State;
+use state::model::{Limits, Seq};
 
 /// Number of entries decoded at a time.
 const ENTRIES_PER_CHUNK: usize = 64;
@@ -40,7 +40,7 @@ impl Replay {
     pub fn begin(
         snapshot: Option<&SnapshotHandle>,
         incarnation: u16,
-        bounds: Bounds,
+        bounds: Limits,
     ) -> io::Result<Replay> {
         let held = match snapshot {
             Some(snapshot) => AppliedState::load(snapshot, bounds)?,
@@ -66,7 +66,7 @@ impl Replay {
         }
         self.held.step(self.incarnation, decode(entry)?)?;
         // No request waits during a replay, so discard the notifications before millions pile up.
-        self.held.state.take_touched();
+        self.held.state.take_changed_records();
         self.held.state.take_finished();
         let fresh = self.held.payloads.take_fresh();
         self.locations.extend(fresh.map(|seq| (seq, index)));
@@ -92,7 +92,7 @@ pub async fn replay<D: Disk>(
     snapshot: Option<SnapshotHandle>,
     mut log: LogStore<D>,
     incarnation: u16,
-    bounds: Bounds,
+    bounds: Limits,
 ) -> io::Result<Option<(RecoveredState, Payloads)>> {
     let begun = blocking(move || Replay::begin(snapshot.as_ref(), incarnation, bounds));
     let mut replay = begun.await?;

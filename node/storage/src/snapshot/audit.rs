@@ -6,7 +6,7 @@ use std::io::{self, Read};
 
 use super::read::{Blocks, Checked};
 use crate::files::bail_corrupt;
-use state::hash::RowsHash;
+use state::format::RowsHash;
 
 /// Verifies a snapshot. This takes seconds for a large state, so it must not run on an async thread.
 pub fn audit(input: impl Read + Send) -> io::Result<Checked> {

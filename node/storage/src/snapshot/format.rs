@@ -17,8 +17,8 @@ use serde_bytes::Bytes;
 
 use crate::files::bail_corrupt;
 use crate::identity::Lineage;
-use state::row::{Counts, Row};
-use state::tables::Meta;
+use state::format::{Row, RowCounts};
+use state::model::Meta;
 
 pub const MAGIC: [u8; 8] = *b"TSKSNAP\n";
 pub const FORMAT: u32 = 1;
@@ -57,7 +57,7 @@ pub struct Header {
     pub position: Position,
     /// The membership, encoded by `storage::codec`.
     pub membership: Vec<u8>,
-    pub rows: Counts,
+    pub rows: RowCounts,
     pub payload_bytes: u64,
     pub state_hash: u128,
     pub meta: Meta,

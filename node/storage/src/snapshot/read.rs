@@ -16,9 +16,10 @@ use super::format::{
 };
 use super::{SnapshotHandle, corrupt};
 use crate::files::bail_corrupt;
-use state::load::Loader;
-use state::row::{Counts, PayloadFacts};
-use state::{Bounds, State};
+use state::State;
+use state::format::RowCounts;
+use state::model::{Limits, PayloadFacts};
+use state::store::Loader;
 
 /// Number of verified blocks to read ahead. Most are little larger than `BLOCK_BYTES`.
 const BLOCKS_AHEAD: usize = 4;
@@ -108,7 +109,7 @@ impl SnapshotHandle {
 }
 
 /// Loads the state. This takes seconds for millions of rows, so it must not run on an async thread.
-pub fn load(handle: &SnapshotHandle, bounds: Bounds) -> io::Result<Loaded> {
+pub fn load(handle: &SnapshotHandle, bounds: Limits) -> io::Result<Loaded> {
     let blocks = Blocks::begin(FileAt::new(&handle.file))?;
     let level = blocks.header.meta.feature_level;
     let known = bounds.feature_level_max;
@@ -138,7 +139,7 @@ pub fn load(handle: &SnapshotHandle, bounds: Bounds) -> io::Result<Loaded> {
 #[derive(Default)]
 struct Tally {
     records: u64,
-    rows: Counts,
+    rows: RowCounts,
     payload_bytes: u64,
 }
 

@@ -7,9 +7,9 @@ use bytes::Bytes;
 
 use super::ballast::BALLAST;
 use super::*;
-use state::Bounds;
-use state::command::{Action, Command, Create, NewTask, TaskState, Unique};
-use state::row::PayloadFacts;
+use state::commands::{Action, Command};
+use state::legacy::LegacyCreate;
+use state::model::{Limits, NewTask, PayloadFacts, TaskState, UniqueKey};
 use state::testing::records::{acquire, add, delete, put, put_for, write};
 use state::testing::{START_MS, World, claim_of, complete, discard, fail, name, task};
 
@@ -25,11 +25,11 @@ fn world() -> World {
     with_tasks(World::new())
 }
 
-/// Bounds that drop marks soon.
-fn one_mark() -> Bounds {
-    Bounds {
-        marks_max: 1,
-        ..Bounds::default()
+/// Limits that compact tombstones early.
+fn one_mark() -> Limits {
+    Limits {
+        tombstones_max: 1,
+        ..Limits::default()
     }
 }
 
@@ -128,7 +128,7 @@ fn a_loaded_snapshot_equals_the_original_state_and_behaves_like_it() {
         ..world_of_records()
     };
     for round in 0..30u64 {
-        let create = Create {
+        let create = LegacyCreate {
             namespace: name("ns"),
             queue: name("q"),
             tasks: vec![task(&format!("n{round}"))],
@@ -155,8 +155,8 @@ fn a_loaded_snapshot_equals_the_original_state_and_behaves_like_it() {
 #[test]
 fn a_discarded_task_and_a_key_are_in_a_snapshot() {
     let (_dir, snapshots) = folder();
-    let mut before = World::at_level_2(Bounds::default());
-    let unique = || Unique {
+    let mut before = World::at_level_2(Limits::default());
+    let unique = || UniqueKey {
         key: "k".into(),
         running: false,
         replace: false,
@@ -168,7 +168,7 @@ fn a_discarded_task_and_a_key_are_in_a_snapshot() {
             before.settle(text, token, discard()).expect("settled");
         }
     }
-    let loaded = load(&cut(&snapshots, &before), Bounds::default()).expect("loaded");
+    let loaded = load(&cut(&snapshots, &before), Limits::default()).expect("loaded");
     let wanted = before.state.tables().payload(1).expect("it can run again");
     let payload = loaded.snapshot.payload(&wanted).expect("read");
     assert_eq!(payload, Some("dead".into()));
@@ -189,7 +189,7 @@ fn the_same_state_gives_the_same_bytes_also_after_a_load() {
     let (first_dir, first) = folder();
     let (second_dir, second) = folder();
     let one = cut(&first, &world_of_records());
-    let loaded = load(&one, Bounds::default()).expect("loaded");
+    let loaded = load(&one, Limits::default()).expect("loaded");
     let two = cut(
         &second,
         &World {
@@ -249,7 +249,7 @@ fn inconsistent_rows_are_rejected_even_with_valid_hashes() {
         .write(&lying, &mut Held(&whole.payloads))
         .expect("its bytes are whole");
     assert!(
-        load(&handle, Bounds::default()).is_err(),
+        load(&handle, Limits::default()).is_err(),
         "a level that is not known"
     );
     let mut lying = frozen(&whole);
@@ -258,7 +258,7 @@ fn inconsistent_rows_are_rejected_even_with_valid_hashes() {
         .write(&lying, &mut Held(&whole.payloads))
         .expect("its bytes are whole");
     assert!(
-        load(&handle, Bounds::default()).is_err(),
+        load(&handle, Limits::default()).is_err(),
         "queues without their namespace"
     );
     let none = BTreeMap::new();
@@ -422,7 +422,7 @@ fn an_interrupted_transfer_resumes_even_after_a_restart() {
         (published.id.as_str(), published.position()),
         (handle.id.as_str(), handle.position())
     );
-    assert!(load(&published, Bounds::default()).is_ok());
+    assert!(load(&published, Limits::default()).is_ok());
 }
 
 #[test]

@@ -12,8 +12,8 @@ use crate::identity::Lineage;
 use crate::store::position;
 use crate::types::{LogId, StoredMembership};
 use state::State;
-use state::row::PayloadFacts;
-use state::tables::Tables;
+use state::format::Tables;
+use state::model::PayloadFacts;
 
 /// Bytes of a block's length, which precedes the block.
 const LENGTH_BYTES: usize = 4;

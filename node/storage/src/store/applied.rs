@@ -6,8 +6,9 @@ use super::{Decoded, DecodedEntry, Progress, meta_of};
 use crate::snapshot::{Loaded, SnapshotHandle, load};
 use crate::tiers::Tiers;
 use crate::types::{LogId, StoredMembership};
-use state::command::Outcome;
-use state::{At, Bounds, State};
+use state::State;
+use state::commands::Outcome;
+use state::model::{Limits, LogPosition};
 
 pub struct AppliedState {
     pub state: State,
@@ -18,16 +19,16 @@ pub struct AppliedState {
 
 impl AppliedState {
     /// The state before the first entry.
-    pub fn new(bounds: Bounds) -> AppliedState {
+    pub fn new(bounds: Limits) -> AppliedState {
         AppliedState {
-            state: State::with_bounds(bounds),
+            state: State::with_limits(bounds),
             applied: None,
             membership: StoredMembership::default(),
             payloads: Tiers::default(),
         }
     }
 
-    pub fn load(handle: &SnapshotHandle, bounds: Bounds) -> io::Result<AppliedState> {
+    pub fn load(handle: &SnapshotHandle, bounds: Limits) -> io::Result<AppliedState> {
         AppliedState::of(load(handle, bounds)?)
     }
 
@@ -53,7 +54,7 @@ impl AppliedState {
                 self.membership = StoredMembership::new(Some(step.log_id), membership);
             }
             Decoded::Commands(entry) => {
-                let at = At::new(incarnation, step.log_id.index());
+                let at = LogPosition::new(incarnation, step.log_id.index());
                 let mut effects = Vec::new();
                 outcomes = self
                     .state

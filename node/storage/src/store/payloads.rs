@@ -11,7 +11,7 @@ use tokio::task::spawn_blocking;
 
 use super::{Shared, Store};
 use limits::PAYLOADS_READ_BYTES_MAX;
-use state::task::show::Shown;
+use state::model::TaskView;
 
 /// A call into sled that takes longer is considered hung, and the process exits.
 const HANG_TIMEOUT: Duration = Duration::from_secs(120);
@@ -34,7 +34,7 @@ impl Store {
     /// Returns the payloads of these tasks in order, with `None` for tasks that have finished meanwhile.
     pub async fn payloads<'a>(
         &self,
-        tasks: impl ExactSizeIterator<Item = &'a Shown>,
+        tasks: impl ExactSizeIterator<Item = &'a TaskView>,
     ) -> io::Result<Vec<Option<Bytes>>> {
         let mut payloads = vec![None; tasks.len()];
         // Pairs of an index in the result and the payload to read for it.

@@ -10,7 +10,7 @@ use super::{Shared, Store};
 use crate::snapshot::{Frozen, PayloadSource, SnapshotHandle};
 use crate::tiers::Tiers;
 use crate::types::LogId;
-use state::row::PayloadFacts;
+use state::model::PayloadFacts;
 
 impl Store {
     /// Takes a snapshot of the current state. Returns `None` before the first entry, or if the newest snapshot is up to

@@ -10,7 +10,7 @@ use crate::log::end_process;
 use crate::snapshot::{SnapshotHandle, Snapshots, Verification, scan};
 use crate::spill::Scratch;
 use limits::SPILL_FREE_BYTES_MIN;
-use state::Bounds;
+use state::model::Limits;
 
 impl Store {
     /// Opens a store in a directory of its own, with the state of the snapshot at `from`. Blocks while it loads.
@@ -18,7 +18,7 @@ impl Store {
         root: &Path,
         identity: Lineage,
         from: Option<&Path>,
-        bounds: Bounds,
+        bounds: Limits,
     ) -> io::Result<Arc<Store>> {
         let dir = root.join("snapshots");
         let scanned = scan(&dir, &identity, Verification::Full)?;

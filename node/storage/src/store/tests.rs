@@ -17,10 +17,9 @@ use crate::snapshot::{SnapshotHandle, Verification, scan};
 use crate::step::watch::{Watcher, Watching, watch as watch_steps};
 use crate::step::{FileOp, Step as DiskStep};
 use limits::{PAYLOADS_FRESH_BYTES_MAX, PAYLOADS_MEMORY_BYTES_MAX};
-use state::command::{Claim, Command, Create, Entry, Lease, NewTask, Settle, TaskState};
-use state::hash::of_payload;
-use state::id::{TaskId, Token};
-use state::task::show::Shown;
+use state::commands::{Claim, Command, Entry, Lease, Settle};
+use state::legacy::LegacyCreate;
+use state::model::{NewTask, TaskId, TaskState, TaskView, Token, payload_hash};
 use state::testing::{START_MS, claim_of, complete, id, name, task};
 
 const LARGE: usize = 1 << 20;
@@ -57,12 +56,12 @@ impl Member {
         let scanned = scan(&dir, &identity(), Verification::Full).expect("surveyed");
         let snapshots = Snapshots::open(&dir, identity(), scanned).expect("opened");
         let held = match snapshots.newest() {
-            Some(newest) => AppliedState::load(&newest, Bounds::default()).expect("loaded"),
-            None => AppliedState::new(Bounds::default()),
+            Some(newest) => AppliedState::load(&newest, Limits::default()).expect("loaded"),
+            None => AppliedState::new(Limits::default()),
         };
         let scratch = root.path().join("scratch");
         let scratch = Scratch::open(&scratch, free_bytes_min).expect("opened");
-        let store = Store::with(snapshots, scratch, held, Bounds::default(), hook);
+        let store = Store::with(snapshots, scratch, held, Limits::default(), hook);
         let store = store.expect("started");
         let index = store.applied_state().0.map_or(0, |applied| applied.index());
         Member {
@@ -96,11 +95,11 @@ impl Member {
     /// Creates tasks `t{n}`, each with a different payload of this many bytes.
     async fn create(&mut self, numbers: Range<usize>, bytes: usize) {
         for n in numbers {
-            let create = Create {
+            let create = LegacyCreate {
                 namespace: name("ns"),
                 queue: name("q"),
                 tasks: vec![NewTask {
-                    payload_hash: of_payload(&payload(n, bytes)),
+                    payload_hash: payload_hash(&payload(n, bytes)),
                     payload: payload(n, bytes),
                     ..task(&format!("t{n}"))
                 }],
@@ -120,7 +119,7 @@ impl Member {
             let rows = state.tables().tasks.values();
             let running = rows.filter(|row| row.state() == TaskState::Running);
             running
-                .map(|row| settle(&row.id, row.past().token))
+                .map(|row| settle(&row.id, row.history().token))
                 .collect()
         });
         assert_eq!(settles.len(), count as usize);
@@ -132,7 +131,7 @@ impl Member {
         Ok(cut.expect("something new"))
     }
 
-    fn view(&self, n: usize) -> Shown {
+    fn view(&self, n: usize) -> TaskView {
         let task = self
             .store
             .read(|state| state.get(&name("ns"), &id(&format!("t{n}"))));

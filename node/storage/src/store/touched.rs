@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{Shared, Store, take};
 use state::State;
-use state::id::{Key, Name};
+use state::model::{Key, Name};
 
 /// Limit on individually tracked changes. Beyond it, `Touched::all` replaces them.
 const TRACKED_MAX: usize = 100_000;
@@ -22,7 +22,7 @@ pub struct Touched {
 impl Touched {
     pub(super) fn take(state: &mut State) -> Touched {
         Touched {
-            records: state.take_touched(),
+            records: state.take_changed_records(),
             finished: state.take_finished(),
             all: false,
         }

@@ -2,7 +2,7 @@
 //! check repeats until it passes, and again after a backup has failed permanently.
 
 use crds::MemberId;
-use crds::status::is_over;
+use crds::status::is_before;
 use jiff::{SignedDuration, Timestamp};
 
 use super::scope::{BackupScope, no_member, retry};
@@ -73,7 +73,7 @@ fn reject(
         return Validation::Unchecked("checking the destination from another member".into());
     }
     // A user who creates a backup now may just have fixed the destination.
-    let is_later = |backup: &&Backup| !is_over(backup.created, request.sent_at);
+    let is_later = |backup: &&Backup| !is_before(backup.created, request.sent_at);
     let asked = draft.observed.backups.open().into_iter().rfind(is_later);
     if let Some(backup) = asked {
         // Timestamps have whole seconds, so a backup and a check in the same second cannot be ordered.

@@ -2,7 +2,7 @@
 //! backup fails once every member has failed permanently.
 
 use crds::backup::{BackupPhase, TaskStoreBackupStatus};
-use crds::status::is_over;
+use crds::status::is_before;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::scope::{BackupScope, failed, no_member, retry, update_status, waiting};
@@ -46,7 +46,7 @@ fn begin(draft: &mut Draft<'_>, scope: &BackupScope<'_>, backup: &Backup, valida
             waiting(backup, message)
         }
         // The user may have fixed the destination before creating this backup, so only a later check can fail it.
-        Validation::Rejected { message, at } if is_over(backup.created, *at) => {
+        Validation::Rejected { message, at } if is_before(backup.created, *at) => {
             failed_here(scope, backup, message)
         }
         Validation::Rejected { .. } => {

@@ -19,7 +19,7 @@ mod shipping;
 use crds::TaskStoreCluster;
 use crds::job::Job;
 use crds::status::BackupStatus;
-use crds::validate::obstacles_to_backups;
+use crds::validate::backup_violations;
 
 use crate::plan::draft::Draft;
 use crate::plan::reports::{BackupReadiness, Validation};
@@ -63,7 +63,7 @@ pub fn plan(draft: &mut Draft<'_>) {
 /// on-demand backups and log shipping working. Invalid objects exist because they can predate a rule.
 fn invalid(cluster: &TaskStoreCluster) -> (Option<String>, bool) {
     let of_schedule = ["spec.backup.schedule", "spec.backup.timeZone"];
-    let mut broken = obstacles_to_backups(cluster);
+    let mut broken = backup_violations(cluster);
     broken.sort_by_key(|one| of_schedule.contains(&one.field.as_ref()));
     let Some(first) = broken.first() else {
         return (None, false);

@@ -2,8 +2,8 @@
 //! follows the first backup, and later ones run every `spec.backup.drillEvery`.
 
 use crds::backup::TaskStoreBackupStatus;
-use crds::conditions::shortened;
-use crds::status::{Drill, DrillOutcome, is_over};
+use crds::conditions::truncate_message;
+use crds::status::{Drill, DrillOutcome, is_before};
 use crds::{Reason, duration};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -78,7 +78,7 @@ fn missing(
     let restored = restored.log_id;
     let was_there = |backup: &&Backup| {
         let completed = backup.status.completed_at.as_ref();
-        completed.is_some_and(|at| is_over(at.0, pod.created))
+        completed.is_some_and(|at| is_before(at.0, pod.created))
     };
     let there = scope
         .completed(draft.observed)
@@ -110,7 +110,7 @@ fn mark_verified(draft: &mut Draft<'_>, scope: &BackupScope<'_>, result: &Drill)
 
 /// Returns false if the result was already recorded.
 fn record(draft: &mut Draft<'_>, mut result: Drill) -> bool {
-    result.message = result.message.map(shortened);
+    result.message = result.message.map(truncate_message);
     let last = draft.plan.backup().last_drill;
     if let Some(last) = &last
         && (last.outcome, result.outcome) == (DrillOutcome::Failed, DrillOutcome::Interrupted)

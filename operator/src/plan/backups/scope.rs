@@ -2,7 +2,7 @@
 
 use crds::backup::{BackupPhase, TaskStoreBackupStatus};
 use crds::backup_policy::BackupPolicy;
-use crds::conditions::shortened;
+use crds::conditions::truncate_message;
 use crds::destination::Lineage;
 use crds::status::Identity;
 use crds::{MemberId, TaskStoreCluster};
@@ -63,7 +63,7 @@ impl<'a> BackupScope<'a> {
     /// Whether a backup targeted this bucket, even if it failed.
     pub fn is_target_of(&self, backup: &Backup) -> bool {
         let theirs = backup.status.destination.as_ref();
-        theirs.is_some_and(|theirs| theirs.is_place_of(&self.policy.destination))
+        theirs.is_some_and(|theirs| theirs.has_same_location(&self.policy.destination))
     }
 
     /// Returns the members that are caught up and have the destination's credentials mounted. The leader comes last,
@@ -100,8 +100,8 @@ impl<'a> BackupScope<'a> {
 }
 
 pub fn update_status(draft: &mut Draft<'_>, backup: &Backup, mut status: TaskStoreBackupStatus) {
-    status.message = status.message.map(shortened);
-    let status = status.told(backup.generation, draft.now);
+    status.message = status.message.map(truncate_message);
+    let status = status.with_conditions(backup.generation, draft.now);
     if status != backup.status {
         draft.act(BackupAction::UpdateStatus {
             name: backup.name.clone(),

@@ -14,7 +14,7 @@
 use std::collections::BTreeSet;
 
 use crds::MemberId;
-use crds::job::{ClaimsStep, Heir, Job};
+use crds::job::{ClaimsStep, Job, RecoveryTarget};
 
 use crate::actions::VolumeAction;
 use crate::plan::draft::Draft;
@@ -115,7 +115,7 @@ pub fn begin(draft: &mut Draft<'_>, reports: &[(MemberId, &Report)]) -> bool {
         return false;
     };
     let new = draft.next_member(store.incarnation);
-    draft.begin(Job::RecoverClaims(ClaimsStep::Rewrite(Heir {
+    draft.begin(Job::RecoverClaims(ClaimsStep::Rewrite(RecoveryTarget {
         new,
         source,
     })));

@@ -15,7 +15,7 @@ pub mod incarnation;
 pub mod survivors;
 
 use crds::MemberId;
-use crds::job::{ClaimsStep, Heir, Job, RecoverStep};
+use crds::job::{ClaimsStep, Job, RecoverStep, RecoveryTarget};
 use crds::status::Survivor;
 
 use crate::actions::{DeleteReason, MemberAction, VolumeAction};
@@ -82,12 +82,15 @@ fn offer(draft: &mut Draft<'_>) -> bool {
         return false;
     };
     let new = draft.next_member(draft.identity.incarnation.max(taken));
-    draft.begin(Job::Recover(RecoverStep::StopMembers(Heir { new, source })));
+    draft.begin(Job::Recover(RecoverStep::StopMembers(RecoveryTarget {
+        new,
+        source,
+    })));
     true
 }
 
 /// Deletes all pods and waits until they are gone or accepted as unconfirmed.
-fn stop(draft: &mut Draft<'_>, heir @ Heir { new, source }: Heir) {
+fn stop(draft: &mut Draft<'_>, heir @ RecoveryTarget { new, source }: RecoveryTarget) {
     let observed = draft.observed;
     let given = &draft.cluster.spec.recovery.acknowledge;
     let is_there = draft.own_volume(source).is_some_and(Volume::is_in_use);
@@ -124,11 +127,11 @@ fn stop(draft: &mut Draft<'_>, heir @ Heir { new, source }: Heir) {
 /// they may hold the only usable data. Returns true when done.
 fn rewrite(
     draft: &mut Draft<'_>,
-    heir: Heir,
+    heir: RecoveryTarget,
     start: StartMode,
     kept_for: Option<MemberId>,
 ) -> bool {
-    let (observed, Heir { new, source }) = (draft.observed, heir);
+    let (observed, RecoveryTarget { new, source }) = (draft.observed, heir);
     if observed.volume_of(new).is_none() {
         match observed.volume_of(source) {
             Some(volume) => draft.act(VolumeAction::Reassign(volume.seen(), new)),

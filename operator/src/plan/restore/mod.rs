@@ -14,7 +14,7 @@
 pub mod in_place;
 
 use crds::MemberId;
-use crds::job::{First, Job, RestoreStep};
+use crds::job::{Job, RestoreStep, RestoreTarget};
 use crds::restore::RestoreUpto;
 use crds::status::Restored;
 use jiff::SignedDuration;
@@ -57,7 +57,10 @@ pub fn resume(draft: &mut Draft<'_>, cluster_id: &str, first: MemberId) {
 
 /// Starts with the member `new`, which inherits the blank volume of `before`.
 fn record(draft: &mut Draft<'_>, cluster_id: &str, new: MemberId, before: Option<MemberId>) {
-    draft.begin(Job::Restore(RestoreStep::Fill(First { new, before })));
+    draft.begin(Job::Restore(RestoreStep::Fill(RestoreTarget {
+        new,
+        before,
+    })));
     record_incarnation(draft, cluster_id, new);
 }
 
@@ -90,7 +93,7 @@ pub fn plan(draft: &mut Draft<'_>) -> bool {
     true
 }
 
-fn fill(draft: &mut Draft<'_>, step: First) {
+fn fill(draft: &mut Draft<'_>, step: RestoreTarget) {
     let (observed, first) = (draft.observed, step.new);
     let Some(volume) = observed.volume_of(first) else {
         return match draft.recorded_volume(first) {
@@ -134,7 +137,7 @@ fn fill(draft: &mut Draft<'_>, step: First) {
 }
 
 /// Reassigns the previous member's blank PVC once its pod is gone, or creates a new one.
-fn reuse_volume(draft: &mut Draft<'_>, First { new, before }: First) {
+fn reuse_volume(draft: &mut Draft<'_>, RestoreTarget { new, before }: RestoreTarget) {
     let volume = before.and_then(|before| draft.observed.volume_of(before));
     let Some(volume) = volume.filter(|volume| volume.lifecycle == Lifecycle::Present) else {
         return draft.act(VolumeAction::Create(new));

@@ -60,7 +60,7 @@ impl World {
             change(policy);
         });
         let cluster = self.cluster.as_ref().expect("there is a cluster");
-        assert_eq!(crds::validate::obstacles(cluster), []);
+        assert_eq!(crds::validate::blocking_violations(cluster), []);
     }
 
     pub fn schedule_backups(&mut self, fields: &str) {

@@ -296,7 +296,7 @@ impl World {
         seen: &(TaskStoreCluster, Observed),
         effects_max: usize,
     ) -> Vec<String> {
-        let violations = crds::validate::obstacles(&seen.0);
+        let violations = crds::validate::blocking_violations(&seen.0);
         if !violations.is_empty() {
             let _ = self.record(&seen.0, status::invalid(&seen.0, &violations, self.now));
             self.trigger_again(seen, None);

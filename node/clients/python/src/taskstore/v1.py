@@ -1,13 +1,5 @@
-"""Generated from the `.proto` files by `cargo program --bin protogen`; a test compares them."""
+"""Generated from the `.proto` files by `cargo program --bin protogen`. Do not edit."""
 
-PUT_RECORD_VALUE_BYTES_MAX = 262144
-PUT_RECORD_TTL_MS_MAX = 315360000000
-PUT_RECORD_REQUEST_ID_BYTES_MAX = 128
-DELETE_RECORD_REQUEST_ID_BYTES_MAX = 128
-ACQUIRE_RECORD_HOLDER_BYTES_MAX = 128
-ACQUIRE_RECORD_LEASE_MS_MAX = 86400000
-ACQUIRE_RECORD_WAIT_MS_MAX = 60000
-ACQUIRE_RECORD_REQUEST_ID_BYTES_MAX = 128
 NEW_TASK_KIND_BYTES_MAX = 128
 NEW_TASK_PAYLOAD_BYTES_MAX = 1048576
 NEW_TASK_CONTENT_TYPE_BYTES_MAX = 128
@@ -42,6 +34,14 @@ LIST_LABELS_MAX = 8
 LIST_LABELS_BYTES_MAX = 128
 LIST_QUEUES_PREFIX_BYTES_MAX = 63
 LIST_QUEUES_PAGE_SIZE_MAX = 1000
+PUT_RECORD_VALUE_BYTES_MAX = 262144
+PUT_RECORD_TTL_MS_MAX = 315360000000
+PUT_RECORD_REQUEST_ID_BYTES_MAX = 128
+DELETE_RECORD_REQUEST_ID_BYTES_MAX = 128
+ACQUIRE_RECORD_HOLDER_BYTES_MAX = 128
+ACQUIRE_RECORD_LEASE_MS_MAX = 86400000
+ACQUIRE_RECORD_WAIT_MS_MAX = 60000
+ACQUIRE_RECORD_REQUEST_ID_BYTES_MAX = 128
 QUEUE_RULES_ATTEMPTS_MAX = 1000
 QUEUE_RULES_CRASHES_MAX = 1000
 QUEUE_RULES_RETRY_MS_FIRST_MAX = 315360000000
@@ -72,9 +72,9 @@ LENGTHS = {
     "starts_per": "starts_per_ms",
     "keep": "keep_ms",
 }
-"""Options that are lengths of time, with the fields that have their milliseconds."""
+"""Maps each duration option to its protocol field, which is in milliseconds."""
 STARTS = {
     "start": "not_before_ms",
     "start_by": "start_by_ms",
 }
-"""Options that are a moment or a delay, with the fields that have their Unix time in milliseconds."""
+"""Maps each option that takes a time or a delay to its protocol field, which is Unix time in milliseconds."""

@@ -14,12 +14,13 @@ use crate::handlers::responses::expect_response;
 use crate::handlers::{RequestContext, local_read, or_new_id, page_size, tasks};
 use crate::protocol;
 use limits::*;
-use service::request::{ChangesAfter, Here, ListRecords, Records, Request, Response};
-use state::command::{Command, Outcome, Settle};
-use state::id::{Key, Name, Token};
-use state::record::command::{Condition, Effect, Held, Part, Record, Refused, Write, Written};
-use state::record::effects::{CreateTask, ExtendLease, Release, SettleTask};
-use state::task::details::Details;
+use service::request::{ChangesAfter, ListRecords, LocalRequest, Records, Request, Response};
+use state::commands::{
+    Command, Condition, Effect, ExtendLease, HeldLease, Outcome, Release, ReportProgress, Settle,
+    SettleTask, Write, WriteResult,
+};
+use state::model::{CreateEffect, Details, Key, Name, Token, WritePart, WriteRejection};
+use state::query::Record;
 use state::validate::{Fields, Invalid, REQUEST, each};
 
 pub fn get(request: v1::GetRecordsRequest) -> Prepared<impl MapResponse<v1::GetRecordsResponse>> {
@@ -67,15 +68,15 @@ pub fn changes(request: v1::ChangesRequest) -> Prepared<impl MapResponse<v1::Cha
         "" => None,
         key => Some(REQUEST.key("after_key", key)?),
     };
-    let ask = ChangesAfter {
+    let query = ChangesAfter {
         namespace: REQUEST.name("namespace", &request.namespace)?,
         prefix: request.prefix,
         after_revision: request.after_revision,
         after_key,
     };
     let (wait_ms, by) = (request.wait_ms, None);
-    let changes = Here::Changes { ask, wait_ms, by };
-    Ok((Request::Here(changes), |response| {
+    let changes = LocalRequest::Changes { query, wait_ms, by };
+    Ok((Request::Local(changes), |response| {
         let found = expect_response!(response, Response::Changes(found) => found)?;
         let changes = found.changes.into_iter().map(|change| v1::Change {
             record: Some(record(change.record)),
@@ -136,8 +137,13 @@ fn body_hash(conditions: &[Condition], effects: &[Effect]) -> [u8; 16] {
             continue;
         };
         typed.push(Cow::Owned(create.clone().at_level(4)));
-        let deciding = create.new.extras.details.as_deref().map(Details::deciding);
-        if let Some(fields) = deciding.filter(|fields| !fields.is_empty()) {
+        let typed_fields = create
+            .new
+            .options
+            .details
+            .as_deref()
+            .map(Details::encode_typed);
+        if let Some(fields) = typed_fields.filter(|fields| !fields.is_empty()) {
             details.push((index, fields));
         }
     }
@@ -183,7 +189,7 @@ fn effect(
                 .ok_or_else(|| at.invalid("id", "is required"))?;
             let new = create::new_task(at, task, context)?;
             let queue = at.name("queue", &create.queue)?;
-            Ok(CreateTask { queue, new }.at_level(context.level))
+            Ok(CreateEffect { queue, new }.at_level(context.level))
         }
         Some(Proto::Settle(settle)) => self::settle(at, settle, namespace),
         Some(on_record) => Ok(Effect::on_record(at, on_record)?),
@@ -198,20 +204,26 @@ fn settle(at: Fields, mut settle: v1::Settle, namespace: &Name) -> ApiResult<Eff
         Some(Action::Fail(request)) => &mut request.lease,
         Some(Action::Release(request)) => {
             let held = held_in(at, request.lease.clone(), namespace)?;
-            if let Held::Record { key, token } = held {
+            if let HeldLease::Record { key, token } = held {
                 return Ok(Effect::Release(Release { key, token }));
             }
             &mut request.lease
         }
         Some(Action::Extend(request)) => {
-            if !request.progress.is_empty() {
-                let bound = "must be said in a call of its own";
-                return Err(at.invalid("progress", bound).into());
-            }
-            return Ok(Effect::Extend(ExtendLease {
-                held: held_in(at, request.lease.take(), namespace)?,
-                lease_ms: request.lease_ms,
-            }));
+            let held = held_in(at, request.lease.take(), namespace)?;
+            let (lease_ms, progress) = (request.lease_ms, std::mem::take(&mut request.progress));
+            return match held {
+                held if progress.is_empty() => Ok(Effect::Extend(ExtendLease { held, lease_ms })),
+                HeldLease::Task { id, token } => Ok(Effect::Progress(ReportProgress {
+                    id,
+                    token,
+                    lease_ms,
+                    progress,
+                })),
+                HeldLease::Record { .. } => Err(at
+                    .invalid("progress", "must be empty for a record lease")
+                    .into()),
+            };
         }
         None => &mut None,
     };
@@ -239,17 +251,17 @@ fn in_namespace(at: Fields, lease: &mut Option<v1::Lease>, namespace: &Name) -> 
     }
 }
 
-fn held_in(at: Fields, mut lease: Option<v1::Lease>, namespace: &Name) -> ApiResult<Held> {
+fn held_in(at: Fields, mut lease: Option<v1::Lease>, namespace: &Name) -> ApiResult<HeldLease> {
     in_namespace(at, &mut lease, namespace)?;
     held(at, lease).map(|(_, held)| held)
 }
 
 /// Validates a task lease or record lease, and returns it with its namespace.
-pub fn held(at: Fields, lease: Option<v1::Lease>) -> ApiResult<(Name, Held)> {
+pub fn held(at: Fields, lease: Option<v1::Lease>) -> ApiResult<(Name, HeldLease)> {
     let Some(on_record) = lease.as_ref().filter(|lease| !lease.key.is_empty()) else {
         let lease = tasks::lease(at, lease)?;
         let (id, token) = (lease.id, lease.token);
-        return Ok((lease.namespace, Held::Task { id, token }));
+        return Ok((lease.namespace, HeldLease::Task { id, token }));
     };
     if !on_record.id.is_empty() {
         return Err(at.invalid("key", "cannot be combined with id").into());
@@ -261,11 +273,11 @@ pub fn held(at: Fields, lease: Option<v1::Lease>) -> ApiResult<(Name, Held)> {
     let namespace = at.name("namespace", &on_record.namespace)?;
     let key = at.key("key", &on_record.key)?;
     let token = Token(on_record.lease_token);
-    Ok((namespace, Held::Record { key, token }))
+    Ok((namespace, HeldLease::Record { key, token }))
 }
 
 /// Extends a record lease.
-pub fn extend(namespace: Name, held: Held, lease_ms: u64) -> Command {
+pub fn extend(namespace: Name, held: HeldLease, lease_ms: u64) -> Command {
     let effect = Effect::Extend(ExtendLease { held, lease_ms });
     let write = transaction(namespace, String::new(), Vec::new(), vec![effect]);
     Command::Write(write)
@@ -283,7 +295,7 @@ fn records(response: Response) -> ApiResult<Records> {
     expect_response!(response, Response::Records(records) => records)
 }
 
-fn outcome(response: Response) -> ApiResult<Result<Written, Refused>> {
+fn outcome(response: Response) -> ApiResult<Result<WriteResult, WriteRejection>> {
     expect_response!(response,
         Response::Outcome(Outcome::Written(written)) => written,
         Response::Acquired { written, .. } => Ok(written),
@@ -292,11 +304,11 @@ fn outcome(response: Response) -> ApiResult<Result<Written, Refused>> {
 
 pub fn written(response: Response) -> ApiResult<v1::WriteResponse> {
     let written = outcome(response)?.map_err(|failed| {
-        let mut problem = Problem::from(failed.why);
+        let mut problem = Problem::from(failed.rejection);
         let at = match failed.at {
             None => return problem,
-            Some(Part::Condition(index)) => format!("conditions[{index}]"),
-            Some(Part::Effect(index)) => format!("effects[{index}]"),
+            Some(WritePart::Condition(index)) => format!("conditions[{index}]"),
+            Some(WritePart::Effect(index)) => format!("effects[{index}]"),
         };
         problem.detail = format!("{at}: {}", problem.detail);
         problem.with("field", at)

@@ -8,9 +8,8 @@ use crate::handlers::operations::{MapResponse, Prepared};
 use crate::handlers::responses;
 use crate::handlers::{local_read, tasks};
 use service::request::{Request, Response};
-use state::id::{Key, Token};
-use state::record::command::{Condition, Effect, Held};
-use state::record::effects::{Acquire, Delete, Put};
+use state::commands::{Acquire, Condition, Delete, Effect, HeldLease, Put};
+use state::model::{Key, Token};
 use state::validate::REQUEST;
 
 struct Target {
@@ -35,7 +34,7 @@ impl WriteOptions {
             revision,
         });
         let held = (self.lease_token != 0).then(|| {
-            Condition::Lease(Held::Record {
+            Condition::Lease(HeldLease::Record {
                 key: key.clone(),
                 token: Token(self.lease_token),
             })
@@ -153,7 +152,7 @@ pub fn release(request: v1::ReleaseRecordRequest) -> Prepared<impl MapResponse<v
 
 /// Turns a failed precondition into an error.
 fn committed_revision(response: Response, target: &Target) -> ApiResult<u64> {
-    let written = outcome(response)?.map_err(|failed| Problem::from(failed.why))?;
+    let written = outcome(response)?.map_err(|failed| Problem::from(failed.rejection))?;
     if written.done {
         return Ok(written.revision);
     }

@@ -1,7 +1,7 @@
 //! The effects of a transaction, and the feature level that each requires.
 
 use serde::{Deserialize, Serialize};
-use taskstore_api::v1::effect::Effect as RequestedEffect;
+use taskstore_proto::v1::effect::Effect as RequestedEffect;
 
 use super::effect_rule::{EffectRule, EffectTarget};
 use crate::commands::transaction::effects::{

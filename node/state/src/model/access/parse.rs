@@ -1,6 +1,6 @@
 //! Validates and parses access rules. Each error names the invalid field and its constraint.
 
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use super::pattern::Pattern;
 use super::permission::{Caller, Permission};

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use prost::encoding::{DecodeContext, decode_key, key_len, skip_field};
 use prost::{DecodeError, Message};
 use serde::{Deserialize, Serialize};
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 /// The lowest number of a carried field.
 pub const FIRST: u32 = 100;

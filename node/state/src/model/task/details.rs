@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use prost::Message;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use super::carried;
 use super::carried::Carried;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use super::carried;
 use super::carried::Carried;

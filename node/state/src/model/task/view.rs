@@ -1,7 +1,7 @@
 //! A task as it is returned to a client.
 
 use serde::{Deserialize, Serialize};
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use super::carried::Carried;
 

@@ -2,7 +2,7 @@
 
 use limits::{BATCH_ITEMS_MAX, LIST_SCAN_ROWS_MAX};
 use prost::Message;
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use super::*;
 use crate::commands::{ScheduleChange, SetSchedule};

@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 use proptest::sample::select;
-use taskstore_api::v1::{self, QueueRules};
+use taskstore_proto::v1::{self, QueueRules};
 
 use crate::commands::{
     Action, Claim, Command, ConfigureQueue, Effect, Extend, Lease, Outcome, SettingsChange, Settle,

@@ -13,7 +13,7 @@ mod time;
 
 use std::collections::BTreeMap;
 
-use taskstore_api::v1::QueueRules;
+use taskstore_proto::v1::QueueRules;
 
 use self::outcome::{Expected, Reason};
 use crate::commands::{

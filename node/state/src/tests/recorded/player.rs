@@ -2,7 +2,7 @@
 //! issued. Their clocks advance, jump and go back, and their tasks and records fill small stores.
 
 use prost::Message;
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use super::*;
 use crate::commands::{

@@ -1,6 +1,6 @@
 //! The cutover from the old store to the restored one. The cluster is unavailable meanwhile.
 
-use crds::job::{InPlaceStep, Job, Ordered};
+use crds::job::{InPlaceStep, InPlaceTarget, Job};
 use crds::restore::RestorePhase;
 
 use super::progress::{current, report_waits, staged_volume};
@@ -29,7 +29,7 @@ pub fn plan(draft: &mut Draft<'_>) -> bool {
     true
 }
 
-fn stop(draft: &mut Draft<'_>, job @ Ordered { new, .. }: Ordered) {
+fn stop(draft: &mut Draft<'_>, job @ InPlaceTarget { new, .. }: InPlaceTarget) {
     if staged_volume(draft, new).is_none() {
         // The restored volume is gone, so the old members come back and the restore starts over.
         draft.plan.progress.restored = None;
@@ -44,7 +44,7 @@ fn stop(draft: &mut Draft<'_>, job @ Ordered { new, .. }: Ordered) {
 }
 
 /// Marks the restored volume as formatted, and retires all others.
-fn retire(draft: &mut Draft<'_>, job @ Ordered { new, .. }: Ordered) {
+fn retire(draft: &mut Draft<'_>, job @ InPlaceTarget { new, .. }: InPlaceTarget) {
     // A stale operator may have recreated an old pod.
     if !incarnation::stop_old_pods(draft, new, new, DeleteReason::InPlaceRestore) {
         return;

@@ -15,7 +15,7 @@ pub mod online;
 mod progress;
 
 use crds::TaskStoreRestoreStatus;
-use crds::job::{InPlaceStep, Job, Ordered};
+use crds::job::{InPlaceStep, InPlaceTarget, Job};
 use crds::restore::RestorePhase;
 
 use crate::plan::draft::Draft;
@@ -58,7 +58,7 @@ pub fn begin(draft: &mut Draft<'_>) {
         return set_phase(draft, next, RestorePhase::Pending, message);
     }
     let restored = restore.source.lineage.incarnation;
-    draft.begin(Job::RestoreInPlace(InPlaceStep::Fill(Ordered {
+    draft.begin(Job::RestoreInPlace(InPlaceStep::Fill(InPlaceTarget {
         new: draft.next_member(restored.max(draft.identity.incarnation)),
         restore_uid: next.uid.clone(),
     })));
@@ -76,7 +76,8 @@ fn was_done(draft: &Draft<'_>, restore: &InPlaceRestore) -> bool {
     let restored = draft.plan.progress.restored.as_ref();
     is_behind(draft, restore)
         && restored.is_some_and(|restored| {
-            restored.restore.as_ref() == Some(&restore.name) && restore.spec.asks_for(restored)
+            restored.restore.as_ref() == Some(&restore.name)
+                && restore.spec.is_satisfied_by(restored)
         })
 }
 

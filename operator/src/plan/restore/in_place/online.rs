@@ -1,7 +1,7 @@
 //! The steps of an in-place restore that run while the store is serving: before the cutover and after it.
 
 use crds::backup::BackupPhase;
-use crds::job::{InPlaceStep, Job, Ordered};
+use crds::job::{InPlaceStep, InPlaceTarget, Job};
 use crds::restore::RestorePhase;
 use crds::status::Restored;
 use crds::{MemberId, TaskStoreRestoreStatus, names};
@@ -31,7 +31,11 @@ pub fn prepare(draft: &mut Draft<'_>) {
 }
 
 /// Has a new member restore the bucket into its own volume.
-fn fill(draft: &mut Draft<'_>, restore: &InPlaceRestore, job @ Ordered { new, .. }: Ordered) {
+fn fill(
+    draft: &mut Draft<'_>,
+    restore: &InPlaceRestore,
+    job @ InPlaceTarget { new, .. }: InPlaceTarget,
+) {
     let observed = draft.observed;
     if draft.leader.is_none() {
         // Members of an earlier attempt are only retired when there is a leader, and may occupy the only node that this
@@ -60,7 +64,7 @@ fn fill(draft: &mut Draft<'_>, restore: &InPlaceRestore, job @ Ordered { new, ..
         (_, Some(RestoreProgress::IncarnationTaken(highest))) if highest >= new.incarnation() => {
             // The next member gets a new PVC, because none is reassigned while the store is serving.
             let new = draft.next_member(highest);
-            draft.step(Job::RestoreInPlace(InPlaceStep::Fill(Ordered {
+            draft.step(Job::RestoreInPlace(InPlaceStep::Fill(InPlaceTarget {
                 new,
                 ..job
             })));
@@ -99,7 +103,12 @@ fn fill(draft: &mut Draft<'_>, restore: &InPlaceRestore, job @ Ordered { new, ..
 }
 
 /// Once the restored data is ready, takes the safety backup and then starts the cutover.
-fn prepare_cutover(draft: &mut Draft<'_>, restore: &InPlaceRestore, job: Ordered, report: &Report) {
+fn prepare_cutover(
+    draft: &mut Draft<'_>,
+    restore: &InPlaceRestore,
+    job: InPlaceTarget,
+    report: &Report,
+) {
     if draft.leader.is_some() {
         draft.extend_deadline();
     }
@@ -199,7 +208,7 @@ fn back_up(draft: &mut Draft<'_>, restore: &InPlaceRestore) -> SafetyBackup {
     let status = &backup.status;
     let message = status.message.clone().unwrap_or_default();
     match status.phase {
-        BackupPhase::Completed if status.is_found() => SafetyBackup::Failed(format!(
+        BackupPhase::Completed if status.is_adopted() => SafetyBackup::Failed(format!(
             "the cluster was not stopped, because safety backup {name} was deleted after it completed: {message}"
         )),
         BackupPhase::Completed => SafetyBackup::Done,

@@ -1,6 +1,6 @@
 //! Finds the TaskStoreRestore of the running in-place restore, and updates its status.
 
-use crds::conditions::shortened;
+use crds::conditions::truncate_message;
 use crds::job::{InPlaceStep, Job};
 use crds::restore::{RestorePhase, RestoreUpto};
 use crds::{MemberId, TaskStoreRestoreStatus};
@@ -15,7 +15,7 @@ use crate::world::{InPlaceRestore, Lifecycle, Volume, VolumeState};
 pub fn current<'a>(draft: &Draft<'a>) -> Option<(InPlaceStep, Option<&'a InPlaceRestore>)> {
     match draft.job()? {
         Job::RestoreInPlace(step) => {
-            Some((step.clone(), draft.observed.in_place_of(step.ordered())))
+            Some((step.clone(), draft.observed.in_place_of(step.target())))
         }
         _ => None,
     }
@@ -81,8 +81,8 @@ pub fn write_status(
     mut status: TaskStoreRestoreStatus,
 ) {
     let message = status.message.filter(|message| !message.is_empty());
-    status.message = message.map(shortened);
-    let status = status.told(restore.generation, draft.now);
+    status.message = message.map(truncate_message);
+    let status = status.with_conditions(restore.generation, draft.now);
     if status != restore.status {
         draft.act(BackupAction::UpdateRestoreStatus {
             name: restore.name.clone(),

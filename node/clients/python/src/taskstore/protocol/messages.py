@@ -1,4 +1,4 @@
-"""Generated from the `.proto` files by `cargo program --bin protogen`; a test compares them."""
+"""Generated from the `.proto` files by `cargo program --bin protogen`. Do not edit."""
 
 from __future__ import annotations
 
@@ -16,110 +16,114 @@ if TYPE_CHECKING:
 
 
 class ScheduleOptions(TypedDict, total=False):
-    """Options of each task that a schedule creates. The store has a default for each."""
+    """Options for the tasks that a schedule creates. All are optional."""
 
     kind: str
-    """Your word for the kind of work. At most 128 bytes, no control characters."""
+    """Application-defined task type. At most 128 bytes, no control characters."""
     content_type: str
-    """The format of the payload, such as application/json. At most 128 bytes, no control characters."""
+    """Media type of the payload, such as application/json. At most 128 bytes, no control characters."""
     priority: int
-    """Tasks with priority 0 are claimed first. At most 9."""
+    """Priority: lower values are claimed first. At most 9."""
     lease: Seconds
-    """The length of the task's leases; 0 means the store's default (30 s). 0, or 100 to 86,400,000 ms."""
+    """Lease duration; 0 means the default of 30 s. 0, or 100 to 86,400,000 ms."""
     attempts_max: int
-    """Failures after which the task is discarded; 0 means the store's default (40, which last 28 hours).
-    At most 1,000."""
+    """Maximum attempts before the task is dead-lettered; 0 means the queue's setting (by default 40, over
+    about 28 hours). At most 1,000."""
     unique_key: str
-    """At most one task of the queue waits with this key. If there is one already, the answer names it, and
-    this one is not created. At most 128 bytes, no control characters."""
+    """Deduplication key: if a task with this key is already waiting in the queue, nothing is created and
+    the response has that task's id. At most 128 bytes, no control characters."""
     unique_running: bool
-    """A running task with the key counts, too."""
+    """Also deduplicate against a running task with the same unique key."""
     replace: bool
-    """A waiting task with the key is cancelled, and this one takes its place."""
+    """Cancel a waiting task with the same unique key, and create this one instead (debouncing)."""
     group: str
-    """Tasks of one group, such as those of one customer. The groups of a queue take turns, and rules of
-    the queue limit how many tasks of each run. At most 128 bytes, no control characters."""
+    """Group for fair queuing, such as a tenant id. A queue serves its groups round-robin, and can limit
+    their concurrency or keep each in FIFO order. At most 128 bytes, no control characters."""
     labels: list[str]
-    """Texts by which tasks are listed, run again, cancelled and deleted, such as "customer=7". At most 8
-    items. Each at most 128 bytes, no control characters."""
+    """Labels for listing tasks and for bulk actions, such as "customer=7". At most 8 items. Each at most
+    128 bytes, no control characters."""
     run_max: Seconds
-    """The longest time that an attempt may take, however often its lease is extended; 0 means no limit. An
-    attempt that takes longer has failed."""
+    """Timeout: an attempt that runs longer fails, even if its lease is extended; 0 means no timeout."""
 
 
 class TaskOptions(ScheduleOptions, total=False):
-    """Options of a new task. The store has a default for each. A time may be given as seconds from now."""
+    """Options for a new task. All are optional. A time can also be given as seconds from now."""
 
     id: str
-    """An id makes the create safe to repeat. It has 1 to 128 bytes without control characters. A task
-    without one gets a new UUIDv7."""
+    """Task id, which makes the create idempotent: 1 to 128 bytes, no control characters. Defaults to a new
+    UUIDv7."""
     start: datetime | Seconds
-    """The time before which no worker gets the task; no time means now."""
+    """Time until which the task is delayed; unset means no delay."""
     parent: str
-    """The id of a task that waits until this one is finished, and all others that name it. That task must
-    be pending already, or stand before this one in the same call."""
+    """Dependency: the id of a task that waits until this task and its other children have finished. The
+    parent must already be pending, or come earlier in the same request."""
     start_by: datetime | Seconds
-    """The time at which the task is discarded if no worker has started it; no time means never."""
+    """Time of the task's expiration: it is dead-lettered if no worker has started it by then; unset means
+    never."""
 
 
 class QueueRules(TypedDict, total=False):
-    """What a queue does with its tasks. The value 0 stands for the store's default."""
+    """Queue settings. 0 selects the default."""
 
     attempts_max: int
-    """Attempts of tasks that name none. The default is 40. This holds for tasks that are created from now
-    on. At most 1,000."""
+    """Maximum attempts before a task is dead-lettered, for new tasks that don't set their own. Defaults to
+    40. At most 1,000."""
     crashes_max: int
-    """How many leases of a task may run out before it is discarded. The default is 5, or the attempts of
-    the task if it has more. At most 1,000."""
+    """Maximum lease expirations before a task is dead-lettered. Defaults to 5, or to the task's maximum
+    attempts if that is higher. At most 1,000."""
     retry_first: Seconds
-    """The wait after a first failure, which doubles with each further one. The default is a second. At
-    most 3,650 days."""
+    """Initial backoff: the delay after the first failure, doubled after each further one. Defaults to 1
+    second. At most 3,650 days."""
     retry_max: Seconds
-    """The longest such wait. The default is an hour. At most 3,650 days."""
+    """Maximum backoff between attempts. Defaults to 1 hour. At most 3,650 days."""
     running_max: int
-    """Tasks that run at a time."""
+    """Concurrency limit: the maximum number of running tasks, across all workers."""
     group_running_max: int
-    """Tasks of one group that run at a time."""
+    """Concurrency limit per group: the maximum number of running tasks in each group."""
     starts_max: int
-    """Tasks that start within a period. At most 1,000,000."""
+    """Rate limit: the maximum number of attempts started per period, in a sliding window. At most
+    1,000,000."""
     starts_per: Seconds
-    """The length of this period. The default is a second. At most 1 day."""
+    """Rate limit period. Defaults to 1 second. At most 1 day."""
     keep: Seconds
-    """How long completed tasks are kept. The default is a day. A store that is nearly full keeps them for
-    less. At most 90 days."""
+    """Retention: how long completed tasks are kept. Defaults to 1 day. A nearly full store removes them
+    sooner. At most 90 days."""
     keep_tasks: int
-    """How many completed tasks are kept for longer than a minute. By default, as many as the bound allows.
-    At most 1,000,000."""
+    """Retention count: how many completed tasks are kept for longer than a minute. Defaults to the
+    maximum. At most 1,000,000."""
     ordered: bool
-    """The tasks of a group run one by one, in the order of their creation. One that has failed keeps its
-    place, and those behind it wait until it is finished. This can change only while the queue has no
-    unfinished tasks."""
+    """FIFO groups: run each group's tasks one at a time, in creation order. A failed task blocks its group
+    until it finishes. Can be changed only while the queue has no unfinished tasks."""
     max_length: int
     """Queue length limit: the maximum number of unfinished tasks, including running ones. A create that
-    would exceed it is rejected with QUEUE_FULL."""
+    would exceed it is rejected with QUEUE_FULL; retries and redrives never are."""
     max_bytes: int
-    """Queue size limit: the maximum total payload size of the unfinished tasks, in bytes."""
+    """Queue size limit: the maximum total payload size of the unfinished tasks. A create that would exceed
+    it is rejected with QUEUE_FULL, or with TOO_LARGE if its payload alone does."""
 
 
 class QueueStats(TypedDict):
-    """How many tasks of a queue are in each state, and what has happened since the queue exists."""
+    """A queue's task counts by state, and its totals since it was created."""
 
     scheduled: int
     available: int
     running: int
     retryable: int
     completed: int
-    """Finished tasks whose rows are still kept."""
+    """Completed tasks that are still retained."""
     discarded: int
+    """Dead-lettered tasks that are still retained."""
     created_total: int
-    """This and the other totals count since the queue was first used."""
+    """Tasks created since the queue was first used. The other totals cover the same period."""
     completed_total: int
     failed_total: int
+    """Failed attempts."""
     abandoned_total: int
+    """Lease expirations."""
     discarded_total: int
     payload_bytes: int
     oldest_available_ms: int
-    """How long the task that has been available longest could have been claimed."""
+    """Queue latency: how long the oldest available task has been claimable."""
     cancelled: int
     pending: int
     unfinished_bytes: int
@@ -128,7 +132,7 @@ class QueueStats(TypedDict):
 
 @dataclass(slots=True, kw_only=True)
 class TaskFields:
-    """The fields of `Task` in the protocol. Lengths of time are seconds."""
+    """The fields of the `Task` message. Durations are in seconds."""
 
     namespace: str = ""
     queue: str = ""
@@ -138,55 +142,59 @@ class TaskFields:
     content_type: str = ""
     priority: int = 0
     not_before: datetime | None = None
-    """The time before which no worker gets the task."""
+    """Time until which the task is delayed."""
     lease: float = 0.0
-    """The length of the task's leases."""
+    """Lease duration."""
     attempts_max: int = 0
+    """Maximum attempts before the task is dead-lettered."""
     state: str = ""
+    """Current state. DISCARDED is the dead-letter state."""
     attempts: int = 0
-    """Counts attempts that ended in Fail, and the one that runs or has succeeded."""
+    """Number of failed attempts, plus the one that is running or has succeeded."""
     abandonments: int = 0
-    """Counts leases that expired."""
+    """Number of lease expirations."""
     created: datetime | None = None
-    """The time of the create."""
+    """Time at which the task was created."""
     finished: datetime | None = None
-    """The time at which the task was finished."""
+    """Time at which the task finished."""
     lease_token: int = 0
-    """The fencing token of the current lease, or of the last one."""
+    """Fencing token of the current or most recent lease."""
     result: Any = None
     error: str = ""
+    """Error of the last failed attempt."""
     payload_bytes: int = 0
     revision: int = 0
-    """Log position of the task's last change; it grows with every change."""
+    """Log position of the task's last change. It increases with every change."""
     group: str = ""
     parent: str = ""
-    """The id of the task that waits for this one."""
+    """Id of the task that depends on this one."""
     children: int = 0
-    """The number of unfinished tasks that name this one as their parent."""
+    """Dependencies: the number of unfinished tasks that name this one as their parent."""
     children_failed: int = 0
-    """The number of such tasks that were discarded, cancelled or deleted."""
+    """Number of children that were dead-lettered, cancelled or deleted."""
     waits_for: str = ""
-    """Why no worker has an unfinished task, such as PAUSE or RATE."""
+    """Why an unfinished task is not running, such as PAUSE or RATE."""
     waits_until: datetime | None = None
-    """The time until which the task waits at least, where that is known."""
+    """Time before which the task cannot run, if known."""
     errors: list[FailedAttempt] = field(default_factory=list)
-    """The last five errors, oldest first. Only the text that is also in `error` is whole, the others are
-    cut to 1 KiB. Where very many tasks of a store have failed, the oldest of them keep none."""
+    """The last five errors, oldest first. All but the one in `error` are truncated to 1 KiB. When a store
+    has very many failed tasks, the oldest lose this history."""
     worker: str = ""
-    """The worker that has the task, as it named itself. Empty while the task does not run."""
+    """Name of the worker that holds the lease. Empty unless the task is running."""
     progress: str = ""
-    """The progress that a worker has reported last. The next attempt gets it, too."""
+    """Last reported progress. The next attempt receives it as a checkpoint."""
     labels: list[str] = field(default_factory=list)
     run_max: float = 0.0
-    """The longest time that an attempt may take; 0 means no limit."""
+    """Timeout of each attempt; 0 means no timeout."""
     start_by: datetime | None = None
-    """The time at which the task is discarded if no worker has started it; no time means never."""
+    """Time of the task's expiration: it is dead-lettered if no worker has started it by then; unset means
+    never."""
     traceparent: str = ""
     tracestate: str = ""
 
     @classmethod
     def read(cls, body: Mapping[str, Any]) -> Self:
-        """Read the JSON form. A store of an earlier version lacks some fields, and a later one has more."""
+        """Parse the JSON form. Missing fields get their defaults, and unknown fields are ignored."""
         get = body.get
         return cls(
             namespace=get("namespace", ""),
@@ -228,26 +236,25 @@ class TaskFields:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RecordFields:
-    """The fields of `Record` in the protocol. Lengths of time are seconds."""
+    """The fields of the `Record` message. Durations are in seconds."""
 
     key: str = ""
-    """1 to 512 bytes of UTF-8 without control characters. Keys that start with $ belong to the store."""
+    """1 to 512 bytes of UTF-8, no control characters. Keys that start with $ are reserved."""
     value: bytes = b""
     revision: int = 0
-    """The revision grows with every change of the record, but for the extension of its lease."""
+    """Increases with every change to the record, except a lease extension."""
     expires: datetime | None = None
-    """The time at which the record is deleted; no time means never. A leased record is kept until its
-    lease ends."""
+    """Time at which the record expires; unset means never. A leased record is kept until its lease ends."""
     holder: str = ""
-    """The name that the holder of the lease gave itself. It is only shown."""
+    """Name of the lease holder, for display only."""
     lease_token: int = 0
-    """The fencing token of the lease; 0 while the record is free."""
+    """Fencing token of the lease; 0 if the record is not leased."""
     lease: float = 0.0
-    """What is left of the lease; 0 while the record is free."""
+    """Remaining lease duration; 0 if the record is not leased."""
 
     @classmethod
     def read(cls, body: Mapping[str, Any]) -> Self:
-        """Read the JSON form. A store of an earlier version lacks some fields, and a later one has more."""
+        """Parse the JSON form. Missing fields get their defaults, and unknown fields are ignored."""
         get = body.get
         return cls(
             key=get("key", ""),

@@ -1,7 +1,7 @@
 //! Adds to a record whose value is a decimal integer.
 
 use serde::{Deserialize, Serialize};
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use crate::commands::transaction::context::{EffectError, WriteContext};
 use crate::commands::transaction::effect_rule::{EffectRule, EffectTarget, PlannedEffect};

@@ -1,5 +1,5 @@
-//! Checks that imports inside the operator run one way. Within each directory, the parts must not form an import
-//! cycle. A part is a file, a subdirectory, or the directory's own `mod.rs`.
+//! Checks that imports run one way in the operator and in the state machine. Within each directory, the parts must not
+//! form an import cycle. A part is a file, a subdirectory, or the directory's own `mod.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -12,9 +12,21 @@ type Parts = BTreeMap<String, BTreeSet<String>>;
 
 #[test]
 fn modules_of_the_operator_import_one_way() {
-    let source = super::root().join("operator/src");
+    assert_no_cycles("operator/src");
+}
+
+#[test]
+fn modules_of_the_state_machine_import_one_way() {
+    assert_no_cycles("node/state/src");
+}
+
+fn assert_no_cycles(source_dir: &str) {
+    let source = super::root().join(source_dir);
     let mut files = Vec::new();
     super::collect(&source, &mut files);
+    files.retain(|file| {
+        !file.starts_with(source.join("tests")) && !file.starts_with(source.join("testing"))
+    });
     let modules: BTreeMap<Module, String> = files
         .iter()
         .map(|file| {
@@ -44,7 +56,7 @@ fn modules_of_the_operator_import_one_way() {
         .iter()
         .flat_map(|(dir, parts)| {
             let cycles = parts.keys().filter_map(|part| cycle(parts, part));
-            cycles.map(|cycle| format!("operator/src/{}: {}", dir.join("/"), cycle.join(" ▶ ")))
+            cycles.map(|cycle| format!("{source_dir}/{}: {}", dir.join("/"), cycle.join(" ▶ ")))
         })
         .collect();
     assert!(cycles.is_empty(), "import cycles:\n{}", cycles.join("\n"));

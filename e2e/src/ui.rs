@@ -30,7 +30,7 @@ pub async fn screenshot() -> Result<()> {
 
 /// Returns a Node.js command with the environment that `e2e/ui/support.js` expects.
 async fn node(flags: &[&str]) -> Result<Command> {
-    host::bring(&[("chromium", "chromium"), ("nodejs", "node"), ("npm", "npm")]).await?;
+    host::ensure_packages(&[("chromium", "chromium"), ("nodejs", "node"), ("npm", "npm")]).await?;
     let libraries = binaries::browser_libraries().await?;
     let store = programs::compile(&[NODE]).await?.join(NODE);
     let mut node = program("node", flags);
