@@ -155,7 +155,10 @@ async fn a_malformed_stream_ends_with_an_error() {
     caller.calls.send(too_long).await.unwrap();
     let rejected = caller.responses.message().await.unwrap_err();
     assert_eq!(rejected.code(), Code::InvalidArgument);
-    assert!(rejected.message().contains("at most"), "{rejected}");
+    assert!(
+        rejected.message().contains("exceeds the limit"),
+        "{rejected}"
+    );
 }
 
 /// A service that lets one request through for each permit.

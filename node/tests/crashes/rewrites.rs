@@ -28,7 +28,7 @@ impl Rig {
     pub async fn rewrite(&self, root: &Path, from: u64, to: u64) -> Result<Arc<Member>, String> {
         let mut config = self.config_of(root, to);
         config.rewrite_from = Some(from);
-        config.validate().unwrap();
+        config.validate().map_err(|error| error.to_string())?;
         let member = self.member(config);
         let done = rewrite::run(&member, Some(from)).await;
         done.map_err(|error| format!("{error:#}"))?;

@@ -138,9 +138,9 @@ fn a_rejection_names_the_queue_and_the_setting() {
         summary(create(&"x".repeat(2_000))),
         json!([413, "TOO_LARGE", "mail", "max_bytes"])
     );
-    assert!(create("small")["id"].is_string());
+    assert!(create("AAAA")["id"].is_string());
     assert_eq!(
-        summary(create("small")),
+        summary(create("AAAA")),
         json!([429, "QUEUE_FULL", "mail", "max_length"])
     );
 }

@@ -164,7 +164,10 @@ fn a_schedule_runs_at_once_and_its_task_can_be_posted_as_it_is_shown() {
     let id = created.strip_suffix(" created\n").expect("an id");
     assert!(store.done(&["task", "get", id, "--full"]).contains("sales"));
     let missing = store.run(&["schedule", "run", "weekly"]);
-    assert!(missing.err.contains("no schedule weekly"), "{missing:?}");
+    assert!(
+        missing.err.contains("schedule weekly not found"),
+        "{missing:?}"
+    );
 
     let shown = store.http("GET", "/v1/namespaces/default/schedules/nightly", "");
     let tasks = "/v1/namespaces/default/queues/reports/tasks";

@@ -71,7 +71,7 @@ impl Client<'_> {
         response
     }
 
-    /// Asserts that the call is denied for lack of `permission`, such as "Manage on queue mail".
+    /// Asserts that the call is denied for lack of `permission`, such as "Manage permission on queue mail".
     #[track_caller]
     fn denied(&self, action: &str, queue: &str, body: Value, permission: &str) {
         let (status, response) = self.call(action, queue, body);
@@ -104,7 +104,12 @@ fn queue_permissions_are_enough_without_a_keys_rule() {
     guest.ok("GetQueueUrl", "produce.fifo", json!({}));
     let [first, again] = [(); 2].map(|()| guest.ok("SendMessage", "produce.fifo", fifo_message()));
     assert_eq!(first["MessageId"], again["MessageId"]);
-    guest.denied("ReceiveMessage", "produce.fifo", json!({}), "Work on");
+    guest.denied(
+        "ReceiveMessage",
+        "produce.fifo",
+        json!({}),
+        "Work permission on",
+    );
 
     owner.ok("SendMessage", "consume.fifo", fifo_message());
     let received = guest.ok("ReceiveMessage", "consume.fifo", json!({}));
@@ -122,7 +127,7 @@ fn queue_permissions_are_enough_without_a_keys_rule() {
     for action in ["SetQueueAttributes", "TagQueue", "UntagQueue"] {
         guest.ok(action, "own-1", change.clone());
         for queue in ["produce.fifo", "consume.fifo"] {
-            guest.denied(action, queue, change.clone(), "Manage on queue");
+            guest.denied(action, queue, change.clone(), "Manage permission on queue");
         }
     }
     guest.ok("DeleteQueue", "own-1", json!({}));
@@ -211,8 +216,8 @@ fn a_redrive_policy_needs_permissions_on_both_queues() {
     let store = start(rules, &["in-1", "in-dead", "managed", "readable"]);
     let guest = Client(&store, "guest");
     for (source, target, missing) in [
-        ("managed", "in-1", "Read on queue managed"),
-        ("in-1", "readable", "Create on queue readable"),
+        ("managed", "in-1", "Read permission on queue managed"),
+        ("in-1", "readable", "Create permission on queue readable"),
     ] {
         let attributes = redrive_to(target);
         guest.denied(
