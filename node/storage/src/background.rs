@@ -1,10 +1,15 @@
 //! Runs work off the async threads, which serve clients and heartbeats. Long work that no client waits for gets its own
 //! low-priority thread.
 
+mod on_panic;
+mod worker;
+
 use std::io;
 use std::thread;
 
 use tokio::sync::oneshot;
+
+pub(crate) use self::{on_panic::OnPanic, worker::Worker};
 
 /// Niceness of the snapshot thread: about a third of a normal thread's CPU time on a busy machine. Any higher would
 /// delay snapshots too long, because the log cannot be purged before one is done and a full log rejects writes.

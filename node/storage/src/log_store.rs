@@ -16,6 +16,7 @@ use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use tokio::sync::watch;
 
+use super::background::OnPanic;
 use super::log::budget::Budget;
 use super::log::disk::{Disk, SystemDisk};
 use super::log::queue::{Done, Item, QueuedEntry, Shared, State};
@@ -24,7 +25,6 @@ use super::log::recovery::Recovered;
 use super::log::segment::Segments;
 use super::log::writer::{OnDisk, Writer};
 use super::log::{FatalHook, LogError, LogHooks};
-use super::on_panic::OnPanic;
 use super::types::{Entry, LogId, TypeConfig, Vote};
 use limits::{
     APPEND_BYTES_MAX, FREE_BYTES_MIN, LOG_HIGH_WATER_PERCENT, LOG_MARK_MS, LOG_QUIET_MS,
