@@ -47,6 +47,16 @@ impl std::fmt::Display for Coverage {
     }
 }
 
+/// The error with which a check reports that it cannot run here, and why. It counts as neither passed nor failed.
+#[derive(Debug)]
+struct Skipped(&'static str);
+
+impl std::fmt::Display for Skipped {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.0)
+    }
+}
+
 struct Check {
     name: &'static str,
     what: &'static str,
@@ -112,25 +122,29 @@ pub async fn main(selection: &Selection) -> Result<ExitCode> {
         (false, None) => Coverage::Sample(format!("{:08x}", fastrand::u32(..))),
     };
     let mut lines = Vec::new();
-    let mut failed = 0;
+    let (mut passed, mut failed, mut skipped) = (0, 0, 0);
     for check in chosen {
         eprintln!("== {}: {}", check.name, check.what);
         let start = Instant::now();
         let outcome = (check.run)(coverage.clone()).await;
         let seconds = start.elapsed().as_secs_f64();
-        if let Err(error) = &outcome {
-            eprintln!("{} failed: {error:#}", check.name);
-            eprintln!("To rerun it: cargo verify {} {coverage}", check.name);
-            failed += 1;
-        }
-        lines.push(format!(
-            "{:<10} {seconds:>7.1} s  {}",
-            check.name,
-            if outcome.is_ok() { "ok" } else { "FAILED" }
-        ));
+        let (count, verdict) = match outcome {
+            Ok(()) => (&mut passed, "ok"),
+            Err(reason) if reason.is::<Skipped>() => {
+                eprintln!("{} skipped: {reason}", check.name);
+                (&mut skipped, "skipped")
+            }
+            Err(error) => {
+                eprintln!("{} failed: {error:#}", check.name);
+                eprintln!("To rerun it: cargo verify {} {coverage}", check.name);
+                (&mut failed, "FAILED")
+            }
+        };
+        *count += 1;
+        lines.push(format!("{:<10} {seconds:>7.1} s  {verdict}", check.name));
     }
     lines.iter().for_each(|line| println!("{line}"));
-    println!("{} passed, {failed} failed", lines.len() - failed);
+    println!("{passed} passed, {failed} failed, {skipped} skipped");
     Ok(if failed == 0 {
         ExitCode::SUCCESS
     } else {
@@ -139,7 +153,7 @@ pub async fn main(selection: &Selection) -> Result<ExitCode> {
 }
 
 async fn fmt() -> Result<()> {
-    cargo_run(&["fmt", "--all", "--check"]).await?;
+    succeeded(&mut cargo(&["fmt", "--all", "--check"])).await?;
     let mut gofmt = program("gofmt", ["-l", "e2e/kubernetes"]);
     let unformatted = output(gofmt.current_dir(workspace())).await?;
     if !unformatted.trim().is_empty() {
@@ -154,8 +168,8 @@ async fn clippy() -> Result<()> {
 }
 
 /// Runs the integration test of this name in every crate that has one.
-async fn only(program: &str) -> Result<()> {
-    cargo_run(&["quick-test", "--workspace", "--test", program]).await
+async fn only(name: &str) -> Result<()> {
+    succeeded(&mut cargo(&["quick-test", "--workspace", "--test", name])).await
 }
 
 async fn test(coverage: Coverage) -> Result<()> {
@@ -177,8 +191,9 @@ async fn azure() -> Result<()> {
 
 async fn upgrade() -> Result<()> {
     if std::env::var_os("TASKSTORE_EARLIER").is_none() {
-        say("skipped: set TASKSTORE_EARLIER to the `taskstore` binary of an earlier release");
-        return Ok(());
+        bail!(Skipped(
+            "set TASKSTORE_EARLIER to the `taskstore` binary of an earlier release"
+        ));
     }
     let mut test = cargo(&["quick-test", "--workspace", "--test", "members"]);
     succeeded(test.args(["--", "--ignored", "upgrade::"])).await
@@ -200,8 +215,9 @@ async fn charts() -> Result<()> {
 /// Release images take many minutes to build, so only `--all` checks them.
 async fn image_contents(coverage: Coverage) -> Result<()> {
     if external_kubeconfig().is_some() {
-        say("skipped: an external cluster runs the images that you pushed");
-        return Ok(());
+        bail!(Skipped(
+            "an external cluster runs the images that you pushed"
+        ));
     }
     crate::host::prepare().await?;
     let product = match coverage {
@@ -225,7 +241,7 @@ async fn image_contents(coverage: Coverage) -> Result<()> {
 
 /// Runs one operator scenario. `cargo operator` runs all.
 async fn operator_scenario() -> Result<()> {
-    let arguments = ["--clusters", "20", "--story", "create-3"]
+    let arguments = ["--clusters", "20", "--case", "create-3"]
         .map(String::from)
         .to_vec();
     operator_only::main(&operator_only::Selection { arguments }).await
@@ -273,10 +289,6 @@ fn external_kubeconfig() -> Option<std::path::PathBuf> {
 }
 
 /// Inherits stdout and stderr, because cargo shows its own progress.
-async fn cargo_run(arguments: &[&str]) -> Result<()> {
-    succeeded(&mut cargo(arguments)).await
-}
-
 async fn succeeded(command: &mut Command) -> Result<()> {
     let status = command.status().await.context("start cargo")?;
     if !status.success() {
