@@ -7,7 +7,7 @@ const DIGITS_MAX: usize = 5;
 pub fn seconds(text: &str) -> Option<u64> {
     let mut rest = text;
     let mut sum = None;
-    for (unit, worth) in [('h', 3600), ('m', 60), ('s', 1)] {
+    for (unit, unit_seconds) in [('h', 3600), ('m', 60), ('s', 1)] {
         let Some((digits, after)) = rest.split_once(unit) else {
             continue;
         };
@@ -15,7 +15,7 @@ pub fn seconds(text: &str) -> Option<u64> {
         if !is_number || digits.len() > DIGITS_MAX {
             return None;
         }
-        sum = Some(sum.unwrap_or(0) + digits.parse::<u64>().ok()? * worth);
+        sum = Some(sum.unwrap_or(0) + digits.parse::<u64>().ok()? * unit_seconds);
         rest = after;
     }
     sum.filter(|_| rest.is_empty())

@@ -29,9 +29,7 @@ pub const CLIENTS_CA_VOLUME: &str = "taskstore-clients-ca";
 /// Static tokens, from `spec.access.tokensSecretName`.
 pub const TOKENS_VOLUME: &str = "taskstore-tokens";
 
-/// Credentials for the backup destination.
 pub const BACKUP_VOLUME: &str = "taskstore-backup";
-/// Encryption keys for backups.
 pub const BACKUP_KEYS_VOLUME: &str = "taskstore-backup-keys";
 /// The backups themselves, for `file://` destinations.
 pub const BACKUP_FOLDER_VOLUME: &str = "taskstore-backup-folder";

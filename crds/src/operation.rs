@@ -70,25 +70,24 @@ impl From<Operation> for StoredOperation {
 /// Deserializes `status.operation`. An invalid combination of fields reads as `None`: no operator writes one, and an
 /// error would break the watch on all clusters.
 pub(crate) fn read<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Operation>, D::Error> {
-    Ok(
-        Option::deserialize(from)?.and_then(|stored: StoredOperation| {
-            // Operators that predate `restoreUid` stored the UID in the ID.
-            let in_id = stored.id.strip_prefix("restore-").map(str::to_owned);
-            let job = Job::read(&FlatJob {
-                kind: stored.kind,
-                step: stored.step,
-                members: stored.members,
-                replaces: stored.replaces,
-                restore_uid: stored.restore_uid.or(in_id),
-            })?;
-            Some(Operation {
-                id: stored.id,
-                job,
-                started_at: stored.started_at,
-                deadline: stored.deadline,
-            })
-        }),
-    )
+    let stored = Option::<StoredOperation>::deserialize(from)?;
+    Ok(stored.and_then(|stored| {
+        // Operators that predate `restoreUid` stored the UID in the ID.
+        let in_id = stored.id.strip_prefix("restore-").map(str::to_owned);
+        let job = Job::read(&FlatJob {
+            kind: stored.kind,
+            step: stored.step,
+            members: stored.members,
+            replaces: stored.replaces,
+            restore_uid: stored.restore_uid.or(in_id),
+        })?;
+        Some(Operation {
+            id: stored.id,
+            job,
+            started_at: stored.started_at,
+            deadline: stored.deadline,
+        })
+    }))
 }
 
 #[cfg(test)]

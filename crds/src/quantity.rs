@@ -30,8 +30,8 @@ pub fn nano(text: &str) -> Option<i128> {
     }
     let (binary, decimal) = scale(suffix)?;
     let digits = digits.trim_start_matches('0');
-    let (counting, rest) = digits.split_at(digits.len().min(DIGITS_MAX));
-    let mantissa: i128 = format!("0{counting}").parse().ok()?;
+    let (significant, rest) = digits.split_at(digits.len().min(DIGITS_MAX));
+    let mantissa: i128 = format!("0{significant}").parse().ok()?;
     let mantissa = mantissa + i128::from(rest.bytes().any(|digit| digit != b'0'));
     if mantissa == 0 {
         return Some(0);
@@ -57,11 +57,11 @@ pub fn nano(text: &str) -> Option<i128> {
 fn scale(suffix: &str) -> Option<(u32, i64)> {
     const BINARY: [&str; 6] = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
     const DECIMAL: [&str; 10] = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"];
-    let place = |all: &[&str]| all.iter().position(|known| *known == suffix);
-    if let Some(at) = place(&BINARY) {
+    let position = |all: &[&str]| all.iter().position(|known| *known == suffix);
+    if let Some(at) = position(&BINARY) {
         return Some((10 * (u32::try_from(at).ok()? + 1), 0));
     }
-    if let Some(at) = place(&DECIMAL) {
+    if let Some(at) = position(&DECIMAL) {
         return Some((0, 3 * (i64::try_from(at).ok()? - 3)));
     }
     let exponent = suffix.strip_prefix(['e', 'E'])?.parse().ok()?;

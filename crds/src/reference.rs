@@ -25,7 +25,6 @@ const EMBEDDED: [(&str, &str); 3] = [
     ("tolerations", "list of Toleration"),
 ];
 
-/// Returns the whole page.
 pub fn markdown() -> String {
     let mut page = INTRODUCTION.to_owned();
     for definition in definitions() {

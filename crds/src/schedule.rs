@@ -35,8 +35,8 @@ impl Schedule {
                 zone: zone.to_owned(),
             })
         };
-        let comes = |parsed: &Self| parsed.next_after(Timestamp::UNIX_EPOCH).is_some();
-        if !parse("UTC").is_ok_and(|parsed| comes(&parsed)) {
+        let occurs = |parsed: &Self| parsed.next_after(Timestamp::UNIX_EPOCH).is_some();
+        if !parse("UTC").is_ok_and(|parsed| occurs(&parsed)) {
             return Err(ScheduleError::Fields);
         }
         parse(zone).map_err(|_| ScheduleError::Zone)

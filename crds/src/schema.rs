@@ -70,7 +70,8 @@ pub fn cluster_crd() -> Value {
     for list in ["requests", "limits"] {
         resource_list(&mut spec["resources"]["properties"][list]);
     }
-    sorted(crd)
+    crd.sort_all_objects();
+    crd
 }
 
 fn backup_crd() -> Value {
@@ -78,7 +79,8 @@ fn backup_crd() -> Value {
     schema_of(&mut crd)["properties"]["spec"]["x-kubernetes-validations"] = json!([
         {"rule": IMMUTABLE, "message": "spec is immutable: create a new TaskStoreBackup instead"},
     ]);
-    sorted(crd)
+    crd.sort_all_objects();
+    crd
 }
 
 fn restore_crd() -> Value {
@@ -88,7 +90,8 @@ fn restore_crd() -> Value {
     let others = others.map(|rule| json!({"rule": rule.cel, "message": rule.message}));
     schema_of(&mut crd)["properties"]["spec"]["x-kubernetes-validations"] =
         [once].into_iter().chain(others).collect();
-    sorted(crd)
+    crd.sort_all_objects();
+    crd
 }
 
 fn adapted<K: CustomResourceExt>() -> Value {
@@ -193,8 +196,8 @@ fn limit_integers(node: &mut Map<String, Value>) {
         node.insert("format".into(), json!(format));
     }
     for key in ["minimum", "maximum"] {
-        if let Some(bound) = node.get(key).and_then(Value::as_f64) {
-            node.insert(key.into(), json!(bound as i64));
+        if let Some(limit) = node.get(key).and_then(Value::as_f64) {
+            node.insert(key.into(), json!(limit as i64));
         }
     }
     if node.get("type") == Some(&json!("integer")) {
@@ -213,19 +216,12 @@ fn limit_size(node: &mut Map<String, Value>) {
         node.insert("pattern".into(), json!(QUANTITY_PATTERN));
         node.insert("minimum".into(), json!(0));
         node.insert("maxLength".into(), json!(QUANTITY_CHARS_MAX));
-        node.insert(
-            "anyOf".into(),
-            json!([{"type": "integer"}, {"type": "string"}]),
-        );
-        if node
-            .get("description")
-            .and_then(Value::as_str)
-            .is_none_or(|text| text.starts_with("Quantity is"))
-        {
-            node.insert(
-                "description".into(),
-                json!("A quantity, such as 500m, 2 or 10Gi."),
-            );
+        let types = json!([{"type": "integer"}, {"type": "string"}]);
+        node.insert("anyOf".into(), types);
+        let description = node.get("description").and_then(Value::as_str);
+        if description.is_none_or(|text| text.starts_with("Quantity is")) {
+            let text = "A quantity, such as 500m, 2 or 10Gi.";
+            node.insert("description".into(), json!(text));
         }
         return;
     }
@@ -251,20 +247,5 @@ fn default_to_empty_object(node: &mut Map<String, Value>) {
             node.insert("default".into(), json!({}));
         }
         _ => {}
-    }
-}
-
-fn sorted(value: Value) -> Value {
-    match value {
-        Value::Object(map) => {
-            let mut entries: Vec<_> = map.into_iter().collect();
-            entries.sort_by(|a, b| a.0.cmp(&b.0));
-            entries
-                .into_iter()
-                .map(|(key, value)| (key, sorted(value)))
-                .collect()
-        }
-        Value::Array(items) => items.into_iter().map(sorted).collect(),
-        other => other,
     }
 }

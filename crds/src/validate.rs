@@ -42,7 +42,6 @@ fn volume_bytes_min(log_budget_bytes: u64) -> u64 {
         .saturating_add(STATE_BYTES_MIN)
 }
 
-/// A violated rule: the path of the field, and how to fix it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     pub field: Cow<'static, str>,
@@ -56,7 +55,11 @@ impl std::fmt::Display for Violation {
 }
 
 impl Violation {
-    /// Whether the violation blocks only backups.
+    pub fn new(field: impl Into<Cow<'static, str>>, message: impl Into<Cow<'static, str>>) -> Self {
+        let (field, message) = (field.into(), message.into());
+        Self { field, message }
+    }
+
     fn is_about_backups(&self) -> bool {
         self.field.starts_with(BACKUP_FIELDS)
     }
@@ -406,7 +409,6 @@ pub fn blocking_violations(cluster: &TaskStoreCluster) -> Vec<Violation> {
     violations
 }
 
-/// Returns the violations that block only backups.
 pub fn backup_violations(cluster: &TaskStoreCluster) -> Vec<Violation> {
     let of_backups = RULES.iter();
     let of_backups = of_backups.filter(|rule| rule.field.starts_with(BACKUP_FIELDS));
@@ -419,10 +421,7 @@ fn broken<'a>(
     old: Option<&TaskStoreCluster>,
 ) -> Vec<Violation> {
     let broken = rules.filter(|rule| !(rule.is_valid)(new, old));
-    let violation = |rule: &Rule| Violation {
-        field: rule.field.into(),
-        message: rule.message.into(),
-    };
+    let violation = |rule: &Rule| Violation::new(rule.field, rule.message);
     broken.map(violation).collect()
 }
 

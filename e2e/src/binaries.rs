@@ -18,8 +18,6 @@ const ACTIONLINT: &str = "v1.7.11";
 const AZURITE: &str = "3.35.0";
 /// The dependencies of Azurite are those of this date.
 const AZURITE_BEFORE: &str = "--before=2025-12-01";
-/// Neither library has dependencies of its own.
-const BROWSER_LIBRARIES: [&str; 2] = ["playwright-core@1.60.0", "axe-core@4.14.1"];
 
 /// The S3 server.
 pub async fn versitygw() -> Result<PathBuf> {
@@ -81,9 +79,9 @@ pub async fn azurite() -> Result<PathBuf> {
     Ok(dir.join(".bin/azurite-blob"))
 }
 
-/// Returns the `node_modules` directory for browser tests.
+/// Returns the `node_modules` directory for browser tests. Neither library has dependencies of its own.
 pub async fn browser_libraries() -> Result<PathBuf> {
-    packages("browser", &BROWSER_LIBRARIES).await
+    packages("browser", &["playwright-core@1.60.0", "axe-core@4.14.1"]).await
 }
 
 /// Installs npm packages, and returns their `node_modules` directory.
@@ -96,8 +94,8 @@ async fn packages(name: &str, wanted: &[&str]) -> Result<PathBuf> {
         let quietly = ["install", "--no-audit", "--no-fund", "--ignore-scripts"];
         let mut npm = program("npm", quietly);
         npm.arg("--prefix").arg(fresh).args(wanted);
-        let long = format!("Install {} (once, up to a minute)", wanted.join(" "));
-        step(&long, output(&mut npm)).await.map(drop)
+        let title = format!("Install {} (once, up to a minute)", wanted.join(" "));
+        step(&title, output(&mut npm)).await.map(drop)
     })
     .await?;
     Ok(dir.join("node_modules"))
@@ -105,28 +103,30 @@ async fn packages(name: &str, wanted: &[&str]) -> Result<PathBuf> {
 
 /// The Python package's dependencies and tools, without the package itself.
 pub async fn python() -> Result<python::Tools> {
-    const PROGRAMS: &[(&str, &str)] = &[
+    const PACKAGES: &[(&str, &str)] = &[
         ("openssl", "openssl"),
         ("python3", "python3"),
         ("python3-pip", "pip"),
     ];
-    host::ensure_packages(PROGRAMS).await?;
+    host::ensure_packages(PACKAGES).await?;
     let version = output(&mut program("python3", ["--version"])).await?;
     let named = workspace().join(python::PACKAGE).join("pyproject.toml");
     let key = Key::default().text(&version).file(&named)?;
     let dir = cache::entry("python", "checks", &key, async |fresh| {
-        step(
-            "Install the tools for Python (once)",
-            python::install(&fresh),
-        )
-        .await
+        let install = python::install(&fresh);
+        step("Install the tools for Python (once)", install).await
     })
     .await?;
     Ok(python::Tools { dir })
 }
 
 /// A published Go binary at a pinned version.
-pub async fn installed(name: &str, package: &str, version: &str, long: &str) -> Result<PathBuf> {
+pub async fn installed(
+    name: &str,
+    package: &str,
+    version: &str,
+    duration: &str,
+) -> Result<PathBuf> {
     let key = Key::default()
         .text(&go_version().await?)
         .text(package)
@@ -141,12 +141,8 @@ pub async fn installed(name: &str, package: &str, version: &str, long: &str) -> 
             &wanted,
         ]);
         go.env("GOBIN", fresh);
-        step(
-            &format!("Build {name} {version} (once, {long})"),
-            output(&mut go),
-        )
-        .await
-        .map(drop)
+        let title = format!("Build {name} {version} (once, {duration})");
+        step(&title, output(&mut go)).await.map(drop)
     })
     .await?;
     Ok(dir.join(name))

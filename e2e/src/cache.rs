@@ -5,7 +5,6 @@
 
 use anyhow::{Context, Result};
 use std::fs;
-use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -14,34 +13,28 @@ const OLDER_KEPT: usize = 3;
 
 /// `$XDG_CACHE_HOME/taskstore`, or `~/.cache/taskstore`.
 pub fn root() -> Result<PathBuf> {
-    let base = match std::env::var_os("XDG_CACHE_HOME") {
-        Some(dir) => PathBuf::from(dir),
-        None => PathBuf::from(
-            std::env::var_os("HOME").context("neither XDG_CACHE_HOME nor HOME is set")?,
-        )
-        .join(".cache"),
-    };
+    let home = || Some(Path::new(&std::env::var_os("HOME")?).join(".cache"));
+    let base = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
+    let base = base
+        .or_else(home)
+        .context("neither XDG_CACHE_HOME nor HOME is set")?;
     Ok(base.join("taskstore"))
 }
 
-/// Hash of all inputs of an entry.
 #[derive(Default)]
 pub struct Key(blake3::Hasher);
 
 impl Key {
-    pub fn text(mut self, text: &str) -> Self {
-        self.0
-            .update(&(text.len() as u64).to_le_bytes())
-            .update(text.as_bytes());
+    pub fn text(mut self, text: &(impl AsRef<[u8]> + ?Sized)) -> Self {
+        let bytes = text.as_ref();
+        self.0.update(&(bytes.len() as u64).to_le_bytes());
+        self.0.update(bytes);
         self
     }
 
-    pub fn file(mut self, path: &Path) -> Result<Self> {
+    pub fn file(self, path: &Path) -> Result<Self> {
         let bytes = fs::read(path).with_context(|| format!("read {}", path.display()))?;
-        self.0
-            .update(&(bytes.len() as u64).to_le_bytes())
-            .update(&bytes);
-        Ok(self)
+        Ok(self.text(&bytes))
     }
 
     pub fn short(&self) -> String {
@@ -50,15 +43,12 @@ impl Key {
 }
 
 /// Returns the entry's directory. On a miss, `build` fills an empty directory first.
-pub async fn entry<F>(
+pub async fn entry<F: Future<Output = Result<()>>>(
     kind: &str,
     name: &str,
     key: &Key,
     build: impl FnOnce(PathBuf) -> F,
-) -> Result<PathBuf>
-where
-    F: Future<Output = Result<()>>,
-{
+) -> Result<PathBuf> {
     let parent = root()?.join(kind);
     let finished = parent.join(format!("{name}-{}", key.short()));
     if finished.is_dir() {

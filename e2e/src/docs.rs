@@ -10,7 +10,7 @@
 //! bash file F   written to F for later blocks; also `python file` and `yaml file`
 //! ```
 
-use std::fmt::{self, Write};
+use std::fmt;
 
 /// Where blocks run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,7 +25,6 @@ enum Fence<'a> {
     Run(Target),
     Apply,
     File(&'a str),
-    /// Not run.
     Shown,
 }
 
@@ -73,19 +72,17 @@ pub fn script(page: &str, target: Target) -> Result<Option<String>, UnknownFence
         // In a list, a block is indented as far as its fence.
         let block = block.map(|line| line.get(indent..).unwrap_or_default());
         let text: String = block.flat_map(|line| [line, "\n"]).collect();
-        let written = match fence {
+        match fence {
             Fence::Run(here) if here == target => {
                 runs = true;
-                script.push_str(&text);
-                Ok(())
+                script += &text;
             }
             Fence::Apply if target == Target::Cluster => {
-                write!(script, "kubectl apply -f - <<'{END}'\n{text}{END}\n")
+                script += &format!("kubectl apply -f - <<'{END}'\n{text}{END}\n");
             }
-            Fence::File(name) => write!(script, "cat > {name} <<'{END}'\n{text}{END}\n"),
-            Fence::Run(_) | Fence::Apply | Fence::Shown => Ok(()),
-        };
-        written.expect("writing to a String cannot fail");
+            Fence::File(name) => script += &format!("cat > {name} <<'{END}'\n{text}{END}\n"),
+            Fence::Run(_) | Fence::Apply | Fence::Shown => {}
+        }
     }
     Ok(runs.then_some(script))
 }
@@ -173,9 +170,11 @@ nine
             "yaml aply",
             "python flie a.py",
         ] {
-            let refused = script(&format!("\n```{info}\n```\n"), Target::Dev);
+            let rejected = script(&format!("\n```{info}\n```\n"), Target::Dev);
             assert!(
-                refused.is_err_and(|why| why.to_string().starts_with(&format!("line 2: `{info}`"))),
+                rejected.is_err_and(|error| error
+                    .to_string()
+                    .starts_with(&format!("line 2: `{info}`"))),
                 "{info}"
             );
         }

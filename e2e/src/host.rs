@@ -1,7 +1,7 @@
 //! Checks for root and the required Linux tools. Missing packages are installed on Debian, and listed in an error
 //! elsewhere.
 
-use crate::process::{find, output, program};
+use crate::process::{find, output, program, run};
 use crate::progress::{say, step};
 use anyhow::{Result, bail};
 use std::path::Path;
@@ -32,18 +32,7 @@ pub async fn prepare() -> Result<()> {
     require_root()?;
     ensure_packages(PACKAGES).await?;
     // A failure is ignored: the modules are mostly built in or loaded, and a missing one gives a clearer error later.
-    let _ = output(&mut program(
-        "modprobe",
-        [
-            "-a",
-            "br_netfilter",
-            "overlay",
-            "veth",
-            "loop",
-            "nf_conntrack",
-        ],
-    ))
-    .await;
+    let _ = run("modprobe -a br_netfilter overlay veth loop nf_conntrack").await;
     Ok(())
 }
 
@@ -51,10 +40,24 @@ pub async fn prepare() -> Result<()> {
 pub async fn ensure_packages(packages: &[(&str, &str)]) -> Result<()> {
     let missing = packages.iter().filter(|(_, marker)| !present(marker));
     let missing: Vec<&str> = missing.map(|(package, _)| *package).collect();
-    match missing.is_empty() {
-        true => Ok(()),
-        false => install(&missing).await,
+    if missing.is_empty() {
+        return Ok(());
     }
+    let list = missing.join(" ");
+    if !is_debian() {
+        bail!("missing packages (Debian names): {list}\nInstall them and try again");
+    }
+    say(&format!("Installing missing Debian packages: {list}"));
+    update().await?;
+    let mut install = program(
+        "apt-get",
+        ["-q", "-y", LOCK_WAIT, "--no-install-recommends", "install"],
+    );
+    install
+        .args(missing)
+        .env("DEBIAN_FRONTEND", "noninteractive");
+    step("apt-get install", output(&mut install)).await?;
+    Ok(())
 }
 
 pub fn require_root() -> Result<()> {
@@ -83,24 +86,6 @@ async fn update() -> Result<()> {
 
 fn is_debian() -> bool {
     Path::new("/etc/debian_version").exists()
-}
-
-async fn install(missing: &[&str]) -> Result<()> {
-    let list = missing.join(" ");
-    if !is_debian() {
-        bail!("missing packages (Debian names): {list}\nInstall them and try again");
-    }
-    say(&format!("Installing missing Debian packages: {list}"));
-    update().await?;
-    let mut install = program(
-        "apt-get",
-        ["-q", "-y", LOCK_WAIT, "--no-install-recommends", "install"],
-    );
-    install
-        .args(missing)
-        .env("DEBIAN_FRONTEND", "noninteractive");
-    step("apt-get install", output(&mut install)).await?;
-    Ok(())
 }
 
 fn present(marker: &str) -> bool {

@@ -92,21 +92,18 @@ async fn main() -> ExitCode {
 async fn run(command: Command) -> Result<ExitCode> {
     match command {
         Command::Artifacts(settings) => {
-            let dir = artifacts::write(&settings).await?;
-            println!("{}", dir.display());
-            Ok(ExitCode::SUCCESS)
+            println!("{}", artifacts::write(&settings).await?.display())
         }
-        Command::Cluster(command) => cluster(command).await.map(|()| ExitCode::SUCCESS),
-        Command::Demo(settings) => demo::main(&settings).await,
-        Command::Operator(selection) => operator_only::main(&selection)
-            .await
-            .map(|()| ExitCode::SUCCESS),
-        Command::Images(settings) => artifacts::push(&settings).await.map(|()| ExitCode::SUCCESS),
-        Command::Manifest => manifest::write().await.map(|()| ExitCode::SUCCESS),
-        Command::E2e(selection) => tests::main(&selection).await,
-        Command::Screenshot => e2e::ui::screenshot().await.map(|()| ExitCode::SUCCESS),
-        Command::Verify(selection) => verify::main(&selection).await,
+        Command::Cluster(command) => cluster(command).await?,
+        Command::Demo(settings) => return demo::main(&settings).await,
+        Command::Operator(selection) => operator_only::main(&selection).await?,
+        Command::Images(settings) => artifacts::push(&settings).await?,
+        Command::Manifest => manifest::write().await?,
+        Command::E2e(selection) => return tests::main(&selection).await,
+        Command::Screenshot => e2e::ui::screenshot().await?,
+        Command::Verify(selection) => return verify::main(&selection).await,
     }
+    Ok(ExitCode::SUCCESS)
 }
 
 async fn cluster(command: ClusterCommand) -> Result<()> {

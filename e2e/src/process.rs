@@ -10,7 +10,6 @@ use tokio::process::Command;
 /// Debian keeps system tools in directories that are not in an ordinary user's PATH.
 const SYSTEM_DIRS: &[&str] = &["/usr/local/sbin", "/usr/sbin", "/sbin"];
 
-/// The unit of times in /proc.
 const TICKS_A_SECOND: f64 = 100.0;
 
 /// Returns the user's PATH followed by the system directories.
@@ -39,7 +38,6 @@ pub fn age() -> Result<Duration> {
     ))
 }
 
-/// Looks a binary up in the search path.
 pub fn find(name: &str) -> Option<std::path::PathBuf> {
     std::env::split_paths(&search_path())
         .map(|dir| dir.join(name))
@@ -47,11 +45,10 @@ pub fn find(name: &str) -> Option<std::path::PathBuf> {
 }
 
 /// Builds a command for a binary with arguments. `output` and `feed` run it to its end.
-pub fn program<I, S>(name: impl AsRef<OsStr>, arguments: I) -> Command
-where
-    I: IntoIterator<Item = S>,
-    S: AsRef<OsStr>,
-{
+pub fn program(
+    name: impl AsRef<OsStr>,
+    arguments: impl IntoIterator<Item: AsRef<OsStr>>,
+) -> Command {
     let mut command = Command::new(name);
     command
         .args(arguments)
@@ -59,12 +56,6 @@ where
         .stdin(Stdio::null())
         .kill_on_drop(true);
     command
-}
-
-/// Builds a command from a line that is split at spaces, so no argument may contain one.
-pub fn line(text: &str) -> Command {
-    let mut words = text.split_whitespace();
-    program(words.next().unwrap_or_default(), words)
 }
 
 /// Runs a command to its end. Returns its standard output, or an error with both outputs if it failed.
@@ -95,9 +86,18 @@ pub async fn feed(command: &mut Command, input: &str) -> Result<String> {
     Ok(text)
 }
 
-/// Runs a line that is split at spaces, and returns its standard output.
-pub async fn run(text: &str) -> Result<String> {
-    output(&mut line(text)).await
+/// Runs a line that is split at spaces, so no argument may contain one. Returns its standard output.
+pub async fn run(line: &str) -> Result<String> {
+    let mut words = line.split_whitespace();
+    output(&mut program(words.next().unwrap_or_default(), words)).await
+}
+
+/// Runs each line like `run`, and stops at the first failure.
+pub async fn run_lines(lines: &str) -> Result<()> {
+    for line in lines.lines() {
+        run(line).await?;
+    }
+    Ok(())
 }
 
 fn finished(shown: &str, done: std::process::Output) -> Result<String> {
@@ -107,9 +107,8 @@ fn finished(shown: &str, done: std::process::Output) -> Result<String> {
     }
     let errors = String::from_utf8_lossy(&done.stderr);
     bail!(
-        "`{shown}` failed ({}):\n{}{}",
+        "`{shown}` failed ({}):\n{text}{}",
         done.status,
-        text,
         errors.trim_end()
     )
 }

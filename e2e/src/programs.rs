@@ -125,7 +125,6 @@ async fn host_triple() -> Result<String> {
     Ok(text.trim().to_owned())
 }
 
-/// The root of the checkout.
 pub fn workspace() -> &'static Path {
     harness()
         .parent()

@@ -1,7 +1,6 @@
 //! Progress output: one timed line per step on stderr, and a heartbeat every 10 s during a long step.
 
 use anyhow::{Context, Result};
-use std::future::Future;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
@@ -31,7 +30,6 @@ pub async fn step<T>(name: &str, work: impl Future<Output = Result<T>>) -> Resul
     }
 }
 
-/// Adds an entry to the time summary.
 pub fn spent(name: &str, time: Duration) {
     if time >= SUMMARY_THRESHOLD {
         let mut spent = SPENT.lock().expect("no holder panics");

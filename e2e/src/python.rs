@@ -13,7 +13,6 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
-/// The package in the checkout.
 pub const PACKAGE: &str = "node/clients/python";
 const PAGE: &str = "docs/python.md";
 /// Timeout of the docs script and its background jobs.
@@ -22,7 +21,6 @@ const TESTS_AT_A_TIME: &str = "-n8";
 
 /// The package's dependencies and development tools.
 pub struct Tools {
-    /// The directory that `install` has filled.
     pub dir: PathBuf,
 }
 
@@ -60,7 +58,7 @@ impl Tools {
 pub async fn check() -> Result<()> {
     host::ensure_packages(&[("redis-server", "redis-server")]).await?;
     let tools = binaries::python().await?;
-    let programs = compile(&[NODE]).await?;
+    let built = compile(&[NODE]).await?;
     let manifest = workspace()
         .join(PACKAGE)
         .join("examples/reports/kubernetes.yaml");
@@ -71,19 +69,19 @@ pub async fn check() -> Result<()> {
     let mut lint = tools.run("ruff", &["check", "--no-cache"]);
     let mut types = tools.run("mypy", &["--cache-dir=/dev/null", "src"]);
     let mut tests = tools.run("pytest", &["-q", "-pno:cacheprovider", TESTS_AT_A_TIME]);
-    tests.env("TASKSTORE", programs.join(NODE));
+    tests.env("TASKSTORE", built.join(NODE));
     tokio::try_join!(
         output(&mut format),
         output(&mut lint),
         output(&mut types),
         output(&mut tests),
-        page(&tools, programs),
+        docs(&tools, built),
     )?;
     Ok(())
 }
 
 /// Runs the examples of the Python docs in a temporary directory.
-async fn page(tools: &Tools, programs: PathBuf) -> Result<String> {
+async fn docs(tools: &Tools, built: PathBuf) -> Result<String> {
     let text = fs::read_to_string(workspace().join(PAGE)).context(PAGE)?;
     let commands = script(&text, Target::Python).context(PAGE)?;
     let commands = commands.with_context(|| format!("{PAGE} has nothing to run"))?;
@@ -100,7 +98,7 @@ async fn page(tools: &Tools, programs: PathBuf) -> Result<String> {
     let mut bash = program("timeout", ["--kill-after=5", SECONDS_MAX, "bash", "-x"]);
     bash.arg("page.sh")
         .current_dir(at)
-        .env("PATH", tools.path(&[programs]))
+        .env("PATH", tools.path(&[built]))
         .env("TASKSTORE_ENDPOINTS", format!("127.0.0.1:{client}"));
     // The docs install the package, which must not touch this machine's Python.
     bash.env("PYTHONUSERBASE", at.join("installed"))
@@ -115,12 +113,10 @@ fn joined(dirs: impl IntoIterator<Item = PathBuf>) -> OsString {
     std::env::join_paths(dirs).expect("PATH entries contain no separator")
 }
 
-/// Returns a port that is free now.
 fn free_port() -> Result<u16> {
     Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.port())
 }
 
-/// Installs the package's dependencies and tools into `dir`.
 pub async fn install(dir: &Path) -> Result<()> {
     let wheels = dir.join("wheels");
     let mut collect = program("pip", ["wheel", "--quiet", "--wheel-dir"]);

@@ -112,8 +112,8 @@ fn root() -> &'static Path {
 fn check(rule: impl Fn(&Path, &str) -> Option<String>) {
     let root = root();
     let mut files = Vec::new();
-    for folder in ["crds", "node", "operator", "e2e"] {
-        collect(&root.join(folder), &mut files);
+    for dir in ["crds", "node", "operator", "e2e"] {
+        collect(&root.join(dir), &mut files);
     }
     assert!(
         files.len() > 20,
@@ -138,8 +138,8 @@ fn check(rule: impl Fn(&Path, &str) -> Option<String>) {
     );
 }
 
-fn collect(folder: &Path, files: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder)
+fn collect(dir: &Path, files: &mut Vec<PathBuf>) {
+    for entry in fs::read_dir(dir)
         .expect("source directories are readable")
         .flatten()
     {
@@ -153,8 +153,8 @@ fn collect(folder: &Path, files: &mut Vec<PathBuf>) {
     files.sort();
 }
 
-fn within(path: &Path, folders: &[&str]) -> bool {
-    folders.iter().any(|folder| path.starts_with(folder))
+fn within(path: &Path, dirs: &[&str]) -> bool {
+    dirs.iter().any(|dir| path.starts_with(dir))
 }
 
 /// Returns the numbered lines without comments, up to the file's test module.

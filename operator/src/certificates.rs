@@ -79,8 +79,8 @@ pub fn client_names(cluster: &TaskStoreCluster) -> Vec<String> {
         format!("*.{peers}.{namespace}.svc.cluster.local"),
     ];
     let local = LOCAL_NAMES.map(str::to_owned);
-    let asked = cluster.spec.tls.host_names.iter().cloned();
-    ours.into_iter().chain(local).chain(asked).collect()
+    let configured = cluster.spec.tls.host_names.iter().cloned();
+    ours.into_iter().chain(local).chain(configured).collect()
 }
 
 /// Returns the names whose absence forces a reissue. Others are added at the next renewal.
@@ -88,8 +88,10 @@ pub fn needed_names(cluster: &TaskStoreCluster) -> BTreeSet<String> {
     // An app in a member's pod may call it by name or by address.
     let local = cluster.spec.template.as_ref().map(|_| LOCAL_NAMES);
     let local = local.into_iter().flatten().map(str::to_owned);
-    let asked = cluster.spec.tls.host_names.iter();
-    local.chain(asked.map(|name| comparable(name))).collect()
+    let configured = cluster.spec.tls.host_names.iter();
+    local
+        .chain(configured.map(|name| comparable(name)))
+        .collect()
 }
 
 /// Normalizes a name the way [`names_of`] does.

@@ -52,7 +52,6 @@ pub struct ClusterMemory {
     pub is_namespace_terminating: bool,
     /// Members have reported or failed to connect since this process became leader.
     pub has_first_reports: bool,
-    /// Consecutive failed reconciles.
     pub failures: u32,
 }
 

@@ -223,7 +223,6 @@ impl Watches<'_> {
 trait Events<K>: Stream<Item = watcher::Result<watcher::Event<K>>> + Send + 'static {}
 impl<K, S: Stream<Item = watcher::Result<watcher::Event<K>>> + Send + 'static> Events<K> for S {}
 
-/// Queues the clusters that each event affects.
 async fn enqueue_all<K: Resource<DynamicType = ()>>(
     events: impl Events<K>,
     queue_tx: mpsc::Sender<Key>,

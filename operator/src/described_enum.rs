@@ -3,13 +3,13 @@
 macro_rules! described_enum {
     (
         $(#[$outer:meta])*
-        $name:ident, $tell:ident -> $row:ty {
+        $name:ident, $describe:ident -> $row:ty {
             $(
                 $(#[$inner:meta])*
                 $variant:ident
                 $(($($item:ident: $of:ty),+))?
                 $({ $($(#[$about:meta])* $field:ident: $kind:ty),+ })?
-                => $reported:expr;
+                => $description:expr;
             )+
         }
     ) => {
@@ -21,9 +21,9 @@ macro_rules! described_enum {
         impl $name {
             // A description need not use all fields of its variant.
             #[allow(unused_variables)]
-            pub fn $tell(&self) -> $row {
+            pub fn $describe(&self) -> $row {
                 match self {
-                    $(Self::$variant $(($($item),+))? $({ $($field),+ })? => $reported,)+
+                    $(Self::$variant $(($($item),+))? $({ $($field),+ })? => $description,)+
                 }
             }
         }

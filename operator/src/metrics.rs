@@ -35,10 +35,10 @@ impl Default for Metrics {
         let seconds = Histogram::new(exponential_buckets(0.0005, 2.0, 16));
         let (name, help) = ("reconcile_duration", "Duration of a reconcile");
         all.register_with_unit(name, help, Unit::Seconds, seconds.clone());
-        let passes = "Cluster reconciles, by outcome";
+        let reconciles = "Cluster reconciles, by outcome";
         let leads = "1 if this operator is the elected leader, 0 if it is a standby";
         Self {
-            reconciles: added(&mut all, "reconciles", passes),
+            reconciles: added(&mut all, "reconciles", reconciles),
             actions: added(&mut all, "actions", "Actions applied, by kind and outcome"),
             seconds,
             leads: added(&mut all, "leads", leads),
@@ -117,7 +117,7 @@ mod tests {
     /// An alert on a metric, a condition or a reason that the operator never reports would never fire.
     #[test]
     fn chart_alerts_and_dashboard_use_existing_metrics() {
-        let told = text_of(&[["a", "Quorate", "True", "QuorumAlive"]]);
+        let exported = text_of(&[["a", "Quorate", "True", "QuorumAlive"]]);
         let chart = concat!(env!("CARGO_MANIFEST_DIR"), "/../charts/taskstore");
         let alerts = std::fs::read_to_string(format!("{chart}/templates/alerts.yaml"));
         let alerts = alerts.expect("the chart has alerts");
@@ -126,7 +126,7 @@ mod tests {
         let message = dashboard.split(|letter: char| letter != '_' && !letter.is_ascii_lowercase());
         for name in message.filter(|word| word.starts_with("taskstore_operator_")) {
             let family = name.trim_end_matches("_total").trim_end_matches("_bucket");
-            assert!(told.contains(&format!("# TYPE {family} ")), "{name}");
+            assert!(exported.contains(&format!("# TYPE {family} ")), "{name}");
         }
         let asked = alerts.lines().filter(|line| line.contains("expr: "));
         let mut count = 0;
@@ -135,7 +135,7 @@ mod tests {
                 line.split(|letter: char| letter != '_' && !letter.is_ascii_lowercase());
             let name = names.find(|word| word.starts_with("taskstore_operator_"));
             let name = name.expect("a metric of ours");
-            assert!(told.contains(&format!("# TYPE {name} ")), "{line}");
+            assert!(exported.contains(&format!("# TYPE {name} ")), "{line}");
             // Each pair is the text before a quoted label value, and that value.
             let labels: Vec<&str> = line.split('"').collect();
             for label in labels.chunks_exact(2) {

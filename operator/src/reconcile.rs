@@ -115,13 +115,10 @@ async fn snapshot(ctx: &Context, caches: &Caches, cluster: &TaskStoreCluster) ->
         ctx.memory(key, |memory| memory.revoked.clone_from(&access.revoked));
     }
     ctx.memory(key, |memory| {
-        let seen = &observed.credentials;
-        memory
-            .credentials
-            .client_secret
-            .clone_from(&seen.client_secret);
-        memory.credentials.clients_ca.clone_from(&seen.clients_ca);
-        memory.credentials.tokens.clone_from(&seen.tokens);
+        let (kept, seen) = (&mut memory.credentials, &observed.credentials);
+        kept.client_secret.clone_from(&seen.client_secret);
+        kept.clients_ca.clone_from(&seen.clients_ca);
+        kept.tokens.clone_from(&seen.tokens);
     });
     Ok(observed)
 }
@@ -134,13 +131,7 @@ async fn record_secret_poll(scope: &Scope<'_>, failure: Option<&Error>, now: Tim
     }
     // A rejection can persist, but all other actions have run, so the read was still complete.
     if !failure.is_none_or(Error::is_rejection) {
-        scope.memory(|memory| {
-            memory
-                .credentials
-                .read
-                .iter_mut()
-                .for_each(SecretPoll::invalidate)
-        });
+        scope.memory(|memory| memory.credentials.read.as_mut().map(SecretPoll::invalidate));
         return Ok(());
     }
     if failure.is_none() && observed.spec_violations.is_empty() && is_managed(cluster) {

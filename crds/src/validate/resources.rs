@@ -9,6 +9,7 @@ use crate::quantity;
 
 /// Resources that CEL rules already compare with their limits.
 const HAVE_RULES: [&str; 2] = ["memory", "ephemeral-storage"];
+const QUANTITY: &str = "a non-negative quantity, such as 500m, 0.5 or 2Gi";
 
 pub fn violations(resources: &Resources) -> Vec<Violation> {
     let lists = [
@@ -20,21 +21,18 @@ pub fn violations(resources: &Resources) -> Vec<Violation> {
         .flat_map(|(list, entries)| entries.iter().map(move |entry| (list, entry)));
     let mut violations: Vec<Violation> = entries
         .filter(|(_, (_, amount))| quantity::units(amount).is_none())
-        .map(|(list, (name, _))| Violation {
-            field: format!("spec.resources.{list}").into(),
-            message: format!(
-                "resources.{list}: {name} must be a non-negative quantity, such as 500m, 0.5 or 2Gi"
-            )
-            .into(),
+        .map(|(list, (name, _))| {
+            let message = format!("resources.{list}: {name} must be {QUANTITY}");
+            Violation::new(format!("spec.resources.{list}"), message)
         })
         .collect();
     let above_limit = resources
         .requests
         .keys()
         .filter(|name| !HAVE_RULES.contains(&name.as_str()) && !is_within_limit(resources, name));
-    violations.extend(above_limit.map(|name| Violation {
-        field: "spec.resources.requests".into(),
-        message: format!("resources.requests: {name} must not exceed resources.limits").into(),
+    violations.extend(above_limit.map(|name| {
+        let message = format!("resources.requests: {name} must not exceed resources.limits");
+        Violation::new("spec.resources.requests", message)
     }));
     violations
 }

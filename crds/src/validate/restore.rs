@@ -69,10 +69,7 @@ pub const RULES: &[Rule] = &[
 /// Checked on every reconcile, because the object may predate a rule.
 pub fn violations(spec: &TaskStoreRestoreSpec) -> Vec<Violation> {
     let broken = RULES.iter().filter(|rule| !(rule.is_valid)(spec));
-    let violation = |rule: &Rule| Violation {
-        field: rule.field.into(),
-        message: rule.message.into(),
-    };
+    let violation = |rule: &Rule| Violation::new(rule.field, rule.message);
     broken.map(violation).collect()
 }
 

@@ -78,11 +78,7 @@ pub fn violations(cluster: &TaskStoreCluster) -> Vec<Violation> {
 /// Builds a violation for the field at `path` below the template's spec.
 fn violation(path: impl Display, message: impl Display) -> Violation {
     let field = format!("spec.template.spec.{path}");
-    let message = format!("{field} {message}").into();
-    Violation {
-        field: field.into(),
-        message,
-    }
+    Violation::new(field.clone(), format!("{field} {message}"))
 }
 
 fn metadata(
@@ -93,10 +89,7 @@ fn metadata(
     let rejected = |kind: &str, key: &String| {
         let field = format!("{path}.{kind}[{key}]");
         let message = format!("{field} is reserved for the operator");
-        Violation {
-            field: field.into(),
-            message: message.into(),
-        }
+        Violation::new(field, message)
     };
     let is_own = |key: &&String| key.starts_with(OWN_PREFIX);
     let is_own_label = |key: &&String| is_own(key) || OWN_LABELS.contains(&key.as_str());

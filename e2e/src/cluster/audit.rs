@@ -45,8 +45,8 @@ struct ObjectRef {
 
 impl Request {
     pub fn resource(&self) -> &str {
-        let asked = self.object_ref.as_ref();
-        asked.map_or("", |asked| asked.resource.as_str())
+        let object = self.object_ref.as_ref();
+        object.map_or("", |object| object.resource.as_str())
     }
 
     /// Returns the name of the pod that sent the request.

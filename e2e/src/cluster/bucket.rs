@@ -26,17 +26,14 @@ pub fn endpoint_here() -> String {
     format!("https://{S3}:{S3_PORT}")
 }
 
-/// Returns the CA of the server's certificate.
 pub fn ca_pem() -> Result<String> {
     fs::read_to_string(ca_file()).context("there is no local cluster")
 }
 
-/// Returns the file with that CA on this machine.
 pub fn ca_file() -> PathBuf {
     pki().join("ca.crt")
 }
 
-/// Returns the server's credentials as environment variables.
 pub fn credentials() -> Result<[(&'static str, String); 2]> {
     let secret = fs::read_to_string(s3_secret()).context("there is no local cluster")?;
     Ok([
@@ -45,7 +42,6 @@ pub fn credentials() -> Result<[(&'static str, String); 2]> {
     ])
 }
 
-/// Returns the URL of a prefix in the bucket.
 pub fn url(prefix: &str) -> String {
     format!("s3://{S3_BUCKET}/{prefix}")
 }

@@ -1,6 +1,6 @@
 //! Installs the product on a cluster as users do: with `kubectl apply`, or by both charts with Helm.
 
-use crate::cluster::{Cluster, Kind};
+use crate::cluster::{Cluster, Kind, local};
 use crate::programs::{NODE, OPERATOR, workspace};
 use crate::progress::step;
 use crate::release::images::{self, Image, Product};
@@ -9,13 +9,9 @@ use anyhow::{Context, Result, anyhow};
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// Where the operator runs.
 pub const NAMESPACE: &str = "taskstore-system";
-/// The name of the operator's release.
 pub const RELEASE: &str = "taskstore";
-/// The operator's Deployment under that release.
 pub const DEPLOYMENT: &str = "taskstore-operator";
-/// The name of the release of the CRDs.
 pub const CRDS_RELEASE: &str = "taskstore-crds";
 /// Lets Helm adopt objects from `kubectl apply` or an earlier release.
 const TAKE_OVER: &str = "--take-ownership";
@@ -58,12 +54,10 @@ async fn product(cluster: &Cluster) -> Result<Product> {
     }
     let product = images::product().await?;
     step("Load the images onto the nodes", async {
-        for (image, program) in [(&product.node, NODE), (&product.operator, OPERATOR)] {
+        for (image, name) in [(&product.node, NODE), (&product.operator, OPERATOR)] {
             cluster.load(&image.archive).await?;
             // Under this name a plain `kubectl apply -f charts/install.yaml` finds the image, too.
-            cluster
-                .name(&image.reference, &default_image(program))
-                .await?;
+            local::name_image(&image.reference, &default_image(name)).await?;
         }
         Ok(())
     })
@@ -73,54 +67,37 @@ async fn product(cluster: &Cluster) -> Result<Product> {
 
 /// Installs or upgrades both charts; `values` are further `--set` arguments of the operator's.
 pub async fn charts(cluster: &Cluster, product: &Product, values: &[&str]) -> Result<()> {
-    let dir = |name: &str| {
-        workspace()
-            .join("charts")
-            .join(name)
-            .to_string_lossy()
-            .into_owned()
+    async fn install(
+        cluster: &Cluster,
+        release: &str,
+        chart: &str,
+        options: &[&str],
+    ) -> Result<String> {
+        let chart = workspace().join("charts").join(chart);
+        let upgrade = ["upgrade", "--install", release, &chart.to_string_lossy()];
+        let common = ["--namespace", NAMESPACE, TAKE_OVER];
+        cluster
+            .helm(&[&upgrade[..], &common, options].concat())
+            .await
+    }
+    install(
+        cluster,
+        CRDS_RELEASE,
+        "taskstore-crds",
+        &["--create-namespace"],
+    )
+    .await?;
+    let image = |key: &str, image: &Image| {
+        let (repository, tag) = (image.repository(), image.tag());
+        format!("{key}.repository={repository},{key}.tag={tag}")
     };
-    cluster
-        .helm(&[
-            "upgrade",
-            "--install",
-            CRDS_RELEASE,
-            &dir("taskstore-crds"),
-            "--namespace",
-            NAMESPACE,
-            "--create-namespace",
-            TAKE_OVER,
-        ])
-        .await?;
-    let mut set = Vec::new();
-    for (key, image) in [
-        ("image", &product.operator),
-        ("member.image", &product.node),
-    ] {
-        set.push(format!(
-            "{key}.repository={},{key}.tag={}",
-            image.repository(),
-            image.tag()
-        ));
-    }
-    set.extend(values.iter().map(|value| (*value).to_owned()));
-    let chart = dir("taskstore");
-    let mut arguments = vec![
-        "upgrade",
-        "--install",
-        RELEASE,
-        &chart,
-        "--namespace",
-        NAMESPACE,
-        TAKE_OVER,
-        "--wait",
-        WAIT,
-    ];
-    for value in &set {
-        arguments.extend(["--set", value.as_str()]);
-    }
-    cluster.helm(&arguments).await?;
-    Ok(())
+    let operator = image("image", &product.operator);
+    let member = image("member.image", &product.node);
+    let mut options = vec!["--wait", WAIT, "--set", &operator, "--set", &member];
+    options.extend(values.iter().flat_map(|value| ["--set", value]));
+    install(cluster, RELEASE, "taskstore", &options)
+        .await
+        .map(drop)
 }
 
 /// Runs `body` with other operator values, given as one `--set` argument, and rolls back afterwards.

@@ -62,7 +62,6 @@ pub async fn programs() -> Result<Kubernetes> {
     })
 }
 
-/// Returns the directory that holds each of `COMPONENTS`.
 pub async fn components() -> Result<PathBuf> {
     let chosen = std::env::var(CHOICE).ok();
     match chosen.as_deref() {
@@ -98,8 +97,8 @@ pub async fn packages() -> Option<PathBuf> {
             .iter()
             .fold(Key::default(), |key, name| key.text(name));
         let fetched = cache::entry("conda", "kubernetes", &key, async |fresh| {
-            let long = format!("Fetch Kubernetes {PACKAGED} with {tool} (once)");
-            step(&long, fetch(tool, &fresh)).await
+            let title = format!("Fetch Kubernetes {PACKAGED} with {tool} (once)");
+            step(&title, fetch(tool, &fresh)).await
         });
         match fetched.await {
             Ok(dir) => Some(dir),
@@ -114,7 +113,6 @@ pub async fn packages() -> Option<PathBuf> {
     dir.await.clone()
 }
 
-/// Puts the packages' binaries into a directory.
 async fn fetch(tool: &str, dir: &Path) -> Result<()> {
     let whole = dir.join("environment");
     let programs = match tool {
@@ -138,7 +136,7 @@ async fn fetch(tool: &str, dir: &Path) -> Result<()> {
 }
 
 /// Builds a Go module, and links the component names to it.
-async fn build(name: &str, dir: &Path, flags: &str, long: &str) -> Result<PathBuf> {
+async fn build(name: &str, dir: &Path, flags: &str, duration: &str) -> Result<PathBuf> {
     let mut key = Key::default()
         .text(&go_version().await?)
         .text(FAST_BUILD_FLAGS)
@@ -157,7 +155,7 @@ async fn build(name: &str, dir: &Path, flags: &str, long: &str) -> Result<PathBu
             "-o",
         ]);
         go.arg(fresh.join(name)).current_dir(dir);
-        step(&format!("Build {name} (once, {long})"), output(&mut go)).await?;
+        step(&format!("Build {name} (once, {duration})"), output(&mut go)).await?;
         if name == "kubernetes" {
             for component in COMPONENTS {
                 std::os::unix::fs::symlink(name, fresh.join(component))?;

@@ -60,9 +60,8 @@ impl Cluster {
         })
     }
 
-    /// Runs kubectl and returns what it prints.
     pub async fn kubectl(&self, arguments: &[&str]) -> Result<String> {
-        output(&mut self.command(&self.kubectl, arguments)).await
+        output(&mut self.kubectl_command(arguments)).await
     }
 
     /// Runs kubectl with text on its standard input: `-f -`.
@@ -85,7 +84,6 @@ impl Cluster {
         output(&mut self.command(&helm, arguments)).await
     }
 
-    /// A typed client for the same cluster.
     pub async fn client(&self) -> Result<kube::Client> {
         Ok(kube::Client::try_from(config(&self.kubeconfig).await?)?)
     }
@@ -97,7 +95,6 @@ impl Cluster {
         Ok(kube::Client::try_from(config)?)
     }
 
-    /// Makes images of these archives available on every node.
     pub async fn load(&self, archive: &Path) -> Result<()> {
         match self.kind {
             Kind::Local(_) => local::load(archive).await,
@@ -107,13 +104,8 @@ impl Cluster {
         }
     }
 
-    /// Adds a tag to an image on every node of the local cluster.
-    pub async fn name(&self, reference: &str, name: &str) -> Result<()> {
-        local::name_image(reference, name).await
-    }
-
-    fn command(&self, program_path: &Path, arguments: &[&str]) -> tokio::process::Command {
-        let mut command = program(program_path, arguments);
+    fn command(&self, binary: &Path, arguments: &[&str]) -> tokio::process::Command {
+        let mut command = program(binary, arguments);
         command.env("KUBECONFIG", &self.kubeconfig);
         command
     }

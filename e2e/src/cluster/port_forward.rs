@@ -38,11 +38,8 @@ impl PortForward {
                     let arguments = ["--namespace", &namespace, "port-forward", &pod, &ports];
                     let mut kubectl = cluster.kubectl_command(&arguments);
                     // kubectl ends when the pod does. The loop starts it again until the new pod runs.
-                    let _ = kubectl
-                        .stdout(Stdio::null())
-                        .stderr(Stdio::null())
-                        .status()
-                        .await;
+                    kubectl.stdout(Stdio::null()).stderr(Stdio::null());
+                    let _ = kubectl.status().await;
                     tokio::time::sleep(RETRY_DELAY).await;
                 }
             });

@@ -1,10 +1,9 @@
 //! A handle to one TaskStoreCluster, to wait for it, connect to it and inject faults.
 
 use crate::cluster::port_forward::PortForward;
-use crate::cluster::{Cluster, Kind};
-use crate::cluster::{install, local};
+use crate::cluster::{Cluster, Kind, install, local};
 use anyhow::{Context, Result, bail};
-use crds::conditions::get;
+use crds::conditions::{get, is_true};
 use crds::names::{self, CLIENT_PORT, label};
 use crds::status::Role;
 use crds::{ConditionType, Reason, TaskStoreCluster};
@@ -34,9 +33,7 @@ pub struct Store {
     pub kube: kube::Client,
     /// Simulates the CA file mounted in a pod. Without it a client keeps the CA that it was created with.
     pub ca_file: Option<PathBuf>,
-    /// Client certificate, for mutual TLS.
     pub identity: Option<Identity>,
-    /// Bearer token file, for a cluster with access rules.
     pub token_file: Option<PathBuf>,
     forward: Arc<OnceCell<PortForward>>,
 }
@@ -185,12 +182,8 @@ impl Store {
                 let pods: Vec<String> = members.map(|member| member.pod).collect();
                 PortForward::open(&self.cluster, &self.namespace, &pods, CLIENT_PORT).await
             };
-            return Ok(self
-                .forward
-                .get_or_try_init(|| open)
-                .await?
-                .addresses
-                .clone());
+            let forward = self.forward.get_or_try_init(|| open).await?;
+            return Ok(forward.addresses.clone());
         }
         let services: Api<Service> = Api::namespaced(self.kube.clone(), &self.namespace);
         let service = services.get(&names::client_service(&self.name)).await?;
@@ -201,7 +194,6 @@ impl Store {
         Ok(vec![format!("{address}:{CLIENT_PORT}"); CONNECTIONS])
     }
 
-    /// Returns a client with connections of its own.
     pub async fn client(&self) -> Result<TaskStoreClient> {
         let client = TaskStoreClient::connect(&self.endpoints().await?)?;
         Ok(match &self.token_file {
@@ -245,7 +237,6 @@ impl Store {
             .context("the CA's ConfigMap has no ca.crt")
     }
 
-    /// Returns the cluster's addresses and TLS settings.
     pub async fn endpoints(&self) -> Result<Endpoints> {
         let ca = match &self.ca_file {
             Some(ca_file) => Pem::File(ca_file.clone()),
@@ -346,7 +337,6 @@ fn leader(cluster: &TaskStoreCluster) -> Option<String> {
     cluster.status.as_ref()?.leader.clone()
 }
 
-/// Whether a condition has this reason.
 pub fn has_reason(cluster: &TaskStoreCluster, kind: ConditionType, reason: Reason) -> bool {
     let conditions = cluster.status.as_ref().map(|status| &status.conditions);
     conditions
@@ -359,14 +349,8 @@ fn settled(cluster: &TaskStoreCluster, replicas: i32) -> bool {
     let Some(status) = &cluster.status else {
         return false;
     };
-    let is = |kind: ConditionType, value: &str| {
-        status
-            .conditions
-            .iter()
-            .any(|condition| condition.type_ == kind.as_str() && condition.status == value)
-    };
-    is(ConditionType::Ready, "True")
-        && is(ConditionType::MembershipStable, "True")
+    is_true(&status.conditions, ConditionType::Ready)
+        && is_true(&status.conditions, ConditionType::MembershipStable)
         && status.operation.is_none()
         && status.observed_generation == cluster.metadata.generation
         && (status.replicas, status.ready_replicas) == (replicas, replicas)

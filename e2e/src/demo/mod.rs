@@ -11,8 +11,7 @@ mod report;
 mod work;
 
 use crate::cluster::store::{self, KUBECTL_TIMEOUT, READY_TIMEOUT, Store};
-use crate::cluster::{Cluster, Kind};
-use crate::cluster::{install, local};
+use crate::cluster::{Cluster, Kind, install, local};
 use crate::process;
 use crate::programs::{self, NODE, OPERATOR, workspace};
 use crate::progress::{say, spent, step, time_summary};
@@ -96,15 +95,13 @@ pub async fn run_demo(cluster: &Cluster, namespace: &str, tasks: Option<usize>) 
     let (ledger, kills) = run(&store, stanzas).await?;
     let seconds = began.elapsed().as_secs_f64();
     let queue = work::queue(store.client().await?);
-    let held = step("Read all results back", work::held(&queue)).await?;
-    let healed = step("Wait until all members are Ready again", async {
-        store.healed(REPLICAS, READY_TIMEOUT).await
-    })
-    .await?;
+    let results = step("Read all results back", work::results(&queue)).await?;
+    let healed = store.healed(REPLICAS, READY_TIMEOUT);
+    let healed = step("Wait until all members are Ready again", healed).await?;
     Ok(Report {
         tasks,
         ledger,
-        held,
+        results,
         expected,
         kills,
         seconds,

@@ -1,7 +1,7 @@
 //! The demo's table and verdict.
 
 use super::index::Totals;
-use super::work::Held;
+use super::work::Results;
 use crds::status::MemberStatus;
 use load::ledger::{Call, Ledger};
 use std::fmt::Write;
@@ -22,7 +22,7 @@ pub struct Kills {
 pub struct Report {
     pub tasks: usize,
     pub ledger: Arc<Ledger>,
-    pub held: Held,
+    pub results: Results,
     pub expected: Totals,
     pub kills: Kills,
     pub seconds: f64,
@@ -34,12 +34,16 @@ impl Report {
     /// Returns how many tasks were acknowledged but have no result.
     fn lost(&self) -> u64 {
         let created = self.ledger.seen().created.len() as u64;
-        created.saturating_sub(self.held.completed)
+        created.saturating_sub(self.results.completed)
     }
 
     /// Returns the number of duplicate completions: the higher of the store's count and the workers'.
     fn twice(&self) -> u64 {
-        let beyond = self.held.stats.completed_total.saturating_sub(self.tasks());
+        let beyond = self
+            .results
+            .stats
+            .completed_total
+            .saturating_sub(self.tasks());
         beyond.max(self.ledger.seen().completed_twice().count() as u64)
     }
 
@@ -50,21 +54,20 @@ impl Report {
     pub fn is_good(&self) -> bool {
         self.lost() == 0
             && self.twice() == 0
-            && self.held.completed == self.tasks()
-            && self.held.totals == self.expected
+            && self.results.completed == self.tasks()
+            && self.results.totals == self.expected
     }
 
     pub fn last_line(&self) -> String {
         format!(
             "tasks={} settled={} lost={} twice={}",
             self.tasks(),
-            self.held.completed,
+            self.results.completed,
             self.lost(),
             self.twice()
         )
     }
 
-    /// Returns the measurements that repeated runs compare.
     pub fn measurements(&self) -> [(&'static str, f64); 3] {
         let gap_ms = |gap: Duration| gap.as_secs_f64() * 1e3;
         [
@@ -122,24 +125,24 @@ impl Report {
             format!("{}, then {}", kills.operator_before, kills.operator_after),
         );
         for member in &self.members {
-            let place = |place: &Option<String>| place.clone().unwrap_or_default();
+            let or_empty = |name: &Option<String>| name.clone().unwrap_or_default();
             row(
                 &format!("member {}", member.pod),
                 format!(
                     "{:?}, {:?}, on {} in {}",
                     member.role,
                     member.health,
-                    place(&member.node),
-                    place(&member.zone)
+                    or_empty(&member.node),
+                    or_empty(&member.zone)
                 ),
             );
         }
         let leases_lost = self.ledger.seen().leases_lost;
         row(
             "leases expired, results rejected",
-            format!("{}, {leases_lost}", self.held.abandonments),
+            format!("{}, {leases_lost}", self.results.abandonments),
         );
-        row("totals of the results", show(&self.held.totals));
+        row("totals of the results", show(&self.results.totals));
         row("expected totals", show(&self.expected));
         text
     }

@@ -22,7 +22,6 @@ pub const PACE: Pace = Pace {
 /// The deadline outlasts any failure that the demo causes, so that every call succeeds in the end.
 const CALL_DEADLINE: Duration = Duration::from_secs(120);
 
-/// Returns the demo's queue within the store.
 pub fn queue(client: TaskStoreClient) -> Queue {
     Queue {
         client: client.with_deadline(CALL_DEADLINE),
@@ -76,7 +75,7 @@ impl Job for Packages {
 }
 
 #[derive(Debug, Default)]
-pub struct Held {
+pub struct Results {
     /// Tasks with a result.
     pub completed: u64,
     pub totals: Totals,
@@ -85,10 +84,10 @@ pub struct Held {
 }
 
 /// Reads all results back.
-pub async fn held(queue: &Queue) -> Result<Held> {
-    let mut held = Held {
+pub async fn results(queue: &Queue) -> Result<Results> {
+    let mut results = Results {
         stats: queue.stats().await?,
-        ..Held::default()
+        ..Results::default()
     };
     let mut seen = BTreeSet::new();
     let mut tasks = queue.tasks().await?;
@@ -99,9 +98,9 @@ pub async fn held(queue: &Queue) -> Result<Held> {
         ensure!(seen.insert(number), "task {number} is listed twice");
         let finding: Finding = serde_json::from_slice(&task.result)
             .with_context(|| format!("the result of task {number}"))?;
-        held.totals.add(number, &finding);
-        held.completed += 1;
-        held.abandonments += u64::from(task.abandonments);
+        results.totals.add(number, &finding);
+        results.completed += 1;
+        results.abandonments += u64::from(task.abandonments);
     }
-    Ok(held)
+    Ok(results)
 }

@@ -96,11 +96,9 @@ pub async fn write(settings: &Artifacts) -> Result<PathBuf> {
     let dir = match &settings.into {
         Some(dir) => {
             let is_empty = fs::read_dir(dir).map_or(true, |mut files| files.next().is_none());
+            let is_release = dir.join("install.yaml").exists() && dir.join(CHECKSUMS).exists();
             ensure!(
-                is_empty
-                    || ["install.yaml", CHECKSUMS]
-                        .iter()
-                        .all(|name| dir.join(name).exists()),
+                is_empty || is_release,
                 "--into {} is neither empty nor an earlier release",
                 dir.display()
             );
@@ -114,7 +112,7 @@ pub async fn write(settings: &Artifacts) -> Result<PathBuf> {
     fs::create_dir_all(&dir)?;
     fs::write(dir.join("install.yaml"), install_yaml(&registry)?)?;
     tokio::try_join!(
-        programs_and_images(settings, &registry, &architectures, &dir),
+        binaries_and_images(settings, &registry, &architectures, &dir),
         charts(&registry, &dir),
         wheel(&dir),
         sbom(&dir),
@@ -125,7 +123,7 @@ pub async fn write(settings: &Artifacts) -> Result<PathBuf> {
     Ok(dir)
 }
 
-async fn programs_and_images(
+async fn binaries_and_images(
     settings: &Artifacts,
     registry: &str,
     architectures: &[Architecture],

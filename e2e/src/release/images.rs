@@ -5,7 +5,7 @@ use crate::process::{output, program};
 use crate::programs::{self, Build, NEXT_NODE, NODE, OPERATOR, workspace};
 use crate::progress::step;
 use anyhow::{Context, Result, bail, ensure};
-use serde::Deserialize;
+use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 use tokio::sync::OnceCell;
@@ -14,6 +14,7 @@ use tokio::sync::OnceCell;
 pub const BYTES_MAX: u64 = 28 * 1024 * 1024;
 /// The registry in the names of local images. Nothing is ever pulled from it.
 const REGISTRY: &str = "taskstore.local";
+const ARCHIVE: &str = "image.tar";
 
 /// An image archive and the name under which pods find it.
 #[derive(Clone, Debug)]
@@ -37,14 +38,12 @@ impl Image {
     }
 }
 
-/// The product's two images.
 #[derive(Clone, Debug)]
 pub struct Product {
     pub node: Image,
     pub operator: Image,
 }
 
-/// Builds both images with the quick profile, once per process.
 pub async fn product() -> Result<Product> {
     static PRODUCT: OnceCell<Product> = OnceCell::const_new();
     PRODUCT
@@ -56,22 +55,18 @@ pub async fn product() -> Result<Product> {
 pub async fn packed(build: Build) -> Result<Product> {
     let built = programs::compile_as(build, &[NODE, OPERATOR]).await?;
     let (node, operator) = (built.join(NODE), built.join(OPERATOR));
-    let (node, operator) = tokio::try_join!(
-        pack(NODE, &node, "node/Containerfile"),
-        pack(OPERATOR, &operator, "operator/Containerfile"),
-    )?;
+    let (node, operator) = tokio::try_join!(pack(NODE, &node), pack(OPERATOR, &operator))?;
     Ok(Product { node, operator })
 }
 
-/// An image of the member's next version.
 pub async fn next_version() -> Result<Image> {
-    let program = programs::compile(&[NEXT_NODE]).await?.join(NEXT_NODE);
-    pack(NODE, &program, "node/Containerfile").await
+    let binary = programs::compile(&[NEXT_NODE]).await?.join(NEXT_NODE);
+    pack(NODE, &binary).await
 }
 
 /// An image that holds `binary` under `name`.
-async fn pack(name: &str, binary: &Path, containerfile: &str) -> Result<Image> {
-    let containerfile = workspace().join(containerfile);
+async fn pack(name: &str, binary: &Path) -> Result<Image> {
+    let containerfile = containerfile(name);
     let tag = Key::default().file(binary)?.file(&containerfile)?.short();
     let reference = format!("{REGISTRY}/{name}:{tag}");
     let here = Architecture::here()?;
@@ -83,13 +78,16 @@ async fn pack(name: &str, binary: &Path, containerfile: &str) -> Result<Image> {
 pub async fn archive(
     reference: &str,
     name: &str,
-    programs: &Path,
+    binaries: &Path,
     architecture: Architecture,
 ) -> Result<PathBuf> {
+    let binary = binaries.join(name);
+    from_binary(name, reference, &binary, &containerfile(name), architecture).await
+}
+
+fn containerfile(name: &str) -> PathBuf {
     let dir = if name == NODE { "node" } else { "operator" };
-    let containerfile = workspace().join(dir).join("Containerfile");
-    let program = programs.join(name);
-    from_binary(name, reference, &program, &containerfile, architecture).await
+    workspace().join(dir).join("Containerfile")
 }
 
 /// Pushes an image with all its architectures, one from each archive. Returns its name with its digest.
@@ -133,14 +131,12 @@ impl Architecture {
         },
     ];
 
-    /// Returns the architecture of this machine.
     pub fn here() -> Result<Self> {
         let mut all = Self::ALL.into_iter();
         let here = all.find(|one| one.rust == std::env::consts::ARCH);
         here.context("images are made for x86-64 and arm64")
     }
 
-    /// Returns the architecture that this machine does not have.
     pub fn other() -> Result<Self> {
         let here = Self::here()?;
         let mut all = Self::ALL.into_iter();
@@ -163,6 +159,12 @@ impl Buildah {
             .arg(format!("--runroot={}", self.0.path().join("run").display()));
         output(command.args(arguments)).await
     }
+
+    async fn export(&self, image: &str, dir: &Path, reference: &str) -> Result<()> {
+        let archive = format!("oci-archive:{}:{reference}", dir.join(ARCHIVE).display());
+        self.run(&["push", "--quiet", image, &archive]).await?;
+        Ok(())
+    }
 }
 
 /// Returns the same image under another tag, as a rebuild of the same sources would give.
@@ -170,18 +172,13 @@ pub async fn again(image: &Image) -> Result<Image> {
     let (reference, source) = (format!("{}-again", image.reference), &image.archive);
     let key = Key::default().text(&reference).file(source)?;
     let dir = cache::entry("images", "again", &key, async |fresh| {
-        let archive = format!(
-            "oci-archive:{}:{reference}",
-            fresh.join("image.tar").display()
-        );
         let buildah = Buildah::new()?;
         let from = format!("oci-archive:{}", source.display());
         let id = buildah.run(&["pull", "--quiet", &from]).await?;
-        let push = ["push", "--quiet", id.trim(), &archive];
-        buildah.run(&push).await.map(drop)
+        buildah.export(id.trim(), &fresh, &reference).await
     })
     .await?;
-    let archive = dir.join("image.tar");
+    let archive = dir.join(ARCHIVE);
     Ok(Image { reference, archive })
 }
 
@@ -192,7 +189,7 @@ pub struct Sizes {
 }
 
 /// Checks that the image contains only the binary, and does not run as root.
-pub async fn check(image: &Image, program_name: &str) -> Result<Sizes> {
+pub async fn check(image: &Image, binary_name: &str) -> Result<Sizes> {
     let mut sizes = Sizes {
         archive_bytes: fs::metadata(&image.archive)?.len(),
         unpacked_bytes: 0,
@@ -200,17 +197,18 @@ pub async fn check(image: &Image, program_name: &str) -> Result<Sizes> {
     let work = tempfile::tempdir()?;
     let mut unpack = program("tar", ["-xf"]);
     output(unpack.arg(&image.archive).arg("-C").arg(work.path())).await?;
-    let index: Manifests = read_json(&work.path().join("index.json"))?;
-    let blob = |digest: &str| work.path().join("blobs").join(digest.replace(':', "/"));
-    ensure!(
-        index.manifests.len() == 1,
-        "{} contains {} images",
-        image.reference,
-        index.manifests.len()
-    );
-    let manifest: Layers = read_json(&blob(&index.manifests[0].digest))?;
-    let config: ImageConfig = read_json(&blob(&manifest.config.digest))?;
-    let user = config.config.user;
+    let blob = |descriptor: &Value| -> Result<PathBuf> {
+        let digest = descriptor["digest"].as_str().context("no digest")?;
+        Ok(work.path().join("blobs").join(digest.replace(':', "/")))
+    };
+    let index = read_json(&work.path().join("index.json"))?;
+    let manifests = index["manifests"].as_array().context("no manifests")?;
+    let [manifest] = manifests.as_slice() else {
+        bail!("{} contains {} images", image.reference, manifests.len());
+    };
+    let manifest = read_json(&blob(manifest)?)?;
+    let config = read_json(&blob(&manifest["config"])?)?;
+    let user = config["config"]["User"].as_str().unwrap_or_default();
     // User and group must be numbers, because the image has no file in which names could be looked up.
     ensure!(
         user.split(':')
@@ -219,9 +217,9 @@ pub async fn check(image: &Image, program_name: &str) -> Result<Sizes> {
         image.reference
     );
     let mut files = Vec::new();
-    for layer in &manifest.layers {
+    for layer in manifest["layers"].as_array().context("no layers")? {
         let mut list = program("tar", ["--numeric-owner", "-tvf"]);
-        let text = output(list.arg(blob(&layer.digest))).await?;
+        let text = output(list.arg(blob(layer)?)).await?;
         // Each line has mode, owner, size, date, time and name.
         for line in text.lines() {
             let fields: Vec<&str> = line.split_whitespace().collect();
@@ -233,8 +231,8 @@ pub async fn check(image: &Image, program_name: &str) -> Result<Sizes> {
         }
     }
     ensure!(
-        files == [program_name],
-        "{} contains {files:?} instead of only {program_name}",
+        files == [binary_name],
+        "{} contains {files:?} instead of only {binary_name}",
         image.reference
     );
     Ok(sizes)
@@ -250,34 +248,7 @@ pub fn check_size(image: &Image, sizes: &Sizes) -> Result<()> {
     Ok(())
 }
 
-#[derive(Deserialize)]
-struct Manifests {
-    manifests: Vec<Digest>,
-}
-
-#[derive(Deserialize)]
-struct Layers {
-    config: Digest,
-    layers: Vec<Digest>,
-}
-
-#[derive(Deserialize)]
-struct ImageConfig {
-    config: RunConfig,
-}
-
-#[derive(Deserialize)]
-struct RunConfig {
-    #[serde(rename = "User", default)]
-    user: String,
-}
-
-#[derive(Deserialize)]
-struct Digest {
-    digest: String,
-}
-
-fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<T> {
+fn read_json(path: &Path) -> Result<Value> {
     let bytes = fs::read(path).with_context(|| format!("read {}", path.display()))?;
     serde_json::from_slice(&bytes).with_context(|| format!("parse {}", path.display()))
 }
@@ -286,7 +257,7 @@ fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<T> {
 ///
 /// The Containerfile copies the binary from its context, as plain `docker build` does too.
 pub async fn from_binary(
-    program_name: &str,
+    binary_name: &str,
     image: &str,
     binary: &Path,
     containerfile: &Path,
@@ -297,51 +268,27 @@ pub async fn from_binary(
         .text(architecture.oci)
         .file(binary)?
         .file(containerfile)?;
-    let dir = cache::entry("images", program_name, &key, async |fresh| {
-        step(
-            &format!("Build image {image}"),
-            build(
-                &fresh,
-                program_name,
-                image,
-                binary,
-                containerfile,
-                architecture,
-            ),
-        )
+    let dir = cache::entry("images", binary_name, &key, async |fresh| {
+        step(&format!("Build image {image}"), async {
+            let buildah = Buildah::new()?;
+            let context = buildah.0.path().join("context");
+            fs::create_dir(&context)?;
+            fs::copy(binary, context.join(binary_name))
+                .with_context(|| format!("copy {}", binary.display()))?;
+            let (file, context) = (containerfile.to_string_lossy(), context.to_string_lossy());
+            let build = [
+                "build",
+                "--isolation=chroot",
+                "--timestamp=0",
+                "--arch",
+                architecture.oci,
+            ];
+            let inputs = ["--tag", image, "--file", &file, &context];
+            buildah.run(&[build, inputs].concat()).await?;
+            buildah.export(image, &fresh, image).await
+        })
         .await
     })
     .await?;
-    Ok(dir.join("image.tar"))
-}
-
-async fn build(
-    dir: &Path,
-    name: &str,
-    image: &str,
-    binary: &Path,
-    containerfile: &Path,
-    architecture: Architecture,
-) -> Result<()> {
-    let buildah = Buildah::new()?;
-    let context = buildah.0.path().join("context");
-    fs::create_dir(&context)?;
-    fs::copy(binary, context.join(name)).with_context(|| format!("copy {}", binary.display()))?;
-    buildah
-        .run(&[
-            "build",
-            "--isolation=chroot",
-            "--timestamp=0",
-            "--arch",
-            architecture.oci,
-            "--tag",
-            image,
-            "--file",
-            &containerfile.to_string_lossy(),
-            &context.to_string_lossy(),
-        ])
-        .await?;
-    let archive = format!("oci-archive:{}:{image}", dir.join("image.tar").display());
-    buildah.run(&["push", "--quiet", image, &archive]).await?;
-    Ok(())
+    Ok(dir.join(ARCHIVE))
 }

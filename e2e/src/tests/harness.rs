@@ -208,7 +208,7 @@ const MOMENTS: [Moment; 4] = [
 ];
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// Checks that `down` keeps a bucket when it is told to. Then kills `up` at several moments: `down` must leave
+/// Checks that `down` keeps a bucket on request. Then kills `up` at several moments: `down` must leave
 /// nothing each time, and a last `up` must work.
 pub async fn interrupted_up(test: TestContext) -> Result<()> {
     bucket::make().await?;

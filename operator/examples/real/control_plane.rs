@@ -173,7 +173,7 @@ pub fn tail(log: &Path) -> String {
 }
 
 async fn ready(kubeconfig: &Path) -> Result<Client> {
-    let answers = async {
+    let is_up = async {
         loop {
             // The API server writes its certificate a little after its start, so the first tries may fail.
             if let Ok(client) = client(kubeconfig).await
@@ -185,7 +185,7 @@ async fn ready(kubeconfig: &Path) -> Result<Client> {
             tokio::time::sleep(LOOK_EVERY).await;
         }
     };
-    tokio::time::timeout(START_TIMEOUT, answers)
+    tokio::time::timeout(START_TIMEOUT, is_up)
         .await
         .context("the API server is not ready")
 }

@@ -84,10 +84,10 @@ impl Crashes {
     pub async fn run(&self, only: Option<&str>) -> Result<()> {
         let is_wanted = |case: &&Case| only.is_none_or(|only| only == case.name);
         let cases: Vec<&Case> = CASES.iter().filter(is_wanted).collect();
-        ensure!(!cases.is_empty(), "no story is called {only:?}");
+        ensure!(!cases.is_empty(), "no case is named {only:?}");
         let whole = stream::iter(cases).map(|case| async move {
-            let told = case.told();
-            let ended = self.play(case, &told, None).await;
+            let baseline = case.baseline();
+            let ended = self.play(case, &baseline, None).await;
             let ended = ended.with_context(|| format!("{} without a crash", case.name))?;
             // The number of status updates between two effects depends on timing, so they are not compared.
             let counted = |effect: &&String| !effect.starts_with("update taskstoreclusters/");
@@ -96,23 +96,23 @@ impl Crashes {
             // A reconcile that has not seen a deletion yet may delete the object once more. That changes nothing, so
             // repeated deletes count once.
             written.dedup_by(|one, other| one == other && one.starts_with("delete "));
-            let other = difference(&told.effects, written);
+            let other = difference(&baseline.effects, written);
             if !other.is_empty() {
                 eprintln!("{}: its effects are not the model's:\n{other}", case.name);
             }
-            anyhow::Ok((case, told, ended, other.is_empty()))
+            anyhow::Ok((case, baseline, ended, other.is_empty()))
         });
         let whole: Vec<_> = whole.buffered(self.jobs).collect().await;
         let whole = whole.into_iter().collect::<Result<Vec<_>>>()?;
         let is_honest = whole.iter().all(|(.., is_honest)| *is_honest);
         ensure!(is_honest, "the model is not as the real API server");
 
-        let plans = whole.iter().flat_map(|(case, told, ended, _)| {
-            (1..=ended.effects.len()).map(move |at| (*case, told, ended, at))
+        let plans = whole.iter().flat_map(|(case, baseline, ended, _)| {
+            (1..=ended.effects.len()).map(move |at| (*case, baseline, ended, at))
         });
         let effects = plans.clone().count();
-        let runs = stream::iter(plans).map(|(case, told, ended, at)| async move {
-            let outcome = self.crash(case, told, ended, at).await;
+        let runs = stream::iter(plans).map(|(case, baseline, ended, at)| async move {
+            let outcome = self.crash(case, baseline, ended, at).await;
             if let Err(error) = &outcome {
                 let effect = &ended.effects[at - 1];
                 eprintln!("{}: died of effect {at}, `{effect}`: {error:#}", case.name);
@@ -129,12 +129,18 @@ impl Crashes {
             whole.len(),
             runs.len() - missed
         );
-        ensure!(failed == 0, "{failed} crashes changed how the story ends");
+        ensure!(failed == 0, "{failed} crashes changed the final state");
         Ok(())
     }
 
-    async fn crash(&self, case: &Case, told: &Baseline, whole: &Ended, at: usize) -> Result<bool> {
-        let run = AssertUnwindSafe(self.play(case, told, Some(at)));
+    async fn crash(
+        &self,
+        case: &Case,
+        baseline: &Baseline,
+        whole: &Ended,
+        at: usize,
+    ) -> Result<bool> {
+        let run = AssertUnwindSafe(self.play(case, baseline, Some(at)));
         let ended = run.catch_unwind().await;
         let ended = ended.map_err(|_| anyhow!("the referee has stopped it"))??;
         let other = difference(&whole.objects, ended.objects);
@@ -142,7 +148,12 @@ impl Crashes {
         Ok(ended.has_crashed)
     }
 
-    async fn play(&self, case: &Case, told: &Baseline, dies_after: Option<usize>) -> Result<Ended> {
+    async fn play(
+        &self,
+        case: &Case,
+        baseline: &Baseline,
+        dies_after: Option<usize>,
+    ) -> Result<Ended> {
         let namespace = match dies_after {
             None => format!("{}-whole", case.name),
             Some(at) => format!("{}-{at}", case.name),
@@ -154,7 +165,7 @@ impl Crashes {
             namespace,
         };
         run.open().await?;
-        let played = run.play(case, told, dies_after).await;
+        let played = run.play(case, baseline, dies_after).await;
         let ended = run.effects.end_operator().await?;
         let log = || tail(&self.binary.log(&run.namespace));
         let played =
@@ -211,21 +222,26 @@ impl Run<'_> {
         Ok(())
     }
 
-    async fn play(&self, case: &Case, told: &Baseline, dies_after: Option<usize>) -> Result<Ended> {
+    async fn play(
+        &self,
+        case: &Case,
+        baseline: &Baseline,
+        dies_after: Option<usize>,
+    ) -> Result<Ended> {
         if case.from > 0 {
             self.happen(Event::Created(case.from)).await?;
-            self.settle(&told.begins).await?;
+            self.settle(&baseline.begins).await?;
         }
         self.effects.begin(dies_after);
         self.happen(case.happens).await?;
         let has_crashed = tokio::select! {
             () = self.effects.death() => true,
-            settled = self.settle(&told.ends) => settled.map(|()| false)?,
+            settled = self.settle(&baseline.ends) => settled.map(|()| false)?,
         };
         if has_crashed {
             self.effects.end_operator().await?;
             self.start("second")?;
-            self.settle(&told.ends).await?;
+            self.settle(&baseline.ends).await?;
         }
         Ok(Ended {
             has_crashed,
@@ -289,7 +305,7 @@ impl Run<'_> {
 
 impl Case {
     /// Plays the case in the model world.
-    fn told(&self) -> Baseline {
+    fn baseline(&self) -> Baseline {
         let mut world = World::new();
         if self.from > 0 {
             create(&mut world, self.from);

@@ -71,7 +71,7 @@ async fn main() -> Result<()> {
     let outcome = tokio::select! {
         outcome = run(&plane, &arguments) => outcome,
         _ = tokio::signal::ctrl_c() => Err(anyhow!("interrupted")),
-        _ = terminate.recv() => Err(anyhow!("told to end")),
+        _ = terminate.recv() => Err(anyhow!("received SIGTERM")),
     };
     plane.stop().await;
     outcome

@@ -98,15 +98,15 @@ impl SimulatedMember {
     async fn act(&self, action: Action) -> Result<(), Status> {
         let effect = action.to_string();
         let done = self.site.act(action).await;
-        self.answer(effect, done).await
+        self.respond(effect, done).await
     }
 
-    async fn answer<T>(
+    async fn respond<T>(
         &self,
         effect: String,
         done: Result<Result<(T, bool), Rejected>>,
     ) -> Result<T, Status> {
-        let (answer, is_new) = match done {
+        let (response, is_new) = match done {
             Ok(Ok(done)) => done,
             Ok(Err(Rejected(why))) => return Err(Status::aborted(why)),
             Err(error) => return Err(Status::unavailable(format!("{error:#}"))),
@@ -115,11 +115,11 @@ impl SimulatedMember {
         if let Some(effects) = self.effects.as_ref().filter(|_| is_new) {
             effects.done(effect).await;
         }
-        Ok(answer)
+        Ok(response)
     }
 }
 
-type Answer<T> = Result<Response<T>, Status>;
+type RpcResult<T> = Result<Response<T>, Status>;
 type Messages<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 #[tonic::async_trait]
@@ -131,7 +131,7 @@ impl Admin for SimulatedMember {
     async fn watch_status(
         &self,
         _: Request<v1::WatchStatusRequest>,
-    ) -> Answer<Self::WatchStatusStream> {
+    ) -> RpcResult<Self::WatchStatusStream> {
         let (site, member) = (self.site.clone(), self.member);
         let begin = (site.changes.subscribe(), None);
         let stream = futures::stream::unfold(begin, move |(mut changes, last)| {
@@ -154,7 +154,7 @@ impl Admin for SimulatedMember {
         Ok(Response::new(Box::pin(stream)))
     }
 
-    async fn format(&self, request: Request<v1::FormatRequest>) -> Answer<v1::FormatResponse> {
+    async fn format(&self, request: Request<v1::FormatRequest>) -> RpcResult<v1::FormatResponse> {
         let identity = request.into_inner().identity.unwrap_or_default();
         let action = Action::Member(MemberAction::Format {
             member: MemberId(identity.member_id),
@@ -168,7 +168,7 @@ impl Admin for SimulatedMember {
     async fn initialize(
         &self,
         request: Request<v1::InitializeRequest>,
-    ) -> Answer<v1::InitializeResponse> {
+    ) -> RpcResult<v1::InitializeResponse> {
         let voters = request.into_inner().voters;
         let action = Action::Member(MemberAction::Initialize {
             on: self.member,
@@ -181,7 +181,7 @@ impl Admin for SimulatedMember {
     async fn change_membership(
         &self,
         request: Request<v1::ChangeMembershipRequest>,
-    ) -> Answer<v1::ChangeMembershipResponse> {
+    ) -> RpcResult<v1::ChangeMembershipResponse> {
         let request = request.into_inner();
         let expected = request.expected_membership.unwrap_or_default();
         let guard = Guard {
@@ -214,7 +214,7 @@ impl Admin for SimulatedMember {
     async fn reserve_members(
         &self,
         request: Request<v1::ReserveMembersRequest>,
-    ) -> Answer<v1::ReserveMembersResponse> {
+    ) -> RpcResult<v1::ReserveMembersResponse> {
         let request = request.into_inner();
         let leader = self.member;
         let action = Action::Member(MemberAction::Reserve {
@@ -228,7 +228,7 @@ impl Admin for SimulatedMember {
             _ => Err(Rejected("another one leads")),
         };
         let done = self.site.call(reserve).await;
-        let members = self.answer(action.to_string(), done).await?;
+        let members = self.respond(action.to_string(), done).await?;
         Ok(Response::new(v1::ReserveMembersResponse {
             member_ids: members.into_iter().map(|member| member.0).collect(),
         }))
@@ -237,7 +237,7 @@ impl Admin for SimulatedMember {
     async fn transfer_leader(
         &self,
         request: Request<v1::TransferLeaderRequest>,
-    ) -> Answer<v1::TransferLeaderResponse> {
+    ) -> RpcResult<v1::TransferLeaderResponse> {
         let request = request.into_inner();
         let action = Action::Member(MemberAction::TransferLeader(
             Guard {
@@ -258,7 +258,7 @@ impl Admin for SimulatedMember {
     async fn set_fenced(
         &self,
         request: Request<v1::SetFencedRequest>,
-    ) -> Answer<v1::SetFencedResponse> {
+    ) -> RpcResult<v1::SetFencedResponse> {
         let action = Action::Member(MemberAction::SetFenced {
             member: self.member,
             fenced: request.into_inner().fenced,
@@ -268,14 +268,17 @@ impl Admin for SimulatedMember {
     }
 
     /// These members are of a version without access rules.
-    async fn set_access(&self, _: Request<v1::SetAccessRequest>) -> Answer<v1::SetAccessResponse> {
+    async fn set_access(
+        &self,
+        _: Request<v1::SetAccessRequest>,
+    ) -> RpcResult<v1::SetAccessResponse> {
         Err(Status::unimplemented("SetAccess"))
     }
 
     async fn raise_feature_level(
         &self,
         request: Request<v1::RaiseFeatureLevelRequest>,
-    ) -> Answer<v1::RaiseFeatureLevelResponse> {
+    ) -> RpcResult<v1::RaiseFeatureLevelResponse> {
         let action = Action::Member(MemberAction::RaiseFeatureLevel {
             leader: self.member,
             level: request.into_inner().level,
@@ -284,29 +287,29 @@ impl Admin for SimulatedMember {
         Ok(Response::new(v1::RaiseFeatureLevelResponse {}))
     }
 
-    async fn snapshot(&self, _: Request<v1::SnapshotRequest>) -> Answer<v1::SnapshotResponse> {
+    async fn snapshot(&self, _: Request<v1::SnapshotRequest>) -> RpcResult<v1::SnapshotResponse> {
         Err(without_tasks())
     }
 
-    async fn backup(&self, _: Request<v1::BackupRequest>) -> Answer<Self::BackupStream> {
+    async fn backup(&self, _: Request<v1::BackupRequest>) -> RpcResult<Self::BackupStream> {
         Err(without_tasks())
     }
 
     async fn check_destination(
         &self,
         _: Request<v1::CheckDestinationRequest>,
-    ) -> Answer<v1::CheckDestinationResponse> {
+    ) -> RpcResult<v1::CheckDestinationResponse> {
         Err(without_tasks())
     }
 
-    async fn ship_log(&self, _: Request<v1::ShipLogRequest>) -> Answer<Self::ShipLogStream> {
+    async fn ship_log(&self, _: Request<v1::ShipLogRequest>) -> RpcResult<Self::ShipLogStream> {
         Err(without_tasks())
     }
 
     async fn prune_backups(
         &self,
         _: Request<v1::PruneBackupsRequest>,
-    ) -> Answer<v1::PruneBackupsResponse> {
+    ) -> RpcResult<v1::PruneBackupsResponse> {
         Err(without_tasks())
     }
 }

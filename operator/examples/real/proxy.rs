@@ -33,11 +33,11 @@ async fn forward(
     State((client, effects)): State<(Client, Arc<Effects>)>,
     request: Request,
 ) -> Response {
-    let answer = tokio::spawn(answer(client, effects, request)).await;
-    answer.unwrap_or_else(|_| StatusCode::INTERNAL_SERVER_ERROR.into_response())
+    let response = tokio::spawn(respond(client, effects, request)).await;
+    response.unwrap_or_else(|_| StatusCode::INTERNAL_SERVER_ERROR.into_response())
 }
 
-async fn answer(client: Client, effects: Arc<Effects>, request: Request) -> Response {
+async fn respond(client: Client, effects: Arc<Effects>, request: Request) -> Response {
     let (mut parts, body) = request.into_parts();
     let Ok(body) = to_bytes(body, BODY_BYTES_MAX).await else {
         return StatusCode::PAYLOAD_TOO_LARGE.into_response();
@@ -51,11 +51,11 @@ async fn answer(client: Client, effects: Arc<Effects>, request: Request) -> Resp
     let effect = effect(&parts.method, parts.uri.path(), parts.uri.query(), &body);
     let request = axum::http::Request::from_parts(parts, kube::client::Body::from(body));
     match client.send(request).await {
-        Ok(answer) => {
-            if let Some(effect) = effect.filter(|_| answer.status().is_success()) {
+        Ok(response) => {
+            if let Some(effect) = effect.filter(|_| response.status().is_success()) {
                 effects.done(effect).await;
             }
-            answer.map(Body::new)
+            response.map(Body::new)
         }
         Err(error) => (StatusCode::BAD_GATEWAY, error.to_string()).into_response(),
     }

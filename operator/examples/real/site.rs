@@ -86,18 +86,23 @@ impl Site {
     ) -> anyhow::Result<Result<(T, bool), Rejected>> {
         let _alone = self.turn.lock().await;
         let is_there = self.look().await?;
-        let answer = match is_there {
+        let response = match is_there {
             true => {
                 let mut world = self.world();
                 let before = (world.raft.clone(), world.disks.clone());
-                let answer = call(&mut world);
-                answer.map(|answer| (answer, before != (world.raft.clone(), world.disks.clone())))
+                let response = call(&mut world);
+                response.map(|response| {
+                    (
+                        response,
+                        before != (world.raft.clone(), world.disks.clone()),
+                    )
+                })
             }
             false => Err(Rejected("the cluster is gone")),
         };
         self.changes.send_replace(());
         self.wake();
-        Ok(answer)
+        Ok(response)
     }
 
     /// Runs an admin call that the model knows as an action of the operator.
@@ -290,7 +295,9 @@ fn status(pod: &operator::world::Pod) -> Value {
 /// Ignores errors about objects that are gone or have changed. A change starts another turn.
 fn unless_gone(done: kube::Result<()>) -> kube::Result<()> {
     match done {
-        Err(kube::Error::Api(answer)) if answer.is_not_found() || answer.is_conflict() => Ok(()),
+        Err(kube::Error::Api(response)) if response.is_not_found() || response.is_conflict() => {
+            Ok(())
+        }
         done => done,
     }
 }

@@ -53,20 +53,17 @@ pub async fn check(
         (None, Some(_)) => "spec.template".into(),
         (None, None) => "spec".into(),
     };
-    let violation = |field: String, message: String| {
-        let (field, message) = (field.into(), message.into());
-        Ok(Some(Violation { field, message }))
-    };
+    let violation = |field: &str, message| Ok(Some(Violation::new(field.to_owned(), message)));
     let pod = placeholder(cluster, default_image);
     match dry_run(client, &pod).await? {
         Ok(made) if cluster.spec.template.is_some() && !has_sidecar(&made) => {
             let message = "sidecar containers need Kubernetes 1.29 or later";
-            return violation("spec.template".into(), message.into());
+            return violation("spec.template", message.to_owned());
         }
         Err(Rejection::Invalid(message)) => {
             let advice = resources::pod::advice(cluster, &message);
             let field = rejected_field::find(cluster, &message).unwrap_or(suspects);
-            return violation(field, format!("{message}{advice}"));
+            return violation(&field, format!("{message}{advice}"));
         }
         // A full quota is inconclusive, because the real pod replaces a running one.
         Ok(_) | Err(Rejection::Quota(_)) => {}
@@ -79,7 +76,7 @@ pub async fn check(
         let message = format!(
             "the new pods exceed the quota, even after the old ones are deleted: {message}"
         );
-        return violation(field.into(), message);
+        return violation(field, message);
     }
     Ok(None)
 }

@@ -25,7 +25,11 @@ fn rule(rule: &AccessRule, own_namespace: &str) -> v1::AccessRule {
     let callers = rule.to.iter();
     v1::AccessRule {
         to: callers.map(|known| caller(known, own_namespace)).collect(),
-        may: rule.may.iter().map(|right| format!("{right:?}")).collect(),
+        may: rule
+            .may
+            .iter()
+            .map(|permission| format!("{permission:?}"))
+            .collect(),
         queues: rule.queues.clone(),
         keys: rule.keys.clone(),
         namespaces: rule.namespaces.clone(),
@@ -63,9 +67,9 @@ mod tests {
         let spec = serde_json::from_value(spec).unwrap();
         let mut cluster = TaskStoreCluster::new("demo", spec);
         cluster.metadata.namespace = Some("shop".into());
-        let told = message(&cluster, None).unwrap();
-        assert_eq!(told.audiences, ["https://demo.shop.svc"]);
-        let rule = &told.rules[0];
+        let sent = message(&cluster, None).unwrap();
+        assert_eq!(sent.audiences, ["https://demo.shop.svc"]);
+        let rule = &sent.rules[0];
         let callers = rule.to.iter();
         let callers: Vec<_> = callers
             .map(|known| (&*known.service_account, &*known.namespace, &*known.token))

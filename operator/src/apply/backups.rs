@@ -188,8 +188,8 @@ fn object(scope: &Scope<'_>, name: &str) -> TaskStoreBackup {
 }
 
 fn bytes_per_second_max(policy: &BackupPolicy) -> u64 {
-    let bound = policy.bytes_per_second_max.as_ref();
-    bound.and_then(quantity::units).unwrap_or(0)
+    let limit = policy.bytes_per_second_max.as_ref();
+    limit.and_then(quantity::units).unwrap_or(0)
 }
 
 fn destination(policy: &BackupPolicy) -> v1::BackupDestination {

@@ -23,15 +23,14 @@ use crate::world::{AppliedRules, Guard, Report, identity, short};
 
 /// A call returns only once its change is committed.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
-/// Delay before retrying a failed format call.
 const FORMAT_RETRY: Duration = Duration::from_secs(1);
 
 pub async fn act(scope: &Scope<'_>, action: &MemberAction) -> Result {
     let named = |members: &[MemberId]| members.iter().map(|member| named(scope, *member)).collect();
     match action {
         MemberAction::ConfirmLoss(survivors) => {
-            let asked = survivors.iter().map(|survivor| confirm(scope, survivor));
-            try_join_all(asked).await?;
+            let checks = survivors.iter().map(|survivor| confirm(scope, survivor));
+            try_join_all(checks).await?;
         }
         MemberAction::Format { member, volume_uid } => format(scope, *member, volume_uid)?,
         MemberAction::Initialize { on, voters } => {

@@ -48,7 +48,6 @@ impl<'a> Scope<'a> {
         key(self.cluster)
     }
 
-    /// Accesses this process's in-memory state for the cluster.
     pub fn memory<T>(&self, read: impl FnOnce(&mut ClusterMemory) -> T) -> T {
         self.ctx.memory(&self.key(), read)
     }
@@ -64,7 +63,6 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// Whether an object is labelled with this cluster's name.
     pub fn is_labelled(&self, found: &ObjectMeta) -> bool {
         label_of(found, label::CLUSTER) == Some(self.name())
     }

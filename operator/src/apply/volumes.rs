@@ -101,14 +101,14 @@ async fn expand(scope: &Scope<'_>, volume: &VersionedRef, size: &str) -> Result 
 /// cache.
 async fn adopt(scope: &Scope<'_>, claim: &str, member: MemberId) -> Result {
     let context = "adopt PVC";
-    let unfit = |why: &str| Error::PvcUnusable {
+    let unusable = |why: &str| Error::PvcUnusable {
         claim: claim.to_owned(),
         why: why.to_owned(),
     };
     let found = scope.namespace.metadata::<Pvc>(context, claim).await?;
-    let meta = found.ok_or_else(|| unfit("PVC not found"))?;
+    let meta = found.ok_or_else(|| unusable("PVC not found"))?;
     if meta.deletion_timestamp.is_some() {
-        return Err(unfit("the PVC is being deleted"));
+        return Err(unusable("the PVC is being deleted"));
     }
     if is_taken(&meta) && label_of(&meta, label::CLUSTER_ID) == Some(scope.uid()) {
         return Ok(());
@@ -118,7 +118,7 @@ async fn adopt(scope: &Scope<'_>, claim: &str, member: MemberId) -> Result {
     if let Some(user) = user {
         let found = scope.namespace.metadata::<TaskStoreCluster>(context, user);
         if found.await?.is_some() {
-            return Err(unfit(&format!(
+            return Err(unusable(&format!(
                 "the PVC is in use by TaskStoreCluster {user}"
             )));
         }

@@ -12,7 +12,6 @@ use crate::clients::objects::Namespaced;
 use crate::error::{Error, Result, kubernetes, outdated};
 use crate::resources::add_metadata;
 
-/// Prefix of our own label and annotation keys.
 const OURS: &str = "taskstore.dev/";
 
 /// Creates an object. Succeeds as well if the object already exists and belongs to this cluster.

@@ -36,7 +36,6 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(20);
 /// Minimum time between two updates of `Shipping::to`.
 const SHIPPED_EVERY: Duration = Duration::from_mins(1);
 
-/// A request that is ready to be sent.
 pub struct PendingRequest {
     pub client: Arc<BackupClient>,
     pub key: Key,
@@ -60,8 +59,8 @@ impl Tracker {
     fn track_shipping(&mut self, now: Instant) {
         let tracked = self.known.shipping.as_ref();
         let behind = tracked.map_or(Some(Duration::ZERO), |tracked| match &tracked.reply {
-            Reply::Received(news) if news.problem.is_empty() && !news.is_starting => {
-                Some(news.behind)
+            Reply::Received(progress) if progress.problem.is_empty() && !progress.is_starting => {
+                Some(progress.behind)
             }
             Reply::Received(_) | Reply::Pending | Reply::Failed(_) => None,
         });
@@ -73,7 +72,6 @@ impl Tracker {
     }
 }
 
-/// Selects the slot for one kind of request.
 type Slot<T> = fn(&mut Requests) -> &mut Option<Request<T>>;
 
 impl BackupClient {
@@ -166,7 +164,7 @@ impl PendingRequest {
         });
     }
 
-    /// Replaces the previous request of this kind. `work` returns the final outcome.
+    /// Replaces the previous request of this kind. `run` returns the final outcome.
     fn send<T, F>(
         self,
         slot: Slot<T>,
@@ -214,7 +212,6 @@ fn failure(status: &Status) -> Failure {
     }
 }
 
-/// Records the progress of one request.
 #[derive(Clone)]
 struct Reporter<T> {
     client: Arc<BackupClient>,
@@ -224,8 +221,8 @@ struct Reporter<T> {
 }
 
 impl<T: PartialEq> Reporter<T> {
-    async fn reported(&self, news: T) {
-        self.reply(Reply::Received(news)).await;
+    async fn reported(&self, progress: T) {
+        self.reply(Reply::Received(progress)).await;
     }
 
     /// Stores the outcome and triggers a reconcile if it changed. Does nothing if the request was superseded.
@@ -264,12 +261,12 @@ async fn follow_backup(
 
 /// Best effort: two members that ship at once double the cost but do no harm.
 async fn end_shipping(members: &[Target], tls: &ClientTls) {
-    let reporter = members.iter().map(|member| async {
+    let stops = members.iter().map(|member| async {
         let mut client = dial(member, tls.clone()).await?;
         let nowhere = v1::ShipLogRequest::default();
         with_timeout(DIAL_TIMEOUT, client.ship_log(nowhere)).await
     });
-    join_all(reporter).await;
+    join_all(stops).await;
 }
 
 /// Reports problems immediately, and progress once a minute.

@@ -3,7 +3,7 @@
 //! ```text
 //!  watched ──dial──▶ stream ──report changes──▶ reconcile its cluster
 //!     ▲                │
-//!     └── backoff ◀────┘ closed, or silent for SILENCE_MAX
+//!     └── backoff ◀────┘ closed, or silent for IDLE_TIMEOUT
 //! ```
 //!
 //! Each reconcile decides which members to watch (`streams.rs`). A member's last report is kept after its stream is

@@ -93,14 +93,18 @@ impl Candidate {
         let context = "update Lease";
         let outcome = outcome.map(|done| done.map_err(kubernetes(context)));
         let outcome = outcome.unwrap_or(Err(Error::TimedOut { context }));
-        let held = outcome.unwrap_or_else(|error| {
+        let is_leader = outcome.unwrap_or_else(|error| {
             warn!(%error,
                 "failed to acquire or renew the leader election lease"
             );
             self.renewed_at
                 .is_some_and(|at| at.elapsed() < RENEW_DEADLINE)
         });
-        let now = if held { Role::Leading } else { Role::Standby };
+        let now = if is_leader {
+            Role::Leading
+        } else {
+            Role::Standby
+        };
         if now == Role::Standby {
             self.renewed_at = None;
         }

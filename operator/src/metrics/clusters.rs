@@ -140,7 +140,6 @@ fn condition_keys(cluster: &TaskStoreCluster) -> impl Iterator<Item = ConditionK
     })
 }
 
-/// Whether a condition needs attention.
 fn needs_attention((condition, status, reason): &ConditionKey) -> bool {
     use ConditionType::{Degraded, Paused, Progressing, Reconciling, Stalled};
     match condition {

@@ -45,10 +45,10 @@ fn reads(restore: &TaskStoreRestore, cluster: &TaskStoreCluster) -> Option<Optio
     if status.phase.is_final() {
         return None;
     }
-    let asked = &restore.spec.source;
-    let Some(source) = status.source.as_ref().or(asked.bucket.as_ref()) else {
+    let requested = &restore.spec.source;
+    let Some(source) = status.source.as_ref().or(requested.bucket.as_ref()) else {
         let is_near = restore.metadata.namespace == cluster.metadata.namespace;
-        return asked.backup.clone().filter(|_| is_near).map(Some);
+        return requested.backup.clone().filter(|_| is_near).map(Some);
     };
     let identity = cluster.status.as_ref()?.identity.as_ref()?;
     let is_ours = source.lineage.cluster_id == identity.cluster_id;

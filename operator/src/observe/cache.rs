@@ -114,7 +114,6 @@ impl<V: Clone> Cache<V> {
         self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether the initial list is complete.
     pub fn is_synced(&self) -> bool {
         self.known().is_synced
     }

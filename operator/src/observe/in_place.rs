@@ -19,7 +19,7 @@ pub fn in_place(
 }
 
 fn read(restore: &TaskStoreRestore, cluster: &TaskStoreCluster) -> Option<InPlaceRestore> {
-    let word = restore.spec.cluster.in_place.clone()?;
+    let confirmation = restore.spec.cluster.in_place.clone()?;
     let status = restore.status.clone().unwrap_or_default();
     let is_ours = status.cluster_uid.is_none() || status.cluster_uid == cluster.metadata.uid;
     if status.phase.is_final() || restore.metadata.deletion_timestamp.is_some() || !is_ours {
@@ -32,8 +32,8 @@ fn read(restore: &TaskStoreRestore, cluster: &TaskStoreCluster) -> Option<InPlac
         version: restore.resource_version()?,
         created: restore.creation_timestamp()?.0,
         generation: restore.metadata.generation,
-        identity: word.identity,
-        safety_backup: word.safety_backup,
+        identity: confirmation.identity,
+        safety_backup: confirmation.safety_backup,
         spec: restore.spec.clone(),
         request: source.map(|source| RestoreRequest {
             source,

@@ -107,11 +107,11 @@ impl Nodes {
     /// Whether all eligible nodes have a zone label, including those that are temporarily unschedulable.
     pub fn have_zones(&self, pod: &PodSpec) -> bool {
         let known = self.known();
-        let meant = known
+        let eligible = known
             .nodes
             .iter()
             .filter(|(name, it)| it.is_eligible(name, pod));
-        let has_zone = meant.map(|(_, info)| info.labels.contains_key(ZONE));
+        let has_zone = eligible.map(|(_, info)| info.labels.contains_key(ZONE));
         has_zone.min().unwrap_or(false)
     }
 
@@ -197,15 +197,15 @@ fn is_met(requirement: &NodeSelectorRequirement, value: Option<&str>) -> bool {
     let values = requirement.values.as_deref().unwrap_or_default();
     let is_one_of = value.is_some_and(|value| values.iter().any(|one| one == value));
     let number = |text: &str| text.parse::<i64>().ok();
-    let bound = values.first().and_then(|bound| number(bound));
-    let numbers = value.and_then(number).zip(bound);
+    let threshold = values.first().and_then(|threshold| number(threshold));
+    let numbers = value.and_then(number).zip(threshold);
     match requirement.operator.as_str() {
         "In" => is_one_of,
         "NotIn" => !is_one_of,
         "Exists" => value.is_some(),
         "DoesNotExist" => value.is_none(),
-        "Gt" => numbers.is_some_and(|(value, bound)| value > bound),
-        "Lt" => numbers.is_some_and(|(value, bound)| value < bound),
+        "Gt" => numbers.is_some_and(|(value, threshold)| value > threshold),
+        "Lt" => numbers.is_some_and(|(value, threshold)| value < threshold),
         _ => false,
     }
 }

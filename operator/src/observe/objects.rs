@@ -55,7 +55,6 @@ fn member(meta: &ObjectMeta) -> Option<MemberId> {
     label(meta, label::MEMBER_ID).and_then(MemberId::parse)
 }
 
-/// Compares a stateless object with the rendered one.
 pub fn object<K: Resource + Serialize>(
     actual: &K,
     wanted: &K,

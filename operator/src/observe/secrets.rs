@@ -14,7 +14,6 @@ use crate::world::{Credentials, SecretState};
 /// Members reject shorter tokens.
 const TOKEN_CHARS_MIN: usize = 32;
 
-/// Why members cannot use a Secret.
 #[derive(Debug, thiserror::Error)]
 enum InvalidSecret {
     #[error("missing key {0}")]

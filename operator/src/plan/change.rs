@@ -27,7 +27,6 @@ impl<'a> Change<'a> {
         self.voters() == *self.leader.voters()
     }
 
-    /// Returns the voters after the change.
     pub fn voters(&self) -> BTreeSet<MemberId> {
         let mut voters = self.leader.voters().clone();
         voters.retain(|voter| !self.old.contains(voter));

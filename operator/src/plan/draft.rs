@@ -25,7 +25,6 @@ pub struct Plan {
     pub wake_at: Option<Timestamp>,
     /// `None` without `spec.backup`, or if the backup phase was skipped.
     pub backup_ready: Option<BackupReadiness>,
-    /// The CA rotation in progress.
     pub rotation: Option<RotationProgress>,
     /// `None` leaves the AccessReady condition unchanged.
     pub access_state: Option<AccessState>,
@@ -154,7 +153,6 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Records the committed membership that the leader reports.
     pub fn record_membership(&mut self) {
         if let Some(leader) = self.leader {
             self.plan.progress.membership = Some(leader.raft.membership.clone());

@@ -35,7 +35,6 @@ pub struct BackupReadiness {
     pub verified: Condition,
 }
 
-/// Result of validating the backup destination.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Validation {
     Accepted,
@@ -48,7 +47,6 @@ pub enum Validation {
     Unavailable(String),
 }
 
-/// A CA rotation in progress, and what it waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RotationProgress {
     pub step: RotationStep,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, anyhow};
 use crds::MemberId;
 use crds::names::{self, ADMIN_PORT};
 use futures::future::join_all;
@@ -46,11 +46,8 @@ impl<'a> AdminConnector<'a> {
     pub async fn member(&self, member: MemberId) -> Result<admin::Client> {
         let pod = names::pod(self.session.name(), member);
         let server_name = names::member_tls_name(&self.cluster_id, member);
-        let forwarded = self
-            .session
-            .api::<Pod>()
-            .portforward(&pod, &[ADMIN_PORT])
-            .await;
+        let pods = self.session.api::<Pod>();
+        let forwarded = pods.portforward(&pod, &[ADMIN_PORT]).await;
         let doing = || format!("forward port {ADMIN_PORT} of pod {pod}");
         let mut forwarded = forwarded.with_context(doing)?;
         let stream = forwarded.take_stream(ADMIN_PORT).with_context(doing)?;
@@ -61,17 +58,12 @@ impl<'a> AdminConnector<'a> {
         &self,
         members: impl IntoIterator<Item = MemberId>,
     ) -> BTreeMap<MemberId, Result<v1::MemberStatus>> {
-        let asked = members.into_iter().map(|member| async move {
+        let requests = members.into_iter().map(|member| async move {
             let status = tokio::time::timeout(STATUS_TIMEOUT, self.status(member)).await;
-            let status = status.unwrap_or_else(|_| {
-                Err(anyhow::anyhow!(
-                    "timed out after {} s",
-                    STATUS_TIMEOUT.as_secs()
-                ))
-            });
-            (member, status)
+            let timed_out = || anyhow!("timed out after {} s", STATUS_TIMEOUT.as_secs());
+            (member, status.unwrap_or_else(|_| Err(timed_out())))
         });
-        join_all(asked).await.into_iter().collect()
+        join_all(requests).await.into_iter().collect()
     }
 
     async fn status(&self, member: MemberId) -> Result<v1::MemberStatus> {

@@ -17,11 +17,8 @@ use crate::plan::{Plan, plan};
 use crate::world::{list, recorded, rfc3339, short};
 
 pub async fn run(session: &Session) -> Result<String> {
-    let mut rejected = Vec::from_iter(
-        blocking_violations(&session.cluster)
-            .iter()
-            .map(Violation::to_string),
-    );
+    let violations = blocking_violations(&session.cluster);
+    let mut rejected = Vec::from_iter(violations.iter().map(Violation::to_string));
     if rejected.is_empty() {
         rejected.extend(dry_run_error(&session.cluster).map(str::to_owned));
     }

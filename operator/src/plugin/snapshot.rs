@@ -79,8 +79,8 @@ async fn members(session: &Session, objects: &Observed) -> Result<BTreeMap<Membe
     let running = objects.pods.values();
     let running = running.filter(|pod| pod.phase != PodPhase::Ended && pod.ip.is_some());
     let statuses = admin.statuses(running.map(|pod| pod.member)).await;
-    let members = statuses.into_iter().map(|(member, statuses)| {
-        let report = statuses.ok().map(|status| Box::new(Report::read(&status)));
+    let members = statuses.into_iter().map(|(member, status)| {
+        let report = status.ok().map(|status| Box::new(Report::read(&status)));
         let link = match report {
             Some(_) => Link::Connected,
             None => Link::Silent,
@@ -89,9 +89,9 @@ async fn members(session: &Session, objects: &Observed) -> Result<BTreeMap<Membe
     });
     let mut all = objects.clone();
     all.members = members.collect();
-    let heeded = streams::wanted(&all, &session.cluster);
+    let watched = streams::wanted(&all, &session.cluster);
     for (member, known) in &mut all.members {
-        if !heeded.contains_key(member) {
+        if !watched.contains_key(member) {
             known.link = Link::Unwatched;
         }
     }

@@ -23,8 +23,8 @@ async fn live(session: &Session) -> Result<(MemberId, v1::RaftStatus)> {
     if let Some((member, raft)) = leader(&statuses) {
         return Ok((member, raft.clone()));
     }
-    let silent = statuses.into_iter().find_map(|(member, statuses)| {
-        let error = statuses.err()?;
+    let silent = statuses.into_iter().find_map(|(member, status)| {
+        let error = status.err()?;
         Some(error.context(format!("no leader is reachable; {}", short(member))))
     });
     Err(silent.unwrap_or_else(|| anyhow::anyhow!("there is no leader")))

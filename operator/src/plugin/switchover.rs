@@ -10,16 +10,13 @@ use super::admin::{AdminConnector, leader};
 use crate::world::short;
 
 pub async fn run(session: &Session, to: Option<&str>) -> Result<String> {
-    let status = session
-        .cluster
-        .status
-        .as_ref()
-        .context("the cluster has no status yet")?;
+    let status = session.cluster.status.as_ref();
+    let status = status.context("the cluster has no status yet")?;
     let to = to.map(|to| named(&status.members, to)).transpose()?;
     let admin = AdminConnector::open(session).await?;
     let statuses = admin.statuses(status.members.iter().map(|it| it.id)).await;
     let Some((from, raft)) = leader(&statuses) else {
-        let silent = statuses.iter().map(|(member, statuses)| match statuses {
+        let silent = statuses.iter().map(|(member, status)| match status {
             Ok(_) => format!("{} is not the leader", short(*member)),
             Err(error) => format!("{}: {error:#}", short(*member)),
         });
@@ -57,12 +54,9 @@ fn named(members: &[MemberStatus], text: &str) -> Result<MemberId> {
     let is_meant = |member: &&MemberStatus| {
         member.pod == text || short(member.id) == text || member.id.to_string() == text
     };
-    let found = members.iter().find(is_meant).map(|member| member.id);
-    found.with_context(|| {
-        let known: Vec<String> = members.iter().map(|member| short(member.id)).collect();
-        format!(
-            "unknown member {text}; the members are {}",
-            known.join(", ")
-        )
-    })
+    let Some(found) = members.iter().find(is_meant) else {
+        let known = Vec::from_iter(members.iter().map(|member| short(member.id))).join(", ");
+        bail!("unknown member {text}; the members are {known}");
+    };
+    Ok(found.id)
 }

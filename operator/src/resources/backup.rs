@@ -138,11 +138,11 @@ mod tests {
             let mut secrets = volumes.filter_map(|volume| volume.secret.as_ref());
             assert!(secrets.all(|secret| secret.optional == Some(true)));
             let container = &spec.containers[0];
-            let told = container.args.iter().flatten().map(String::as_str);
-            let told: Vec<&str> = told.collect();
+            let args = container.args.iter().flatten().map(String::as_str);
+            let args: Vec<&str> = args.collect();
             let has_secret = dirs.iter().any(|dir| *dir != "/backups");
             let dir = "--backup-credentials-dir=/credentials";
-            assert_eq!(told, vec![dir; usize::from(has_secret)]);
+            assert_eq!(args, vec![dir; usize::from(has_secret)]);
             let mounts = container.volume_mounts.iter().flatten();
             let paths: Vec<&str> = mounts.map(|mount| mount.mount_path.as_str()).collect();
             assert_eq!(paths, dirs);

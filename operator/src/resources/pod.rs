@@ -32,7 +32,6 @@ const TOKENS_DIR: &str = "/tokens";
 pub struct Identity<'a> {
     pub cluster_id: &'a str,
     pub member: MemberId,
-    /// Name of the PVC.
     pub volume: &'a str,
     pub volume_uid: &'a str,
     /// Set for `StartMode::Restore`.
@@ -83,8 +82,8 @@ pub fn build(
     if let Some(named) = &cluster.spec.image {
         annotations.insert(annotation::IMAGE.into(), named.clone());
     }
-    if let Some(asked) = &cluster.spec.restarted_at {
-        annotations.insert(annotation::RESTARTED_AT.into(), asked.0.to_string());
+    if let Some(requested) = &cluster.spec.restarted_at {
+        annotations.insert(annotation::RESTARTED_AT.into(), requested.0.to_string());
     }
     let name = names::pod(cluster_name(cluster), identity.member);
     let mut metadata = ObjectMeta {
@@ -266,7 +265,7 @@ mod tests {
 
     #[test]
     fn user_labels_and_annotations_are_merged() {
-        let asked =
+        let requested =
             json!({"labels": {"team": "blue", "tier": "db"}, "annotations": {"note": "pods"}});
         let template = json!({
             "metadata": {"labels": {"team": "mail"}, "annotations": {"app": "yes"}},
@@ -280,7 +279,8 @@ mod tests {
             ..Identity::PLACEHOLDER
         };
         for (template, team) in [(Value::Null, "blue"), (template, "mail")] {
-            let cluster = fixtures::cluster(json!({"podMetadata": asked, "template": template}));
+            let cluster =
+                fixtures::cluster(json!({"podMetadata": requested, "template": template}));
             let metadata = build(&cluster, &successor, "", StartMode::Serve, true).metadata;
             let (labels, annotations) = (metadata.labels.unwrap(), metadata.annotations.unwrap());
             assert_eq!((&*labels["team"], &*labels["tier"]), (team, "db"));

@@ -9,7 +9,6 @@ use serde_json::json;
 use super::{manifest, member_labels, metadata, owner_of_data, string_map};
 use crate::world::cluster_name;
 
-/// Returns the value of [`annotation::STORAGE`].
 pub fn settings(cluster: &TaskStoreCluster) -> String {
     let storage = &cluster.spec.storage;
     let class = storage.class_name.as_deref().unwrap_or_default();

@@ -47,10 +47,13 @@ pub fn is_too_much(rejection: &str, replaced: &[Pod]) -> bool {
 /// Returns how much a pod takes of a quota's resource, like `limits.cpu`, in billionths.
 fn taken(pod: &Pod, resource: &str) -> i128 {
     let of = |container: &Container| {
-        let asked = container.resources.as_ref()?;
+        let resources = container.resources.as_ref()?;
         let (amounts, name) = match resource.strip_prefix("limits.") {
-            Some(name) => (&asked.limits, name),
-            None => (&asked.requests, resource.trim_start_matches("requests.")),
+            Some(name) => (&resources.limits, name),
+            None => (
+                &resources.requests,
+                resource.trim_start_matches("requests."),
+            ),
         };
         nano(&amounts.as_ref()?.get(name)?.0)
     };

@@ -1,4 +1,4 @@
-//! Renders the JSON argument that tells a member or a restore test what to restore.
+//! Renders the JSON argument that specifies what a member or a restore test restores.
 
 use crds::destination::{Destination, Lineage};
 use crds::restore::RestoreUpto;
@@ -66,12 +66,12 @@ mod tests {
         from.credentials = secret("bucket");
         from.encryption_keys = secret("locks");
         let with_secrets = argument(&from, &lineage, Some("b"), &RestoreUpto::default());
-        for told in [
+        for expected in [
             "\"credentials\":\"backup\"",
             "\"encryptionKeys\":\"keys\"",
             "\"backup\":\"b\"",
         ] {
-            assert!(with_secrets.contains(told), "{with_secrets}");
+            assert!(with_secrets.contains(expected), "{with_secrets}");
         }
     }
 }

@@ -42,7 +42,7 @@ pub fn authority(cluster: &TaskStoreCluster, cluster_id: &str, known: &Authoriti
     let name = names::ca_secret(cluster_name(cluster));
     let mut secret = secret(cluster, name, "Opaque", &entries);
     let made_for = known.made_for.as_ref();
-    secret.metadata.annotations = made_for.map(|word| string_map([(annotation::ROTATE, word)]));
+    secret.metadata.annotations = made_for.map(|value| string_map([(annotation::ROTATE, value)]));
     let labels = secret.metadata.labels.get_or_insert_default();
     labels.insert(label::CLUSTER_ID.into(), cluster_id.into());
     secret.metadata.owner_references = owner_of_data(cluster);
@@ -132,7 +132,6 @@ pub fn ca_config_map(cluster: &TaskStoreCluster, ca_pem: &str) -> ConfigMap {
     }
 }
 
-/// Builds the Secret that stores the last accepted spec.
 pub fn accepted_spec(cluster: &TaskStoreCluster) -> Secret {
     let name = names::spec_secret(cluster_name(cluster));
     let spec = serde_json::to_string(&cluster.spec).expect("a spec is always valid JSON");

@@ -38,10 +38,10 @@ pub fn peers(cluster: &TaskStoreCluster) -> Service {
 /// Builds the Service for clients. It selects every Ready member, because followers forward requests to the leader.
 pub fn clients(cluster: &TaskStoreCluster) -> Service {
     let name = names::client_service(cluster_name(cluster));
-    let asked = &cluster.spec.service;
+    let configured = &cluster.spec.service;
     let mut spec = members(cluster, &PORTS[..1]);
-    spec.type_ = Some(asked.kind.as_str().into());
-    with_spec_metadata(cluster, name, asked.annotations.clone(), spec)
+    spec.type_ = Some(configured.kind.as_str().into());
+    with_spec_metadata(cluster, name, configured.annotations.clone(), spec)
 }
 
 fn members(cluster: &TaskStoreCluster, ports: &[(&str, u16)]) -> ServiceSpec {
@@ -69,11 +69,11 @@ fn with_spec_metadata(
     let mut metadata = metadata(cluster, name);
     let labels = cluster.spec.service.labels.clone();
     let keys: Keys = [&labels, &annotations].map(|string_map| string_map.keys().cloned().collect());
-    let asked = TemplateMetadata {
+    let configured = TemplateMetadata {
         labels,
         annotations,
     };
-    add_metadata(&mut metadata, &asked);
+    add_metadata(&mut metadata, &configured);
     if keys != Keys::default() {
         let annotations = metadata.annotations.get_or_insert_default();
         annotations.insert(annotation::FROM_SPEC.into(), json!(keys).to_string());
@@ -135,8 +135,8 @@ mod tests {
     use super::*;
     use crate::fixtures;
 
-    fn service(asked: Value) -> Service {
-        clients(&fixtures::cluster(json!({"service": asked})))
+    fn service(configured: Value) -> Service {
+        clients(&fixtures::cluster(json!({"service": configured})))
     }
 
     /// Applies a merge patch as RFC 7396 describes it.
@@ -156,7 +156,7 @@ mod tests {
     #[test]
     fn a_service_follows_the_spec_and_keeps_what_others_have_set() {
         let plain = service(json!({}));
-        let asked = service(json!({
+        let configured = service(json!({
             "type": "LoadBalancer", "labels": {"team": "blue"}, "annotations": {"lb/internal": "true"},
         }));
         let less = service(json!({"type": "NodePort", "labels": {"team": "red"}}));
@@ -164,7 +164,7 @@ mod tests {
         found["metadata"]["annotations"] = json!({"cloud/id": "lb-7"});
         found["metadata"]["labels"]["lb/internal"] = json!("of another");
         for (wanted, kind, team, internal) in [
-            (&asked, "LoadBalancer", json!("blue"), json!("true")),
+            (&configured, "LoadBalancer", json!("blue"), json!("true")),
             (&less, "NodePort", json!("red"), Value::Null),
             (&plain, "ClusterIP", Value::Null, Value::Null),
         ] {

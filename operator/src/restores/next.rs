@@ -56,7 +56,6 @@ pub fn next(restore: &TaskStoreRestore, found: &Found, now: Timestamp) -> Next {
     next
 }
 
-/// A permanent failure of a restore.
 #[derive(Debug, thiserror::Error)]
 enum RestoreError {
     #[error("{}", .0.message)]
@@ -84,7 +83,7 @@ fn advance(restore: &TaskStoreRestore, found: &Found, now: Timestamp, next: &mut
         return in_place(restore, found, next);
     }
     let (name, own) = (&restore.spec.cluster.name, found.cluster.as_ref());
-    let own = own.filter(|it| is_made_by(restore, it) || was_asked_for(restore, it));
+    let own = own.filter(|it| is_made_by(restore, it) || was_requested_earlier(restore, it));
     match (&next.status.source, &next.status.cluster_uid, own) {
         (_, None, None) if found.cluster.is_some() => {
             return Err(RestoreError::ClusterExists(name.clone()));
@@ -150,7 +149,7 @@ fn is_made_by(restore: &TaskStoreRestore, cluster: &TaskStoreCluster) -> bool {
 }
 
 /// Whether an earlier TaskStoreRestore with this name created the cluster, for the same data as far as is known.
-fn was_asked_for(restore: &TaskStoreRestore, cluster: &TaskStoreCluster) -> bool {
+fn was_requested_earlier(restore: &TaskStoreRestore, cluster: &TaskStoreCluster) -> bool {
     cluster.labels().contains_key(label::RESTORE_UID)
         && cluster.spec.restored_by == restore.metadata.name
         && restored(cluster).is_none_or(|restored| restore.spec.is_satisfied_by(restored))

@@ -13,7 +13,6 @@ pub struct View<'a> {
     pub observed: &'a Observed,
     pub plan: &'a Plan,
     pub leader: Option<Leader<'a>>,
-    /// The error that stopped `apply`.
     pub failure: Option<&'a Error>,
     pub now: Timestamp,
 }

@@ -41,7 +41,6 @@ pub struct Requests {
     pub shipping: Option<Request<Shipping>>,
 }
 
-/// A request to one member, and its outcome so far.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Request<T> {
     pub call: Call,
@@ -61,7 +60,6 @@ pub struct Call {
 /// Earlier attempts of the same request. The default means that this is the first.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Attempts {
-    /// Consecutive failures.
     pub failures: u32,
     /// Members that failed the request permanently, oldest first.
     pub rejected: Vec<MemberId>,
@@ -92,7 +90,6 @@ pub enum Subject {
         location: String,
         bytes_per_second_max: Option<String>,
     },
-    /// Stops log shipping.
     NoLog,
 }
 
@@ -246,7 +243,6 @@ pub struct RestoreTestPod {
     pub end: Option<Drill>,
 }
 
-/// Returns the result of an inconclusive restore test.
 pub fn interrupted(at: Timestamp, location: &str, message: Option<String>) -> Drill {
     Drill {
         ended_at: whole_seconds(at.as_millisecond()),

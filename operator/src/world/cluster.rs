@@ -39,7 +39,6 @@ pub fn identity(cluster: &TaskStoreCluster) -> Option<&Identity> {
     recorded(cluster).identity.as_ref()
 }
 
-/// Returns the operation in progress.
 pub fn job(cluster: &TaskStoreCluster) -> Option<&Job> {
     Some(&recorded(cluster).operation.as_ref()?.job)
 }

@@ -40,7 +40,6 @@ impl Credentials {
     }
 }
 
-/// Result of validating a user-provided Secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SecretState {
     Valid,

@@ -16,7 +16,6 @@ pub enum Link {
     Unwatched,
 }
 
-/// The status stream of one member, and its last report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     pub link: Link,
@@ -57,7 +56,6 @@ pub struct Report {
     /// Set if the member rejects the volume because it was formatted for another store, member or PVC. `raft` then
     /// describes the volume's contents.
     pub stamped: Option<Lineage>,
-    /// Progress of a restore from a bucket.
     pub restore_progress: Option<RestoreProgress>,
     pub is_disk_high_water: bool,
     /// A fenced member serves no clients and never becomes leader.
@@ -88,10 +86,11 @@ impl Report {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoreProgress {
     /// `percent` moves in steps of ten, and is 1 after the first bytes.
-    Reading { percent: u8 },
+    Reading {
+        percent: u8,
+    },
     /// The last attempt failed and will be retried.
     Failing(String),
-    /// The restore failed permanently.
     Rejected(String),
     /// The bucket already contains this incarnation, which is at least the member's own. The restore needs a higher
     /// one.

@@ -138,7 +138,6 @@ impl Observed {
         self.pod_of(member)?.node.as_ref()
     }
 
-    /// Whether the member's pod is running, Ready and not terminating.
     pub fn is_ready(&self, member: MemberId) -> bool {
         let pod = self.pod_of(member);
         pod.is_some_and(|pod| pod.is_up() && pod.ready)
@@ -151,7 +150,6 @@ impl Observed {
         })
     }
 
-    /// Whether the member's node is being drained.
     pub fn is_node_draining(&self, member: MemberId) -> bool {
         let node = self.node_of(member);
         node.is_some_and(|node| self.draining_nodes.contains(node))

@@ -40,10 +40,8 @@ pub enum Drift {
     Changed,
 }
 
-/// A request that the API server rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rejected<T> {
-    /// What was requested.
     pub subject: T,
     pub message: String,
     pub at: Timestamp,

@@ -47,7 +47,6 @@ pub struct Pod {
     pub lifecycle: Lifecycle,
     pub owner: Owner,
     pub start: StartMode,
-    /// Whether the pod has the voter label, which the PDB selects.
     pub is_voter: bool,
     pub ip: Option<String>,
     pub node: Option<String>,
@@ -80,7 +79,6 @@ impl Pod {
         }
     }
 
-    /// Whether the kubelet reports the member's container as running.
     pub fn runs(&self) -> bool {
         self.phase == PodPhase::Running && self.problem.is_none()
     }
@@ -136,7 +134,6 @@ impl PodProblem {
 /// What a pod needs to reach a backup destination: names of Secrets and of a PVC.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BackupAccess {
-    /// Whether the pod uses Azure workload identity.
     pub azure_identity: bool,
     pub credentials: Option<String>,
     pub encryption_keys: Option<String>,

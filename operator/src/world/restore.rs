@@ -15,14 +15,12 @@ pub enum Restore {
     Resolved(Box<RestoreRequest>),
 }
 
-/// The source of a restore and its recovery target.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RestoreRequest {
     pub source: BucketSource,
     pub upto: RestoreUpto,
 }
 
-/// An unfinished in-place restore.
 #[derive(Clone, Debug, PartialEq)]
 pub struct InPlaceRestore {
     pub name: String,

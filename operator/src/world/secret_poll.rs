@@ -61,7 +61,6 @@ impl SecretPoll {
         Self { had_change, ..self }
     }
 
-    /// Makes the next read due immediately.
     pub fn invalidate(&mut self) {
         self.is_invalidated = true;
     }
@@ -124,9 +123,9 @@ mod tests {
         let cluster = TaskStoreCluster::new("demo", Default::default());
         let mut looked_at = cluster.clone();
         looked_at.metadata.annotations = Some([("look".into(), "again".into())].into());
-        let mut told = cluster.clone();
-        told.metadata.resource_version = Some("2".into());
-        told.status = Some(Default::default());
+        let mut with_status = cluster.clone();
+        with_status.metadata.resource_version = Some("2".into());
+        with_status.status = Some(Default::default());
         let (ca, none) = (vec!["ca".to_owned()], Vec::new());
         let (well, waits) = (pod(start, true), pod(start, false));
         let first = SecretPoll::of(&cluster, [&well], Some(&ca), start);
@@ -135,7 +134,7 @@ mod tests {
             (&cluster, &well, &ca, 599, false),
             (&cluster, &well, &ca, 600, true),
             (&looked_at, &well, &ca, 1, true),
-            (&told, &well, &ca, 1, false),
+            (&with_status, &well, &ca, 1, false),
             (&cluster, &well, &none, 1, true),
             (&cluster, &waits, &ca, 19, false),
             (&cluster, &waits, &ca, 20, true),

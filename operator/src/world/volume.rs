@@ -36,7 +36,6 @@ pub struct Volume {
 }
 
 impl Volume {
-    /// Whether the volume is neither retired nor being deleted.
     pub fn is_in_use(&self) -> bool {
         self.lifecycle == Lifecycle::Present && self.state != VolumeState::Retired
     }

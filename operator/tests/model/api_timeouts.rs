@@ -25,14 +25,14 @@ const FASTER: u32 = 50;
 /// A request that takes longer counts as hanging.
 const LIMIT: Duration = Duration::from_secs(20);
 
-async fn config_maps(answers: Router) -> Api<ConfigMap> {
-    let mut config = with_timeouts(world::server::config(answers).await);
+async fn config_maps(router: Router) -> Api<ConfigMap> {
+    let mut config = with_timeouts(world::server::config(router).await);
     config.read_timeout = config.read_timeout.map(|limit| limit / FASTER);
     Api::namespaced(kube::Client::try_from(config).unwrap(), "shop")
 }
 
-/// Answers a list. The first watch begins and is silent from then on; every other one brings an object.
-fn answer(uri: &Uri, watches: &AtomicU32) -> Body {
+/// Responds to a list. The first watch opens and then hangs; every later one delivers an object.
+fn respond(uri: &Uri, watches: &AtomicU32) -> Body {
     let query = uri.query().unwrap_or_default();
     if !query.contains("watch=true") {
         let nothing = json!({"metadata": {"resourceVersion": "1"}, "items": []});
@@ -61,12 +61,12 @@ fn a_dead_server_is_detected_within_30_s_and_an_idle_one_is_kept() {
 async fn a_watch_that_falls_silent_is_renewed_on_another_connection() {
     let watches = Arc::new(AtomicU32::new(0));
     let seen = watches.clone();
-    let answers = Router::new().fallback(move |uri: Uri| ready(answer(&uri, &seen)));
-    let events = watcher(config_maps(answers).await, watch_config());
+    let router = Router::new().fallback(move |uri: Uri| ready(respond(&uri, &seen)));
+    let events = watcher(config_maps(router).await, watch_config());
     let news = events.filter_map(|event| {
         ready(match event {
             Ok(Event::Apply(object)) => object.metadata.name,
-            // An error says that the first watch was given up.
+            // An error means that the first watch timed out.
             _ => None,
         })
     });
@@ -115,9 +115,9 @@ async fn a_request_of_any_kind_that_is_never_answered_fails() {
             maps.delete("a", &delete).map(|got| got.is_err()).boxed(),
         ),
     ];
-    let told = requests.map(|(kind, request)| async move {
+    let checks = requests.map(|(kind, request)| async move {
         let has_failed = tokio::time::timeout(LIMIT, request).await;
         assert_eq!(has_failed, Ok(true), "{kind}");
     });
-    join_all(told).await;
+    join_all(checks).await;
 }

@@ -52,7 +52,7 @@ impl Server {
     }
 }
 
-async fn answer(
+async fn respond(
     State(server): State<Server>,
     method: Method,
     uri: Uri,
@@ -99,7 +99,7 @@ async fn serve() -> (Server, Context) {
 
 async fn operator_at(server: &Server) -> Context {
     let router = axum::Router::new()
-        .fallback(answer)
+        .fallback(respond)
         .with_state(server.clone());
     world::server::context(router).await
 }

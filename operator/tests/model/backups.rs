@@ -43,7 +43,7 @@ fn status(world: &World) -> TaskStoreClusterStatus {
 
 fn ready(world: &World) -> (String, String, String) {
     let conditions = status(world).conditions;
-    let ready = get(&conditions, ConditionType::BackupReady).expect("it is said");
+    let ready = get(&conditions, ConditionType::BackupReady).expect("it is in status");
     (
         ready.status.clone(),
         ready.reason.clone(),
@@ -262,7 +262,12 @@ fn a_hibernated_store_has_no_overdue_restore_test() {
     let reasons = |world: &World| {
         let conditions = status(world).conditions;
         let all = [ConditionType::BackupReady, ConditionType::BackupVerified];
-        all.map(|kind| get(&conditions, kind).expect("it is said").reason.clone())
+        all.map(|kind| {
+            get(&conditions, kind)
+                .expect("it is in status")
+                .reason
+                .clone()
+        })
     };
     let awake = reasons(&world);
     world.edit(|cluster| cluster.spec.hibernated = true);
@@ -282,7 +287,7 @@ fn a_restore_test_is_overdue_after_two_intervals() {
         let plan = world.plan_for(&(cluster.clone(), observed.clone()));
         let next = operator::status::next(&cluster, &observed, &plan, None, world.now);
         let verified = get(&next.conditions, ConditionType::BackupVerified);
-        let verified = verified.expect("it is said");
+        let verified = verified.expect("it is in status");
         assert_eq!(
             verified.reason, reason,
             "after {hours} h: {}",
@@ -388,7 +393,7 @@ fn shipping_errors_are_reported_but_short_interruptions_are_not() {
     assert!(state == "True" && words.contains(between), "{words}");
     let to = status(&world)
         .backup
-        .expect("it stands there")
+        .expect("it is in status")
         .recoverable_to;
     assert_eq!(to, Some(Time(at("2026-11-18T11:30:00Z"))));
 
@@ -400,7 +405,7 @@ fn shipping_errors_are_reported_but_short_interruptions_are_not() {
     let (state, ..) = hear(&mut world, failed);
     assert_eq!(state, "True", "it is ordered again in a moment");
 
-    world.bucket.refuses.insert(MemberId::new(1, 2));
+    world.bucket.rejects_members.insert(MemberId::new(1, 2));
     world.tick(5);
     world.run();
     let (state, reason, words) = ready(&world);
@@ -446,7 +451,7 @@ fn shippers(world: &mut World, minutes: i64) -> Vec<(String, MemberId)> {
             world.turn();
             let look = world.look().expect("there is a cluster");
             world.reconcile_once(&look, usize::MAX);
-            let backup = status(world).backup.expect("it stands there");
+            let backup = status(world).backup.expect("it is in status");
             let now = (ready(world).0, backup.shipper.expect("one ships"));
             if seen.last() != Some(&now) {
                 seen.push(now);
@@ -460,7 +465,7 @@ fn shippers(world: &mut World, minutes: i64) -> Vec<(String, MemberId)> {
 fn a_failing_shipper_is_replaced_by_another_follower() {
     let mut world = backed_up();
     let [second, third] = [2, 3].map(|number| MemberId::new(1, number));
-    world.bucket.refuses.insert(second);
+    world.bucket.rejects_members.insert(second);
     let expected = [
         ("False".to_owned(), second),
         ("False".to_owned(), third),
@@ -505,7 +510,7 @@ fn the_shipper_gets_a_changed_rate_limit() {
 fn the_leader_ships_the_log_where_no_follower_can() {
     let mut world = backed_up();
     let [leader, second, third] = [1, 2, 3].map(|number| MemberId::new(1, number));
-    world.bucket.refuses.extend([second, third]);
+    world.bucket.rejects_members.extend([second, third]);
     let taken_over = [
         ("False".to_owned(), second),
         ("False".to_owned(), third),
@@ -513,7 +518,7 @@ fn the_leader_ships_the_log_where_no_follower_can() {
         ("True".to_owned(), leader),
     ];
     assert_eq!(shippers(&mut world, 30), taken_over);
-    world.bucket.refuses.clear();
+    world.bucket.rejects_members.clear();
     assert_eq!(shippers(&mut world, 30), [("True".to_owned(), leader)]);
     world.tick(24 * 3_600);
     assert_eq!(shippers(&mut world, 30), [("True".to_owned(), second)]);
@@ -524,7 +529,7 @@ fn the_leader_ships_the_log_where_no_follower_can() {
 fn an_operator_crash_during_a_shipper_change_leaves_one_shipper() {
     let mut world = backed_up();
     let [second, third] = [2, 3].map(|number| MemberId::new(1, number));
-    world.bucket.refuses.insert(second);
+    world.bucket.rejects_members.insert(second);
     while status(&world).backup.and_then(|backup| backup.shipper) == Some(second) {
         world.tick(10);
         world.turn();
@@ -554,7 +559,7 @@ fn a_duplicate_shipper_is_stopped_within_a_day() {
 #[test]
 fn an_in_place_restore_waits_until_a_new_shipper_works() {
     let mut world = backed_up();
-    world.bucket.refuses.insert(MemberId::new(1, 2));
+    world.bucket.rejects_members.insert(MemberId::new(1, 2));
     world.restore_in_place("noon", |order| order.safety_backup = false);
     let mut waited = 0;
     while world.restores[0].status.phase == RestorePhase::Pending {
@@ -572,7 +577,7 @@ fn a_permission_missing_on_one_member_fails_no_backup() {
     let mut world = World::settled_with(3);
     world.back_up(|policy| policy.log_shipping = false);
     let second = MemberId::new(1, 2);
-    world.bucket.refuses.insert(second);
+    world.bucket.rejects_members.insert(second);
     world.create_backup("one");
     world.run();
     assert_eq!(ready(&world).0, "True");
@@ -596,7 +601,7 @@ fn a_bucket_that_is_down_for_all_causes_few_writes() {
     assert_eq!(seen.len(), 1 + 9 + 4);
     world.bucket.is_down = false;
     let back = shippers(&mut world, 10);
-    assert_eq!(back.last().expect("it is said").0, "True");
+    assert_eq!(back.last().expect("it is in status").0, "True");
 }
 
 /// Neither the next shipper nor the next operator knows about the gap, so status must keep it.
@@ -614,19 +619,19 @@ fn a_log_gap_is_reported_until_it_leaves_the_recovery_window() {
     });
     world.run();
     let words = |world: &World| ready(world).2;
-    let told = words(&world);
+    let reported = words(&world);
     assert!(
-        told.contains("point-in-time restore is unavailable"),
-        "{told}"
+        reported.contains("point-in-time restore is unavailable"),
+        "{reported}"
     );
 
     world.pod_mut(shipper).lifecycle = Lifecycle::Deleting;
     world.run();
     world.replace_operator();
     world.run();
-    let backup = status(&world).backup.expect("it stands there");
+    let backup = status(&world).backup.expect("it is in status");
     assert_ne!(backup.shipper, Some(shipper));
-    assert_eq!((words(&world), backup.gaps.len()), (told, 1));
+    assert_eq!((words(&world), backup.gaps.len()), (reported, 1));
 
     world.back_up(|policy| policy.keep.count = 1);
     for name in ["one", "two"] {
@@ -640,7 +645,7 @@ fn a_log_gap_is_reported_until_it_leaves_the_recovery_window() {
         words(&world),
         "backups and the log are written to s3://bucket"
     );
-    assert_eq!(status(&world).backup.expect("it stands there").gaps, []);
+    assert_eq!(status(&world).backup.expect("it is in status").gaps, []);
 }
 
 /// O7: status records the progress of a backup in steps, and is not written in between.
@@ -678,7 +683,7 @@ fn a_reapplied_backup_shows_what_is_in_the_bucket() {
         message.contains("an earlier TaskStoreBackup with this name"),
         "{message}"
     );
-    let ready = get(&again.conditions, ConditionType::Ready).expect("it is said");
+    let ready = get(&again.conditions, ConditionType::Ready).expect("it is in status");
     assert_eq!(
         (ready.status.as_str(), ready.reason.as_str()),
         ("True", "FoundInBucket")

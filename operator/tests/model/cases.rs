@@ -39,10 +39,10 @@ fn restore_outlived(world: &mut World) {
 /// The bucket rejects the restore permanently.
 fn restore_refused(world: &mut World) {
     world.create_restored(3);
-    refuse(world);
+    reject(world);
 }
 
-fn refuse(world: &mut World) {
+fn reject(world: &mut World) {
     world.restore_response = Some(RestoreProgress::Rejected("a segment is damaged".into()));
 }
 
@@ -63,7 +63,7 @@ fn restore_in_place_from_log(world: &mut World) {
 /// The bucket rejects the restore, so the store keeps serving.
 fn restore_in_place_rejected(world: &mut World) {
     restore_in_place(world);
-    refuse(world);
+    reject(world);
 }
 
 /// The end of the pod on the dead node is never confirmed, and the user accepts that.
@@ -410,11 +410,11 @@ pub static CASES: [Case; 70] = [
     Case { name: "restore 1", from: 0, happens: restore::<1> },
     Case { name: "restore 3", from: 0, happens: restore::<3> },
     Case { name: "restore what has lived on", from: 0, happens: restore_outlived },
-    Case { name: "restore refused", from: 0, happens: restore_refused },
+    Case { name: "restore rejected", from: 0, happens: restore_refused },
     Case { name: "restore beside a retired volume", from: 3, happens: restore_beside },
     Case { name: "gone back in place", from: 3, happens: restore_in_place },
     Case { name: "gone back in place by the log", from: 3, happens: restore_in_place_from_log },
-    Case { name: "going back in place refused", from: 3, happens: restore_in_place_rejected },
+    Case { name: "in-place restore rejected", from: 3, happens: restore_in_place_rejected },
     Case { name: "gone back in place beside a dead node", from: 3, happens: restore_in_place_with_dead_node },
     Case { name: "scale 1 to 3", from: 1, happens: resize::<3> },
     Case { name: "scale 3 to 5", from: 3, happens: resize::<5> },
@@ -444,9 +444,9 @@ pub static CASES: [Case; 70] = [
     Case { name: "leader fenced", from: 3, happens: fence },
     Case { name: "volumes grown", from: 3, happens: grow },
     Case { name: "node drained", from: 3, happens: drain },
-    Case { name: "majority lost of 3", from: 3, happens: lose_quorum },
-    Case { name: "majority lost of 5", from: 5, happens: lose_quorum },
-    Case { name: "majority of nodes lost", from: 3, happens: lose_quorum_of_nodes },
+    Case { name: "quorum lost of 3", from: 3, happens: lose_quorum },
+    Case { name: "quorum lost of 5", from: 5, happens: lose_quorum },
+    Case { name: "quorum of nodes lost", from: 3, happens: lose_quorum_of_nodes },
     Case { name: "image changed", from: 3, happens: change_image },
     Case { name: "image put right", from: 3, happens: correct_image },
     Case { name: "version changed", from: 3, happens: change_version },

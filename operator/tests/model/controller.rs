@@ -21,10 +21,10 @@ async fn reconciles_wait_for_all_caches_except_config_maps_and_nodes() {
         let mut world = World::new();
         world.create(3, Default::default(), Default::default());
         let cluster = json!(world.cluster);
-        let (answers, (written, mut writes)) =
+        let (release_responses, (written, mut writes)) =
             (CancellationToken::new(), mpsc::unbounded_channel());
-        let held = answers.clone();
-        let answer = async move |method: Method, uri: Uri| {
+        let held = release_responses.clone();
+        let respond = async move |method: Method, uri: Uri| {
             let query = uri.query().unwrap_or_default();
             let kind = uri.path().rsplit('/').next().unwrap_or_default();
             if query.contains("watch=true") || ["configmaps", "nodes"].contains(&kind) {
@@ -45,7 +45,7 @@ async fn reconciles_wait_for_all_caches_except_config_maps_and_nodes() {
             let list = json!({"metadata": {"resourceVersion": "1"}, "items": items});
             (StatusCode::OK, Json(list))
         };
-        let context = Arc::new(server::context(axum::Router::new().fallback(answer)).await);
+        let context = Arc::new(server::context(axum::Router::new().fallback(respond)).await);
         let (stop, (_news, news)) = (CancellationToken::new(), mpsc::channel(1));
         let run = operator::controller::run(context.clone(), Vec::new(), news, stop.clone());
         let running = tokio::spawn(run);
@@ -53,7 +53,7 @@ async fn reconciles_wait_for_all_caches_except_config_maps_and_nodes() {
         sleep(Duration::from_millis(300)).await;
         let is_ready = || context.is_ready.load(Ordering::Relaxed);
         assert!(!is_ready() && writes.is_empty(), "{slow} are not known");
-        answers.cancel();
+        release_responses.cancel();
         let path = timeout(Duration::from_secs(30), writes.recv()).await;
         let path = path.expect("a pass begins").expect("the server runs");
         assert!(path.ends_with("/taskstoreclusters/demo/status"), "{path}");

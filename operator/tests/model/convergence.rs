@@ -75,7 +75,7 @@ fn survives_every_kill(case: fn(&mut World)) {
             }
         }
     }
-    assert!(kills > 10, "the story has effects to be killed at: {kills}");
+    assert!(kills > 10, "the case has effects to be killed at: {kills}");
 }
 
 #[test]

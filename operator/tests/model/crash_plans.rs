@@ -120,12 +120,12 @@ fn templates(world: &World) -> BTreeSet<(String, String, String)> {
 #[test]
 fn every_scenario_survives_every_fault_at_every_effect() {
     let cases = chosen();
-    let told: Vec<Baseline> = cases.iter().map(|case| Baseline::of(case)).collect();
-    let possible: Vec<(usize, usize, Fault)> = told
+    let baselines: Vec<Baseline> = cases.iter().map(|case| Baseline::of(case)).collect();
+    let possible: Vec<(usize, usize, Fault)> = baselines
         .iter()
         .enumerate()
-        .flat_map(|(case, told)| {
-            (0..told.effects).flat_map(move |at| FAULTS.map(|fault| (case, at, fault)))
+        .flat_map(|(case, baseline)| {
+            (0..baseline.effects).flat_map(move |at| FAULTS.map(|fault| (case, at, fault)))
         })
         .collect();
     let mut rng = fastrand::Rng::with_seed(trials::seed("--test model crash_plans"));
@@ -133,9 +133,9 @@ fn every_scenario_survives_every_fault_at_every_effect() {
     let plans = trials::some(&mut rng, possible.len(), one_in);
     let plans: Vec<_> = plans.map(|at| possible[at]).collect();
     let failed = runs::failed(&plans, |(case, at, fault)| {
-        told[*case].with(*at, *fault);
+        baselines[*case].with(*at, *fault);
     });
-    let effects: usize = told.iter().map(|told| told.effects).sum();
+    let effects: usize = baselines.iter().map(|baseline| baseline.effects).sum();
     let run = plans.len();
     runs::report(&format!(
         "crash plans: scenarios={} effects={effects} run={run} possible={} failed={}",

@@ -78,11 +78,13 @@ fn drain(world: &mut World, node: &str) {
             world.tick(60);
         }
     }
-    let (left, told) = (there(world, node), world.summary());
-    let is_said = told.iter().any(|line| line == "Degraded True DrainWaiting");
+    let (left, summary) = (there(world, node), world.summary());
+    let is_reported = summary
+        .iter()
+        .any(|line| line == "Degraded True DrainWaiting");
     assert!(
-        left.is_empty() || (begun > 1 && is_said),
-        "{node} keeps {left:?}: {told:#?} {:#?}",
+        left.is_empty() || (begun > 1 && is_reported),
+        "{node} keeps {left:?}: {summary:#?} {:#?}",
         world.waits()
     );
     world.cordoned.retain(|known| known != node);

@@ -32,7 +32,7 @@ struct Server {
     writes: Arc<Mutex<Vec<String>>>,
 }
 
-async fn answer(
+async fn respond(
     State(server): State<Server>,
     method: Method,
     uri: Uri,
@@ -99,7 +99,7 @@ async fn begun(cluster: &TaskStoreCluster, has_authority: bool) -> (Server, Arc<
         objects: Arc::new(objects),
         ..Server::default()
     };
-    let router = Router::new().fallback(answer).with_state(server.clone());
+    let router = Router::new().fallback(respond).with_state(server.clone());
     let pods = [1, 2, 3].map(|number| running(cluster, &id, m(number)));
     let caches = Caches {
         pods: Cache::filled(pods),

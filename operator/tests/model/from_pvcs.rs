@@ -101,7 +101,7 @@ fn status_reports_a_listed_pvc_that_was_not_used() {
     world.run();
     let status = world.cluster.clone().and_then(|known| known.status);
     let conditions = status.expect("it serves").conditions;
-    let progress = get(&conditions, ConditionType::Progressing).expect("it is told");
+    let progress = get(&conditions, ConditionType::Progressing).expect("it is in status");
     let words = "fromClaims lists late, which is not a PVC of this store";
     assert!(progress.message.contains(words), "{}", progress.message);
 }

@@ -23,7 +23,7 @@ fn as_many_nodes_as_members() -> World {
     world
 }
 
-/// Makes a member useless while its pod goes on running, and waits until it is given up.
+/// Makes a member useless while its pod goes on running, and waits until it is considered lost.
 fn damage(world: &mut World, member: MemberId) {
     let volume = world.objects.volume_of(member).expect("it has a volume");
     let disk = world.disks.get_mut(&volume.uid).expect("it has a disk");
@@ -37,10 +37,10 @@ fn voters(world: &World) -> BTreeSet<MemberId> {
     world.raft.config.clone().expect("it serves").voters
 }
 
-fn told(world: &World, kind: ConditionType) -> (String, String) {
+fn reason_and_message(world: &World, kind: ConditionType) -> (String, String) {
     let cluster = world.cluster.as_ref().expect("there is a cluster");
     let conditions = &cluster.status.as_ref().expect("it has a status").conditions;
-    let known = get(conditions, kind).expect("it is told").clone();
+    let known = get(conditions, kind).expect("it is in status").clone();
     (known.reason, known.message)
 }
 
@@ -94,7 +94,7 @@ fn before_kubernetes_1_32_a_sidecar_image_change_recreates_the_pod() {
     world.set_template("app:1", "work");
     world.objects.old_nodes = ["n1", "n2", "n3", "n4"].map(String::from).into();
     world.run();
-    let (reason, words) = told(&world, ConditionType::Progressing);
+    let (reason, words) = reason_and_message(&world, ConditionType::Progressing);
     assert_eq!(reason, "KubernetesTooOld");
     assert!(
         words.contains("n1, n2, n3, n4") && words.contains("1.32"),

@@ -599,12 +599,16 @@ fn fencing_an_unknown_id_is_reported_and_blocks_nothing() {
             .unwrap()
             .clone()
     };
-    let told = progressing(&mut world);
+    let reported = progressing(&mut world);
     assert_eq!(
-        (told.status.as_str(), told.reason.as_str()),
+        (reported.status.as_str(), reported.reason.as_str()),
         ("False", "UnknownMember")
     );
-    assert!(told.message.contains("lists 2,"), "{}", told.message);
+    assert!(
+        reported.message.contains("lists 2,"),
+        "{}",
+        reported.message
+    );
     assert_eq!(world.raft.config.as_ref().unwrap().voters.len(), 5);
     assert!(world.observe().was_fenced(m(1)));
     world.edit(|cluster| cluster.spec.fenced = vec![m(1)]);

@@ -59,32 +59,32 @@ fn status_shows_the_leader_and_replication_lag() {
         ],
         ..v1::RaftStatus::default()
     };
-    let told = plugin::status::render(&cluster, "shop/demo", &Ok((m(1), raft)));
+    let output = plugin::status::render(&cluster, "shop/demo", &Ok((m(1), raft)));
     let line = |start: &str| {
-        let found = told.lines().find(|line| line.starts_with(start));
+        let found = output.lines().find(|line| line.starts_with(start));
         found
-            .expect(&told)
+            .expect(&output)
             .split("  ")
             .last()
             .map(str::trim)
             .unwrap_or_default()
     };
     assert!(
-        told.starts_with("shop/demo: 3 of 3 voters Ready, 3 desired\n"),
-        "{told}"
+        output.starts_with("shop/demo: 3 of 3 voters Ready, 3 desired\n"),
+        "{output}"
     );
     assert_eq!(
         (line("m1 "), line("m2 "), line("m3 ")),
         ("0", "≤8", "unreachable"),
-        "{told}"
+        "{output}"
     );
     assert!(
-        told.contains("Voter, leader") && told.contains("No operation in progress."),
-        "{told}"
+        output.contains("Voter, leader") && output.contains("No operation in progress."),
+        "{output}"
     );
     assert!(
-        told.contains("Leader m1, term 4, last index 90, commit index 88"),
-        "{told}"
+        output.contains("Leader m1, term 4, last index 90, commit index 88"),
+        "{output}"
     );
 
     let unknown = plugin::status::render(&cluster, "shop/demo", &Err(anyhow::anyhow!("forbidden")));
@@ -98,12 +98,12 @@ fn status_shows_the_operation_and_its_waits() {
     world.edit(|cluster| cluster.spec.replicas = 5);
     world.run();
     let (cluster, _) = world.look().expect("there is a cluster");
-    let told = plugin::status::render(&cluster, "shop/demo", &Err(anyhow::anyhow!("any")));
+    let output = plugin::status::render(&cluster, "shop/demo", &Err(anyhow::anyhow!("any")));
     for words in [
         "\nOperation: ScaleOut, step CatchUp, m4,m5, since ",
         "waiting for new members to catch up: m4",
     ] {
-        assert!(told.contains(words), "{words}: {told}");
+        assert!(output.contains(words), "{words}: {output}");
     }
 }
 
@@ -111,10 +111,10 @@ fn status_shows_the_operation_and_its_waits() {
 async fn restart_sets_a_later_time_with_a_field_manager_that_flux_ignores() {
     let cluster = World::settled_with(3).cluster.expect("there is a cluster");
     let patched = Arc::new(Mutex::new(None));
-    let (seen, answer) = (patched.clone(), cluster.clone());
+    let (seen, response) = (patched.clone(), cluster.clone());
     let patch = move |method: Method, query: Query<BTreeMap<String, String>>, body: Json<Value>| {
         *seen.lock().unwrap() = Some((method, query.0, body.0));
-        std::future::ready(Json(answer))
+        std::future::ready(Json(response))
     };
     let config = server::config(Router::new().fallback(patch)).await;
     let client = kube::Client::try_from(config).expect("a client");
@@ -130,10 +130,10 @@ async fn restart_sets_a_later_time_with_a_field_manager_that_flux_ignores() {
     ];
     for (last, wanted) in rows {
         session.cluster.spec.restarted_at = last.map(|last| Time(at(last)));
-        let told = plugin::restart::run(&session, now).await;
-        let told = told.expect("the object was patched");
+        let output = plugin::restart::run(&session, now).await;
+        let output = output.expect("the object was patched");
         let wait = "kubectl wait taskstorecluster/demo --namespace shop";
-        assert!(told.contains(wait), "{told}");
+        assert!(output.contains(wait), "{output}");
         let sent = patched.lock().unwrap().take();
         let (method, query, change) = sent.expect("a request");
         assert_eq!(method, Method::PATCH);
@@ -145,9 +145,9 @@ async fn restart_sets_a_later_time_with_a_field_manager_that_flux_ignores() {
         assert!(!is_undone, "{manager}");
     }
     session.cluster.spec.paused = true;
-    let told = plugin::restart::run(&session, now).await;
-    let told = told.expect("the object was patched");
-    assert!(told.contains("is paused"), "{told}");
+    let output = plugin::restart::run(&session, now).await;
+    let output = output.expect("the object was patched");
+    assert!(output.contains("is paused"), "{output}");
 }
 
 fn peer(number: u32, health: v1::PeerHealth, lag_entries: u64) -> v1::PeerStatus {

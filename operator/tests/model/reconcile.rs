@@ -59,7 +59,7 @@ fn failed(code: u16, reason: &str, message: &str) -> (StatusCode, Json<Value>) {
     (StatusCode::from_u16(code).unwrap(), Json(status))
 }
 
-async fn answer(
+async fn respond(
     State(server): State<Server>,
     method: Method,
     uri: Uri,
@@ -227,7 +227,7 @@ impl Server {
     }
 
     async fn operator(&self) -> Arc<Context> {
-        let router = Router::new().fallback(answer).with_state(self.clone());
+        let router = Router::new().fallback(respond).with_state(self.clone());
         Arc::new(world::server::context(router).await)
     }
 
@@ -305,8 +305,8 @@ impl Server {
     /// Returns why the spec is rejected, if it is.
     fn rejection(&self) -> Option<String> {
         let conditions = self.cluster().status.unwrap().conditions;
-        let said = get(&conditions, ConditionType::Progressing).unwrap();
-        (said.reason == "InvalidSpec").then(|| said.message.clone())
+        let reported = get(&conditions, ConditionType::Progressing).unwrap();
+        (reported.reason == "InvalidSpec").then(|| reported.message.clone())
     }
 
     /// Runs reconciles until they change nothing more.
@@ -441,9 +441,9 @@ async fn a_lost_pod_is_recreated_from_the_accepted_spec() {
     assert_eq!(again["spec"]["hostname"], "demo-1-2");
     assert_eq!(server.get(&format!("{CORE}/pods/demo-1-1")), before);
     let conditions = server.cluster().status.unwrap().conditions;
-    let said = get(&conditions, ConditionType::Progressing).unwrap();
+    let reported = get(&conditions, ConditionType::Progressing).unwrap();
     let words = "spec.scheduling.priorityClassName: no PriorityClass with name hihg was found; the last valid";
-    assert!(said.message.starts_with(words), "{}", said.message);
+    assert!(reported.message.starts_with(words), "{}", reported.message);
     let spec = &server.cluster().spec;
     assert_eq!(
         spec.scheduling.priority_class_name.as_deref(),
@@ -469,9 +469,9 @@ async fn a_forbidden_image_is_reported_and_a_lost_pod_keeps_the_previous_one() {
         server.delete(|path| path.ends_with("/pods/demo-1-2"));
         server.settle(&operator).await;
         assert_eq!(server.names(), all, "{field}");
-        let said = server.rejection().expect(field);
+        let reported = server.rejection().expect(field);
         let words = format!("spec.{field}: a policy allows only our own registry; the last valid");
-        assert!(said.starts_with(&words), "{said}");
+        assert!(reported.starts_with(&words), "{reported}");
     }
 }
 
@@ -488,11 +488,12 @@ async fn resources_are_accepted_only_if_the_quota_fits_all_members() {
         *server.quota.lock().unwrap() = Some(quota);
         server.set("resources", asking(raised));
         server.settle(&operator).await;
-        let said = server.rejection();
-        assert_eq!(said.is_none(), fits, "{quota}: {said:?}");
-        assert!(said.is_none_or(
-            |said| said.starts_with("spec.resources: ") && said.contains("quota: team")
-        ));
+        let reported = server.rejection();
+        assert_eq!(reported.is_none(), fits, "{quota}: {reported:?}");
+        assert!(
+            reported.is_none_or(|reported| reported.starts_with("spec.resources: ")
+                && reported.contains("quota: team"))
+        );
 
         let lost = format!("{CORE}/pods/demo-1-2");
         server.delete(|path| path == lost);

@@ -127,7 +127,7 @@ fn a_partitioned_leader_is_a_normal_survivor() {
     wait_for_offer(&mut world);
     let nonce = offer(&world).and_then(|offer| offer.nonce);
     let (cluster, mut observed) = world.look().expect("there is a cluster");
-    let report = observed.members.get_mut(&m(1)).expect("it answers");
+    let report = observed.members.get_mut(&m(1)).expect("a report");
     let raft = report
         .report
         .as_mut()
@@ -318,11 +318,7 @@ fn a_store_is_adopted_once_another_ones_volume_is_retired() {
     put_double(&mut world);
     world.create(3, VolumePolicy::Retain, VolumePolicy::Retain);
     world.run();
-    assert_eq!(
-        identity(&world),
-        None,
-        "nobody has said which store is meant"
-    );
+    assert_eq!(identity(&world), None, "the spec does not name a store");
     let double = world.objects.volumes.get_mut("another-1-1");
     double.expect("it is kept").state = VolumeState::Retired;
     world.run();
@@ -405,5 +401,5 @@ fn quorum_loss_during_any_change_ends_in_a_complete_store() {
             recovered += u32::from(voters.iter().all(|voter| voter.incarnation() == 2));
         }
     }
-    assert!(recovered > 40, "only {recovered} had lost a majority");
+    assert!(recovered > 40, "only {recovered} had lost quorum");
 }

@@ -141,7 +141,7 @@ fn every_wait_for_a_response_is_requeued_in_time() {
     is_requeued_in_time("drill without room", restore_test_without_quota());
     is_requeued_in_time("drill for days", restore_tests_for_days());
     let lost = majority_lost_beside_silent_bucket();
-    is_requeued_in_time("majority lost beside a silent bucket", lost);
+    is_requeued_in_time("quorum loss with an unresponsive bucket", lost);
 }
 
 /// The restore may run in another namespace, so no event reports its end.

@@ -356,11 +356,11 @@ fn the_next_operator_resumes_after_a_crash_at_any_effect() {
 /// If the cluster was never created, nothing else reports the failure.
 #[tokio::test]
 async fn the_end_of_a_restore_into_a_new_cluster_is_an_event() {
-    let (tell, mut told) = tokio::sync::mpsc::unbounded_channel();
-    let answer = async move |method: Method, uri: Uri, sent: Option<Json<Value>>| {
+    let (event_tx, mut event_rx) = tokio::sync::mpsc::unbounded_channel();
+    let respond = async move |method: Method, uri: Uri, sent: Option<Json<Value>>| {
         let sent = sent.map(|Json(sent)| sent).unwrap_or_default();
         if method == Method::POST && uri.path().ends_with("/events") {
-            tell.send(sent.clone()).unwrap();
+            event_tx.send(sent.clone()).unwrap();
         }
         // A cluster of this name exists, but no restore has created it.
         let found = match method {
@@ -372,11 +372,11 @@ async fn the_end_of_a_restore_into_a_new_cluster_is_an_event() {
         };
         (StatusCode::OK, Json(found))
     };
-    let router = axum::Router::new().fallback(answer);
+    let router = axum::Router::new().fallback(respond);
     let context = Arc::new(crate::world::server::context(router).await);
     let restore = Arc::new(from_bucket());
     reconcile(restore, context).await.unwrap();
-    let event = told.recv().await.expect("the server runs");
+    let event = event_rx.recv().await.expect("the server runs");
     let words = ["reason", "type"].map(|field| event[field].as_str().unwrap().to_owned());
     assert_eq!(words, ["FailRestore", "Warning"]);
     assert_eq!(event["regarding"]["name"], "r");

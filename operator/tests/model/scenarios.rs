@@ -415,8 +415,8 @@ fn play(script: &str) -> String {
         if let Some(order) = line.strip_prefix("> ") {
             transcript.push_str(line);
             transcript.push('\n');
-            for told in command(&mut world, order) {
-                transcript.push_str(&format!("  {told}\n"));
+            for output in command(&mut world, order) {
+                transcript.push_str(&format!("  {output}\n"));
             }
         } else if line.starts_with('#') || line.is_empty() {
             transcript.push_str(line);
@@ -437,13 +437,13 @@ fn every_scenario_matches_its_transcript() {
     assert!(!cases.is_empty());
     for case in cases {
         let written = std::fs::read_to_string(&case).unwrap();
-        let told = play(&written);
+        let actual = play(&written);
         if std::env::var_os("UPDATE").is_some() {
-            std::fs::write(&case, &told).unwrap();
+            std::fs::write(&case, &actual).unwrap();
         } else {
             assert!(
-                told == written,
-                "{} went differently:\n{told}",
+                actual == written,
+                "{} went differently:\n{actual}",
                 case.display()
             );
         }

@@ -42,7 +42,7 @@ impl Server {
     }
 }
 
-async fn answer(
+async fn respond(
     State(server): State<Server>,
     method: Method,
     uri: Uri,
@@ -85,7 +85,7 @@ async fn answer(
 async fn serve() -> (Server, Arc<Context>) {
     let server = Server::default();
     let router = axum::Router::new()
-        .fallback(answer)
+        .fallback(respond)
         .with_state(server.clone());
     let context = world::server::context(router).await;
     (server, Arc::new(context))

@@ -165,7 +165,7 @@ fn fingerprint_of(world: &World) -> Vec<String> {
         status.replicas
     ));
     lines.push(format!(
-        "told: {}",
+        "generation observed: {}",
         status.observed_generation == cluster.metadata.generation
     ));
     // If backups are made only by hand, the last restore test also depends on the past.
@@ -437,10 +437,14 @@ fn an_invalid_spec_changes_nothing_until_it_is_fixed() {
                 "{field}"
             );
             let cluster = world.cluster.as_ref().expect("there is a cluster");
-            let conditions = &cluster.status.as_ref().expect("it is told").conditions;
-            let told = get(conditions, ConditionType::Progressing).expect("it is told");
-            assert_eq!(told.reason, Reason::InvalidSpec.as_str(), "{field}");
-            assert!(told.message.contains(&field), "{field}: {}", told.message);
+            let conditions = &cluster.status.as_ref().expect("it is in status").conditions;
+            let reported = get(conditions, ConditionType::Progressing).expect("it is in status");
+            assert_eq!(reported.reason, Reason::InvalidSpec.as_str(), "{field}");
+            assert!(
+                reported.message.contains(&field),
+                "{field}: {}",
+                reported.message
+            );
             world.edit(|cluster| cluster.spec = read(&small).spec);
             settle(&mut world);
             assert_like_new(&world, &small);
@@ -472,11 +476,11 @@ fn a_pod_with_a_terminating_pvc_is_never_deleted() {
         world.run();
         assert_eq!(world.objects.pods.len(), 3, "{change}");
         let cluster = world.cluster.as_ref().expect("there is a cluster");
-        let conditions = &cluster.status.as_ref().expect("it is told").conditions;
-        let told = |kind| get(conditions, kind).expect("it is told").clone();
-        let degraded = told(ConditionType::Degraded).message;
+        let conditions = &cluster.status.as_ref().expect("it is in status").conditions;
+        let reported = |kind| get(conditions, kind).expect("it is in status").clone();
+        let degraded = reported(ConditionType::Degraded).message;
         assert!(degraded.contains("the PVCs of m"), "{change}: {degraded}");
-        let ready = told(ConditionType::Ready).reason;
+        let ready = reported(ConditionType::Ready).reason;
         assert_ne!(ready, Reason::Hibernated.as_str(), "{change}");
     }
 }

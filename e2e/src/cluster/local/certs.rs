@@ -15,7 +15,6 @@ use std::fs;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
-/// Writes every key, certificate and kubeconfig of the cluster.
 pub fn create() -> Result<()> {
     fs::create_dir_all(pki())?;
     fs::set_permissions(pki(), fs::Permissions::from_mode(0o700))?;
@@ -104,15 +103,14 @@ impl Authority {
         )
     }
 
-    /// Creates the S3 server's certificate and its secret access key.
     fn s3(&self) -> Result<()> {
         let service = s3_host();
         let whole = format!("{service}.cluster.local");
         let bucket = format!("{S3_BUCKET}.{service}");
         self.pair(S3_NAME, S3_NAME, None, &[&service, &whole, &bucket, S3])?;
-        let chance = KeyPair::generate()?.serialize_pem();
-        let drawn = blake3::hash(chance.as_bytes()).to_hex();
-        secret(&s3_secret(), &drawn[..40])
+        let entropy = KeyPair::generate()?.serialize_pem();
+        let hash = blake3::hash(entropy.as_bytes()).to_hex();
+        secret(&s3_secret(), &hash[..40])
     }
 
     fn pair(
@@ -134,12 +132,8 @@ impl Authority {
         alternative: &[&str],
     ) -> Result<(String, String)> {
         let key = KeyPair::generate()?;
-        let mut params = CertificateParams::new(
-            alternative
-                .iter()
-                .map(|name| (*name).to_owned())
-                .collect::<Vec<_>>(),
-        )?;
+        let names = alternative.iter().map(|name| (*name).to_owned());
+        let mut params = CertificateParams::new(Vec::from_iter(names))?;
         params.distinguished_name.push(DnType::CommonName, name);
         if let Some(group) = group {
             params

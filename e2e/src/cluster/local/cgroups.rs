@@ -44,29 +44,25 @@ pub fn processes(name: Option<&str>) -> Result<Vec<i32>> {
     let mut found = Vec::new();
     for hierarchy in hierarchies()? {
         let dir = name.map_or(hierarchy.join(NAME), |name| hierarchy.join(NAME).join(name));
-        found.extend(members(below(&dir)?));
+        found.extend(members(below(&dir)));
     }
     found.sort_unstable();
     found.dedup();
     Ok(found)
 }
 
-/// Returns the processes of one pod. The kubelet names the pod's directory after its UID.
 pub fn pod_processes(uid: &str) -> Result<Vec<i32>> {
-    let pod = format!("pod{uid}");
-    let mut dirs = below(&tracking()?.join(NAME))?;
-    dirs.retain(|dir| dir.iter().any(|part| part == pod.as_str()));
-    Ok(members(dirs))
+    processes_within(&[&format!("pod{uid}")])
 }
 
-/// Returns the processes of one container. containerd names the directory after the container's id, below that of
-/// the pod.
-fn container_processes(uid: &str, id: &str) -> Result<Vec<i32>> {
-    let pod = format!("pod{uid}");
-    let mut dirs = below(&tracking()?.join(NAME))?;
+/// Returns the processes of the directories that have all these names in their path. The kubelet names a pod's
+/// directory after its UID, and containerd names a container's directory below it after the container's ID.
+fn processes_within(names: &[&str]) -> Result<Vec<i32>> {
+    let mut dirs = below(&tracking()?.join(NAME));
     dirs.retain(|dir| {
-        let is_part = |name: &str| dir.iter().any(|part| part == name);
-        is_part(&pod) && is_part(id)
+        names
+            .iter()
+            .all(|name| dir.iter().any(|part| part == *name))
     });
     Ok(members(dirs))
 }
@@ -96,7 +92,7 @@ pub async fn kill_pod(uid: &str) -> Result<()> {
 
 /// Kills every process of one container of a pod. The kubelet then starts a new container in its place.
 pub async fn kill_container(uid: &str, id: &str) -> Result<()> {
-    let list = || container_processes(uid, id);
+    let list = || processes_within(&[&format!("pod{uid}"), id]);
     if list()?.is_empty() {
         bail!("container {id} of pod {uid} has no process on this machine");
     }
@@ -129,7 +125,7 @@ pub fn signal(processes: &[i32], signal: Signal) {
 pub fn remove(name: Option<&str>) -> Result<()> {
     for hierarchy in hierarchies()? {
         let dir = name.map_or(hierarchy.join(NAME), |name| hierarchy.join(NAME).join(name));
-        for dir in below(&dir)?.into_iter().rev() {
+        for dir in below(&dir).into_iter().rev() {
             match fs::remove_dir(&dir) {
                 Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                     return Err(error).with_context(|| format!("remove cgroup {}", dir.display()));
@@ -141,13 +137,9 @@ pub fn remove(name: Option<&str>) -> Result<()> {
     Ok(())
 }
 
-/// Returns the directories of the cluster that exist.
 pub fn leftovers() -> Result<Vec<PathBuf>> {
-    Ok(hierarchies()?
-        .into_iter()
-        .map(|hierarchy| hierarchy.join(NAME))
-        .filter(|dir| dir.exists())
-        .collect())
+    let dirs = hierarchies()?.into_iter().map(|root| root.join(NAME));
+    Ok(dirs.filter(|dir| dir.exists()).collect())
 }
 
 /// Returns the mount points of all hierarchies: one with version 2, several with version 1.
@@ -169,34 +161,25 @@ fn hierarchies() -> Result<Vec<PathBuf>> {
     Ok(found)
 }
 
-/// Returns the hierarchy that tracks the processes of the nodes.
 fn tracking() -> Result<PathBuf> {
     let all = hierarchies()?;
     let pids = Path::new(ROOT).join("pids");
-    Ok(all
-        .iter()
-        .find(|path| **path == pids)
-        .unwrap_or(&all[0])
-        .clone())
+    Ok(if all.contains(&pids) {
+        pids
+    } else {
+        all[0].clone()
+    })
 }
 
 /// Returns a directory and all directories below it, parents first.
-fn below(dir: &Path) -> Result<Vec<PathBuf>> {
-    let mut found = Vec::new();
-    let mut next = vec![dir.to_owned()];
-    while let Some(dir) = next.pop() {
-        let Ok(entries) = fs::read_dir(&dir) else {
-            continue;
-        };
-        for entry in entries.flatten() {
-            if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-                next.push(entry.path());
-            }
-        }
-        found.push(dir);
-    }
-    found.sort();
-    Ok(found)
+fn below(dir: &Path) -> Vec<PathBuf> {
+    let Ok(entries) = fs::read_dir(dir) else {
+        return Vec::new();
+    };
+    let is_dir = |entry: &fs::DirEntry| entry.file_type().is_ok_and(|kind| kind.is_dir());
+    let children = entries.flatten().filter(is_dir);
+    let descendants = children.flat_map(|child| below(&child.path()));
+    std::iter::once(dir.to_owned()).chain(descendants).collect()
 }
 
 /// Copies the parent's cpuset to a new directory. Version 1 starts it empty, and no process may enter an empty

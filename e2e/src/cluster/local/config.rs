@@ -11,7 +11,6 @@ use anyhow::{Context, Result};
 use std::fs;
 use std::path::Path;
 
-/// Returns the objects that the cluster holds from the start.
 pub fn objects() -> String {
     let s3 = include_str!("config/s3.yaml")
         .replace("@NAME@", S3_NAME)
@@ -26,30 +25,25 @@ pub fn objects() -> String {
 pub fn create(binaries: &Kubernetes) -> Result<()> {
     let scripts = state().join("config");
     fs::create_dir_all(&scripts)?;
-    fs::write(
-        scripts.join("supervise.sh"),
-        include_str!("config/supervise.sh"),
-    )?;
-    fs::write(scripts.join("worker.sh"), include_str!("config/worker.sh"))?;
-    fs::write(
-        scripts.join("control.sh"),
-        include_str!("config/control.sh"),
-    )?;
-    fs::write(scripts.join("s3.sh"), include_str!("config/s3.sh"))?;
-    fs::write(
-        scripts.join("audit.yaml"),
-        include_str!("config/audit.yaml"),
-    )?;
+    for (name, text) in [
+        ("supervise.sh", include_str!("config/supervise.sh")),
+        ("worker.sh", include_str!("config/worker.sh")),
+        ("control.sh", include_str!("config/control.sh")),
+        ("s3.sh", include_str!("config/s3.sh")),
+        ("audit.yaml", include_str!("config/audit.yaml")),
+    ] {
+        fs::write(scripts.join(name), text)?;
+    }
 
-    let programs = state().join("bin");
-    fs::create_dir_all(&programs)?;
+    let bin = state().join("bin");
+    fs::create_dir_all(&bin)?;
     for component in COMPONENTS {
         // Resolve symlinks, which would dangle from the new location.
-        let program = fs::canonicalize(binaries.components.join(component))?;
-        install_binary(&program, &programs.join(component))?;
+        let binary = fs::canonicalize(binaries.components.join(component))?;
+        install_binary(&binary, &bin.join(component))?;
     }
-    install_binary(&binaries.coredns, &programs.join("coredns"))?;
-    fs::copy(std::env::current_exe()?, programs.join("taskstore-e2e"))?;
+    install_binary(&binaries.coredns, &bin.join("coredns"))?;
+    fs::copy(std::env::current_exe()?, bin.join("taskstore-e2e"))?;
 
     fs::create_dir_all(home(S3_NAME).join("logs"))?;
 
@@ -70,30 +64,21 @@ fn worker(worker: &Worker) -> Result<()> {
     let own = home(worker.name);
     fs::create_dir_all(own.join("logs"))?;
     fs::create_dir_all(own.join("cni"))?;
-    let text = |template: &str| fill(template, worker.name, worker.address, worker.pods);
-    fs::write(
-        own.join("containerd.toml"),
-        text(include_str!("config/containerd.toml")),
-    )?;
-    fs::write(
-        own.join("cni/pods.conflist"),
-        text(include_str!("config/cni.conflist")),
-    )?;
     let (cpu, memory) = reserved()?;
-    let kubelet = text(include_str!("config/kubelet.yaml"))
+    let kubelet = include_str!("config/kubelet.yaml")
         .replace("@RESERVED_CPU@", &cpu)
         .replace("@RESERVED_MEMORY@", &memory);
-    fs::write(own.join("kubelet.yaml"), kubelet)?;
     // kube-proxy needs the range of all pods, not only that of this node's pods.
-    fs::write(
-        own.join("kube-proxy.yaml"),
-        fill(
-            include_str!("config/kube-proxy.yaml"),
-            worker.name,
-            worker.address,
-            PODS,
-        ),
-    )?;
+    let proxy = include_str!("config/kube-proxy.yaml").replace("@PODS@", PODS);
+    for (name, template) in [
+        ("containerd.toml", include_str!("config/containerd.toml")),
+        ("cni/pods.conflist", include_str!("config/cni.conflist")),
+        ("kubelet.yaml", kubelet.as_str()),
+        ("kube-proxy.yaml", proxy.as_str()),
+    ] {
+        let text = fill(template, worker.name, worker.address, worker.pods);
+        fs::write(own.join(name), text)?;
+    }
     fs::write(own.join("resolv.conf"), format!("nameserver {CONTROL}\n"))?;
     Ok(())
 }

@@ -20,7 +20,6 @@ pub const CONTROL: &str = "198.18.0.2";
 pub const S3: &str = "198.18.0.3";
 pub const S3_PORT: u16 = 7070;
 pub const NODE_NETWORK_BITS: u8 = 24;
-/// The range of all pod networks together.
 pub const PODS: &str = "198.18.8.0/21";
 pub const SERVICES: &str = "198.19.0.0/16";
 /// The API server's own service, which has the first address of SERVICES.
@@ -43,7 +42,6 @@ pub const PAUSE_IMAGE: &str = "taskstore.local/pause:1";
 /// A registry that tests start on this machine, for nodes to pull from.
 pub const REGISTRY: &str = "198.18.0.1:5000";
 
-/// One worker node.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Worker {
     pub name: &'static str,
@@ -53,7 +51,6 @@ pub struct Worker {
     pub pods: &'static str,
 }
 
-/// Three nodes in three zones, and one without a zone.
 pub const WORKERS: [Worker; 4] = [
     Worker {
         name: "worker-1",
@@ -103,12 +100,10 @@ pub fn audit_log() -> PathBuf {
     home(CONTROL_NAME).join("logs/audit.log")
 }
 
-/// Returns the S3 server's host name for pods.
 pub fn s3_host() -> String {
     format!("{S3_NAME}.{S3_NAMESPACE}.svc")
 }
 
-/// Returns the file with the S3 server's secret access key.
 pub fn s3_secret() -> PathBuf {
     pki().join("s3-secret-access-key")
 }

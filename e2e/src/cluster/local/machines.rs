@@ -81,7 +81,6 @@ pub async fn kill(name: &str) -> Result<()> {
     cgroups::remove(Some(name))
 }
 
-/// Returns the daemons of a machine that are not running now.
 pub fn missing(name: &str, daemons: &[&'static str]) -> Result<Vec<&'static str>> {
     let mut missing = Vec::new();
     for daemon in daemons {
@@ -92,12 +91,6 @@ pub fn missing(name: &str, daemons: &[&'static str]) -> Result<Vec<&'static str>
     Ok(missing)
 }
 
-/// Imports an image archive into one node's runtime.
-pub async fn import(worker: &Worker, archive: &std::path::Path) -> Result<()> {
-    images(worker, &["import", &archive.to_string_lossy()]).await
-}
-
-/// Runs `ctr images` on one node's runtime.
 pub async fn images(worker: &Worker, arguments: &[&str]) -> Result<()> {
     let mut ctr = program("ctr", ["--namespace", "k8s.io", "--address"]);
     ctr.arg(containerd_socket(worker.name)).arg("images");

@@ -16,7 +16,7 @@ mod teardown;
 mod token_keys;
 
 use crate::cluster::kubernetes::{self, Kubernetes};
-use crate::process::{feed, find, output, program};
+use crate::process::{feed, find, output, program, run};
 use crate::programs::harness;
 use crate::progress::{say, step};
 use crate::release::images::Architecture;
@@ -28,8 +28,10 @@ use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+pub use cgroups::{kill_container, kill_pod};
 pub use frozen::Frozen;
 pub use layout::Worker as Node;
+pub use network::{cut, heal};
 pub use provisioner::Provisioner;
 pub use s3::serve as serve_buckets;
 pub use teardown::{Buckets, leftovers};
@@ -43,7 +45,6 @@ const READY_TIMEOUT: &str = "--timeout=120s";
 const FILLED_BYTES: u64 = 1 << 20;
 const POLL: Duration = Duration::from_millis(100);
 
-/// Whether `up` created the cluster or found it running.
 #[derive(Debug, PartialEq, Eq, Clone, Copy)]
 pub enum Startup {
     Created,
@@ -77,7 +78,6 @@ pub async fn up() -> Result<Startup> {
     Ok(Startup::Created)
 }
 
-/// Takes the cluster down, in whatever state it is.
 pub async fn down(buckets: Buckets) -> Result<()> {
     let _lock = lock().await?;
     teardown::down(buckets).await
@@ -150,19 +150,9 @@ pub async fn kill(node: &Worker) -> Result<()> {
     machines::kill(node.name).await
 }
 
-/// Sends SIGKILL to every process of a pod.
-pub async fn kill_pod(uid: &str) -> Result<()> {
-    cgroups::kill_pod(uid).await
-}
-
-/// Kills one container of a pod, as if its binary had crashed.
-pub async fn kill_container(uid: &str, id: &str) -> Result<()> {
-    cgroups::kill_container(uid, id).await
-}
-
 /// Switches a killed node on again, without waiting for it. Its kubelet finds the disk as it was.
 pub async fn start(node: &Worker) -> Result<()> {
-    network::create_worker(node).await?;
+    network::create_node(node.name, node.address).await?;
     machines::start_worker(node).await
 }
 
@@ -170,11 +160,11 @@ pub async fn start(node: &Worker) -> Result<()> {
 pub fn may_grow_volumes() -> Result<bool> {
     const CAP_SYS_RESOURCE: u64 = 1 << 24;
     let status = fs::read_to_string("/proc/self/status")?;
-    let held = status
+    let effective = status
         .lines()
         .find_map(|line| line.strip_prefix("CapEff:"))
         .context("no CapEff in /proc/self/status")?;
-    Ok(u64::from_str_radix(held.trim(), 16)? & CAP_SYS_RESOURCE != 0)
+    Ok(u64::from_str_radix(effective.trim(), 16)? & CAP_SYS_RESOURCE != 0)
 }
 
 /// Fills a volume of class `local-sized` completely, and returns the filler file.
@@ -196,17 +186,6 @@ pub fn fill(volume: &Path) -> Result<PathBuf> {
     }
 }
 
-/// Partitions these nodes and their pods from everything else, including DNS and the API server. They still reach each
-/// other.
-pub async fn cut(partition: &[&Worker]) -> Result<()> {
-    network::cut(partition).await
-}
-
-/// Reconnects a partitioned node.
-pub async fn heal(node: &Worker) -> Result<()> {
-    network::heal(node).await
-}
-
 /// Runs work in a node's network, so that its connections come from that node.
 pub async fn on_node<T, F>(node: &Worker, work: impl FnOnce() -> F + Send + 'static) -> Result<T>
 where
@@ -226,7 +205,7 @@ where
                     .build()?)
             })
             .and_then(|runtime| runtime.block_on(work()));
-        // The caller may have given up.
+        // The caller may have stopped waiting.
         let _ = sender.send(done);
     });
     receiver
@@ -234,7 +213,6 @@ where
         .context("the thread on the node has panicked")?
 }
 
-/// The local cluster's kubectl, for the harness' own steps.
 async fn kubectl(arguments: &[&str]) -> Result<String> {
     output(&mut own_kubectl(arguments)).await
 }
@@ -253,7 +231,7 @@ async fn create(binaries: &Kubernetes, pause: &Path) -> Result<()> {
     step("Create the network", async {
         network::create().await?;
         for worker in &WORKERS {
-            network::create_worker(worker).await?;
+            network::create_node(worker.name, worker.address).await?;
         }
         Ok(())
     })
@@ -301,11 +279,10 @@ async fn revive(pause: &Path) -> Result<()> {
 
 /// Waits until every node has the sandbox image and is Ready.
 async fn nodes(pause: &Path) -> Result<()> {
+    let import = ["import", &pause.to_string_lossy()];
     for worker in &WORKERS {
-        wait_for(&format!("containerd of {}", worker.name), || async {
-            machines::import(worker, pause).await
-        })
-        .await?;
+        let import = || machines::images(worker, &import);
+        wait_for(&format!("containerd of {}", worker.name), import).await?;
     }
     for worker in &WORKERS {
         let name = format!("node/{}", worker.name);
@@ -323,11 +300,10 @@ async fn nodes(pause: &Path) -> Result<()> {
 }
 
 async fn api_server() -> Result<()> {
-    wait_for("the API server", || async {
-        kubectl(&["get", "--raw", "/readyz", "--request-timeout=2s"]).await
-    })
-    .await?;
-    Ok(())
+    let probe = ["get", "--raw", "/readyz", "--request-timeout=2s"];
+    wait_for("the API server", || kubectl(&probe))
+        .await
+        .map(drop)
 }
 
 /// Repeats the attempt until it succeeds. After the time limit, returns the last error.
@@ -355,13 +331,12 @@ async fn wait_for<T, F: Future<Output = Result<T>>>(
 
 /// Shares the directory of volumes, so that the mount of a sized volume shows in every node's own view of the machine.
 async fn share_volumes() -> Result<()> {
-    fs::create_dir_all(layout::volumes())?;
     let dir = layout::volumes();
+    fs::create_dir_all(&dir)?;
     let dir = dir.display();
-    crate::process::run(&format!("mount --bind {dir} {dir}")).await?;
-    crate::process::run(&format!("mount --make-private {dir}")).await?;
-    crate::process::run(&format!("mount --make-shared {dir}")).await?;
-    Ok(())
+    run(&format!("mount --bind {dir} {dir}")).await?;
+    run(&format!("mount --make-private {dir}")).await?;
+    run(&format!("mount --make-shared {dir}")).await.map(drop)
 }
 
 /// A cluster is reusable if it came up completely, from these binaries, since the last boot, and its control plane's
@@ -372,7 +347,6 @@ fn usable(binaries: &Kubernetes) -> Result<bool> {
     Ok(same && machines::missing(CONTROL_NAME, &["init"])?.is_empty())
 }
 
-/// Identifies the inputs that the cluster was built from.
 fn fingerprint(binaries: &Kubernetes) -> Result<String> {
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id")?;
     let sources = blake3::hash(

@@ -5,50 +5,37 @@ use super::layout::{
     ALL, CONTROL, CONTROL_NAME, FABRIC, HOST, HOST_DEVICE, NODE_NETWORK_BITS, S3, S3_NAME,
     SERVICES, WORKERS, Worker, namespace, namespace_file,
 };
-use crate::process::{feed, line, program, run};
+use crate::process::{feed, output, program, run, run_lines};
 use anyhow::{Result, bail};
 
 /// The device that connects a node to the others.
 const UPLINK: &str = "uplink";
 const CUT_TABLE: &str = "taskstore_cut";
 
-/// Creates everything but the workers' own namespaces.
 pub async fn create() -> Result<()> {
     check_no_overlap().await?;
     let fabric = namespace(FABRIC);
-    run(&format!("ip netns add {fabric}")).await?;
-    run(&format!("ip -n {fabric} link set lo up")).await?;
-    run(&format!("ip -n {fabric} link add bridge type bridge")).await?;
-    run(&format!("ip -n {fabric} link set bridge up")).await?;
-
-    attach(CONTROL_NAME, CONTROL).await?;
-    route_to_pods(CONTROL_NAME, |_| true).await?;
-    let control = namespace(CONTROL_NAME);
-    run(&format!(
-        "ip -n {control} route add {SERVICES} dev {UPLINK}"
+    run_lines(&format!(
+        "ip netns add {fabric}
+         ip -n {fabric} link set lo up
+         ip -n {fabric} link add bridge type bridge
+         ip -n {fabric} link set bridge up"
     ))
     .await?;
-
+    create_node(CONTROL_NAME, CONTROL).await?;
     create_s3().await?;
 
     let own = std::process::id();
-    run(&format!(
-        "ip -n {fabric} link add host type veth peer name {HOST_DEVICE} netns {own}"
+    run_lines(&format!(
+        "ip -n {fabric} link add host type veth peer name {HOST_DEVICE} netns {own}
+         ip -n {fabric} link set host master bridge up
+         ip link set {HOST_DEVICE} addrgenmode none
+         ip address add {HOST}/{NODE_NETWORK_BITS} dev {HOST_DEVICE}
+         ip link set {HOST_DEVICE} up"
     ))
     .await?;
-    run(&format!("ip -n {fabric} link set host master bridge up")).await?;
-    run(&format!("ip link set {HOST_DEVICE} addrgenmode none")).await?;
-    run(&format!(
-        "ip address add {HOST}/{NODE_NETWORK_BITS} dev {HOST_DEVICE}"
-    ))
-    .await?;
-    run(&format!("ip link set {HOST_DEVICE} up")).await?;
-    for worker in &WORKERS {
-        run(&format!(
-            "ip route add {} via {}",
-            worker.pods, worker.address
-        ))
-        .await?;
+    for Worker { pods, address, .. } in &WORKERS {
+        run(&format!("ip route add {pods} via {address}")).await?;
     }
     run(&format!("ip route add {SERVICES} via {CONTROL}")).await?;
     Ok(())
@@ -56,15 +43,13 @@ pub async fn create() -> Result<()> {
 
 /// Creates the S3 server's namespace. The server only accepts connections, so it needs no route to services.
 pub async fn create_s3() -> Result<()> {
-    attach(S3_NAME, S3).await?;
-    route_to_pods(S3_NAME, |_| true).await
+    attach(S3_NAME, S3).await
 }
 
-/// Creates a worker's namespace as after a reboot, without any rule, device or address from before.
-pub async fn create_worker(worker: &Worker) -> Result<()> {
-    attach(worker.name, worker.address).await?;
-    let own = namespace(worker.name);
-    route_to_pods(worker.name, |other| other != worker).await?;
+/// Creates a node's namespace as after a reboot, without any rule, device or address from before.
+pub async fn create_node(name: &str, address: &str) -> Result<()> {
+    attach(name, address).await?;
+    let own = namespace(name);
     // Processes of the node use services too. kube-proxy rewrites their packets, but only if there is a route
     // at first.
     run(&format!("ip -n {own} route add {SERVICES} dev {UPLINK}")).await?;
@@ -90,7 +75,7 @@ pub async fn remove_namespace(name: &str) -> Result<()> {
     Ok(())
 }
 
-/// Drops all packets between these nodes and the rest, in both directions, until `heal`.
+/// Partitions these nodes and their pods from everything else, including DNS and the API server, until `heal`.
 pub async fn cut(partition: &[&Worker]) -> Result<()> {
     let addresses = partition.iter().flat_map(|node| [node.address, node.pods]);
     let partition_addresses = addresses.collect::<Vec<_>>().join(", ");
@@ -121,41 +106,30 @@ pub async fn heal(worker: &Worker) -> Result<()> {
 
 /// Returns a command that runs in a node's network. It does not use `ip netns exec`, which hides the cgroup
 /// mounts.
-pub fn inside(name: &str, arguments: &[&str]) -> tokio::process::Command {
+fn inside(name: &str, arguments: &[&str]) -> tokio::process::Command {
     let net = format!("--net={}", namespace_file(name).display());
-    program(
-        "nsenter",
-        std::iter::once(net.as_str()).chain(arguments.iter().copied()),
-    )
+    program("nsenter", [&[net.as_str()], arguments].concat())
 }
 
 async fn attach(name: &str, address: &str) -> Result<()> {
     let (fabric, own) = (namespace(FABRIC), namespace(name));
-    run(&format!("ip netns add {own}")).await?;
-    run(&format!("ip -n {own} link set lo up")).await?;
-    run(&format!(
-        "ip -n {fabric} link add {name} type veth peer name {UPLINK} netns {own}"
+    run_lines(&format!(
+        "ip netns add {own}
+         ip -n {own} link set lo up
+         ip -n {fabric} link add {name} type veth peer name {UPLINK} netns {own}
+         ip -n {fabric} link set {name} master bridge up
+         ip -n {own} address add {address}/{NODE_NETWORK_BITS} dev {UPLINK}
+         ip -n {own} link set {UPLINK} up"
     ))
     .await?;
-    run(&format!("ip -n {fabric} link set {name} master bridge up")).await?;
-    run(&format!(
-        "ip -n {own} address add {address}/{NODE_NETWORK_BITS} dev {UPLINK}"
-    ))
-    .await?;
-    run(&format!("ip -n {own} link set {UPLINK} up")).await?;
     // The last setting exists only with br_netfilter. Without it a pod cannot reach a service whose endpoint is
     // another pod on the same bridge.
     let settings = "cd /proc/sys/net && echo 1 >ipv4/ip_forward || exit 1
         [ ! -e ipv6/conf ] || echo 1 >ipv6/conf/all/disable_ipv6 || exit 1
         [ ! -e bridge ] || echo 1 >bridge/bridge-nf-call-iptables || exit 1";
-    crate::process::output(&mut inside(name, &["sh", "-c", settings])).await?;
-    Ok(())
-}
-
-/// Adds routes to the pods of these workers, so that pods keep their addresses on the way to other machines.
-async fn route_to_pods(name: &str, of: impl Fn(&Worker) -> bool) -> Result<()> {
-    let own = namespace(name);
-    for worker in WORKERS.iter().filter(|worker| of(worker)) {
+    output(&mut inside(name, &["sh", "-c", settings])).await?;
+    // Pods are routed, so that they keep their addresses on the way to other machines.
+    for worker in WORKERS.iter().filter(|worker| worker.name != name) {
         let (pods, node) = (worker.pods, worker.address);
         run(&format!("ip -n {own} route add {pods} via {node}")).await?;
     }
@@ -164,9 +138,7 @@ async fn route_to_pods(name: &str, of: impl Fn(&Worker) -> bool) -> Result<()> {
 
 /// Fails if the machine itself uses addresses of the cluster's range.
 async fn check_no_overlap() -> Result<()> {
-    let taken =
-        crate::process::output(&mut line(&format!("ip -4 route show table all root {ALL}")))
-            .await?;
+    let taken = run(&format!("ip -4 route show table all root {ALL}")).await?;
     let taken: Vec<&str> = taken
         .lines()
         .filter(|route| !route.contains(HOST_DEVICE) && !route.starts_with("default"))

@@ -83,7 +83,7 @@ fn settled(done: Result<()>) -> Action {
     match done {
         Ok(()) => Action::await_change(),
         Err(error) => {
-            say(&format!("will try again: {error:#}"));
+            say(&format!("retrying: {error:#}"));
             Action::requeue(RETRY_DELAY)
         }
     }
@@ -122,16 +122,17 @@ impl Volumes {
         }
         let parameters = class.parameters.unwrap_or_default();
         let is_sized = parameters.get("sized").is_some_and(|sized| sized == "true");
-        let asked = spec.resources.and_then(|resources| resources.requests);
-        let asked = asked.and_then(|mut asked| asked.remove("storage"));
-        let asked = asked.context("a claim asks for storage")?;
-        let bytes = quantity::units(&asked).context("a claim asks for a quantity")?;
+        let requested = spec.resources.and_then(|resources| resources.requests);
+        let requested = requested.and_then(|mut requested| requested.remove("storage"));
+        let requested = requested.context("the PVC requests no storage")?;
+        let bytes =
+            quantity::units(&requested).context("the requested storage is not a quantity")?;
         let path = self.root.join(node).join(&name);
         create(&path, is_sized.then_some(bytes)).await?;
         let volume = json!({
             "metadata": {"name": name, "annotations": {PROVISIONED_BY: NAME}},
             "spec": {
-                "capacity": {"storage": asked},
+                "capacity": {"storage": requested},
                 "accessModes": spec.access_modes,
                 "persistentVolumeReclaimPolicy": class.reclaim_policy,
                 "storageClassName": spec.storage_class_name,
@@ -154,40 +155,41 @@ impl Volumes {
         Ok(())
     }
 
-    /// Grows the disk first, then the volume, then the claim's status, as an external resizer does.
+    /// Grows the disk first, then the volume, then the PVC's status, as an external resizer does.
     async fn grow(&self, claim: &PersistentVolumeClaim) -> Result<()> {
         let storage = "storage";
-        let spec = claim.spec.as_ref().context("a claim has a spec")?;
+        let spec = claim.spec.as_ref().context("the PVC has no spec")?;
         let status = claim
             .status
             .as_ref()
-            .context("a bound claim has a status")?;
-        let asked = spec
+            .context("the bound PVC has no status")?;
+        let requested = spec
             .resources
             .as_ref()
             .and_then(|has| has.requests.as_ref());
-        let asked = asked.and_then(|asked| asked.get(storage));
+        let requested = requested.and_then(|requested| requested.get(storage));
         let has = status.capacity.as_ref().and_then(|has| has.get(storage));
-        let (Some(asked), Some(has), Some(name)) = (asked, has, &spec.volume_name) else {
+        let (Some(requested), Some(has), Some(name)) = (requested, has, &spec.volume_name) else {
             return Ok(());
         };
-        if !quantity::compare(asked, has).is_some_and(std::cmp::Ordering::is_gt) {
+        if !quantity::compare(requested, has).is_some_and(std::cmp::Ordering::is_gt) {
             return Ok(());
         }
         let volumes: Api<PersistentVolume> = Api::all(self.client.clone());
         let Some(path) = path_of(&volumes.get(name).await?) else {
             return Ok(());
         };
-        let bytes = quantity::units(asked).context("a claim asks for a quantity")?;
+        let bytes =
+            quantity::units(requested).context("the requested storage is not a quantity")?;
         resize(&path, bytes).await?;
-        let capacity = json!({"spec": {"capacity": {storage: asked}}});
+        let capacity = json!({"spec": {"capacity": {storage: requested}}});
         let change = PatchParams::default();
         volumes
             .patch(name, &change, &Patch::Merge(capacity))
             .await?;
         let namespace = claim.namespace().unwrap_or_default();
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.client.clone(), &namespace);
-        let status = json!({"status": {"capacity": {storage: asked}, "conditions": null}});
+        let status = json!({"status": {"capacity": {storage: requested}, "conditions": null}});
         let status = Patch::Merge(status);
         claims
             .patch_status(&claim.name_any(), &change, &status)
@@ -212,11 +214,10 @@ impl Volumes {
             remove(&path).await?;
             let volumes: Api<PersistentVolume> = Api::all(self.client.clone());
             let (name, how) = (volume.name_any(), DeleteParams::default());
-            let gone = volumes.delete(&name, &how).await;
-            gone.map(drop).or_else(|error| match error {
-                kube::Error::Api(response) if response.code == 404 => Ok(()),
-                error => Err(error),
-            })?;
+            match volumes.delete(&name, &how).await {
+                Err(kube::Error::Api(response)) if response.code == 404 => {}
+                deleted => drop(deleted?),
+            }
         }
         Ok(())
     }

@@ -9,13 +9,13 @@ use std::fs;
 use std::path::Path;
 use tokio::net::TcpStream;
 
-const PROGRAM: &str = "bin/versitygw";
+const BINARY: &str = "bin/versitygw";
 
 /// Starts the server for the buckets, unless it runs already.
 pub async fn serve() -> Result<()> {
-    let program = binaries::versitygw().await?;
+    let binary = binaries::versitygw().await?;
     let _lock = super::lock().await?;
-    start(&program).await
+    start(&binary).await
 }
 
 /// Starts the server again if its buckets are there, as after a kill or for a new Kubernetes.
@@ -26,7 +26,7 @@ pub(super) async fn revive() -> Result<()> {
     Ok(())
 }
 
-async fn start(program: &Path) -> Result<()> {
+async fn start(binary: &Path) -> Result<()> {
     if !machines::missing(S3_NAME, &["init"])?.is_empty() {
         fs::create_dir_all(buckets())?;
         if was_started() {
@@ -34,18 +34,17 @@ async fn start(program: &Path) -> Result<()> {
             machines::kill(S3_NAME).await?;
             network::create_s3().await?;
         } else {
-            config::install_binary(program, &state().join(PROGRAM))?;
+            config::install_binary(binary, &state().join(BINARY))?;
         }
         machines::start_s3().await?;
     }
     let server = (S3, S3_PORT);
-    let responses = wait_for("the S3 server", || async {
+    let connected = wait_for("the S3 server", || async {
         Ok(TcpStream::connect(server).await?)
     });
-    responses.await.map(drop)
+    connected.await.map(drop)
 }
 
-/// Whether the S3 server was ever started for this cluster.
 pub(super) fn was_started() -> bool {
-    state().join(PROGRAM).exists()
+    state().join(BINARY).exists()
 }

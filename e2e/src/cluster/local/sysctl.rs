@@ -52,7 +52,7 @@ pub fn restore() -> Result<()> {
         if let Some((name, value)) = line.split_once(' ')
             && read(name).is_some_and(|now| now != value)
         {
-            fs::write(file(name), value).with_context(|| format!("put {name} back"))?;
+            fs::write(file(name), value).with_context(|| format!("restore {name}"))?;
         }
     }
     Ok(())

@@ -4,6 +4,7 @@ use super::layout::{BUCKETS, HOST_DEVICE, NAME, STATE, buckets, state, volumes};
 use super::{cgroups, sysctl};
 use crate::process::run;
 use anyhow::{Result, bail};
+use std::fmt::Display;
 use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -13,7 +14,6 @@ use std::time::{Duration, Instant};
 const ORPHANS_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// What happens to the S3 buckets when the cluster is deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Buckets {
     Delete,
@@ -84,31 +84,28 @@ pub fn leftovers() -> Result<Vec<String>> {
 
 /// Like `leftovers`, but without the buckets, which may be kept on purpose while there is no cluster.
 pub fn leftovers_except_buckets() -> Result<Vec<String>> {
-    let mut left: Vec<String> = cgroups::processes(None)?
-        .iter()
-        .map(|pid| format!("process {pid}"))
-        .collect();
-    left.extend(
-        namespaces()?
-            .iter()
-            .map(|name| format!("network namespace {name}")),
-    );
-    left.extend(mounts()?.iter().map(|path| format!("mount {path}")));
-    left.extend(
-        cgroups::leftovers()?
-            .iter()
-            .map(|path| format!("cgroup {}", path.display())),
-    );
-    left.extend(
-        loop_devices()
-            .into_iter()
-            .map(|device| format!("loop device {device}")),
-    );
+    let mut left = Vec::new();
+    let mut add = |kind: &str, name: &dyn Display| left.push(format!("{kind} {name}"));
+    for pid in cgroups::processes(None)? {
+        add("process", &pid);
+    }
+    for name in namespaces()? {
+        add("network namespace", &name);
+    }
+    for path in mounts()? {
+        add("mount", &path);
+    }
+    for path in cgroups::leftovers()? {
+        add("cgroup", &path.display());
+    }
+    for device in loop_devices() {
+        add("loop device", &device);
+    }
     if host_device() {
-        left.push(format!("network device {HOST_DEVICE}"));
+        add("network device", &HOST_DEVICE);
     }
     if state().exists() {
-        left.push(format!("directory {STATE}"));
+        add("directory", &STATE);
     }
     Ok(left)
 }

@@ -193,7 +193,6 @@ fn interval(scope: &BackupScope<'_>) -> SignedDuration {
     SignedDuration::from_secs(i64::try_from(seconds).unwrap_or(i64::MAX))
 }
 
-/// Computes the BackupVerified condition.
 pub fn verified(draft: &mut Draft<'_>, scope: &BackupScope<'_>) -> Condition {
     let (progress, never) = (draft.plan.backup(), "no restore test has passed yet");
     let Some(last) = progress.last_drill else {

@@ -67,7 +67,6 @@ fn matches_spec(draft: &Draft<'_>, volume: &Volume) -> bool {
         && size.is_none_or(|size| volume.requested_bytes <= size)
 }
 
-/// Cleans up after replaced founders.
 fn clean_up(draft: &mut Draft<'_>) {
     let (observed, identity) = (draft.observed, draft.identity);
     let is_left = |member: MemberId, cluster_id: &String| {

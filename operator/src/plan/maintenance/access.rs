@@ -17,7 +17,6 @@ use crate::world::{
     App, IssuerState, Leader, Pod, PodPhase, SecretState, audiences, digest, unknown_keys,
 };
 
-/// The feature level that introduced access rules.
 const ACCESS_FEATURE_LEVEL: u32 = 5;
 /// Poll interval for a missing Secret, because Secrets are not watched.
 const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(20);

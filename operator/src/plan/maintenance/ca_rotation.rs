@@ -56,7 +56,6 @@ pub fn plan(draft: &mut Draft<'_>) {
     draft.wake_at(draft.now);
 }
 
-/// Returns `status.tls` for the stored CA.
 fn tls_status(recorded: &TaskStoreClusterStatus, known: &Authority, now: Timestamp) -> Option<Tls> {
     let before = recorded.tls.clone().unwrap_or_default();
     let tls = match known.step {

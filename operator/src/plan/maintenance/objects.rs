@@ -10,7 +10,6 @@ use crate::plan::maintenance::ca_rotation;
 use crate::plan::waiting::Waiting;
 use crate::world::{Drift, Lifecycle, Owner, cluster_name};
 
-/// Poll interval for a missing or invalid user-provided Secret.
 const SECRET_POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(10);
 
 pub fn plan(draft: &mut Draft<'_>, cluster_id: &str) {

@@ -17,7 +17,6 @@ pub const OFFER_AFTER: SignedDuration = SignedDuration::from_secs(30);
 pub enum Assessment {
     /// There is a leader, or enough voters respond to elect one.
     Quorate,
-    /// No member has reported its log position.
     NoReports,
     Lost(RecoveryOffer),
 }

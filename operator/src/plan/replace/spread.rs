@@ -85,7 +85,6 @@ fn most_crowded(draft: &Draft<'_>, leader: &Leader<'_>) -> Option<MemberId> {
     others.max().copied().filter(|_| crowd.len() > 1)
 }
 
-/// Whether the move should continue.
 pub fn should_continue(draft: &mut Draft<'_>, change: &Change<'_>, victim: MemberId) -> bool {
     is_move(draft)
         && is_better_placed(draft, change)

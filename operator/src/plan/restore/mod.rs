@@ -29,7 +29,6 @@ use crate::world::{
     Lifecycle, Phase, Report, Restore, RestoreProgress, RestoreRequest, StartMode, VolumeState, uid,
 };
 
-/// Poll interval for the TaskStoreRestore.
 const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(5);
 
 pub fn begin(draft: &mut Draft<'_>) {

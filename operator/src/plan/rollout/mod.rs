@@ -30,7 +30,6 @@ use crate::plan::waiting::Waiting;
 use crate::plan::{budget, membership};
 use crate::world::{Lifecycle, Pod, VolumeState, quorum};
 
-/// Starts, continues or completes a rollout.
 pub fn plan(draft: &mut Draft<'_>) {
     if !draft.identity.initialized {
         return;
@@ -201,7 +200,6 @@ fn is_leaderless(draft: &Draft<'_>, member: MemberId) -> bool {
     })
 }
 
-/// Advances the update of the current member.
 pub fn change(draft: &mut Draft<'_>) {
     let Some(member) = current(draft) else {
         return;

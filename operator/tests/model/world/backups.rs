@@ -28,9 +28,9 @@ pub struct Bucket {
     /// A permission that all members lack.
     pub lacks: Option<String>,
     /// Members without the permission to write, even if `lacks` is none.
-    pub refuses: BTreeSet<MemberId>,
+    pub rejects_members: BTreeSet<MemberId>,
     pub is_down: bool,
-    /// Whether requests to the bucket are never answered.
+    /// Whether requests to the bucket get no response.
     pub is_silent: bool,
     /// The highest incarnation that the bucket knows of. Nothing else records it.
     pub incarnation_max: u16,
@@ -318,7 +318,7 @@ impl World {
 
     fn problem<T>(&self, member: MemberId) -> Option<Reply<T>> {
         let words = match serves(&self.objects, &self.disks, member) {
-            true => self.bucket.is_down.then_some(NO_ANSWER)?,
+            true => self.bucket.is_down.then_some(UNRESPONSIVE)?,
             false => "not reached",
         };
         Some(Reply::Failed(Failure {
@@ -330,7 +330,7 @@ impl World {
 
     /// Returns the permission that this member lacks.
     fn lacks(&self, member: MemberId) -> Option<String> {
-        let is_rejected = self.bucket.refuses.contains(&member);
+        let is_rejected = self.bucket.rejects_members.contains(&member);
         let write = is_rejected.then(|| "write".to_owned());
         self.bucket.lacks.clone().or(write)
     }
@@ -449,7 +449,7 @@ impl World {
                 self.bucket.shippers.insert(order.call.member);
                 let lacks = self.lacks(order.call.member);
                 let problem = match self.bucket.is_down {
-                    true => NO_ANSWER.to_owned(),
+                    true => UNRESPONSIVE.to_owned(),
                     false => lacks.map_or(String::new(), |right| format!("no right to {right}")),
                 };
                 if before.as_ref().is_none_or(|news| news.problem != problem) {
@@ -488,7 +488,7 @@ impl World {
     }
 }
 
-const NO_ANSWER: &str = "the bucket does not answer";
+const UNRESPONSIVE: &str = "the bucket does not answer";
 
 fn has_ended(writing: &BackupProgress) -> bool {
     !matches!(writing, BackupProgress::InProgress { .. })
@@ -510,7 +510,7 @@ fn order<T>(call: Call, sent_at: Timestamp) -> Request<T> {
     }
 }
 
-/// Returns the request if it has not been answered yet.
+/// Returns the request if it has no response yet.
 fn open<T: PartialEq>(order: &mut Option<Request<T>>) -> Option<&mut Request<T>> {
     order.as_mut().filter(|order| order.reply == Reply::Pending)
 }

@@ -55,12 +55,12 @@ impl World {
         }
     }
 
-    /// Fills the blank disks of members that were told to do so, unless the bucket rejects.
+    /// Fills the blank disks of members in restore mode, unless the bucket rejects.
     pub fn fill_disks(&mut self) {
         let starts_so = |objects: &Observed| {
             let pods = objects.pods.values();
-            let told = pods.filter(|pod| pod.runs() && pod.start == StartMode::Restore);
-            told.map(|pod| pod.member).collect::<Vec<_>>()
+            let restoring = pods.filter(|pod| pod.runs() && pod.start == StartMode::Restore);
+            restoring.map(|pod| pod.member).collect::<Vec<_>>()
         };
         for member in starts_so(&self.objects) {
             let Some(volume) = self.objects.volume_of(member) else {
@@ -72,8 +72,8 @@ impl World {
             match &self.restore_response {
                 Some(RestoreProgress::IncarnationTaken(highest))
                     if member.incarnation() > *highest => {}
-                Some(told) => {
-                    disk.restore_progress = Some(told.clone());
+                Some(progress) => {
+                    disk.restore_progress = Some(progress.clone());
                     continue;
                 }
                 None => {}

@@ -30,7 +30,7 @@ impl Raft {
         assert_eq!(
             held(objects, disks, leader),
             self.acknowledged,
-            "{leader} leads without all that clients were told of"
+            "{leader} leads without all acknowledged writes"
         );
         let keeps_up = |member: &MemberId| {
             serves(objects, disks, *member) && (*member == leader || !self.slow.contains(member))

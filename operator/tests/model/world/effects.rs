@@ -516,7 +516,7 @@ impl World {
         }
     }
 
-    /// Asserts that a member is in no configuration, or only in one of an incarnation that the user has given up.
+    /// Asserts that a member is in no configuration, or only in one of an incarnation that the user has abandoned.
     pub(super) fn assert_left(&self, member: MemberId, what: &str) {
         let status = self.cluster.as_ref().and_then(|known| known.status.clone());
         let identity = status.and_then(|status| status.identity);

@@ -85,7 +85,7 @@ pub fn is_too_old(objects: &Observed, disks: &BTreeMap<String, Disk>, member: Me
         .is_some_and(|(pod, disk)| disk.feature_level > feature_level_max(pod))
 }
 
-/// Whether the member runs on a usable disk. Without one, it answers only the operator.
+/// Whether the member runs on a usable disk. Without one, it responds only to the operator.
 pub fn serves(objects: &Observed, disks: &BTreeMap<String, Disk>, member: MemberId) -> bool {
     let disk = objects
         .volume_of(member)
@@ -112,7 +112,7 @@ pub fn has_quorum(objects: &Observed, disks: &BTreeMap<String, Disk>, config: &M
 }
 
 impl Raft {
-    /// Lets a member that was told to do so take over another member's disk, and become the only voter of a new
+    /// Lets a member in rewrite mode take over another member's disk, and become the only voter of a new
     /// incarnation.
     pub fn rewrite(&mut self, objects: &Observed, disks: &mut BTreeMap<String, Disk>) {
         for pod in objects.pods.values().filter(|pod| pod.runs()) {
