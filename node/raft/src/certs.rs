@@ -12,7 +12,6 @@ use rcgen::{
 
 use super::transport::tls::{self, CA_FILE, CERTIFICATE_FILE, KEY_FILE};
 
-/// The CA of one cluster.
 pub struct Authority {
     cluster_id: String,
     issuer: CertifiedIssuer<'static, KeyPair>,

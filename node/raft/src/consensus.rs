@@ -42,6 +42,12 @@ pub enum Role {
     Follows { leader: Option<u64> },
 }
 
+impl Role {
+    pub fn is_leader(&self) -> bool {
+        matches!(self, Role::Leads { .. })
+    }
+}
+
 /// Why a proposal has no outcome.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ProposeError {
@@ -59,7 +65,6 @@ pub enum NoSuccessor {
     Never(String),
 }
 
-/// Watches the engine's metrics.
 pub struct EngineWatch<T: openraft::OptionalSend + openraft::OptionalSync + Clone + 'static>(
     WatchReceiverOf<TypeConfig, T>,
 );
@@ -78,7 +83,6 @@ impl<T: openraft::OptionalSend + openraft::OptionalSync + Clone + 'static> Engin
     }
 }
 
-/// A handle to the running engine.
 #[derive(Clone)]
 pub struct Consensus {
     raft: Raft,
@@ -190,7 +194,7 @@ impl Consensus {
         let mut since: Option<Instant> = None;
         loop {
             let leads = server.current().state.is_leader();
-            let serves = matches!(*role.borrow_and_update(), Role::Leads { .. });
+            let serves = role.borrow_and_update().is_leader();
             since = (leads && !serves).then(|| since.unwrap_or_else(Instant::now));
             let changed = async {
                 tokio::select! {
@@ -258,10 +262,8 @@ impl Consensus {
             return false;
         }
         let mut role = self.watch_role();
-        let gone = role.wait_for(|role| !matches!(role, Role::Leads { .. }));
-        tokio::time::timeout(limit, gone)
-            .await
-            .is_ok_and(|role| role.is_ok())
+        let gone = role.wait_for(|role| !role.is_leader());
+        matches!(tokio::time::timeout(limit, gone).await, Ok(Ok(_)))
     }
 
     /// Sets the first configuration. Idempotent for the same voters, here or on another founder.

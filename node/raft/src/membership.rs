@@ -111,7 +111,6 @@ async fn effective(raft: &Raft) -> Result<StoredMembership, ChangeError> {
         .map_err(|e| ChangeError::Unknown(e.to_string()))
 }
 
-/// Whether the change is a no-op.
 fn is_no_op(change: &Change, membership: &Membership) -> bool {
     if membership.get_joint_config().len() != 1 {
         return false;
@@ -156,11 +155,8 @@ async fn settled(
         leader: forward.leader_id,
     })?;
     if leads.term() != guard.term {
-        return Err(ChangeError::Outdated(format!(
-            "the term is {}, not {}",
-            leads.term(),
-            guard.term
-        )));
+        let reason = format!("the term is {}, not {}", leads.term(), guard.term);
+        return Err(ChangeError::Outdated(reason));
     }
     let confirmed = read::confirm(raft).await;
     confirmed.map_err(|error| ChangeError::Unknown(error.to_string()))?;

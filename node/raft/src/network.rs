@@ -117,7 +117,6 @@ impl<S: SnapshotSource> Network<S> {
         }
     }
 
-    /// Requests a vote or a pre-vote.
     async fn request_vote(
         &self,
         tag: Tag,

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::request::{ChangesAfter, LocalRequest, Request};
+use crate::request::{LocalRequest, Request};
 use state::commands::{
     Command, Condition, Effect, EffectTarget, HeldLease, ScheduleChange, Target, Write,
 };
@@ -115,22 +115,17 @@ impl Requirements {
     }
 
     fn queue(&mut self, namespace: &Name, queue: &Name) {
-        self.require(
-            self.permission,
-            Scope::Queue(namespace.clone(), queue.clone()),
-        );
+        let scope = Scope::Queue(namespace.clone(), queue.clone());
+        self.require(self.permission, scope);
     }
 
     /// Requires the permission on at least one queue, for a request that does not name its queue.
     fn some_queue(&mut self, permission: Permission, namespace: &Name) {
         let scope = Scope::Queues(Some(namespace.clone()), String::new());
+        let required = (permission, scope);
         // A batch may repeat the same namespace a thousand times.
-        if self
-            .all
-            .last()
-            .is_none_or(|last| *last != (permission, scope.clone()))
-        {
-            self.require(permission, scope);
+        if self.all.last() != Some(&required) {
+            self.all.push(required);
         }
     }
 
@@ -162,23 +157,17 @@ impl Requirements {
                 self.require(permission, scope);
             }
             Request::GetRecords { namespace, keys } => {
-                let scopes = keys
-                    .iter()
-                    .map(|key| Scope::Record(namespace.clone(), key.clone()));
-                self.all.extend(scopes.map(|scope| (permission, scope)));
+                for key in keys {
+                    self.require(permission, Scope::Record(namespace.clone(), key.clone()));
+                }
             }
             Request::ListRecords(list) => {
                 let scope = Scope::Records(list.namespace.clone(), list.prefix.clone());
                 self.require(permission, scope);
             }
             Request::Local(LocalRequest::Changes { query, .. }) => {
-                let ChangesAfter {
-                    namespace, prefix, ..
-                } = query;
-                self.require(
-                    permission,
-                    Scope::Records(namespace.clone(), prefix.clone()),
-                );
+                let scope = Scope::Records(query.namespace.clone(), query.prefix.clone());
+                self.require(permission, scope);
             }
             Request::Local(LocalRequest::Read { read, .. }) => self.of_request(read),
             Request::ListMembers | Request::GetTime => self.require(permission, Scope::Store),
@@ -215,12 +204,9 @@ impl Requirements {
                 // This may replace a schedule that targets another queue.
                 self.some_queue(Permission::Manage, &set.namespace);
                 if let Some(queue) = queue_of_schedule(&set.definition) {
-                    for permission in [Permission::Manage, Permission::Create] {
-                        self.require(
-                            permission,
-                            Scope::Queue(set.namespace.clone(), queue.clone()),
-                        );
-                    }
+                    let scope = Scope::Queue(set.namespace.clone(), queue);
+                    self.require(Permission::Manage, scope.clone());
+                    self.require(Permission::Create, scope);
                 }
             }
             Command::Schedule(ScheduleChange::Delete { namespace, .. }) => {

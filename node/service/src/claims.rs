@@ -31,6 +31,7 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::sleep_until;
 
 pub use self::grant::Grant;
 use self::grant::{Call, Calls, ClaimKey};
@@ -41,7 +42,7 @@ use crate::handlers::writes;
 use crate::proposer::{Proposer, overloaded};
 use crate::request::Error;
 use limits::WAITERS_MAX;
-use raft::consensus::{Consensus, Role};
+use raft::consensus::Consensus;
 use state::commands::{Claim, Claimed, Command, Outcome};
 use state::model::Name;
 use storage::store::Store;
@@ -59,7 +60,6 @@ struct Waiter {
     call: Call,
 }
 
-/// The handle of the dispatcher task.
 #[derive(Clone)]
 pub struct Claims {
     waiters: mpsc::Sender<Waiter>,
@@ -198,7 +198,7 @@ impl Dispatcher {
                         self.reject_all();
                     }
                 }
-                _ = sleep_until(next_deadline), if next_deadline.is_some() => self.expire_waiters(),
+                _ = sleep_until(next_deadline.unwrap_or_else(Instant::now).into()), if next_deadline.is_some() => self.expire_waiters(),
                 _ = sweep.tick() => {
                     self.parked.sweep();
                     self.reservations.reset_predictions();
@@ -248,7 +248,7 @@ impl Dispatcher {
     }
 
     fn is_leader(&self) -> bool {
-        matches!(self.consensus.role(), Role::Leads { .. })
+        self.consensus.role().is_leader()
     }
 
     /// The number of available tasks in a queue that are not reserved for claims in flight.
@@ -331,10 +331,7 @@ impl Dispatcher {
 
     /// Handles an applied claim, and offers the tasks that it did not take to other waiters.
     fn complete(&mut self, done: InFlight) {
-        let queue = done
-            .reservation
-            .as_ref()
-            .map(|reservation| reservation.queue.clone());
+        let queue = done.reservation.as_ref().map(|one| one.queue.clone());
         self.respond_or_park(done);
         self.dispatch(queue);
     }
@@ -382,11 +379,5 @@ impl Dispatcher {
         for waiter in self.parked.take_all() {
             waiter.reject(AttemptError::NotLeader);
         }
-    }
-}
-
-async fn sleep_until(deadline: Option<Instant>) {
-    if let Some(deadline) = deadline {
-        tokio::time::sleep_until(deadline.into()).await;
     }
 }

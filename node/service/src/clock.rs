@@ -34,7 +34,6 @@ const JUMP_CONFIRM_AFTER: Duration = Duration::from_secs(30);
 /// Smaller backward jumps are waited out, so that entry timestamps rarely decrease.
 const JUMP_BACK_MIN: Duration = Duration::from_secs(1);
 
-/// The timestamps of one entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stamp {
     pub term: u64,
@@ -42,7 +41,6 @@ pub struct Stamp {
     pub wall_time_ms: u64,
 }
 
-/// A shared handle to a member's clocks.
 #[derive(Clone)]
 pub struct Clock {
     clocks: Arc<Mutex<Clocks>>,
@@ -124,7 +122,6 @@ fn log_jump(ignored_jump: Option<Jump>) {
     }
 }
 
-/// The clocks of the applied state.
 #[derive(Debug, Clone, Copy, Default)]
 struct Applied {
     lease_time_ms: u64,
@@ -266,10 +263,7 @@ impl Clocks {
 /// Monotonic time that includes suspend, so that a correct system clock does not appear to jump on resume.
 fn since_boot() -> Duration {
     let now = clock_gettime(ClockId::Boottime);
-    Duration::new(
-        now.tv_sec.unsigned_abs(),
-        u32::try_from(now.tv_nsec).unwrap_or_default(),
-    )
+    Duration::new(now.tv_sec.unsigned_abs(), now.tv_nsec as u32)
 }
 
 fn since_epoch(system: SystemTime) -> Duration {

@@ -12,7 +12,6 @@ use state::commands::Outcome;
 use state::legacy::{LegacyCounters, LegacyTask};
 use state::model::{Encoded, TaskView};
 
-/// A task and its payload.
 pub type Task = (LegacyTask, Bytes);
 /// A queue's namespace, name, counters and number of cancelled tasks.
 pub type Queue = (String, String, LegacyCounters, u64);

@@ -160,7 +160,6 @@ impl LevelGate {
         level
     }
 
-    /// Fails if the store has not reached `level`.
     pub fn admit(&self, level: u32) -> Result<(), Error> {
         match level <= FIRST || level <= self.level() {
             true => Ok(()),

@@ -34,8 +34,8 @@ pub mod snapshots;
 mod tests;
 mod ticker;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -66,7 +66,6 @@ pub enum Origin {
     Peer,
 }
 
-/// The service of one member.
 pub struct Service {
     consensus: Consensus,
     state: Arc<Store>,
@@ -85,7 +84,6 @@ pub struct Service {
     backup_ms: AtomicU64,
 }
 
-/// Why one attempt to serve a request failed.
 #[derive(Debug)]
 enum AttemptError {
     /// Nothing was appended, so the request can safely be sent elsewhere.
@@ -170,19 +168,16 @@ impl Service {
         &self.proposer
     }
 
-    /// The number of long polls waiting on this member.
     pub fn waiters(&self) -> u64 {
         self.claims.parked() + self.long_polls.waiting()
     }
 
     fn check_ready(&self) -> Result<(), Error> {
-        match self.own_report.borrow().ready {
-            true => Ok(()),
-            false => Err(unavailable(
-                UnavailableCause::NotReady,
-                "the member has not caught up yet",
-            )),
+        if self.own_report.borrow().ready {
+            return Ok(());
         }
+        let reason = "the member has not caught up yet";
+        Err(unavailable(UnavailableCause::NotReady, reason))
     }
 
     pub async fn serve(
@@ -255,6 +250,12 @@ impl Backend for Service {
     }
 }
 
+impl From<Error> for AttemptError {
+    fn from(error: Error) -> AttemptError {
+        AttemptError::Final(error)
+    }
+}
+
 impl From<ProposeError> for AttemptError {
     fn from(error: ProposeError) -> AttemptError {
         match error {
@@ -262,6 +263,10 @@ impl From<ProposeError> for AttemptError {
             ProposeError::Unknown(reason) => AttemptError::Unknown(reason),
         }
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn unavailable(cause: UnavailableCause, reason: &str) -> Error {

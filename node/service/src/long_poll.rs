@@ -203,13 +203,10 @@ impl LongPolls {
         }
     }
 
-    /// Waits until this member is not the leader.
     pub(super) async fn stepped_down(&self) {
         let mut role = self.role.clone();
         // An error means that Raft has shut down.
-        let _ = role
-            .wait_for(|role| !matches!(role, Role::Leads { .. }))
-            .await;
+        let _ = role.wait_for(|role| !role.is_leader()).await;
     }
 
     /// Waits until contact with the leader is lost, and returns the error for long polls.
@@ -261,7 +258,7 @@ async fn monitor_leader(consensus: Consensus, peers: Arc<Peers>, has_leader: wat
             _ = ticks.tick() => {}
             changed = role.changed() => if changed.is_err() { return },
         }
-        let leads = matches!(consensus.role(), Role::Leads { .. });
+        let leads = consensus.role().is_leader();
         if heartbeats.has_changed().unwrap_or(false)
             || leads && !consensus.has_lost_quorum(LEADER_LOSS_TIMEOUT)
         {

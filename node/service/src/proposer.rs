@@ -20,7 +20,7 @@ use limits::{
     COMMAND_BYTES_MAX, ENTRY_COMMAND_BYTES_MAX, ENTRY_COMMANDS_MAX, PROPOSALS_WAITING_BYTES_MAX,
     PROPOSALS_WAITING_MAX,
 };
-use raft::consensus::{Consensus, ProposeError, Role};
+use raft::consensus::{Consensus, ProposeError};
 use state::commands::{Command, Entry, Outcome};
 use storage::types::EntryBytes;
 
@@ -41,7 +41,6 @@ struct Proposal {
     _waiting: OwnedSemaphorePermit,
 }
 
-/// Queues commands for the log.
 #[derive(Clone)]
 pub struct Proposer {
     queue: mpsc::Sender<Proposal>,
@@ -112,7 +111,6 @@ impl Proposer {
     }
 }
 
-/// The error for an exceeded limit on work in flight.
 pub fn overloaded(bound: usize, unit: &str) -> Error {
     Error::Overloaded {
         bound: format!("{bound} {unit}"),
@@ -196,7 +194,7 @@ async fn wait_for_pipeline(
 /// so that the commands can be retried on another leader.
 async fn wait_for_log_space(bytes: usize, pipeline: &Pipeline, consensus: &Consensus) -> bool {
     while !consensus.budget().has_room(pipeline.bytes() + bytes) {
-        let leads = matches!(consensus.role(), Role::Leads { .. });
+        let leads = consensus.role().is_leader();
         if !leads || consensus.has_lost_quorum(QUORUM_TIMEOUT) {
             return false;
         }

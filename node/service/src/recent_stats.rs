@@ -2,13 +2,14 @@
 //! own state, so the history survives a failover.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Mutex, Weak};
 use std::time::{Duration, Instant};
 
 use taskstore_api::v1::{ListedQueue, QueueSample, QueueStatsResponse};
 use tokio::sync::watch;
 
 use crate::clock::now_ms;
+use crate::lock;
 use limits::{QUEUES_MEASURED_MAX, QUEUES_SAMPLES_MAX};
 use raft::transport::wire::MemberReport;
 use state::query::Survey;
@@ -31,9 +32,8 @@ struct Sample {
 pub struct RecentStats(Mutex<VecDeque<Sample>>);
 
 impl RecentStats {
-    /// Adds the samples to these queues.
     pub fn fill(&self, queues: &mut [ListedQueue]) {
-        let kept = self.kept();
+        let kept = lock(&self.0);
         for queue in queues {
             let key = (queue.namespace.clone(), queue.queue.clone());
             let samples = kept.iter().filter_map(|sample| {
@@ -55,7 +55,7 @@ impl RecentStats {
     fn add(&self, queues: Vec<ListedQueue>, is_complete: bool) {
         let queues = queues.into_iter();
         let counters = queues.filter_map(|one| Some(((one.namespace, one.queue), one.stats?)));
-        let mut kept = self.kept();
+        let mut kept = lock(&self.0);
         if kept.len() == QUEUES_SAMPLES_MAX {
             kept.pop_front();
         }
@@ -64,10 +64,6 @@ impl RecentStats {
             counters: counters.collect(),
             is_complete,
         });
-    }
-
-    fn kept(&self) -> MutexGuard<'_, VecDeque<Sample>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -96,11 +92,10 @@ pub async fn run(
 pub fn survey(state: &Store) -> (Survey, Vec<ListedQueue>) {
     let (mut survey, now_ms) = (Survey::default(), now_ms());
     while state.read(|state| state.survey(&mut survey, now_ms)) {}
-    let chosen = survey.choose(QUEUES_MEASURED_MAX).into_iter();
+    let chosen = survey.choose(QUEUES_MEASURED_MAX);
     let queues = state.read(|state| {
-        chosen
-            .filter_map(|id| state.listed_queue(id, now_ms))
-            .collect()
+        let listed = chosen.iter().map(|id| state.listed_queue(*id, now_ms));
+        listed.flatten().collect()
     });
     (survey, queues)
 }

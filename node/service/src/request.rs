@@ -45,7 +45,6 @@ pub enum Request {
     ListQueues(ListQueues),
     /// Lists all members. When a peer sends it, the receiver reports only itself.
     ListMembers,
-    /// Gets a queue with its settings.
     GetQueue {
         namespace: Name,
         queue: Name,
@@ -125,11 +124,8 @@ impl Request {
     pub fn with_caller(self, by: Caller) -> Request {
         match self {
             Request::Local(LocalRequest::Changes { query, wait_ms, .. }) => {
-                Request::Local(LocalRequest::Changes {
-                    query,
-                    wait_ms,
-                    by: Some(by),
-                })
+                let by = Some(by);
+                Request::Local(LocalRequest::Changes { query, wait_ms, by })
             }
             Request::Local(LocalRequest::Read {
                 read,
@@ -147,7 +143,6 @@ impl Request {
         }
     }
 
-    /// Returns the inner request and the attached caller, if any.
     pub fn content(&self) -> (&Request, Option<&Caller>) {
         match self {
             Request::WithCaller { by, request } => (request, Some(by)),
@@ -267,7 +262,6 @@ pub struct MemberStatus {
     pub backup_ms: u64,
 }
 
-/// A consistent read of records.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Records {
     pub records: Vec<Record>,

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use crate::request::{Error, List, Request, Response, UnavailableCause};
 use crate::{AttemptError, Origin, Service, legacy, unavailable};
 use limits::FRAME_BYTES_MAX;
-use raft::consensus::Role;
-use raft::transport::peers::ForwardError;
+use raft::consensus::{Consensus, Role};
+use raft::transport::peers::{ForwardError, Peers};
 use state::commands::{Command, WithCaller};
 use state::model::{Caller, Name};
 use state::query::Selection;
@@ -193,16 +193,11 @@ impl Service {
         deadline: Instant,
     ) -> Result<Response, AttemptError> {
         let named = to.and_then(|to| Some((to, self.consensus.name_of(to)?)));
-        let Some((to, name)) = named else {
-            return Err(AttemptError::NotLeader);
-        };
+        let (to, name) = named.ok_or(AttemptError::NotLeader)?;
         let body = postcard::to_extend(request, Vec::with_capacity(REQUEST_BYTES))
             .expect("a request of plain values always encodes");
-        let response = match self
-            .peers
-            .forward(to, &name, Bytes::from(body), deadline.into())
-            .await
-        {
+        let response = self.peers.forward(to, &name, body.into(), deadline.into());
+        let response = match response.await {
             Ok(response) => response,
             Err(ForwardError::NotSent(_)) => return Err(AttemptError::NotLeader),
             Err(ForwardError::Unknown(reason)) => return Err(AttemptError::Unknown(reason)),
@@ -245,6 +240,21 @@ impl Service {
         }
         Bytes::from(body)
     }
+}
+
+/// Sends a request to one member, without retries. Returns `None` if it fails or times out.
+pub(crate) async fn query_member(
+    consensus: &Consensus,
+    peers: &Peers,
+    id: u64,
+    request: Request,
+    until: Instant,
+) -> Option<Response> {
+    let name = consensus.name_of(id)?;
+    let body = postcard::to_stdvec(&request).expect("a request of plain values always encodes");
+    let response = peers.forward(id, &name, body.into(), until.into()).await;
+    let response = postcard::from_bytes::<Result<Response, Error>>(&response.ok()?);
+    response.ok()?.ok()
 }
 
 fn undecodable(error: impl std::fmt::Display) -> AttemptError {

@@ -34,7 +34,7 @@ pub async fn run(service: Weak<Service>) {
         return;
     };
     loop {
-        let leads = role.wait_for(|role| matches!(role, Role::Leads { .. }));
+        let leads = role.wait_for(Role::is_leader);
         if leads.await.is_err() {
             return;
         }
@@ -71,11 +71,8 @@ impl Service {
         deadline: Instant,
     ) -> Result<Outcome, AttemptError> {
         if let ScheduleChange::Set(set) = &mut change {
-            let now_ms = self
-                .clock
-                .stamp()
-                .ok_or(AttemptError::NotLeader)?
-                .wall_time_ms;
+            let stamp = self.clock.stamp().ok_or(AttemptError::NotLeader)?;
+            let now_ms = stamp.wall_time_ms;
             set.next_ms = after(&schedule(&set.definition), now_ms, now_ms);
         }
         let command = with_caller(Command::Schedule(change), by);
@@ -99,8 +96,7 @@ impl Service {
             let row = state.schedule(namespace, name).cloned();
             row.ok_or_else(|| Rejection::ScheduleNotFound { name: name.clone() })
         });
-        let row = row.map_err(|rejection| AttemptError::Final(Error::Rejected(rejection)))?;
-        let schedule = schedule(&row.definition);
+        let schedule = schedule(&row.map_err(Error::Rejected)?.definition);
         let create = CreateTasks {
             namespace: namespace.clone(),
             queue: queue_of(&schedule),

@@ -52,7 +52,6 @@ pub enum SnapshotError {
     Io(#[from] std::io::Error),
 }
 
-/// The handle of the snapshot job.
 #[derive(Clone)]
 pub struct Snapshots {
     requests: mpsc::Sender<oneshot::Sender<SnapshotResult>>,
@@ -86,21 +85,19 @@ impl Snapshots {
     ) -> Snapshots {
         let (requests, incoming) = mpsc::channel(1);
         let retained_after = Arc::new(AtomicU64::new(u64::MAX));
-        tokio::spawn(
-            Job {
-                consensus,
-                store,
-                log,
-                peers,
-                metrics,
-                retained_after: retained_after.clone(),
-                retry_after: RETRY_AFTER_MIN,
-                not_before: Instant::now(),
-                due_since: None,
-                took: Duration::ZERO,
-            }
-            .run(incoming),
-        );
+        let job = Job {
+            consensus,
+            store,
+            log,
+            peers,
+            metrics,
+            retained_after: retained_after.clone(),
+            retry_after: RETRY_AFTER_MIN,
+            not_before: Instant::now(),
+            due_since: None,
+            took: Duration::ZERO,
+        };
+        tokio::spawn(job.run(incoming));
         Snapshots {
             requests,
             retained_after,
@@ -195,13 +192,13 @@ impl Job {
     }
 
     fn is_due(&self) -> bool {
-        if self.store.snapshots().newest().is_none() && self.log.is_purged() {
+        let newest = self.store.snapshots().newest();
+        if newest.is_none() && self.log.is_purged() {
             return true;
         }
         let Ok(disk) = self.log.disk() else {
             return false;
         };
-        let newest = self.store.snapshots().newest();
         let state_bytes = newest.map_or(0, |newest| newest.bytes);
         let now = |state: &State| (state.payload_bytes(), state.estimated_snapshot_bytes());
         let (payload_bytes, now_bytes) = self.store.read(now);
@@ -286,13 +283,8 @@ impl Job {
         let Ok(disk) = self.log.disk() else {
             return;
         };
-        let kept: Vec<u64> = self
-            .store
-            .snapshots()
-            .positions()
-            .iter()
-            .map(|position| position.index)
-            .collect();
+        let positions = self.store.snapshots().positions();
+        let kept: Vec<u64> = positions.iter().map(|position| position.index).collect();
         let newest_half = || self.log.index_within(disk.usable_bytes / 2);
         let shipped = self.retained_after.load(Ordering::Relaxed);
         let retained_after = self.peers.lagging().needed_behind().min(shipped);

@@ -22,7 +22,7 @@ pub async fn run(consensus: Consensus, state: Arc<Store>, clock: Clock, proposer
     let mut role = consensus.watch_role();
     let mut progress = state.progress();
     loop {
-        let leads = role.wait_for(|role| matches!(role, Role::Leads { .. }));
+        let leads = role.wait_for(Role::is_leader);
         if leads.await.is_err() {
             return;
         }

@@ -39,7 +39,6 @@ pub struct Invalid {
     pub is_too_large: bool,
 }
 
-/// Checks each item of a list.
 pub fn each<T, U, E>(
     list: &'static str,
     items: impl IntoIterator<Item = T>,
@@ -84,7 +83,6 @@ impl Fields {
         parsed.map_err(|malformed| self.invalid(name, malformed.0))
     }
 
-    /// Checks the name of a namespace, a queue or a schedule.
     pub fn name(self, name: &str, text: &str) -> Result<Name, Invalid> {
         self.parsed(name, Name::parse(text))
     }
@@ -93,7 +91,6 @@ impl Fields {
         self.parsed(name, TaskId::parse(text))
     }
 
-    /// Checks the key of a record.
     pub fn key(self, name: &str, text: &str) -> Result<Key, Invalid> {
         self.parsed(name, Key::parse(text))
     }
@@ -135,7 +132,6 @@ impl Fields {
         Err(self.too_large(name, bound))
     }
 
-    /// Checks the number of items in a batch.
     pub fn items(self, name: &str, items: usize, items_max: usize) -> Result<(), Invalid> {
         match items {
             0 => Err(self.invalid(name, "must not be empty")),

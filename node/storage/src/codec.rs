@@ -136,7 +136,6 @@ pub fn get_stored_membership(from: &mut impl Buf) -> Result<StoredMembership, Co
     Ok(StoredMembership::new(log_id, get_membership(from)?))
 }
 
-/// The head that precedes an entry's payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EntryHead {
     kind: u8,
@@ -207,7 +206,6 @@ pub fn get_entry(from: &mut Bytes) -> Result<Entry, CodecError> {
     head.entry(from.split_to(head.body_bytes))
 }
 
-/// Returns the size of an encoded entry.
 pub fn entry_bytes(entry: &Entry) -> usize {
     ENTRY_HEAD_BYTES
         + match &entry.payload {

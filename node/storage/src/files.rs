@@ -12,7 +12,6 @@ use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate, statvfs};
 
 use super::step::{FileOp, Step, run_step};
 
-/// A file that is open for writing.
 #[derive(Debug)]
 pub struct WritableFile {
     path: PathBuf,

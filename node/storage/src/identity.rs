@@ -178,7 +178,6 @@ fn remove_unfinished(directory: &Path) -> io::Result<()> {
     remove_tree_if_exists(Step::UnfinishedRemove, directory)
 }
 
-/// A store directory and its stamp.
 #[derive(Debug, Clone)]
 pub struct StoreDir {
     directory: PathBuf,

@@ -236,9 +236,8 @@ impl<D: Disk> LogStore<D> {
                 return Ok(plan.recent);
             }
             let (start, segments) = (plan.start, self.owner.segments.clone());
-            let read =
-                tokio::task::spawn_blocking(move || read_plan(&segments, plan, bytes_max)).await;
-            let error = match read.map_err(io::Error::other)? {
+            let read = tokio::task::spawn_blocking(move || read_plan(&segments, plan, bytes_max));
+            let error = match read.await.map_err(io::Error::other)? {
                 Ok(entries) => return Ok(entries),
                 Err(error) => invalid_data(error),
             };
@@ -356,11 +355,8 @@ impl<D: Disk> RaftLogStorage<TypeConfig> for LogStore<D> {
         let queued: Vec<QueuedEntry> = entries.iter().map(QueuedEntry::new).collect();
         let bytes_max = self.owner.segments.geometry().entry_bytes_max();
         if let Some(large) = queued.iter().find(|entry| entry.bytes() > bytes_max) {
-            let reason = format!(
-                "entry {} has {} bytes, more than {bytes_max}",
-                large.id,
-                large.bytes()
-            );
+            let (id, bytes) = (large.id, large.bytes());
+            let reason = format!("entry {id} has {bytes} bytes, more than {bytes_max}");
             return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
         }
         let mut append = Some((entries, queued, callback));

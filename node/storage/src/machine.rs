@@ -141,7 +141,6 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
     }
 }
 
-/// Converts a local or received snapshot to openraft's type.
 pub fn with_meta(handle: SnapshotHandle) -> io::Result<SnapshotOf<TypeConfig, SnapshotHandle>> {
     let meta = super::store::meta_of(&handle.header)?;
     Ok(Snapshot {

@@ -57,12 +57,9 @@ pub struct SnapshotFile {
 
 /// Lists the snapshots of a directory, newest first. A missing directory has none.
 pub fn list(dir: &Path) -> io::Result<Vec<SnapshotFile>> {
-    let mut files = Vec::new();
-    for path in if_exists(paths_in(dir))?.unwrap_or_default() {
-        if let Some(position) = position_in(&path) {
-            files.push(SnapshotFile { position, path });
-        }
-    }
+    let file = |path: PathBuf| position_in(&path).map(|position| SnapshotFile { position, path });
+    let paths = if_exists(paths_in(dir))?.unwrap_or_default();
+    let mut files: Vec<_> = paths.into_iter().filter_map(file).collect();
     files.sort_by_key(|file| std::cmp::Reverse(file.position));
     Ok(files)
 }

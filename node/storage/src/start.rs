@@ -134,10 +134,8 @@ pub fn decide(
         // A damaged snapshot may lie beyond the log's end if its install was unfinished.
         let was_installing = found.installing == Some(snapshot.log_id) && !snapshot.good;
         if Some(snapshot.log_id) > range.last && !was_installing {
-            let reason = format!(
-                "the snapshot at {} is beyond the end of the log, {:?}",
-                snapshot.log_id, range.last
-            );
+            let (id, last) = (snapshot.log_id, range.last);
+            let reason = format!("the snapshot at {id} is beyond the end of the log, {last:?}");
             return Decision::Damaged(reason);
         }
     }
@@ -201,7 +199,6 @@ pub struct StartOptions<D> {
     pub hooks: LogHooks,
 }
 
-/// What is wrong with a damaged log.
 #[derive(Debug, Clone)]
 pub struct Damage(pub String);
 

@@ -30,7 +30,7 @@ use super::log::FatalHook;
 use super::snapshot::{Header, Position, Snapshots};
 use super::spill::Scratch;
 use super::types::{LogId, Membership, StoredMembership, TypeConfig};
-use crate::background::{self, Worker};
+use crate::background::{Worker, lower_priority};
 use limits::PAYLOADS_READ_BYTES_MAX;
 use state::commands::{Deadlines, Outcome};
 use state::model::{AccessRow, Limits, Name};
@@ -69,7 +69,6 @@ pub struct Progress {
     pub deadlines: Deadlines,
 }
 
-/// A decoded log entry.
 pub struct DecodedEntry {
     pub log_id: LogId,
     pub content: Decoded,
@@ -82,7 +81,6 @@ pub enum Decoded {
 }
 
 impl Store {
-    /// Creates a store that continues from `applied`.
     pub fn with(
         snapshots: Snapshots,
         scratch: Scratch,
@@ -94,11 +92,7 @@ impl Store {
         // sled panics when it finds its own file damaged.
         let panicked = move || ended("snapshot writer", &io::Error::other("it panicked"));
         Ok(Arc::new(Store {
-            snapshot_thread: Worker::start(
-                "snapshot-writer",
-                background::lower_priority,
-                panicked,
-            )?,
+            snapshot_thread: Worker::start("snapshot-writer", lower_priority, panicked)?,
             snapshot_lock: tokio::sync::Mutex::default(),
             shared: Arc::new(Shared {
                 progress: watch::Sender::new(held.progress()),
@@ -191,10 +185,8 @@ impl Drop for Store {
 
 impl Shared {
     fn stamp_feature_level(&self, level: u32) -> io::Result<()> {
-        match self.store_dir.get() {
-            Some(store_dir) => store_dir.raise_feature_level(level),
-            None => Ok(()),
-        }
+        let store_dir = self.store_dir.get();
+        store_dir.map_or(Ok(()), |dir| dir.raise_feature_level(level))
     }
 
     fn publish_rules(&self, rules: Option<Arc<AccessRow>>) {

@@ -41,7 +41,6 @@ pub struct Cold {
 }
 
 impl Tiers {
-    /// The payloads of a state that was loaded from this snapshot.
     pub fn of(snapshot: SnapshotHandle) -> Tiers {
         let mut tiers = Tiers::default();
         tiers.cold.snapshot = Some(snapshot);
@@ -60,12 +59,10 @@ impl Tiers {
         }
     }
 
-    /// Returns a payload that is in memory.
     pub fn fresh(&self, seq: u64) -> Option<Bytes> {
         self.fresh.get(&seq).cloned()
     }
 
-    /// Returns a payload, wherever it is.
     pub fn payload(&self, wanted: &PayloadFacts) -> io::Result<Bytes> {
         match self.fresh(wanted.seq) {
             Some(payload) => Ok(payload),
@@ -153,7 +150,6 @@ impl Cold {
         checked(wanted, found)
     }
 
-    /// Returns the snapshot if it covers this task.
     fn snapshot_of(&self, seq: u64) -> Option<&SnapshotHandle> {
         let snapshot = self.snapshot.as_ref();
         snapshot.filter(|snapshot| seq <= snapshot.header.meta.last_seq)

@@ -54,7 +54,6 @@ impl Tag {
         Tag::try_from(i32::from(byte)).map_err(|_| FrameError::UnknownTag(byte))
     }
 
-    /// Returns the error for a malformed frame of this type.
     pub fn malformed(self, reason: impl ToString) -> FrameError {
         let reason = reason.to_string();
         FrameError::Malformed { tag: self, reason }
@@ -68,7 +67,6 @@ pub struct Frame {
 }
 
 impl Frame {
-    /// Decodes the whole body as one value.
     pub fn decode<T: DeserializeOwned>(self) -> Result<T, FrameError> {
         decode_whole(self.tag, self.body)
     }
@@ -129,10 +127,9 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 self.buffer.reserve(missing.max(READ_BYTES));
             }
             if self.io.read_buf(&mut self.buffer).await? == 0 {
-                return if self.buffer.is_empty() {
-                    Ok(None)
-                } else {
-                    Err(FrameError::Truncated)
+                return match self.buffer.is_empty() {
+                    true => Ok(None),
+                    false => Err(FrameError::Truncated),
                 };
             }
         }

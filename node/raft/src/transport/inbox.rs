@@ -10,7 +10,6 @@ use storage::background::blocking;
 
 /// Collects a snapshot in a temporary file. All methods block.
 pub trait SnapshotSink: Send + Sync + 'static {
-    /// A transfer in progress.
     type Transfer: Send + 'static;
     /// A complete and verified snapshot.
     type Data: Send + 'static;
@@ -42,7 +41,7 @@ impl<K: SnapshotSink> IncomingSnapshot<K> {
         lock: &TransferLock,
         id: String,
         bytes: u64,
-    ) -> io::Result<IncomingSnapshot<K>> {
+    ) -> io::Result<Self> {
         let lock = Arc::clone(&lock.0)
             .try_lock_owned()
             .map_err(|_| io::Error::other("a snapshot from another member is being received"))?;
@@ -62,11 +61,7 @@ impl<K: SnapshotSink> IncomingSnapshot<K> {
         self.sink.received(&self.transfer)
     }
 
-    pub(super) async fn write(
-        mut self,
-        offset: u64,
-        chunk: Bytes,
-    ) -> io::Result<IncomingSnapshot<K>> {
+    pub(super) async fn write(mut self, offset: u64, chunk: Bytes) -> io::Result<Self> {
         blocking(move || {
             self.sink.write(&mut self.transfer, offset, &chunk)?;
             Ok(self)

@@ -19,7 +19,6 @@ pub struct Lagging {
     snapshots: Mutex<BTreeMap<u64, u64>>,
 }
 
-/// A snapshot transfer in progress.
 pub(crate) struct Sending<'a> {
     lagging: &'a Lagging,
     to: u64,

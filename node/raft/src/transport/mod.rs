@@ -55,7 +55,6 @@ const COMMIT_WANTED_FOR: Duration = Duration::from_secs(2);
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 const KEEP_ALIVES_LOST_MAX: u32 = 3;
 
-/// The default peer port.
 pub const PEER_PORT: u16 = 7402;
 
 /// The identity of this member, as its disk and its certificate state it.

@@ -342,7 +342,7 @@ impl Session {
     }
 
     fn receive(&mut self, frame: Frame) -> Result<(), FrameError> {
-        let (number, mut body) = match frame.tag {
+        let (number, body) = match frame.tag {
             Tag::Pong => return Ok(()),
             Tag::Reply | Tag::NotTaken => take_number(frame.tag, frame.body)?,
             other => return Err(FrameError::Unexpected(other)),
@@ -352,9 +352,8 @@ impl Session {
         };
         let outcome = match frame.tag {
             Tag::NotTaken => {
-                let reason =
-                    String::from_utf8_lossy(&body.split_to(body.len().min(256))).into_owned();
-                Err(CallError::NotSent(reason))
+                let reason = String::from_utf8_lossy(&body[..body.len().min(256)]);
+                Err(CallError::NotSent(reason.into_owned()))
             }
             _ => Ok(body),
         };
@@ -363,7 +362,6 @@ impl Session {
     }
 }
 
-/// Splits the call's number off the front of a body.
 pub(super) fn take_number(tag: Tag, mut body: Bytes) -> Result<(u64, Bytes), FrameError> {
     if body.len() < 8 {
         return Err(tag.malformed("missing call number"));

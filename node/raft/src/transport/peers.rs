@@ -233,7 +233,6 @@ impl Peers {
             .await
     }
 
-    /// The number of forwarded requests in flight.
     pub fn forwards(&self) -> u64 {
         Arc::strong_count(&self.forwards) as u64 - 1
     }
@@ -274,7 +273,6 @@ impl Peers {
         self.beats.missed.load(Ordering::Relaxed)
     }
 
-    /// Records an accepted heartbeat.
     pub(super) fn record_leader(&self, leader: u64) {
         self.led_by.send_replace(Some(leader));
     }
@@ -294,11 +292,9 @@ impl Peers {
 
     /// Probes a member whose connections have closed, and reports it as down if the connection is refused.
     pub(super) async fn probe(&self, member_id: u64, name: &MemberName) {
-        let connect_last_known = self.local.addresses.connect_last_known(member_id, name);
-        let connect_last_known =
-            tokio::time::timeout(self.local.options.connect_timeout, connect_last_known).await;
-        if matches!(connect_last_known, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused)
-        {
+        let connect = self.local.addresses.connect_last_known(member_id, name);
+        let connected = tokio::time::timeout(self.local.options.connect_timeout, connect).await;
+        if matches!(connected, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused) {
             tracing::info!(peer = member_id, %name, "peer is down: its connections closed and a new one was refused");
             self.local.publish(PeerEvent::PeerDown(member_id));
         }
@@ -318,7 +314,6 @@ impl Drop for Awaiting {
     }
 }
 
-/// Holds an idle append connection.
 #[derive(Default, Clone)]
 pub struct Slot(Arc<Mutex<Option<Conn>>>);
 

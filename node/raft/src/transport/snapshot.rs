@@ -163,7 +163,7 @@ pub(super) async fn receive<R: RaftHandler>(
                     .push(Tag::SnapshotDone, &SnapshotDone { vote })?
             }
             Err(NotTaken::Connection(error)) => return Err(error),
-            Err(NotTaken::Here(reason)) => {
+            Err(NotTaken::Local(reason)) => {
                 tracing::warn!(%reason, "rejected an incoming snapshot");
                 conn.writer
                     .push(Tag::SnapshotFailed, &SnapshotFailed { reason })?;
@@ -176,7 +176,7 @@ pub(super) async fn receive<R: RaftHandler>(
 enum NotTaken {
     Connection(FrameError),
     /// The reason goes back to the sender, which retries.
-    Here(String),
+    Local(String),
 }
 
 impl From<FrameError> for NotTaken {
@@ -185,8 +185,8 @@ impl From<FrameError> for NotTaken {
     }
 }
 
-fn here(error: impl std::fmt::Display) -> NotTaken {
-    NotTaken::Here(error.to_string())
+fn local(error: impl std::fmt::Display) -> NotTaken {
+    NotTaken::Local(error.to_string())
 }
 
 async fn take_one<R: RaftHandler>(
@@ -196,7 +196,7 @@ async fn take_one<R: RaftHandler>(
     turn: &TransferLock,
     begin: SnapshotBegin,
 ) -> Result<Vote, NotTaken> {
-    let membership = begin.membership.try_into().map_err(here)?;
+    let membership = begin.membership.try_into().map_err(local)?;
     let membership_log_id = begin.membership_log_id.map(Into::into);
     let meta = SnapshotMeta {
         last_log_id: begin.last.map(Into::into),
@@ -204,17 +204,17 @@ async fn take_one<R: RaftHandler>(
     };
     let incoming = IncomingSnapshot::begin(raft.sink(), turn, begin.id, begin.bytes)
         .await
-        .map_err(here)?;
+        .map_err(local)?;
     let arrived = take_chunks(conn, incoming).await?;
     let data = keep_alive_until(conn, arrived.finish())
         .await?
-        .map_err(here)?;
+        .map_err(local)?;
     let install = async {
         // Right after startup, a snapshot could hide that the log lost acknowledged entries.
         peers.wait_for_heartbeat().await;
         raft.install(begin.vote.into(), meta, data).await
     };
-    let answer = keep_alive_until(conn, install).await?.map_err(here)?;
+    let answer = keep_alive_until(conn, install).await?.map_err(local)?;
     Ok(answer.vote)
 }
 
@@ -232,7 +232,7 @@ async fn take_chunks<K: SnapshotSink>(
             Tag::SnapshotEnd => return Ok(incoming),
             Tag::SnapshotChunk => {
                 let at: SnapshotAt = decode(frame.tag, &mut frame.body)?;
-                incoming = incoming.write(at.offset, frame.body).await.map_err(here)?;
+                incoming = incoming.write(at.offset, frame.body).await.map_err(local)?;
             }
             other => return Err(FrameError::Unexpected(other).into()),
         }

@@ -19,16 +19,11 @@ pub const CA_FILE: &str = "ca.crt";
 pub const CERTIFICATE_FILE: &str = "peer.crt";
 pub const KEY_FILE: &str = "peer.key";
 
-/// Returns the name in the certificate of a member.
 pub fn member_name(cluster_id: &str, member_id: u64) -> String {
-    format!(
-        "m{}.i{}.{cluster_id}.taskstore",
-        member_id & u64::from(u32::MAX),
-        member_id >> 32
-    )
+    let (incarnation, number) = (member_id >> 32, member_id as u32);
+    format!("m{number}.i{incarnation}.{cluster_id}.taskstore")
 }
 
-/// Returns the name in the certificate of a cluster's operator.
 pub fn operator_name(cluster_id: &str) -> String {
     format!("operator.{cluster_id}.taskstore")
 }

@@ -18,15 +18,12 @@ pub const VERSION_MAX: u16 = 2;
 /// From this version on, a follower asks for immediate commit notifications when it needs them.
 pub const VERSION_OF_COMMIT_WANTED: u16 = 2;
 
-/// The purpose of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Lane {
     /// Heartbeats, votes, pre-votes and leadership transfers.
     Control,
-    /// The append stream.
     Append,
     Snapshot,
-    /// Forwarded client requests.
     Forward,
 }
 
@@ -190,7 +187,6 @@ pub enum TransferReply {
     },
 }
 
-/// The header of a forwarded request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForwardHead {
     /// The time that was left when the request was sent.
@@ -273,9 +269,7 @@ impl From<&types::Membership> for Membership {
 impl TryFrom<Membership> for types::Membership {
     type Error = MembershipError<u64>;
 
-    fn try_from(
-        Membership { configs, members }: Membership,
-    ) -> Result<types::Membership, Self::Error> {
+    fn try_from(Membership { configs, members }: Membership) -> Result<Self, Self::Error> {
         let members = members.into_iter().map(|(id, name)| (id, MemberName(name)));
         types::Membership::new(configs, BTreeMap::from_iter(members))
     }

@@ -5,8 +5,9 @@
 //! tasks, unless one of the calls delivered them.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use crate::lock;
 use crate::proposer::Proposer;
 use state::commands::{Claim, Claimed, Command, Lease, Settle, SettleAction};
 use state::model::Name;
@@ -14,13 +15,11 @@ use state::model::Name;
 /// A namespace and a claim id.
 pub type ClaimKey = (Name, String);
 
-/// The open calls of all claims.
 pub struct Calls {
     open: Mutex<HashMap<ClaimKey, Open>>,
     proposer: Proposer,
 }
 
-/// The open calls of one claim.
 #[derive(Default)]
 struct Open {
     calls: usize,
@@ -62,15 +61,11 @@ impl Calls {
 
     pub fn begin(self: &Arc<Self>, claim: &Claim) -> Call {
         let claim = (claim.namespace.clone(), claim.claim_id.clone());
-        self.lock().entry(claim.clone()).or_default().calls += 1;
+        lock(&self.open).entry(claim.clone()).or_default().calls += 1;
         Call {
             claim,
             calls: self.clone(),
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<ClaimKey, Open>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -81,19 +76,19 @@ impl Call {
 
     /// Returns whether no other call with the same claim id is open.
     pub fn is_only(&self) -> bool {
-        let all = self.calls.lock();
+        let all = lock(&self.calls.open);
         all.get(&self.claim).is_none_or(|open| open.calls == 1)
     }
 
     /// Whether another call with the same claim id has responded, so that the caller is no longer waiting.
     pub fn is_obsolete(&self) -> bool {
-        let all = self.calls.lock();
+        let all = lock(&self.calls.open);
         let open = all.get(&self.claim);
         open.is_some_and(|open| open.delivered != Delivered::Nothing)
     }
 
     fn update(&self, change: impl FnOnce(&mut Open)) {
-        if let Some(open) = self.calls.lock().get_mut(&self.claim) {
+        if let Some(open) = lock(&self.calls.open).get_mut(&self.claim) {
             change(open);
         }
     }
@@ -101,7 +96,7 @@ impl Call {
 
 impl Drop for Call {
     fn drop(&mut self) {
-        let mut all = self.calls.lock();
+        let mut all = lock(&self.calls.open);
         let Some(open) = all.get_mut(&self.claim) else {
             return;
         };
@@ -158,16 +153,13 @@ impl Drop for Grant {
 /// Releases undelivered tasks, which counts as neither an attempt nor a lease expiration. If this proposal is lost too,
 /// the leases expire.
 fn release(proposer: &Proposer, claimed: &[Claimed]) {
-    let settles = claimed
-        .iter()
-        .map(|claimed| Settle {
-            lease: Lease {
-                namespace: claimed.task.namespace.clone(),
-                id: claimed.task.id.clone(),
-                token: claimed.token,
-            },
-            action: SettleAction::Release,
-        })
-        .collect();
-    let _ = proposer.propose(Command::Settle(settles));
+    let settles = claimed.iter().map(|claimed| Settle {
+        lease: Lease {
+            namespace: claimed.task.namespace.clone(),
+            id: claimed.task.id.clone(),
+            token: claimed.token,
+        },
+        action: SettleAction::Release,
+    });
+    let _ = proposer.propose(Command::Settle(settles.collect()));
 }

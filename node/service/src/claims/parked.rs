@@ -53,7 +53,6 @@ impl Parked {
         self.by_deadline.first().map(|(at, _)| *at)
     }
 
-    /// Removes a claim whose deadline has passed.
     pub fn take_expired(&mut self, now: Instant) -> Option<Waiter> {
         let (at, id) = self.by_deadline.first().copied()?;
         (at <= now).then(|| self.remove(id)).flatten()
@@ -63,7 +62,6 @@ impl Parked {
         std::mem::take(self).waiters.into_values()
     }
 
-    /// Removes the claims with the same id as a call.
     pub fn take_same(&mut self, claim: &ClaimKey) -> Vec<(u64, Waiter)> {
         self.take_if(|waiter| waiter.call.claim() == claim)
     }

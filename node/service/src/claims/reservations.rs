@@ -21,7 +21,6 @@ pub struct Reservations {
 }
 
 impl Reservations {
-    /// Returns how many of a queue's available tasks are unreserved.
     pub fn left(&self, queue: &QueueKey, available: u64) -> u64 {
         available.saturating_sub(self.reserved.get(queue).copied().unwrap_or(0))
     }

@@ -2,14 +2,14 @@
 //! not move the store's time, and a correct one must not be ignored for long.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
-use bytes::Bytes;
 use futures::future::join_all;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::{Clock, JUMP_MAX, since_epoch};
-use crate::request::{Error, Request, Response};
+use crate::request::{Request, Response};
+use crate::routing::query_member;
 use raft::transport::peers::Peers;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -35,22 +35,17 @@ pub(super) async fn run(clock: Clock, peers: Arc<Peers>) {
     }
 }
 
-/// Returns each voter's system clock, or `None` if it does not respond.
+/// Returns each voter's system clock, or `None` if it does not respond. Older versions cannot decode the request.
 async fn query_voters(clock: &Clock, peers: &Peers) -> Vec<Option<Duration>> {
     let metrics = clock.consensus.metrics();
     let membership = raft::view::effective(&metrics);
-    let request = postcard::to_stdvec(&Request::GetTime);
-    let request = Bytes::from(request.expect("a request of plain values always encodes"));
     let until = Instant::now() + REQUEST_TIMEOUT;
     let voters = membership.voters.iter().map(async |id| {
         if *id == metrics.id {
             return Some(since_epoch(SystemTime::now()));
         }
-        let name = clock.consensus.name_of(*id)?;
-        let response = peers.forward(*id, &name, request.clone(), until);
-        match postcard::from_bytes::<Result<Response, Error>>(&response.await.ok()?) {
-            Ok(Ok(Response::Time { unix_ms })) => Some(Duration::from_millis(unix_ms)),
-            // Older versions cannot decode the request.
+        match query_member(&clock.consensus, peers, *id, Request::GetTime, until).await? {
+            Response::Time { unix_ms } => Some(Duration::from_millis(unix_ms)),
             _ => None,
         }
     });

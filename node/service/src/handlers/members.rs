@@ -3,12 +3,11 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use futures::future::join_all;
 
-use crate::request::{Error, MemberStatus, MemberView, Request, Response};
+use crate::request::{MemberStatus, MemberView, Request, Response};
+use crate::routing::query_member;
 use crate::{Origin, Service};
-use raft::consensus::Role;
 
 /// A member that takes longer is listed as unreachable.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -42,7 +41,7 @@ impl Service {
         let own_report = self.own_report.borrow().clone();
         let applied = self.state.progress().borrow().applied;
         MemberStatus {
-            leads: matches!(self.consensus.role(), Role::Leads { .. }),
+            leads: self.consensus.role().is_leader(),
             ready: own_report.ready,
             disk_high_water: own_report.disk_high_water,
             version: own_report.version,
@@ -53,15 +52,9 @@ impl Service {
 
     /// Returns `None` if the member does not respond in time.
     async fn query_status(&self, id: u64, until: Instant) -> Option<MemberStatus> {
-        let name = self.consensus.name_of(id)?;
-        let request = postcard::to_stdvec(&Request::ListMembers)
-            .expect("a request of plain values always encodes");
-        let response = self
-            .peers
-            .forward(id, &name, Bytes::from(request), until.into());
-        let response = response.await.ok()?;
-        match postcard::from_bytes::<Result<Response, Error>>(&response) {
-            Ok(Ok(Response::Members(members))) => members.into_iter().next()?.status,
+        let request = Request::ListMembers;
+        match query_member(&self.consensus, &self.peers, id, request, until).await? {
+            Response::Members(members) => members.into_iter().next()?.status,
             _ => None,
         }
     }

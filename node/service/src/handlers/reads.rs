@@ -27,9 +27,7 @@ impl Service {
                     state.check_task(by, Permission::Read, namespace, id).ok()?;
                     state.get(namespace, id)
                 });
-                let missing = AttemptError::Final(Error::Rejected(Rejection::TaskNotFound {
-                    id: id.clone(),
-                }));
+                let missing = Error::Rejected(Rejection::TaskNotFound { id: id.clone() });
                 let mut view = Box::new(view.ok_or(missing)?);
                 match with_payload {
                     true => self.attach_payloads(slice::from_mut(&mut view)).await?,
@@ -50,10 +48,8 @@ impl Service {
                 if *with_recent {
                     self.recent.fill(&mut queues);
                 }
-                Ok(Response::Queues(
-                    queues.into_iter().map(Encoded).collect(),
-                    next,
-                ))
+                let queues = queues.into_iter().map(Encoded).collect();
+                Ok(Response::Queues(queues, next))
             }
             Request::GetQueue { namespace, queue } | Request::QueueStats { namespace, queue } => {
                 let queue = self
@@ -62,9 +58,8 @@ impl Service {
                 Ok(Response::Queue(Encoded(queue)))
             }
             Request::GetRecords { namespace, keys } => {
-                let read = |state: &State| get_records(state, namespace, keys);
-                let records = self.state.read(read).map_err(AttemptError::Final)?;
-                Ok(Response::Records(records))
+                let records = self.state.read(|state| get_records(state, namespace, keys));
+                Ok(Response::Records(records?))
             }
             Request::ListRecords(list) => Ok(Response::Records(self.list_records(list, by).await)),
             Request::ListSchedules(list) => Ok(Response::Schedules(self.list_schedules(list, by))),
@@ -110,10 +105,8 @@ impl Service {
     ) -> Result<Vec<Option<Bytes>>, AttemptError> {
         self.state.payloads(tasks).await.map_err(|error| {
             tracing::warn!(%error, "cannot read payloads");
-            AttemptError::Final(unavailable(
-                UnavailableCause::NotReady,
-                "cannot read payloads: the member's disk is full",
-            ))
+            let reason = "cannot read payloads: the member's disk is full";
+            unavailable(UnavailableCause::NotReady, reason).into()
         })
     }
 

@@ -84,7 +84,7 @@ impl Service {
             if let WriteForecast::Waits(records) = forecast {
                 if permit.is_none() {
                     let bytes = Command::Write(write.clone()).encode().len();
-                    permit = Some(self.long_polls.permit(bytes).map_err(AttemptError::Final)?);
+                    permit = Some(self.long_polls.permit(bytes)?);
                 }
                 let waits = self
                     .long_polls

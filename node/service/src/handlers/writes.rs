@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use tokio::sync::oneshot::error::RecvError;
+use tokio::time::error::Elapsed;
 
 use crate::clock::now_ms;
 use crate::proposer::{RETRY_AFTER, Receiver};
@@ -32,12 +33,8 @@ impl Service {
         deadline: Instant,
     ) -> Result<Outcome, AttemptError> {
         let outcome = self.begin(command, None, deadline).await?;
-        match tokio::time::timeout_at(deadline.into(), outcome).await {
-            Ok(outcome) => flatten(outcome),
-            Err(_) => Err(AttemptError::Unknown(
-                "timed out waiting for the commit".into(),
-            )),
-        }
+        let outcome = tokio::time::timeout_at(deadline.into(), outcome).await;
+        flatten(outcome.map_err(commit_timeout)?)
     }
 
     /// Writes a command that a peer has encoded. The peer enforces the deadline by cancelling this call.
@@ -61,19 +58,18 @@ impl Service {
         if may_grow && self.disk_high_water() {
             return Err(AttemptError::Final(Error::DiskHighWater));
         }
-        let encoded = self.proposer.encode(command, encoded);
-        let encoded = encoded.map_err(AttemptError::Final)?;
+        let encoded = self.proposer.encode(command, encoded)?;
         if may_grow && !self.consensus.budget().try_acquire(encoded.len()) {
             Box::pin(self.throttle(encoded.len(), deadline)).await?;
         }
-        let outcome = self.proposer.queue(encoded).map_err(AttemptError::Final)?;
+        let outcome = self.proposer.queue(encoded)?;
         self.claims.expect(command);
         Ok(outcome)
     }
 
     /// Waits for the log's rate limiter, which slows creates until a snapshot frees space. Settles are never throttled.
     async fn throttle(&self, bytes: usize, deadline: Instant) -> Result<(), AttemptError> {
-        let _permit = self.long_polls.permit(bytes).map_err(AttemptError::Final)?;
+        let _permit = self.long_polls.permit(bytes)?;
         let until = deadline.checked_sub(COMMIT_MARGIN).unwrap_or(deadline);
         tokio::select! {
             biased;
@@ -154,13 +150,9 @@ impl Service {
             action: Action::Delete,
         };
         let deleted = self.act(delete, None, deadline).await?;
-        if !matches!(
-            deleted,
-            Outcome::ActedOnAll {
-                next_after_seq: 0,
-                ..
-            }
-        ) {
+        let is_done =
+            matches!(deleted, Outcome::ActedOnAll { next_after_seq, .. } if next_after_seq == 0);
+        if !is_done {
             let left = self
                 .state
                 .read(|state| state.queue(namespace, queue, now_ms()));
@@ -196,19 +188,9 @@ impl Service {
         deadline: Instant,
     ) -> Result<Response, AttemptError> {
         let until = deadline.min(Instant::now() + Duration::from_millis(wait_ms));
-        let result = self
-            .claims
-            .enter(claim, until)
-            .map_err(AttemptError::Final)?;
-        let grant = match tokio::time::timeout_at(deadline.into(), result).await {
-            Ok(Ok(grant)) => grant?,
-            Ok(Err(_)) => return Err(AttemptError::Unknown("the member is stopping".into())),
-            Err(_) => {
-                return Err(AttemptError::Unknown(
-                    "timed out waiting for the commit".into(),
-                ));
-            }
-        };
+        let result = self.claims.enter(claim, until)?;
+        let grant = tokio::time::timeout_at(deadline.into(), result).await;
+        let grant = grant.map_err(commit_timeout)?.map_err(stopping)??;
         if grant.is_empty() && !grant.committed {
             // A newer leader may have tasks that this member has not seen.
             self.confirm(deadline).await?;
@@ -237,9 +219,16 @@ impl Service {
     }
 }
 
-/// Flattens the proposer's reply.
+fn commit_timeout(_: Elapsed) -> AttemptError {
+    AttemptError::Unknown("timed out waiting for the commit".into())
+}
+
+fn stopping(_: RecvError) -> AttemptError {
+    AttemptError::Unknown("the member is stopping".into())
+}
+
 pub(crate) fn flatten(
     outcome: Result<Result<Outcome, ProposeError>, RecvError>,
 ) -> Result<Outcome, AttemptError> {
-    Ok(outcome.map_err(|_| AttemptError::Unknown("the member is stopping".into()))??)
+    Ok(outcome.map_err(stopping)??)
 }

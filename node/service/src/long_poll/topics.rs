@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use tokio::sync::Notify;
 
+use crate::lock;
 use state::model::{Key, Name};
 
 type Registry<K> = Arc<Mutex<BTreeMap<K, Arc<Notify>>>>;
@@ -111,10 +112,6 @@ impl Prefixes {
             }
         }
     }
-}
-
-fn lock<K>(all: &Registry<K>) -> MutexGuard<'_, BTreeMap<K, Arc<Notify>>> {
-    all.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

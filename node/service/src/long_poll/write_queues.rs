@@ -4,10 +4,11 @@
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use tokio::sync::mpsc;
 
+use crate::lock;
 use state::model::{Key, Name};
 use storage::store::Store;
 
@@ -59,7 +60,7 @@ impl QueuedWrite {
 
 impl Drop for QueuedWrite {
     fn drop(&mut self) {
-        let mut queues = self.queues.lock();
+        let mut queues = lock(&self.queues.queues);
         for record in &self.records {
             if let Some(queue) = queues.get_mut(record) {
                 queue.waiting.remove(&self.ticket);
@@ -84,12 +85,11 @@ impl WriteQueues {
         self.next_ticket.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Enqueues a transaction for each of these records.
     pub fn enter(self: &Arc<Self>, ticket: u64, namespace: &Name, keys: &[Key]) -> QueuedWrite {
         let (sender, turns) = mpsc::unbounded_channel();
         let records = keys.iter().map(|key| (namespace.clone(), key.clone()));
         let records: Vec<Record> = records.collect();
-        let mut queues = self.lock();
+        let mut queues = lock(&self.queues);
         for record in &records {
             let queue = queues.entry(record.clone()).or_default();
             queue.waiting.insert(ticket, sender.clone());
@@ -104,14 +104,14 @@ impl WriteQueues {
     }
 
     pub fn wake_all(self: &Arc<Self>) {
-        let records: Vec<Record> = self.lock().keys().cloned().collect();
+        let records: Vec<Record> = lock(&self.queues).keys().cloned().collect();
         records.into_iter().for_each(|record| self.wake(record));
     }
 
     /// Gives the turn to the first transaction waiting for a record that has changed.
     pub fn wake(self: &Arc<Self>, record: Record) {
         {
-            let mut queues = self.lock();
+            let mut queues = lock(&self.queues);
             let Some(queue) = queues.get_mut(&record) else {
                 return;
             };
@@ -130,7 +130,7 @@ impl WriteQueues {
         let next = loop {
             let found = self.state.read(|state| state.record(namespace, key));
             let is_leased = found.is_some_and(|found| found.lease_token != 0);
-            let mut queues = self.lock();
+            let mut queues = lock(&self.queues);
             let Some(queue) = queues.get_mut(record) else {
                 return;
             };
@@ -159,9 +159,5 @@ impl WriteQueues {
                 ticket,
             });
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<Record, WriteQueue>> {
-        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

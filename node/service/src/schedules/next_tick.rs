@@ -153,7 +153,6 @@ impl Cron {
     }
 }
 
-/// Builds an error message that names the invalid field.
 fn describe_malformed(fields: &[String]) -> String {
     let is_malformed = |index: &usize| {
         let mut alone = ["*"; 5];

@@ -64,13 +64,8 @@ enum ActionPlan {
         seq: Seq,
         reset: bool,
     },
-    Cancel {
-        seq: Seq,
-    },
-    Delete {
-        seq: Seq,
-        task_state: TaskState,
-    },
+    Cancel(Seq),
+    Delete(Seq, TaskState),
 }
 
 impl ActionPlan {
@@ -103,7 +98,7 @@ impl ActionPlan {
                 }
                 task_state
             }
-            ActionPlan::Cancel { seq } => {
+            ActionPlan::Cancel(seq) => {
                 let cancelled = Phase::Cancelled {
                     finished_ms: now.wall_time_ms,
                     has_payload: true,
@@ -111,7 +106,7 @@ impl ActionPlan {
                 state.update(seq, |row| row.enter(cancelled));
                 TaskState::Cancelled
             }
-            ActionPlan::Delete { seq, task_state } => {
+            ActionPlan::Delete(seq, task_state) => {
                 state.delete(seq);
                 task_state
             }
@@ -191,9 +186,7 @@ impl State {
 }
 
 fn plan(row: &TaskRow, action: Action) -> Result<ActionPlan, Rejection> {
-    use TaskState::{
-        Available, Cancelled, Completed, Discarded, Pending, Retryable, Running, Scheduled,
-    };
+    use TaskState::*;
     let (seq, task_state) = (row.seq, row.state());
     let id = || row.id.clone();
     let unchanged = ActionPlan::Unchanged(Settled {
@@ -208,13 +201,13 @@ fn plan(row: &TaskRow, action: Action) -> Result<ActionPlan, Rejection> {
         (Action::Run, Scheduled | Retryable | Pending) => Ok(ActionPlan::Run { seq, reset: false }),
         (Action::Run, Available | Running) => Ok(unchanged),
         (Action::Cancel, Scheduled | Available | Running | Retryable | Pending) => {
-            Ok(ActionPlan::Cancel { seq })
+            Ok(ActionPlan::Cancel(seq))
         }
         (Action::Cancel, Discarded | Cancelled) => Ok(unchanged),
         (Action::Run | Action::Cancel, Completed) => Err(Rejection::WrongState {
             id: id(),
             state: task_state,
         }),
-        (Action::Delete, _) => Ok(ActionPlan::Delete { seq, task_state }),
+        (Action::Delete, _) => Ok(ActionPlan::Delete(seq, task_state)),
     }
 }

@@ -1,8 +1,6 @@
 //! Applies a log entry: advances the clocks, then executes each command.
 
-use super::command::{Command, Entry};
-use super::outcome::Outcome;
-use super::settle::{Lease, Settle};
+use super::{Command, Entry, Lease, Outcome, Settle};
 use crate::model::{Caller, Encoded, LeaseTime, LogPosition, Permission, Token, WallTime};
 use crate::store::{PayloadEffect, State};
 

@@ -1,7 +1,6 @@
 //! Authorizes the parts of transactions and schedule changes that only the state can resolve to a queue.
 
-use super::schedules::ScheduleChange;
-use crate::commands::transaction::{Condition, EffectTarget, HeldLease, Write};
+use super::{Condition, EffectTarget, HeldLease, ScheduleChange, Write};
 use crate::model::{Caller, Permission, Rejection, ScheduleRow, WritePart, WriteRejection};
 use crate::store::State;
 
@@ -17,10 +16,8 @@ impl State {
         }
         let check = |permission, id| self.check_task(caller, permission, &write.namespace, id);
         let reject = |at, checked: Result<(), Rejection>| {
-            checked.map_err(|rejection| WriteRejection {
-                at: Some(at),
-                rejection,
-            })
+            let at = Some(at);
+            checked.map_err(|rejection| WriteRejection { at, rejection })
         };
         for (index, condition) in (0..).zip(&write.conditions) {
             if let Condition::Lease(HeldLease::Task { id, .. }) = condition {

@@ -63,10 +63,9 @@ impl State {
         for (position, seq) in seqs.iter().enumerate() {
             let run_until_ms = self.start_attempt(*seq);
             let queue = self.update(*seq, |row| {
-                let lease_ms = if claim.lease_ms == 0 {
-                    u64::from(row.lease_ms)
-                } else {
-                    claim.lease_ms
+                let lease_ms = match claim.lease_ms {
+                    0 => row.lease_ms.into(),
+                    requested => requested,
                 };
                 let running = RunningLease {
                     deadline_ms: now.after(lease_ms).min(run_until_ms),

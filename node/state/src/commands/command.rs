@@ -3,13 +3,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::actions::TaskAction;
-use super::claim::Claim;
-use super::members::ReserveMembers;
-use super::queue_settings::ConfigureQueue;
-use super::schedules::ScheduleChange;
-use super::settle::{Extend, Settle};
-use crate::commands::transaction::Write;
+use super::{
+    Claim, ConfigureQueue, Extend, ReserveMembers, ScheduleChange, Settle, TaskAction, Write,
+};
 use crate::legacy::{LegacyCreate, LegacyCreateCommand};
 use crate::model::{AccessRow, Caller, CreateTasks, Links, NewTask, TaskOptions, UniqueKey};
 
@@ -35,9 +31,9 @@ impl Entry {
         let head = (lease_time_ms, wall_time_ms, commands.len());
         let mut entry =
             postcard::to_extend(&head, Vec::with_capacity(bytes)).expect("numbers always encode");
-        commands
-            .iter()
-            .for_each(|command| entry.extend_from_slice(command.as_ref()));
+        for command in commands {
+            entry.extend_from_slice(command.as_ref());
+        }
         entry
     }
 
@@ -75,7 +71,6 @@ pub enum Command {
     Schedule(ScheduleChange),
     // From feature level 5 on:
     CreateTasks(CreateTasks),
-    /// Extends a lease and reports progress.
     Report(Extend, String),
     /// Sets the access rules. `None` disables authorization.
     SetAccess(Option<Box<AccessRow>>),
@@ -83,7 +78,6 @@ pub enum Command {
 }
 
 impl Command {
-    /// The command without its caller.
     pub fn content(&self) -> &Command {
         match self {
             Command::WithCaller(inner) => inner.command.content(),
@@ -109,7 +103,6 @@ impl Command {
         }
     }
 
-    /// Whether the command only creates tasks.
     pub fn creates(&self) -> bool {
         matches!(
             self.content(),

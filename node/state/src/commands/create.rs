@@ -43,13 +43,8 @@ pub enum TargetQueue {
 
 impl CreateRequest<'_> {
     pub fn check(self, state: &State) -> Result<CreatePlan, Rejection> {
-        let CreateRequest {
-            namespace,
-            queue,
-            task,
-            options,
-            ..
-        } = self;
+        let (namespace, queue) = (self.namespace, self.queue);
+        let (task, options) = (self.task, self.options);
         let known_namespace = state.index.namespace(namespace);
         let known_queue = known_namespace.and_then(|id| state.index.queue(id, queue));
         let find = |id: &TaskId| {
@@ -140,10 +135,8 @@ impl CreateRequest<'_> {
         state.totals(queue, |totals| totals.created += 1);
         let (now, revision) = (state.now(), state.revision());
         state.tables.meta.last_seq += 1;
-        let (seq, not_before_ms) = (
-            Seq(state.tables.meta.last_seq),
-            WallTime(task.not_before_ms),
-        );
+        let seq = Seq(state.tables.meta.last_seq);
+        let not_before_ms = WallTime(task.not_before_ms);
         let index = &mut state.index.queues[queue];
         let attempts_default = index.settings.attempts_max;
         let texts = &mut index.texts;

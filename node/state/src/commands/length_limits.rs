@@ -5,8 +5,7 @@
 
 use std::ops::AddAssign;
 
-use super::create::{CreatePlan, TargetQueue};
-use super::settle::SettlePlan;
+use super::{CreatePlan, SettlePlan, TargetQueue};
 use crate::model::{QueueId, QueueLimit, Rejection, TaskRow};
 use crate::store::State;
 

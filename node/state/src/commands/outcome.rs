@@ -47,7 +47,6 @@ pub struct Claimed<T = TaskRef> {
 }
 
 impl<T> Claimed<T> {
-    /// Converts the task and keeps the lease.
     pub fn with<U>(self, task: impl FnOnce(T) -> U) -> Claimed<U> {
         Claimed {
             task: task(self.task),

@@ -21,7 +21,6 @@ pub enum SettingsChange {
 }
 
 impl State {
-    /// Returns the queue with its new settings.
     pub(crate) fn configure_queue(&mut self, set: ConfigureQueue) -> Result<Queue, Rejection> {
         let queue = self.queue_id(&set.namespace, &set.queue);
         let before = queue.and_then(|queue| self.tables.settings.get(&queue));

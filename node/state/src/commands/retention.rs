@@ -30,12 +30,7 @@ impl State {
             () if self.is_fuller_than(14) => self.limits.finished_age_ms_min,
             () => return first_until(&self.index.retained_until, self.now().wall_time_ms),
         };
-        let old_ms = self
-            .now()
-            .wall_time_ms
-            .0
-            .checked_sub(age_ms.max(age_ms_min))?;
-        first_until(&self.index.finished, WallTime(old_ms))
+        first_until(&self.index.finished, self.ago(age_ms.max(age_ms_min))?)
     }
 
     fn next_over_count(&self) -> Option<Seq> {
@@ -49,8 +44,11 @@ impl State {
             true => self.limits.finished_age_ms_min,
             false => self.limits.discarded_age_ms_max,
         };
-        let old_ms = self.now().wall_time_ms.0.checked_sub(age_ms)?;
-        first_until(&self.index.ended_with_payload, WallTime(old_ms))
+        first_until(&self.index.ended_with_payload, self.ago(age_ms)?)
+    }
+
+    fn ago(&self, age_ms: u64) -> Option<WallTime> {
+        self.wall_time_ms().checked_sub(age_ms).map(WallTime)
     }
 
     /// Whether the store uses more than this many sixteenths of its task or result limit.

@@ -7,8 +7,7 @@ use prost::Message;
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
-use super::actions::Action;
-use super::outcome::Outcome;
+use super::{Action, Outcome};
 use crate::legacy::ticks;
 use crate::model::{
     DelayTime, LimitKind, Name, NewTask, Rejection, ScheduleRow, ScheduleTick, TaskId, TaskState,
@@ -31,7 +30,6 @@ pub enum ScheduleChange {
 }
 
 impl ScheduleChange {
-    /// The tasks that the change may create.
     pub fn into_new_tasks(self) -> Vec<NewTask> {
         let (ScheduleChange::Tick(ticks) | ScheduleChange::TickAll(ticks)) = self else {
             return Vec::new();
@@ -164,13 +162,8 @@ impl State {
 
 fn has_same_ticks(one: &ScheduleRow, other: &ScheduleRow) -> bool {
     let ticks = |row: &ScheduleRow| {
-        let schedule = v1::Schedule::decode(&row.definition[..]).ok()?;
-        Some((
-            schedule.cron,
-            schedule.time_zone,
-            schedule.every_ms,
-            schedule.paused,
-        ))
+        let set = v1::Schedule::decode(&row.definition[..]).ok()?;
+        Some((set.cron, set.time_zone, set.every_ms, set.paused))
     };
     ticks(one) == ticks(other)
 }

@@ -150,11 +150,8 @@ impl Extend {
         if !has_time || !may_run_again && !state.holds(row, &self.lease) {
             return Err(Rejection::LeaseLost { id: self.lease.id });
         }
-        let granted_ms = row
-            .history()
-            .phase
-            .running()
-            .and_then(|(_, granted_ms)| granted_ms);
+        let running = row.history().phase.running();
+        let granted_ms = running.and_then(|(_, granted_ms)| granted_ms);
         let lease_ms = match self.lease_ms {
             0 => granted_ms.unwrap_or(row.lease_ms).into(),
             requested => requested,
@@ -168,14 +165,8 @@ impl Extend {
 
     /// Returns the granted lease duration in milliseconds.
     pub(crate) fn act(state: &mut State, plan: ExtendPlan) -> u64 {
-        let ExtendPlan {
-            seq,
-            lease_ms,
-            progress,
-        } = plan;
-        let now_ms = state.tables.meta.lease_time_ms;
-        let until_ms = now_ms.after(lease_ms);
-        let until_ms = until_ms.min(state.run_until_ms(seq));
+        let (seq, now_ms) = (plan.seq, state.tables.meta.lease_time_ms);
+        let until_ms = now_ms.after(plan.lease_ms).min(state.run_until_ms(seq));
         state.update(seq, |row| match &mut row.history_mut().phase {
             Phase::Running(running) | Phase::RunningFor(running, _) => {
                 running.deadline_ms = until_ms;
@@ -189,7 +180,7 @@ impl Extend {
                 });
             }
         });
-        state.set_progress(seq, &progress);
+        state.set_progress(seq, &plan.progress);
         until_ms.since(now_ms)
     }
 }

@@ -12,7 +12,6 @@ use limits::ABANDONMENTS_MAX;
 pub struct Deadlines {
     pub lease_time_ms: Option<LeaseTime>,
     pub wall_time_ms: Option<WallTime>,
-    /// The wall time at which the next schedule is due.
     pub schedule_ms: Option<WallTime>,
 }
 

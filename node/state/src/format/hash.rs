@@ -10,13 +10,10 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::row::Row;
 use crate::model::{Meta, TaskRow};
 
-/// The tag byte of `Meta`.
 const META: u8 = 1;
 
-/// The tag byte of the first table.
 const TABLES_FROM: u8 = 2;
 
-/// Computes the state hash from a stream of rows.
 #[derive(Debug, Default)]
 pub struct RowsHash {
     sum: u128,

@@ -49,10 +49,8 @@ impl<'de> Deserialize<'de> for RecordRow {
         let stored = StoredRecord::deserialize(deserializer)?;
         let key_bytes = u16::try_from(stored.key.len());
         key_bytes.map_err(serde::de::Error::custom)?;
-        let value = stored
-            .content
-            .as_ref()
-            .map_or(&b""[..], |content| content.value);
+        let content = stored.content.as_ref();
+        let value = content.map_or(&b""[..], |content| content.value);
         let row = RecordRow::new(stored.namespace, stored.revision, stored.key, value);
         Ok(match stored.content {
             None => RecordRow {

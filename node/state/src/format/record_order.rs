@@ -7,7 +7,7 @@ use std::sync::Arc;
 use equivalent::{Comparable, Equivalent};
 use imbl::OrdSet;
 
-use crate::model::{Direction, RecordRow};
+use crate::model::{Direction, NamespaceId, RecordRow};
 
 /// Two numbers that depend on the order, then the record's key.
 pub type SortKey<'a> = (u64, u64, &'a [u8]);
@@ -79,6 +79,11 @@ impl<O: RecordOrder> SortedRecords<O> {
     ) -> impl DoubleEndedIterator<Item = &'a Arc<RecordRow>> + use<'a, O> {
         let rows = (first < end).then(|| self.0.range(Probe(first)..Probe(end)));
         rows.into_iter().flatten().map(|by| &by.0)
+    }
+
+    /// The rows of one namespace, for orders that sort by it first.
+    pub fn in_namespace(&self, id: NamespaceId) -> impl Iterator<Item = &Arc<RecordRow>> {
+        self.range((id.into(), 0, b""), (u64::from(id) + 1, 0, b""))
     }
 
     pub(crate) fn track(&mut self, direction: Direction, row: &Arc<RecordRow>) {

@@ -4,8 +4,7 @@ use std::borrow::Cow;
 
 use imbl::{OrdMap, Vector};
 
-use super::record_order::{ByKey, SortedRecords};
-use super::row::Row;
+use super::{ByKey, Row, SortedRecords};
 use crate::model::{NamespaceId, WriteRow};
 
 #[derive(Debug, Clone, Default)]

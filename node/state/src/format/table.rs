@@ -7,8 +7,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
-use super::hash::row_hash;
-use super::row::{InvalidSnapshot, Row};
+use super::{InvalidSnapshot, Row, row_hash};
 use crate::model::{
     DetailsRow, ErrorsRow, LinksRow, Name, NamespaceId, ParentRow, QueueId, ScheduleRow, Seq,
     TurnRow, UniqueKeyRow,

@@ -6,11 +6,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
-use super::hash::RowsHash;
-use super::record_tables::RecordTables;
-use super::row::{Row, RowCounts};
-use super::table::Table;
-use super::task_table::TaskTable;
+use super::{RecordTables, Row, RowCounts, RowsHash, Table, TaskTable};
 use crate::model::{
     AccessRow, DetailsRow, ErrorsRow, LinksRow, Meta, Name, NamespaceId, ParentRow, PayloadFacts,
     QueueId, QueueRow, ScheduleRow, Seq, SettingsRow, TurnRow, UniqueKeyRow,
@@ -88,7 +84,6 @@ impl Tables {
         }
     }
 
-    /// Describes a task's payload, if it is still stored.
     pub fn payload(&self, seq: u64) -> Option<PayloadFacts> {
         self.tasks.get(Seq(seq))?.payload()
     }

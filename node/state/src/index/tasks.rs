@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::id_allocator::IdAllocator;
-use super::task_ids::TaskIdIndex;
+use super::{IdAllocator, TaskIdIndex};
 use crate::format::TaskTable;
 use crate::model::{
     DelayTime, Direction, LeaseTime, Name, NamespaceId, Phase, QueueId, QueueSettings, Seq, TaskId,
@@ -160,7 +159,6 @@ impl TaskIndex {
         self.track(Direction::Add, row, None);
     }
 
-    /// Removes a deleted task.
     pub fn remove(&mut self, row: &TaskRow, group: Option<&Arc<str>>) {
         self.track(Direction::Remove, row, group);
         let queue = &mut self.queues[row.queue];

@@ -104,10 +104,8 @@ impl LegacyCounters {
     /// Moves the level 1 counters and level 2's cancelled count out of `stats`, leaving all later counters.
     pub fn take(stats: &mut QueueStatsResponse) -> (LegacyCounters, u64) {
         let cancelled = take(&mut stats.cancelled);
-        (
-            LegacyCounters(positional_fields(stats).map(take)),
-            cancelled,
-        )
+        let counters = LegacyCounters(positional_fields(stats).map(take));
+        (counters, cancelled)
     }
 
     /// Reverses `take`.

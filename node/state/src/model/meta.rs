@@ -2,10 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::clocks::{DelayTime, LeaseTime, WallTime};
-use super::id::Token;
+use super::{DelayTime, LeaseTime, Token, WallTime};
 
-/// The position of an entry in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogPosition(Token);
 
@@ -63,7 +61,6 @@ impl Default for Meta {
 }
 
 impl Meta {
-    /// Converts a delay time to wall time.
     pub fn wall_time_at(&self, delay_time_ms: DelayTime) -> WallTime {
         let ahead = self.wall_time_ms.after(delay_time_ms.0);
         WallTime(ahead.0.saturating_sub(self.delay_time_ms.0))

@@ -2,8 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::id::Name;
-use super::numbers::{NamespaceId, QueueId};
+use super::{Name, NamespaceId, QueueId};
 
 /// Persisted as postcard: only append fields.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

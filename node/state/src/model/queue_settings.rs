@@ -3,10 +3,7 @@
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1::QueueRules;
 
-use super::encoded::Encoded;
-use super::limits::Limits;
-use super::numbers::{QueueId, Seq};
-use super::rate_limit::{RateLimit, RecentStarts, WindowMode};
+use super::{Encoded, Limits, QueueId, RateLimit, RecentStarts, Seq, WindowMode};
 use limits::ATTEMPTS_DEFAULT;
 
 /// Only queues with settings have a row. Persisted as postcard.
@@ -106,7 +103,6 @@ impl Default for QueueSettings {
     }
 }
 
-/// The queue settings that apply to each group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct GroupSettings {
     pub running_max: u64,

@@ -17,7 +17,6 @@ pub(crate) struct RateLimit {
     pub mode: WindowMode,
 }
 
-/// How starts are grouped in the window.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum WindowMode {
     /// By time bucket. A bucket's starts count until its end leaves the window, which loses up to one bucket of

@@ -4,10 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::clocks::{DelayTime, LeaseTime};
-use super::meta::Meta;
-use super::numbers::NamespaceId;
-use super::rejection::WriteRejection;
+use super::{DelayTime, LeaseTime, Meta, NamespaceId, WriteRejection};
 
 /// Persisted as `StoredRecord`. There are millions of these, so every byte matters.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,9 +44,9 @@ impl RecordRow {
 
     /// The row after its lease ends: the unleased record, or a tombstone.
     pub fn without_lease(&self, revision: u64) -> RecordRow {
-        match &self.lease {
-            Some(lease) if lease.end != LeaseEnd::Keep => self.tombstone(revision),
-            _ => RecordRow {
+        match self.ends_with_lease() {
+            true => self.tombstone(revision),
+            false => RecordRow {
                 revision,
                 lease: None,
                 ..self.clone()
@@ -88,17 +85,13 @@ impl RecordRow {
 
     /// An expired record counts as absent even before the timer has removed it.
     pub fn is_live(&self, now: &Meta) -> bool {
-        if self.removed {
-            return false;
-        }
-        if self.lease(now).is_some() {
-            return true;
-        }
-        let goes_with_lease = self
-            .lease
-            .as_ref()
-            .is_some_and(|lease| lease.end != LeaseEnd::Keep);
-        !goes_with_lease && (self.end_ms == DelayTime::NONE || self.end_ms > now.delay_time_ms)
+        let has_time = self.end_ms == DelayTime::NONE || self.end_ms > now.delay_time_ms;
+        !self.removed && (self.lease(now).is_some() || has_time && !self.ends_with_lease())
+    }
+
+    fn ends_with_lease(&self) -> bool {
+        let lease = self.lease.as_ref();
+        lease.is_some_and(|lease| lease.end != LeaseEnd::Keep)
     }
 }
 

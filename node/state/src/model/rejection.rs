@@ -1,12 +1,8 @@
 //! The reasons for which apply rejects a command. Persisted as postcard: only append variants.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
-use super::id::{Key, Name, TaskId};
-use crate::model::access::Denial;
-use crate::model::task::TaskState;
+use super::{Denial, Key, Name, TaskId, TaskState};
 
 /// A rejected command changes nothing. The `Display` texts are not part of the state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -102,7 +98,6 @@ pub enum QueueLimit {
     Bytes,
 }
 
-/// A store-wide limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LimitKind {
     Tasks,
@@ -146,21 +141,14 @@ impl LimitKind {
 
 /// A record, task or unique key that an effect changes. Feature levels 1 to 4 store its `Display` text, so that must
 /// not change.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
 pub enum Changed {
+    #[display("record {_0}")]
     Record(Key),
+    #[display("task {_0}")]
     Task(TaskId),
+    #[display("unique key {_0}")]
     UniqueKey(String),
-}
-
-impl fmt::Display for Changed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Changed::Record(key) => write!(f, "record {key}"),
-            Changed::Task(id) => write!(f, "task {id}"),
-            Changed::UniqueKey(key) => write!(f, "unique key {key}"),
-        }
-    }
 }
 
 /// A rejected transaction. `at` is the offending condition or effect, or `None` if it was rejected as a whole.

@@ -6,10 +6,7 @@ use prost::Message;
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
-use super::clocks::{DelayTime, WallTime};
-use super::id::{Name, TaskId};
-use super::numbers::NamespaceId;
-use crate::model::task::CreateTasks;
+use super::{CreateTasks, DelayTime, Name, NamespaceId, TaskId, WallTime};
 
 /// Persisted as postcard: only append fields.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,7 +27,6 @@ pub struct ScheduleRow {
 }
 
 impl ScheduleRow {
-    /// The id of the task that a tick creates.
     pub fn task_id(&self, tick_ms: WallTime) -> TaskId {
         let id = TaskId::parse(&format!("{}-{}", self.name, tick_ms.0));
         id.expect("a name and a number are short and have no control characters")
@@ -53,7 +49,6 @@ pub struct ScheduleTick {
     pub create: CreateTasks,
 }
 
-/// The queue that a schedule creates its tasks in.
 pub fn queue_of_schedule(definition: &[u8]) -> Option<Name> {
     let schedule = v1::Schedule::decode(definition).ok()?;
     Name::parse(&schedule.queue).ok()

@@ -80,12 +80,9 @@ impl State {
                 Some(after) => keys.start = keys.start.max(successor(after.as_str())),
                 None => {}
             }
-            let (first, end) = (&keys.start, &keys.end);
-            let live = &self.tables.records.live;
-            let rows = live.range(
-                (namespace_id.into(), 0, first),
-                (namespace_id.into(), 0, end),
-            );
+            let sort_key = |key| (namespace_id.into(), 0, key);
+            let (first, end) = (sort_key(&keys.start[..]), sort_key(&keys.end[..]));
+            let rows = self.tables.records.live.range(first, end);
             let rows: Box<dyn Iterator<Item = &Arc<RecordRow>>> = match descending {
                 true => Box::new(rows.rev()),
                 false => Box::new(rows),

@@ -65,7 +65,6 @@ impl State {
         rows
     }
 
-    /// The wall time at which the next schedule is due.
     pub(crate) fn next_schedule_ms(&self) -> Option<WallTime> {
         let (due_ms, ..) = self.schedule_index.due.first()?;
         Some(self.tables.meta.wall_time_at(*due_ms))

@@ -31,7 +31,6 @@ impl Selection {
         }
     }
 
-    /// The feature level that this selection requires.
     pub fn level(&self) -> u32 {
         let levels = Vec::from(self.clone()).into_iter().map(|one| match one {
             Criterion::Label(_) => 5,

@@ -19,7 +19,6 @@ pub struct TaskPage<T = TaskView> {
 }
 
 impl<T> TaskPage<T> {
-    /// Converts each task.
     pub fn with<U>(self, task: impl FnMut(T) -> U) -> TaskPage<U> {
         TaskPage {
             tasks: self.tasks.into_iter().map(task).collect(),
@@ -62,7 +61,7 @@ impl State {
         for (scanned, seq) in rows.enumerate() {
             if page.tasks.len() == size || scanned == LIST_SCAN_ROWS_MAX {
                 page.next_after_seq = last;
-                return page;
+                break;
             }
             if let Some(row) = self.tables.tasks.get(seq)
                 && selection.matches(row, self)
@@ -70,7 +69,7 @@ impl State {
                 bytes += self.response_bytes(row, full);
                 if bytes > ANSWER_BYTES_MAX as u64 && !page.tasks.is_empty() {
                     page.next_after_seq = last;
-                    return page;
+                    break;
                 }
                 page.tasks.push(self.view(row, full));
             }

@@ -33,26 +33,17 @@ impl QueueIndex {
         let rotation: Boxed<'a, RotationKey> = Box::new(self.groups.rotation());
         let open_group = move |(_, _, name): &RotationKey| {
             let group = self.groups.get(name)?;
-            if self.settings.ordered {
-                let next = group.fifo_head().and_then(|(seq, _)| rows.get(seq));
-                let next = next.map(|row| &**row);
-                let next: Boxed<'a, TaskRow> = Box::new(
-                    next.into_iter()
-                        .filter(move |row| row.history().token != skip_token),
-                );
-                return Some(GroupCursor {
-                    tasks: next.peekable(),
-                    left: 1,
-                });
-            }
-            let tasks: Boxed<'a, TaskRow> = Box::new(tasks(&group.available));
-            Some(GroupCursor {
-                tasks: tasks.peekable(),
-                left: self
-                    .settings
-                    .group_running_max
-                    .saturating_sub(group.running),
-            })
+            let (tasks, left): (Boxed<'a, TaskRow>, u64) = if self.settings.ordered {
+                let head = group.fifo_head().and_then(|(seq, _)| rows.get(seq));
+                let head = head.filter(|row| row.history().token != skip_token);
+                (Box::new(head.map(|row| &**row).into_iter()), 1)
+            } else {
+                let max = self.settings.group_running_max;
+                let left = max.saturating_sub(group.running);
+                (Box::new(tasks(&group.available)), left)
+            };
+            let tasks = tasks.peekable();
+            Some(GroupCursor { tasks, left })
         };
         Box::new(DispatchIter {
             ungrouped: ungrouped.peekable(),

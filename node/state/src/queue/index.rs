@@ -18,6 +18,7 @@ const TEXTS_SHARED_MAX: usize = 8;
 /// Marks the placeholder of an unused queue id.
 const NO_NAMESPACE: NamespaceId = NamespaceId::MAX;
 
+#[derive(Default)]
 pub(crate) struct QueueIndex {
     pub namespace: NamespaceId,
     pub settings: Arc<QueueSettings>,
@@ -58,16 +59,7 @@ impl QueueIndex {
         QueueIndex {
             namespace: NO_NAMESPACE,
             settings,
-            available: AvailableTasks::default(),
-            groups: Groups::default(),
-            rate_limited_until_ms: None,
-            tasks: SeqSet::default(),
-            finished: BTreeSet::new(),
-            retained_until: None,
-            counts: [0; TaskState::COUNT],
-            payload_bytes: 0,
-            unfinished_bytes: 0,
-            texts: Vec::new(),
+            ..QueueIndex::default()
         }
     }
 
@@ -78,12 +70,9 @@ impl QueueIndex {
     /// The age of the oldest available task, or 0 if there is none.
     pub fn oldest_available_ms(&self, rows: &TaskTable, now_ms: u64) -> u64 {
         let ungrouped = self.available.oldest_since_ms(rows);
-        let since = ungrouped
-            .into_iter()
-            .chain(self.groups.oldest_since_ms(rows));
-        since
-            .min()
-            .map_or(0, |since| WallTime(now_ms).since(since).max(1))
+        let grouped = self.groups.oldest_since_ms(rows);
+        let since = ungrouped.into_iter().chain(grouped).min();
+        since.map_or(0, |since| WallTime(now_ms).since(since).max(1))
     }
 
     /// How many tasks could be claimed now, ignoring the queue-wide limits.

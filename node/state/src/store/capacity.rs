@@ -9,7 +9,6 @@ use crate::model::{LimitKind, Name, RecordRow, Rejection};
 pub struct Footprint {
     pub tasks: u64,
     pub payload_bytes: u64,
-    /// The number of queues to create.
     pub queues: usize,
 }
 

@@ -24,7 +24,6 @@ impl State {
         labels.iter().all(has)
     }
 
-    /// Fails if the details of all tasks have reached their size limit.
     pub(crate) fn check_details_capacity(&self) -> Result<(), Rejection> {
         let max = self.limits.details_bytes_max;
         match self.tables.details.bytes() < max {
@@ -46,10 +45,8 @@ impl State {
 
     /// Starts the attempt's timeout, and returns its deadline.
     pub(crate) fn start_attempt(&mut self, seq: Seq) -> LeaseTime {
-        let Some(found) = self
-            .details(seq)
-            .filter(|found| found.details.run_ms_max > 0)
-        else {
+        let details = self.details(seq);
+        let Some(found) = details.filter(|found| found.details.run_ms_max > 0) else {
             return NO_LIMIT;
         };
         let run_until_ms = self.now().lease_time_ms.after(found.details.run_ms_max);

@@ -68,12 +68,8 @@ impl State {
         let Some(start_by) = self.start_by(seq) else {
             return;
         };
-        match self
-            .tables
-            .tasks
-            .get(seq)
-            .is_some_and(|row| row.can_expire())
-        {
+        let row = self.tables.tasks.get(seq);
+        match row.is_some_and(|row| row.can_expire()) {
             true => self.index.expirations.insert((start_by, seq)),
             false => self.index.expirations.remove(&(start_by, seq)),
         };

@@ -177,7 +177,8 @@ impl State {
             ..row
         };
         self.set_parent(row);
-        if row.children == 0 && self.tables.tasks.get(parent).is_some_and(is_pending) {
+        let task = self.tables.tasks.get(parent);
+        if row.children == 0 && task.is_some_and(|task| task.state() == TaskState::Pending) {
             let now = self.now();
             self.update(parent, |row| {
                 row.enter(match row.not_before_ms > now.wall_time_ms {
@@ -238,10 +239,6 @@ pub(crate) fn check_accepts_children(revision: u64, parent: &TaskRow) -> Result<
         true => Ok(()),
         false => Err(Rejection::ParentStarted { id: id.clone() }),
     }
-}
-
-fn is_pending(row: &Arc<TaskRow>) -> bool {
-    row.state() == TaskState::Pending
 }
 
 fn can_become_pending(row: &Arc<TaskRow>) -> bool {

@@ -11,6 +11,12 @@ use crate::model::{
 };
 use crate::queue::intern_texts;
 
+macro_rules! bail_invalid {
+    ($($reason:tt)+) => {
+        return Err(InvalidSnapshot(format!($($reason)+)))
+    };
+}
+
 /// Takes rows in the order of `Tables::rows`.
 pub struct Loader {
     state: State,
@@ -76,9 +82,7 @@ impl Loader {
     pub fn finish(mut self, hash: u128) -> Result<State, InvalidSnapshot> {
         let found = self.state.hash();
         if found != hash {
-            return Err(InvalidSnapshot(format!(
-                "state hash mismatch: computed {found:032x}, expected {hash:032x}"
-            )));
+            bail_invalid!("state hash mismatch: computed {found:032x}, expected {hash:032x}");
         }
         for queue in 0..self.state.index.queues.len() as u32 {
             self.state.update_overfull(QueueId(queue));
@@ -94,9 +98,7 @@ impl Loader {
         if !self.is_next(&self.state.index.namespace_allocator, id.0)
             || self.state.index.namespace(&name).is_some()
         {
-            return Err(InvalidSnapshot(format!(
-                "namespace {id} {name} is out of order or duplicated"
-            )));
+            bail_invalid!("namespace {id} {name} is out of order or duplicated");
         }
         self.state.index.add_namespace(id, name.clone());
         self.state.tables.namespaces.insert(id, name);
@@ -108,10 +110,11 @@ impl Loader {
         let State { tables, index, .. } = &mut self.state;
         let known = tables.namespaces.contains_key(&row.namespace);
         if !is_next || !known || index.queue(row.namespace, &row.name).is_some() {
-            return Err(InvalidSnapshot(format!(
+            bail_invalid!(
                 "queue {} {} is out of order, duplicated or in an unknown namespace",
-                row.id, row.name
-            )));
+                row.id,
+                row.name
+            );
         }
         index.add_queue(row.id, row.namespace, row.name.clone());
         tables.queues.insert(row.id, Arc::new(row));
@@ -124,10 +127,7 @@ impl Loader {
         let last = tables.tasks.last();
         let (last, last_ms) = last.map_or_else(Default::default, |row| (row.seq, row.created_ms));
         let Some(queue) = index.queues.get_mut(row.queue.0 as usize) else {
-            return Err(InvalidSnapshot(format!(
-                "task {} refers to unknown queue {}",
-                row.seq, row.queue
-            )));
+            bail_invalid!("task {} refers to unknown queue {}", row.seq, row.queue);
         };
         row.texts = intern_texts(&mut queue.texts, &row.texts.kind, &row.texts.content_type);
         let namespace = queue.namespace;
@@ -136,10 +136,7 @@ impl Loader {
             || (row.created_ms < last_ms && !clock_goes_back)
             || index.task(&tables.tasks, namespace, &row.id).is_some()
         {
-            return Err(InvalidSnapshot(format!(
-                "task {} {} is out of order or duplicated",
-                row.seq, row.id
-            )));
+            bail_invalid!("task {} {} is out of order or duplicated", row.seq, row.id);
         }
         self.state.insert(row);
         Ok(())
@@ -147,10 +144,10 @@ impl Loader {
 
     fn record(&mut self, row: RecordRow) -> Result<(), InvalidSnapshot> {
         if !self.state.is_valid_row(row.namespace, row.revision) || self.state.has_row(&row) {
-            return Err(InvalidSnapshot(format!(
+            bail_invalid!(
                 "record {} is duplicated, or has an unknown namespace or a future revision",
                 row.key()
-            )));
+            );
         }
         self.state.add_row(row);
         Ok(())
@@ -159,9 +156,9 @@ impl Loader {
     fn compacted(&mut self, namespace: NamespaceId, revision: u64) -> Result<(), InvalidSnapshot> {
         let compacted = &self.state.tables.records.compacted;
         if !self.state.is_valid_row(namespace, revision) || compacted.contains_key(&namespace) {
-            return Err(InvalidSnapshot(format!(
+            bail_invalid!(
                 "the compacted revision of namespace {namespace} is duplicated or in the future"
-            )));
+            );
         }
         self.state.set_compacted(namespace, revision);
         Ok(())
@@ -171,10 +168,7 @@ impl Loader {
         let before = self.state.tables.records.writes.back();
         let is_newer = before.is_none_or(|before| before.revision < row.revision);
         if !is_newer || row.revision > self.state.revision() {
-            return Err(InvalidSnapshot(format!(
-                "write {} is out of order",
-                row.revision
-            )));
+            bail_invalid!("write {} is out of order", row.revision);
         }
         self.state.add_recent_write(row);
         Ok(())
@@ -184,9 +178,7 @@ impl Loader {
         let queue = row.queue;
         let tables = &self.state.tables;
         if !tables.queues.contains_key(&queue) || tables.settings.contains_key(&queue) {
-            return Err(InvalidSnapshot(format!(
-                "the settings of queue {queue} are duplicated or orphaned"
-            )));
+            bail_invalid!("the settings of queue {queue} are duplicated or orphaned");
         }
         self.state.set_settings(row);
         Ok(())

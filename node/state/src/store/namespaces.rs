@@ -13,10 +13,8 @@ impl State {
 
     pub(crate) fn queue_names(&self, queue: QueueId) -> Option<(Name, Name)> {
         let row = self.tables.queues.get(&queue)?;
-        Some((
-            self.tables.namespaces.get(&row.namespace)?.clone(),
-            row.name.clone(),
-        ))
+        let namespace = self.tables.namespaces.get(&row.namespace)?;
+        Some((namespace.clone(), row.name.clone()))
     }
 
     /// Idempotent, because another create may have added the queue since the check.
@@ -61,15 +59,14 @@ impl State {
 
     /// The id that a new namespace would get.
     pub(crate) fn next_namespace(&self) -> NamespaceId {
-        let evicted = self.index.empty.first();
-        let evicted = evicted.filter(|_| self.is_full_of_namespaces());
-        evicted
-            .copied()
-            .unwrap_or(NamespaceId(self.index.namespace_allocator.next()))
+        let unused = NamespaceId(self.index.namespace_allocator.next());
+        self.evictable_namespace().unwrap_or(unused)
     }
 
-    fn is_full_of_namespaces(&self) -> bool {
-        self.tables.namespaces.len() >= self.limits.namespaces_max
+    /// The empty namespace that a new one would evict.
+    fn evictable_namespace(&self) -> Option<NamespaceId> {
+        let is_full = self.tables.namespaces.len() >= self.limits.namespaces_max;
+        self.index.empty.first().copied().filter(|_| is_full)
     }
 
     /// Returns the namespace's id, creating it if necessary. The caller must then add a row to it.
@@ -78,9 +75,7 @@ impl State {
             self.index.empty.remove(&id);
             return id;
         }
-        if self.is_full_of_namespaces()
-            && let Some(empty) = self.index.empty.first().copied()
-        {
+        if let Some(empty) = self.evictable_namespace() {
             self.remove_namespace(empty);
         }
         let id = self.next_namespace();

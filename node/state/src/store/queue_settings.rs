@@ -24,7 +24,6 @@ impl State {
         self.remove_queue_if_empty(queue);
     }
 
-    /// The settings of the task's queue.
     pub(crate) fn settings_of(&self, seq: Seq) -> Arc<QueueSettings> {
         let row = self.tables.tasks.get(seq);
         let queue = row.and_then(|row| self.index.queues.get(row.queue.0 as usize));

@@ -17,9 +17,8 @@ impl State {
     }
 
     pub(crate) fn has_records(&self, namespace: NamespaceId) -> bool {
-        let (first, end) = (u64::from(namespace), u64::from(namespace) + 1);
         let live = &self.tables.records.live;
-        live.range((first, 0, b""), (end, 0, b"")).next().is_some()
+        live.in_namespace(namespace).next().is_some()
     }
 
     pub(crate) fn has_row(&self, row: &RecordRow) -> bool {
@@ -66,10 +65,7 @@ impl State {
         for _ in 0..self.limits.tick_items_max {
             let first = self.record_index.expirations.first();
             match first.filter(|row| !row.is_live(&self.tables.meta)) {
-                Some(row) => {
-                    let tombstone = row.tombstone(self.revision());
-                    self.set_record(tombstone);
-                }
+                Some(row) => self.set_record(row.tombstone(self.revision())),
                 None => return,
             }
         }
@@ -79,20 +75,16 @@ impl State {
         for _ in 0..self.limits.tick_items_max {
             let first = self.record_index.leases.first();
             match first.filter(|row| row.lease(&self.tables.meta).is_none()) {
-                Some(row) => self.end_lease(&row.clone()),
+                Some(row) => self.set_record(row.without_lease(self.revision())),
                 None => return,
             }
         }
     }
 
-    pub(crate) fn end_lease(&mut self, leased: &RecordRow) {
-        self.set_record(leased.without_lease(self.revision()));
-    }
-
     /// For a new incarnation: ends all leases and makes watchers list again, because a restore may have undone changes.
     pub(crate) fn reset_record_leases(&mut self) {
-        while let Some(leased) = self.record_index.leases.first().cloned() {
-            self.end_lease(&leased);
+        while let Some(leased) = self.record_index.leases.first() {
+            self.set_record(leased.without_lease(self.revision()));
         }
         while let Some(tombstone) = self.record_index.tombstones.first().cloned() {
             self.take_row(&tombstone);
@@ -142,12 +134,7 @@ impl State {
 
     /// Drops all tombstones of a namespace that is being removed.
     pub(crate) fn remove_tombstones(&mut self, namespace: NamespaceId) {
-        let (first, end) = (u64::from(namespace), u64::from(namespace) + 1);
-        let tombstones = self
-            .tables
-            .records
-            .tombstones
-            .range((first, 0, b""), (end, 0, b""));
+        let tombstones = self.tables.records.tombstones.in_namespace(namespace);
         for tombstone in tombstones.cloned().collect::<Vec<_>>() {
             self.take_row(&tombstone);
         }

@@ -15,25 +15,22 @@ impl State {
         }
         self.index.results.insert((parent, seq));
         if self.is_unfinished(parent) {
-            let row = row.clone();
-            self.index.track_retention(Direction::Remove, &row);
+            self.index.track_retention(Direction::Remove, row);
         }
     }
 
     /// Updates the retention of a parent's children after it has finished, been retried or been deleted.
     pub(crate) fn update_results_of(&mut self, parent: Seq) {
-        let is_unfinished = self.is_unfinished(parent);
+        let direction = match self.is_unfinished(parent) {
+            true => Direction::Remove,
+            false => Direction::Add,
+        };
         let results = &self.index.results;
         let results = results.range((parent, Seq::MIN)..=(parent, Seq::MAX));
         let results: Vec<Seq> = results.map(|(_, seq)| *seq).collect();
         for seq in results {
-            if let Some(row) = self.tables.tasks.get(seq).cloned() {
-                let direction = if is_unfinished {
-                    Direction::Remove
-                } else {
-                    Direction::Add
-                };
-                self.index.track_retention(direction, &row);
+            if let Some(row) = self.tables.tasks.get(seq) {
+                self.index.track_retention(direction, row);
                 self.update_overfull(row.queue);
             }
         }

@@ -57,11 +57,8 @@ impl State {
         if is_finished {
             self.newly_finished.push(seq.0);
         }
-        self.tables.tasks_hash = self
-            .tables
-            .tasks_hash
-            .wrapping_sub(before)
-            .wrapping_add(hash);
+        let others = self.tables.tasks_hash.wrapping_sub(before);
+        self.tables.tasks_hash = others.wrapping_add(hash);
         match task_state {
             TaskState::Completed if state_before != task_state => {
                 self.totals(queue, |totals| totals.completed += 1);

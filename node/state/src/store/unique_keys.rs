@@ -3,8 +3,7 @@
 
 use std::sync::Arc;
 
-use super::links::OtherEffects;
-use super::state::State;
+use super::{OtherEffects, State};
 use crate::model::{QueueId, Seq, TaskRow, TaskState, UniqueKey, UniqueKeyRow};
 
 impl State {

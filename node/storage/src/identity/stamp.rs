@@ -68,7 +68,6 @@ impl Identity {
     }
 }
 
-/// The content of the identity file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stamp {
     pub identity: Identity,

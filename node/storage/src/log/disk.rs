@@ -22,14 +22,12 @@ pub trait Disk: Clone + Send + Sync + 'static {
     /// Drops the file's cached pages, so that later reads come from the disk. After a failed write-back
     /// the kernel marks the pages clean although they never reached the disk, and another process would
     /// read and trust them.
-    fn drop_cache(&self, file: &SegmentFile) -> io::Result<()>;
-}
-
-/// Drops the file's cached pages. The sync comes first, because the kernel keeps dirty pages.
-fn drop_pages(file: &SegmentFile) -> io::Result<()> {
-    file.file.sync_data()?;
-    rustix::fs::fadvise(&file.file, 0, None, rustix::fs::Advice::DontNeed)?;
-    Ok(())
+    fn drop_cache(&self, file: &SegmentFile) -> io::Result<()> {
+        // Sync first, because the kernel keeps dirty pages.
+        file.file.sync_data()?;
+        rustix::fs::fadvise(&file.file, 0, None, rustix::fs::Advice::DontNeed)?;
+        Ok(())
+    }
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -42,10 +40,6 @@ impl Disk for SystemDisk {
 
     fn sync(&self, file: &SegmentFile) -> io::Result<()> {
         file.file.sync_data()
-    }
-
-    fn drop_cache(&self, file: &SegmentFile) -> io::Result<()> {
-        drop_pages(file)
     }
 }
 
@@ -60,9 +54,5 @@ impl Disk for ReadOnlyDisk {
 
     fn sync(&self, _file: &SegmentFile) -> io::Result<()> {
         Ok(())
-    }
-
-    fn drop_cache(&self, file: &SegmentFile) -> io::Result<()> {
-        drop_pages(file)
     }
 }

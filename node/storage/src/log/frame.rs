@@ -145,7 +145,6 @@ pub fn check(sectors: &[u8], salt: u32, generation: u32, sequence: u64) -> Frame
     }
 }
 
-/// Iterates over the heads of a frame's entries.
 pub fn heads<'a>(
     header: &Header,
     sectors: &'a [u8],

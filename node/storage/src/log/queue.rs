@@ -216,10 +216,8 @@ impl Shared {
         }
         for (entry, queued) in entries.into_iter().zip(queued) {
             if !state.range.follows(entry.log_id.index) {
-                let reason = format!(
-                    "entry {} does not follow {:?}",
-                    entry.log_id, state.range.last
-                );
+                let (id, last) = (entry.log_id, state.range.last);
+                let reason = format!("entry {id} does not follow {last:?}");
                 return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
             }
             state.range.append(entry.log_id);

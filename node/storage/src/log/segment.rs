@@ -263,9 +263,7 @@ impl<D: Disk> Segments<D> {
             match classify(&sector, self.salt) {
                 Sector::Zero => {}
                 Sector::Good { sequence, .. } => newest = newest.max(sequence),
-                Sector::Bad => {
-                    bail_damage!("checksum mismatch in the log's mark file");
-                }
+                Sector::Bad => bail_damage!("checksum mismatch in the log's mark file"),
             }
         }
         Ok(newest)

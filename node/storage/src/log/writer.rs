@@ -166,17 +166,12 @@ impl<D: Disk> Writer<D> {
             self.buffer
                 .seal(&header, salt, position.generation, position.sequence);
         let begun = Instant::now();
-        self.segments
-            .write(
-                Step::FrameWrite,
-                position.generation,
-                position.sector,
-                bytes,
-            )
-            .map_err(|e| ("log write", e))?;
-        self.segments
-            .sync(Step::FrameSync, position.generation)
-            .map_err(|e| ("log fsync", e))?;
+        let (generation, sector) = (position.generation, position.sector);
+        let segments = &self.segments;
+        let written = segments.write(Step::FrameWrite, generation, sector, bytes);
+        written.map_err(|e| ("log write", e))?;
+        let synced = segments.sync(Step::FrameSync, generation);
+        synced.map_err(|e| ("log fsync", e))?;
         if let Some(hook) = &self.hooks.wrote {
             hook(begun.elapsed());
         }
@@ -224,7 +219,6 @@ impl<D: Disk> Writer<D> {
         self.segments.geometry().segments - (self.head.generation - self.head.oldest + 1)
     }
 
-    /// Continues in the next segment.
     fn roll(&mut self) -> Result<(), Failure> {
         if self.free_segments() == 0 {
             return Err(full());

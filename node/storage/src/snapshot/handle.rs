@@ -101,7 +101,6 @@ impl SnapshotHandle {
     }
 }
 
-/// How much of a file to check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verification {
     Full,

@@ -53,15 +53,12 @@ pub struct Checked {
 /// sync of another file waits for one small read and not for megabytes.
 pub fn verify(file: &File) -> io::Result<Checked> {
     fadvise(file, 0, None, Advice::Random)?;
-    let checked = check(file);
+    let checked = Blocks::begin(FileAt::new(file)).and_then(|mut blocks| {
+        while blocks.next()?.is_some() {}
+        blocks.end(None)
+    });
     fadvise(file, 0, None, Advice::Normal)?;
     checked
-}
-
-fn check(file: &File) -> io::Result<Checked> {
-    let mut blocks = Blocks::begin(FileAt::new(file))?;
-    while blocks.next()?.is_some() {}
-    blocks.end(None)
 }
 
 /// Reads the header and the id. The rest of the file is not verified.
@@ -176,7 +173,6 @@ pub(super) struct Blocks<R> {
     blocks: u64,
 }
 
-/// The encoded records of one block.
 struct Block {
     records: Vec<u8>,
     /// Where the records begin in the file.

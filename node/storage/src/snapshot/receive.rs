@@ -4,7 +4,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use super::{RECEIVING, SnapshotHandle, Snapshots, corrupt, name_of};
+use super::{RECEIVING, SnapshotHandle, Snapshots, name_of};
 use crate::files::{WritableFile, bail_corrupt, is_damage, paths_in, remove_if_exists};
 use crate::step::Step;
 
@@ -76,12 +76,12 @@ impl SnapshotReceiver {
         }
         self.file.sync(Step::TransferSync)?;
         let opened = SnapshotHandle::open(&self.path, snapshots.identity());
-        let checked = opened.and_then(|handle| match handle.id == self.id {
-            true => Ok(handle),
-            false => Err(corrupt(format!(
-                "received snapshot {}, but {} was announced",
-                handle.id, self.id
-            ))),
+        let checked = opened.and_then(|handle| {
+            let (found, announced) = (&handle.id, &self.id);
+            if found != announced {
+                bail_corrupt!("received snapshot {found}, but {announced} was announced");
+            }
+            Ok(handle)
         });
         if checked.as_ref().is_err_and(is_damage) {
             self.restart()?;

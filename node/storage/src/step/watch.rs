@@ -17,7 +17,7 @@ pub trait Watcher: Send + Sync {
 struct Watched {
     root: PathBuf,
     watcher: Arc<dyn Watcher>,
-    one_at_a_time: Mutex<()>,
+    mutex: Mutex<()>,
 }
 
 static WATCHED: RwLock<Vec<Arc<Watched>>> = RwLock::new(Vec::new());
@@ -29,7 +29,7 @@ pub fn watch(root: &Path, watcher: Arc<dyn Watcher>) -> Watching {
     let watched = Arc::new(Watched {
         root: root.into(),
         watcher,
-        one_at_a_time: Mutex::default(),
+        mutex: Mutex::default(),
     });
     let mut all = WATCHED.write().unwrap_or_else(PoisonError::into_inner);
     all.push(watched.clone());
@@ -46,9 +46,7 @@ impl Watching {
 
 impl Watched {
     fn lock(&self) -> MutexGuard<'_, ()> {
-        self.one_at_a_time
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.mutex.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -6,7 +6,7 @@ use openraft::alias::SnapshotMetaOf;
 
 use super::{AppliedState, Store, Touched, meta_of};
 use crate::background::blocking;
-use crate::files::corrupt;
+use crate::files::bail_corrupt;
 use crate::snapshot::{Loaded, SnapshotHandle, load};
 use crate::types::TypeConfig;
 
@@ -21,9 +21,7 @@ impl Store {
         let installed = blocking(move || {
             let handle = shared.snapshots.adopt(&handle)?;
             if meta_of(&handle.header)? != meta {
-                return Err(corrupt(
-                    "the snapshot does not match its announced metadata",
-                ));
+                bail_corrupt!("the snapshot does not match its announced metadata");
             }
             shared.stamp_feature_level(handle.header.meta.feature_level)?;
             let Loaded { state, snapshot } = load(&handle, shared.bounds)?;

@@ -11,14 +11,12 @@ use crate::model::{
 };
 use crate::store::{OtherEffects, State};
 
-/// A lease that the caller holds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HeldLease {
     Task { id: TaskId, token: Token },
     Record { key: Key, token: Token },
 }
 
-/// Why an effect cannot be applied.
 #[derive(Debug, PartialEq, Eq)]
 pub enum EffectError {
     /// The record is leased by someone else, or an add would exceed its `max`. Waiting may help.
@@ -47,7 +45,6 @@ impl<'a> WriteContext<'a> {
         self.state.live_record(self.namespace_id, key)
     }
 
-    /// Fails unless the caller holds the lease.
     pub fn check_held(&self, held: &HeldLease) -> Result<(), Rejection> {
         match held {
             HeldLease::Record { key, token } => self.leased(key, *token).map(|_| ()),
@@ -101,12 +98,8 @@ impl<'a> WriteContext<'a> {
     }
 
     pub fn new_row(&self, key: &Key, value: &[u8]) -> RecordRow {
-        RecordRow::new(
-            self.namespace_id,
-            self.state.revision(),
-            key.as_str(),
-            value,
-        )
+        let revision = self.state.revision();
+        RecordRow::new(self.namespace_id, revision, key.as_str(), value)
     }
 
     pub fn end_after(&self, ttl_ms: u64) -> DelayTime {

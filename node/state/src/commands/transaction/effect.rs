@@ -75,7 +75,6 @@ impl CreateEffect {
 }
 
 impl Effect {
-    /// The task that this effect creates, with its queue.
     pub fn creates(&self) -> Option<(&Name, &NewTask)> {
         match self.rule().target() {
             EffectTarget::NewTask { queue, task, .. } => Some((queue, task)),

@@ -1,8 +1,6 @@
 //! The trait that every effect implements, and the changes that an effect can plan.
 
-use super::context::{EffectError, WriteContext};
-use crate::commands::create::CreatePlan;
-use crate::commands::settle::{ExtendPlan, SettlePlan};
+use crate::commands::{CreatePlan, EffectError, ExtendPlan, SettlePlan, WriteContext};
 use crate::model::{Changed, Key, Name, NewTask, RecordRow, TaskId, UniqueKey};
 use crate::store::State;
 
@@ -28,7 +26,6 @@ pub trait EffectRule {
     fn check(&self, context: &WriteContext<'_>) -> Result<PlannedEffect, EffectError>;
 }
 
-/// The change that an effect will make.
 pub enum PlannedEffect {
     /// Stores this row. `sum` is the result of an add.
     Record {
@@ -77,10 +74,8 @@ impl<'a> EffectTarget<'a> {
                 unique,
                 ..
             } => {
-                let unique = unique.map(|unique| ExclusiveTarget::Unique {
-                    queue,
-                    key: &unique.key,
-                });
+                let key = unique.map(|unique| &*unique.key);
+                let unique = key.map(|key| ExclusiveTarget::Unique { queue, key });
                 (ExclusiveTarget::Task(&task.id), unique)
             }
         };

@@ -10,13 +10,12 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::iter;
 
-use super::context::{EffectError, HeldLease, WriteContext};
-use super::effect_rule::{EffectTarget, PlannedEffect};
-use super::write::{Condition, RECORDS_LEVEL, Write, WriteForecast, write_id};
-use crate::commands::create::{CreatePlan, CreateRequest, TargetQueue};
 use crate::commands::length_limits::Growth;
-use crate::commands::outcome::WriteResult;
-use crate::commands::settle::{Extend, Settle};
+use crate::commands::{
+    Condition, CreatePlan, CreateRequest, EffectError, EffectTarget, Extend, HeldLease,
+    PlannedEffect, RECORDS_LEVEL, Settle, TargetQueue, Write, WriteContext, WriteForecast,
+    WriteResult, write_id,
+};
 use crate::legacy::legacy_conflict_rejection;
 use crate::model::{
     Changed, Key, LimitKind, Rejection, TaskState, WriteOutcome, WritePart, WriteRejection,
@@ -26,7 +25,6 @@ use crate::query::response_bytes;
 use crate::store::{Footprint, OtherEffects, State};
 use limits::{WRITE_BYTES_MAX, WRITE_ROW_BYTES};
 
-/// Why a transaction was not applied.
 enum WriteFailure {
     /// The records that block the transaction.
     Blocked {
@@ -39,14 +37,9 @@ enum WriteFailure {
 
 impl State {
     pub(crate) fn write(&mut self, write: &Write) -> Result<WriteResult, WriteRejection> {
-        let whole_write = |rejection| WriteRejection {
-            at: None,
-            rejection,
-        };
         if self.feature_level() < RECORDS_LEVEL {
-            return Err(whole_write(Rejection::FeatureNotActive {
-                level: RECORDS_LEVEL,
-            }));
+            let level = RECORDS_LEVEL;
+            return Err(whole_write(Rejection::FeatureNotActive { level }));
         }
         let id = write_id(write);
         if let Some(first) = self.recent_write(&id) {
@@ -107,10 +100,7 @@ impl State {
     fn repeat(&self, write: &Write, first: &WriteRow) -> Result<WriteResult, WriteRejection> {
         if first.body_hash != write.body_hash {
             let request_id = write.request_id.clone();
-            return Err(WriteRejection {
-                at: None,
-                rejection: Rejection::RequestIdReused { request_id },
-            });
+            return Err(whole_write(Rejection::RequestIdReused { request_id }));
         }
         match &first.outcome {
             WriteOutcome::Done(added) => Ok(done(first.revision, added.to_vec())),
@@ -143,7 +133,6 @@ impl State {
         }
     }
 
-    /// Checks the transaction and returns a plan for each effect.
     fn plans(&self, write: &Write) -> Result<Vec<PlannedEffect>, WriteFailure> {
         self.check_targets(write)?;
         let known = self.index.namespace(&write.namespace);
@@ -156,11 +145,9 @@ impl State {
         };
         for effect in &write.effects {
             if let EffectTarget::HeldTask { id, finishes } = effect.rule().target() {
-                context.other_effects.held.push(id);
-                context
-                    .other_effects
-                    .finished
-                    .extend(finishes.then_some(id));
+                let other_effects = &mut context.other_effects;
+                other_effects.held.push(id);
+                other_effects.finished.extend(finishes.then_some(id));
             }
         }
         let (mut blocked, mut is_final) = (BTreeSet::new(), false);
@@ -194,9 +181,7 @@ impl State {
                 Ok(planned) => plans.push(planned),
                 Err(EffectError::Blocked(key)) => _ = blocked.insert(key),
                 Err(EffectError::Rejected(rejection)) => {
-                    first_error.get_or_insert_with(|| {
-                        rejected(WritePart::Effect(index as u32), rejection)
-                    });
+                    first_error.get_or_insert_with(|| effect_rejected(index, rejection));
                 }
             }
             let created = effect.creates().filter(|_| !creates_none);
@@ -209,17 +194,15 @@ impl State {
                 is_final,
             });
         }
-        match first_error {
-            Some(first_error) => Err(first_error),
-            None => {
-                self.check_combined_capacity(write, &plans)?;
-                self.check_net_growth(&plans)?;
-                if self.feature_level() >= 4 {
-                    self.check_concurrency(&plans)?;
-                }
-                Ok(plans)
-            }
+        if let Some(error) = first_error {
+            return Err(error);
         }
+        self.check_combined_capacity(write, &plans)?;
+        self.check_net_growth(&plans)?;
+        if self.feature_level() >= 4 {
+            self.check_concurrency(&plans)?;
+        }
+        Ok(plans)
     }
 
     /// The last eighth of the limit is reserved for transactions that add no data, so that a busy store can still be
@@ -243,7 +226,7 @@ impl State {
             let mut exclusive_targets = effect.rule().target().exclusive_targets();
             if let Some(duplicate) = exclusive_targets.find(|target| !changed.insert(*target)) {
                 let rejection = self.changed_twice(duplicate.into());
-                return Err(rejected(WritePart::Effect(index as u32), rejection));
+                return Err(effect_rejected(index, rejection));
             }
         }
         Ok(())
@@ -287,12 +270,12 @@ impl State {
             }
         }
         tasks.queues = queues.len();
-        let full = |index, rejection| rejected(WritePart::Effect(index as u32), rejection);
+
         let capacity = self.check_record_capacity(&write.namespace, &records);
-        capacity.map_err(|rejection| full(last_record, rejection))?;
+        capacity.map_err(|rejection| effect_rejected(last_record, rejection))?;
         if tasks.tasks > 0 {
             let capacity = self.check_capacity(&write.namespace, &tasks);
-            capacity.map_err(|rejection| full(last_task, rejection))?;
+            capacity.map_err(|rejection| effect_rejected(last_task, rejection))?;
         }
         Ok(())
     }
@@ -316,7 +299,7 @@ impl State {
         }
         queues.into_iter().try_for_each(|(queue, (growth, index))| {
             let checked = self.check_queue_limits(queue, growth);
-            checked.map_err(|rejection| rejected(WritePart::Effect(index as u32), rejection))
+            checked.map_err(|rejection| effect_rejected(index, rejection))
         })
     }
 
@@ -342,10 +325,7 @@ impl State {
             });
             if !fits {
                 let id = row.id.clone();
-                return Err(rejected(
-                    WritePart::Effect(index as u32),
-                    Rejection::LeaseLost { id },
-                ));
+                return Err(effect_rejected(index, Rejection::LeaseLost { id }));
             }
         }
         Ok(())
@@ -368,11 +348,18 @@ impl State {
     }
 }
 
-fn rejected(at: WritePart, rejection: Rejection) -> WriteFailure {
-    WriteFailure::Rejected(WriteRejection {
-        at: Some(at),
-        rejection,
-    })
+fn whole_write(rejection: Rejection) -> WriteRejection {
+    let at = None;
+    WriteRejection { at, rejection }
+}
+
+fn rejected(part: WritePart, rejection: Rejection) -> WriteFailure {
+    let at = Some(part);
+    WriteFailure::Rejected(WriteRejection { at, rejection })
+}
+
+fn effect_rejected(index: usize, rejection: Rejection) -> WriteFailure {
+    rejected(WritePart::Effect(index as u32), rejection)
 }
 
 fn done(revision: u64, added: Vec<i64>) -> WriteResult {

@@ -2,12 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::context::HeldLease;
-use super::effect::Effect;
+use crate::commands::{Effect, HeldLease};
 use crate::model::{Key, Name, NewTask, payload_hash};
 use crate::store::State;
 
-/// The feature level that records and transactions require.
 pub const RECORDS_LEVEL: u32 = 2;
 
 /// A transaction: if all conditions hold, all effects are applied atomically.
@@ -27,13 +25,11 @@ pub struct Write {
 }
 
 impl Write {
-    /// The feature level that its effects require.
     pub fn level(&self) -> u32 {
         let levels = self.effects.iter().map(Effect::level);
         levels.max().unwrap_or(RECORDS_LEVEL)
     }
 
-    /// The tasks that the transaction may create.
     pub fn new_tasks(&self) -> impl Iterator<Item = &NewTask> {
         let created = self.effects.iter().filter_map(Effect::creates);
         created.map(|(_, task)| task)

@@ -2,11 +2,9 @@
 
 use taskstore_proto::v1;
 
-use super::pattern::Pattern;
-use super::permission::{Caller, Permission};
-use super::policy::{AccessPolicy, AccessRule};
-use super::row::{AccessRow, Issuer};
-use crate::model::id::{Key, Malformed, Name};
+use crate::model::{
+    AccessPolicy, AccessRow, AccessRule, Caller, Issuer, Key, Malformed, Name, Pattern, Permission,
+};
 use limits::{ACCESS_ENTRIES_MAX, ACCESS_RULES_MAX, ISSUER_KEYS_BYTES_MAX};
 
 type Parsed<T> = Result<T, Malformed>;
@@ -21,10 +19,7 @@ pub fn parse_access(access: &v1::Access) -> Parsed<AccessRow> {
         url: issuer.url.clone(),
         keys: issuer.keys.clone(),
     });
-    if issuer
-        .as_ref()
-        .is_some_and(|issuer| issuer.keys.len() > ISSUER_KEYS_BYTES_MAX)
-    {
+    if issuer.as_ref().map_or(0, |issuer| issuer.keys.len()) > ISSUER_KEYS_BYTES_MAX {
         let bound = format!("must be at most {ISSUER_KEYS_BYTES_MAX} bytes");
         return invalid("issuer.keys", bound);
     }

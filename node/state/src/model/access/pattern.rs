@@ -20,17 +20,11 @@ impl Pattern {
 
     /// `*` is allowed only at the end.
     pub fn parse(text: &str) -> Option<Pattern> {
-        let (text, is_exact) = match text.strip_suffix('*') {
-            Some(prefix) => (prefix, false),
-            None => (text, true),
+        let pattern = match text.strip_suffix('*') {
+            Some(prefix) => Pattern::prefix(prefix),
+            None => Pattern::exact(text),
         };
-        if text.contains('*') || is_exact && text.is_empty() {
-            return None;
-        }
-        Some(Pattern {
-            text: text.to_owned(),
-            is_exact,
-        })
+        (!text.is_empty() && !pattern.text.contains('*')).then_some(pattern)
     }
 
     pub fn prefix(text: &str) -> Pattern {
@@ -84,11 +78,6 @@ impl Pattern {
 pub fn disjoint(mut patterns: Vec<Pattern>) -> Vec<Pattern> {
     // A pattern sorts directly before all the patterns that it covers.
     patterns.sort();
-    let mut kept: Vec<Pattern> = Vec::new();
-    for pattern in patterns {
-        if !kept.last().is_some_and(|last| last.covers_all_of(&pattern)) {
-            kept.push(pattern);
-        }
-    }
-    kept
+    patterns.dedup_by(|next, last| last.covers_all_of(next));
+    patterns
 }

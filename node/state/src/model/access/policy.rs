@@ -2,12 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::key_range::{KeyRange, merge};
-use super::pattern::{Pattern, disjoint};
-use super::permission::{Caller, Denial, Permission, Scope};
-use super::sqs;
-use super::sqs::RecordKind;
-use crate::model::id::Name;
+use super::sqs::{self, RecordKind};
+use crate::model::{Caller, Denial, KeyRange, Name, Pattern, Permission, Scope, disjoint, merge};
 
 /// The access rules of a store. Persisted as postcard: only append fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,7 +29,6 @@ pub enum ResourceKind {
 }
 
 impl AccessPolicy {
-    /// Like `may`, but returns a denial.
     pub fn check(
         &self,
         caller: &Caller,
@@ -131,13 +126,8 @@ impl AccessPolicy {
 
     /// The keys with this prefix that the caller may list and watch, as sorted, disjoint ranges.
     pub fn listable_keys(&self, caller: &Caller, namespace: &Name, prefix: &str) -> Vec<KeyRange> {
-        let granted = self.common(
-            caller,
-            Permission::Read,
-            namespace,
-            ResourceKind::Records,
-            prefix,
-        );
+        let of = ResourceKind::Records;
+        let granted = self.common(caller, Permission::Read, namespace, of, prefix);
         let mut ranges: Vec<_> = granted.into_iter().map(KeyRange::from).collect();
         let wanted = Pattern::prefix(prefix);
         for kind in sqs::KINDS {
@@ -175,7 +165,6 @@ impl AccessPolicy {
 }
 
 impl AccessRule {
-    /// The rule's patterns for one kind of resource.
     fn patterns(&self, of: ResourceKind) -> &[Pattern] {
         let (own, other) = match of {
             ResourceKind::Queues => (&self.queues, &self.keys),

@@ -46,7 +46,6 @@ pub fn decode_typed(task: &[u8]) -> Result<v1::NewTask, DecodeError> {
     Ok(rest)
 }
 
-/// Returns the fields of an encoded `NewTask` that are not carried.
 pub fn typed_fields(task: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
     fields(task).filter(|(number, _)| *number < FIRST)
 }

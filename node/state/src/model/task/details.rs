@@ -5,10 +5,7 @@ use prost::Message;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use taskstore_proto::v1;
 
-use super::carried;
-use super::carried::Carried;
-use crate::model::clocks::{LeaseTime, WallTime};
-use crate::model::numbers::Seq;
+use crate::model::{Carried, LeaseTime, Seq, WallTime, carried};
 use limits::{DETAILS_BYTES_BESIDE, LABEL_BYTES_BESIDE};
 
 /// Persisted as a `v1::NewTask` with only these fields, so a new field does not change the hash of tasks that omit it.

@@ -2,8 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::clocks::WallTime;
-use crate::model::numbers::Seq;
+use crate::model::{Seq, WallTime};
 use limits::ERROR_BYTES_BESIDE;
 
 /// Persisted as postcard: only append fields.

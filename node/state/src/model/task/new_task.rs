@@ -8,11 +8,7 @@ use prost::Message;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use taskstore_proto::v1;
 
-use super::carried;
-use super::carried::Carried;
-use super::details::Details;
-use super::payload::payload_hash;
-use crate::model::id::{Name, TaskId};
+use crate::model::{Carried, Details, Name, TaskId, carried, payload_hash};
 use limits::LEASE_MS_DEFAULT;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -39,7 +35,6 @@ pub struct CreateTasks<T = Creation> {
 }
 
 impl<T> CreateTasks<T> {
-    /// Converts each task.
     pub fn with<U>(self, task: impl FnMut(T) -> U) -> CreateTasks<U> {
         CreateTasks {
             namespace: self.namespace,
@@ -133,7 +128,6 @@ impl<'de> Deserialize<'de> for Creation {
     }
 }
 
-/// The optional features of a new task.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TaskOptions {
     pub unique: Option<UniqueKey>,

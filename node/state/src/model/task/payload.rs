@@ -9,9 +9,6 @@ pub struct PayloadFacts {
 }
 
 pub fn payload_hash(payload: &[u8]) -> [u8; 16] {
-    let hash = blake3::hash(payload);
-    *hash
-        .as_bytes()
-        .first_chunk()
-        .expect("a BLAKE3 hash has 32 bytes")
+    let hash: [u8; 32] = blake3::hash(payload).into();
+    *hash.first_chunk().expect("a BLAKE3 hash has 32 bytes")
 }

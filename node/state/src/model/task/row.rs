@@ -4,12 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::payload::PayloadFacts;
-use super::phase::Phase;
-use super::state::TaskState;
-use crate::model::clocks::{Now, WallTime};
-use crate::model::id::TaskId;
-use crate::model::numbers::{QueueId, Seq};
+use crate::model::{Now, PayloadFacts, Phase, QueueId, Seq, TaskId, TaskState, WallTime};
 use limits::ANSWER_ROW_BYTES;
 
 /// See `format/task.rs` for the stored form. There are millions of these, so every byte matters.
@@ -88,7 +83,6 @@ impl TaskRow {
         }
     }
 
-    /// The wall time at which the task finished.
     pub fn finished_ms(&self) -> Option<WallTime> {
         match &self.history().phase {
             Phase::Completed(done) => Some(done.finished_ms),
@@ -100,7 +94,6 @@ impl TaskRow {
         }
     }
 
-    /// Describes the payload, if it is still stored.
     pub fn payload(&self) -> Option<PayloadFacts> {
         let is_gone = matches!(
             self.history().phase,
@@ -150,19 +143,13 @@ impl TaskRow {
 
     /// An upper bound on the task's size in a response. Only a `full` response includes the payload and result.
     pub fn response_bytes(&self, full: bool) -> u64 {
-        let result = match &self.history().phase {
-            Phase::Completed(done) => done.result.len(),
-            _ => 0,
+        let error = self.history().error.as_ref().map_or(0, |text| text.len());
+        let texts = self.texts.kind.len() + self.texts.content_type.len();
+        let variable = match full {
+            true => u64::from(self.payload_bytes) + self.result_bytes(),
+            false => error as u64,
         };
-        let error = self.history().error.as_ref();
-        let texts = self.texts.kind.len()
-            + self.texts.content_type.len()
-            + error.map_or(0, |text| text.len());
-        let bytes = match full {
-            true => self.payload_bytes as usize + result,
-            false => 0,
-        };
-        (ANSWER_ROW_BYTES + texts + bytes) as u64
+        (ANSWER_ROW_BYTES + texts) as u64 + variable
     }
 
     /// The size of the result and last error, which stay in memory with the row.
@@ -198,7 +185,6 @@ pub struct History {
 }
 
 impl History {
-    /// Whether the last lease settled the task.
     pub fn is_settled(&self) -> bool {
         let last = self.last_settle;
         last.is_some_and(|last| last.token == self.token)
@@ -243,7 +229,6 @@ pub enum SettleKind {
     Release,
 }
 
-/// The phase of a task without a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum InitialPhase {
     Scheduled,

@@ -3,8 +3,7 @@
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
-use crate::commands::transaction::context::{EffectError, WriteContext};
-use crate::commands::transaction::effect_rule::{EffectRule, EffectTarget, PlannedEffect};
+use crate::commands::{EffectError, EffectRule, EffectTarget, PlannedEffect, WriteContext};
 use crate::model::{Key, LeaseEnd, LeaseRow, Name, RecordRow};
 use crate::store::State;
 use crate::validate::{Fields, Invalid};

@@ -3,8 +3,7 @@
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
-use crate::commands::transaction::context::{EffectError, WriteContext};
-use crate::commands::transaction::effect_rule::{EffectRule, EffectTarget, PlannedEffect};
+use crate::commands::{EffectError, EffectRule, EffectTarget, PlannedEffect, WriteContext};
 use crate::model::{Key, RecordRow, Rejection};
 use crate::validate::{Fields, Invalid};
 
@@ -39,26 +38,21 @@ impl EffectRule for Add {
     }
 
     fn check(&self, context: &WriteContext<'_>) -> Result<PlannedEffect, EffectError> {
-        let Add {
-            key,
-            by,
-            max,
-            ttl_ms,
-        } = self;
+        let key = &self.key;
         let found = context.writable(key)?;
         let not_a_number = || Rejection::NotANumber { key: key.clone() };
         let value = match found {
             Some(row) if !row.is_lease_only() => number(row.value()).ok_or_else(not_a_number)?,
             _ => 0,
         };
-        let sum = i128::from(value) + i128::from(*by);
+        let sum = i128::from(value) + i128::from(self.by);
         // A value above a lowered `max` can still be decremented.
-        if *by > 0 && max.is_some_and(|max| sum > i128::from(max)) {
+        if self.by > 0 && self.max.is_some_and(|max| sum > i128::from(max)) {
             return Err(EffectError::Blocked(key.clone()));
         }
         let sum = i64::try_from(sum).map_err(|_| not_a_number())?;
         let row = RecordRow {
-            end_ms: found.map_or_else(|| context.end_after(*ttl_ms), |row| row.end_ms),
+            end_ms: found.map_or_else(|| context.end_after(self.ttl_ms), |row| row.end_ms),
             lease: found.and_then(|row| context.lease_after_put(row)),
             ..context.new_row(key, sum.to_string().as_bytes())
         };

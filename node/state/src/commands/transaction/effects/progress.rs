@@ -2,9 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::settle::Extend;
-use crate::commands::transaction::context::{EffectError, WriteContext};
-use crate::commands::transaction::effect_rule::{EffectRule, EffectTarget, PlannedEffect};
+use crate::commands::{EffectError, EffectRule, EffectTarget, Extend, PlannedEffect, WriteContext};
 use crate::model::{TaskId, Token};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

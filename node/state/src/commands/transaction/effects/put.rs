@@ -4,8 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
-use crate::commands::transaction::context::{EffectError, WriteContext};
-use crate::commands::transaction::effect_rule::{EffectRule, EffectTarget, PlannedEffect};
+use crate::commands::{EffectError, EffectRule, EffectTarget, PlannedEffect, WriteContext};
 use crate::model::{Key, RecordRow};
 use crate::validate::{Fields, Invalid};
 

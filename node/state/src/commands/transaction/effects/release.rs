@@ -2,8 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::transaction::context::{EffectError, WriteContext};
-use crate::commands::transaction::effect_rule::{EffectRule, EffectTarget, PlannedEffect};
+use crate::commands::{EffectError, EffectRule, EffectTarget, PlannedEffect, WriteContext};
 use crate::model::{Key, Token};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

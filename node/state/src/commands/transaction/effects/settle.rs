@@ -34,11 +34,9 @@ impl EffectRule for SettleTask {
             lease: context.lease_on_task(&self.id, self.token),
             action: self.action.clone(),
         };
+        let id = self.id.clone();
         match settle.check(context.state)? {
-            SettlePlan::Repeat(_) => Err(Rejection::LeaseLost {
-                id: self.id.clone(),
-            }
-            .into()),
+            SettlePlan::Repeat(_) => Err(Rejection::LeaseLost { id }.into()),
             plan => Ok(PlannedEffect::Settle(plan)),
         }
     }
