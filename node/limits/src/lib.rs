@@ -18,17 +18,17 @@ pub const WRITE_BYTES_MAX: usize = 3 << 20;
 /// Records per store, and the total size of their keys and values.
 pub const RECORDS_MAX: u64 = 2_000_000;
 pub const RECORDS_BYTES_MAX: u64 = 256 << 20;
-/// Tombstones of deleted records, and their memory. `MARK_BYTES_BESIDE` is the overhead of one, excluding its key.
-pub const MARKS_MAX: usize = 1_000_000;
-pub const MARKS_BYTES_MAX: u64 = 64 << 20;
-pub const MARK_BYTES_BESIDE: u64 = 200;
+/// Tombstones of deleted records, their memory, and the overhead of one, excluding its key.
+pub const TOMBSTONES_MAX: usize = 1_000_000;
+pub const TOMBSTONES_BYTES_MAX: u64 = 64 << 20;
+pub const TOMBSTONE_OVERHEAD_BYTES: u64 = 200;
 /// How long a transaction's result is kept for idempotent retries, and the memory for all of them. `WRITE_ROW_BYTES` is
 /// the overhead of one, excluding its response.
-pub const WRITE_REMEMBERED_MS: u64 = 180_000;
+pub const WRITE_RETENTION_MS: u64 = 180_000;
 pub const WRITES_BYTES_MAX: u64 = 256 << 20;
 pub const WRITE_ROW_BYTES: u64 = 104;
 /// Approximate overhead of a record in a response, excluding key, value and holder.
-pub const RECORD_BYTES_BESIDE: usize = 128;
+pub const RECORD_OVERHEAD_BYTES: usize = 128;
 /// Schedules per store, and the total size of their names and definitions.
 pub const SCHEDULES_MAX: usize = 100_000;
 pub const SCHEDULES_BYTES_MAX: u64 = 64 << 20;
@@ -47,14 +47,14 @@ pub const BATCH_ITEMS_MAX: usize = CREATE_BATCH_TASKS_MAX;
 pub const BATCH_BYTES_MAX: usize = 3 << 20;
 /// Size of a claim response or a page of tasks. At least one task is always returned. gRPC clients accept 4 MiB by
 /// default.
-pub const ANSWER_BYTES_MAX: usize = (4 << 20) - (64 << 10);
+pub const RESPONSE_BYTES_MAX: usize = (4 << 20) - (64 << 10);
 /// Maximum overhead of a task in a response, excluding its kind, content type, error, payload and result.
-pub const ANSWER_ROW_BYTES: usize = 512;
+pub const RESPONSE_ROW_BYTES: usize = 512;
 /// The longest long poll.
 pub const WAIT_MS_MAX: u64 = CLAIM_WAIT_MS_MAX;
 /// Request timeout, excluding any long poll.
 pub const CALL_MS_MAX: u64 = 10_000;
-/// How long a member may keep serving after it is told to stop.
+/// How long a member may keep serving after a shutdown signal.
 pub const SHUTDOWN_DELAY_MS_MAX: u64 = 600_000;
 pub const REQUEST_HEADER_BYTES_MAX: usize = 16 << 10;
 /// Concurrent requests per client connection.
@@ -98,26 +98,26 @@ pub const PAYLOADS_BYTES_MAX: u64 = 4 << 30;
 pub const RESULTS_BYTES_MAX: u64 = 256 << 20;
 /// Error text kept for a task awaiting retry, once half of `RESULTS_BYTES_MAX` is used. Such tasks cannot be deleted,
 /// and at this size `TASK_ROWS_MAX` of them fit.
-pub const ERROR_BYTES_CROWDED: usize = 32;
+pub const ERROR_BYTES_LOW_MEMORY: usize = 32;
 /// The same for a discarded task, which stays longer and whose error people read.
-pub const ERROR_BYTES_DISCARDED_CROWDED: usize = 256;
+pub const DISCARDED_ERROR_BYTES_LOW_MEMORY: usize = 256;
 /// Labels and trace of one task.
 pub const DETAILS_BYTES_MAX: usize = 4 << 10;
 /// Memory for all labels, timeouts, expirations, traces and progress in a store, and the overhead per task.
 pub const ALL_DETAILS_BYTES_MAX: u64 = 256 << 20;
-pub const DETAILS_BYTES_BESIDE: u64 = 128;
+pub const DETAILS_OVERHEAD_BYTES: u64 = 128;
 /// Size of a new task's message, excluding payload, labels and carried fields. A Raft entry fits a full batch with this
 /// overhead.
 pub const TASK_MESSAGE_BYTES_BESIDE: usize = 900;
 /// Memory overhead of a label, excluding its text.
-pub const LABEL_BYTES_BESIDE: usize = 16;
+pub const LABEL_OVERHEAD_BYTES: usize = 16;
 /// Length of a task's error history, and the size of each text but the latest.
 pub const ERRORS_MAX: usize = 5;
 pub const EARLIER_ERROR_BYTES_MAX: usize = 1 << 10;
 /// Memory for all error histories in a store, in addition to `RESULTS_BYTES_MAX`. Those of the oldest tasks are evicted
-/// first. `ERROR_BYTES_BESIDE` is the approximate overhead of one error.
+/// first. `ERROR_OVERHEAD_BYTES` is the approximate overhead of one error.
 pub const ERRORS_BYTES_MAX: u64 = 64 << 20;
-pub const ERROR_BYTES_BESIDE: u64 = 112;
+pub const ERROR_OVERHEAD_BYTES: u64 = 112;
 /// Rows scanned per page of a list. A page with few matches ends early, with a token.
 pub const LIST_SCAN_ROWS_MAX: usize = 20_000;
 /// Operations whose reserved member ids are kept, and ids per reservation.
@@ -140,7 +140,7 @@ pub const ENTRY_COMMAND_BYTES_MAX: usize = 1 << 20;
 /// Entries that the leader has in flight.
 pub const ENTRIES_IN_FLIGHT_MAX: usize = 3;
 /// Minimum number of commands for an entry to start while others are in flight.
-pub const COMMANDS_BESIDE_MIN: usize = 8;
+pub const PIPELINED_COMMANDS_MIN: usize = 8;
 /// Commands queued on the leader, and their size. Further commands get RESOURCE_EXHAUSTED.
 pub const PROPOSALS_WAITING_MAX: usize = 16_384;
 pub const PROPOSALS_WAITING_BYTES_MAX: usize = 64 << 20;
@@ -250,7 +250,7 @@ pub const BACKUP_REASON_CHARS_MAX: usize = 400;
 /// Retries of one request to a bucket.
 pub const BACKUP_RETRIES_MAX: usize = 8;
 /// Slack, beyond twice the live count, before a replay prunes the payload locations of deleted tasks. Takes 1 MiB.
-pub const REPLAY_PLACES_MORE: usize = 65_536;
+pub const REPLAY_LOCATIONS_SLACK: usize = 65_536;
 /// Share of the log that creates may fill, in percent. The rest is for settles, claims and ticks.
 pub const LOG_CREATES_PERCENT_MAX: u64 = 95;
 /// Calls in flight on all streams of one client connection, and the size of one request. Clients enforce the same

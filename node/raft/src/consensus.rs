@@ -132,8 +132,8 @@ impl Consensus {
     }
 
     /// Sets whether this member starts elections. It grants votes either way.
-    pub fn enable_elections(&self, stands: bool) {
-        self.raft.runtime_config().elect(stands);
+    pub fn enable_elections(&self, enabled: bool) {
+        self.raft.runtime_config().elect(enabled);
     }
 
     pub fn metrics(&self) -> RaftMetrics {
@@ -438,22 +438,22 @@ mod tests {
         assert_eq!(choose(None, &[2, 3, 4], 50), Ok(3));
         assert_eq!(choose(Some(2), &[2, 3], 48), Ok(2));
         assert_eq!(choose(None, &[2], 48), Ok(2), "the better one is away");
-        for (to, why) in [(1, "itself"), (4, "a learner"), (9, "nobody knows it")] {
-            let refused = choose(Some(to), &[1, 2, 3, 4, 9], 0);
-            assert!(matches!(refused, Err(NoSuccessor::Never(_))), "{why}");
+        for (to, case) in [(1, "itself"), (4, "a learner"), (9, "nobody knows it")] {
+            let rejected = choose(Some(to), &[1, 2, 3, 4, 9], 0);
+            assert!(matches!(rejected, Err(NoSuccessor::Never(_))), "{case}");
         }
         let none = successor_of(&set(&[]), &matched, None, &set(&[]), 0);
         assert!(
             matches!(none, Err(NoSuccessor::Never(_))),
             "one voter alone"
         );
-        for (to, reachable, why) in [
+        for (to, reachable, case) in [
             (Some(2), &[2, 3][..], "it lags"),
             (Some(3), &[2], "silent"),
             (None, &[], "all are silent"),
         ] {
-            let refused = choose(to, reachable, 50);
-            assert!(matches!(refused, Err(NoSuccessor::NotYet(_))), "{why}");
+            let rejected = choose(to, reachable, 50);
+            assert!(matches!(rejected, Err(NoSuccessor::NotYet(_))), "{case}");
         }
     }
 }

@@ -111,9 +111,9 @@ impl Proposer {
     }
 }
 
-pub fn overloaded(bound: usize, unit: &str) -> Error {
+pub fn overloaded(limit: usize, unit: &str) -> Error {
     Error::Overloaded {
-        bound: format!("{bound} {unit}"),
+        bound: format!("{limit} {unit}"),
         retry_after_ms: RETRY_AFTER.as_millis() as u64,
     }
 }
@@ -125,9 +125,9 @@ async fn run(
     clock: Clock,
     metrics: Arc<Metrics>,
 ) {
-    let mut held: Option<Proposal> = None;
+    let mut overflow: Option<Proposal> = None;
     loop {
-        let first = match held.take() {
+        let first = match overflow.take() {
             Some(proposal) => proposal,
             None => match waiting.recv().await {
                 Some(proposal) => proposal,
@@ -138,7 +138,7 @@ async fn run(
         // Callers of the previous entry are about to send their next commands.
         tokio::task::yield_now().await;
         let mut batch = vec![first];
-        held = fill_batch(&mut waiting, &mut batch);
+        overflow = fill_batch(&mut waiting, &mut batch);
         let (commands, replies): (Vec<Bytes>, Vec<Reply>) = batch
             .into_iter()
             .map(|proposal| (proposal.command, proposal.reply))

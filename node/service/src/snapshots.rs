@@ -24,7 +24,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
 
-use self::policy::{can_retain, create_rate, due, has_state_shrunk, left_for_creates, purge_upto};
+use self::policy::{can_retain, create_rate, due, has_state_shrunk, left_for_creates, purge_index};
 use crate::metrics::Metrics;
 use raft::consensus::Consensus;
 use raft::transport::peers::Peers;
@@ -288,10 +288,10 @@ impl Job {
         let newest_half = || self.log.index_within(disk.usable_bytes / 2);
         let shipped = self.retained_after.load(Ordering::Relaxed);
         let retained_after = self.peers.lagging().needed_behind().min(shipped);
-        if let Some(upto) = purge_upto(&kept, disk, newest_half, retained_after) {
-            self.consensus.purge(upto).await;
+        if let Some(up_to) = purge_index(&kept, disk, newest_half, retained_after) {
+            self.consensus.purge(up_to).await;
             if !can_retain(disk) {
-                self.peers.lagging().leave_behind(upto);
+                self.peers.lagging().leave_behind(up_to);
             }
         }
     }

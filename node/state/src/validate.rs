@@ -58,7 +58,7 @@ impl Fields {
         }
     }
 
-    pub fn invalid(self, name: &str, bound: impl Into<String>) -> Invalid {
+    pub fn invalid(self, name: &str, constraint: impl Into<String>) -> Invalid {
         let field = match self {
             Fields::Request => name.to_owned(),
             Fields::Member(member) => format!("{member}.{name}"),
@@ -67,15 +67,15 @@ impl Fields {
         };
         Invalid {
             field,
-            bound: bound.into(),
+            bound: constraint.into(),
             is_too_large: false,
         }
     }
 
-    fn too_large(self, name: &str, bound: String) -> Invalid {
+    fn too_large(self, name: &str, constraint: String) -> Invalid {
         Invalid {
             is_too_large: true,
-            ..self.invalid(name, bound)
+            ..self.invalid(name, constraint)
         }
     }
 
@@ -99,8 +99,8 @@ impl Fields {
     pub fn new_task_id(self, text: &str) -> Result<TaskId, Invalid> {
         match text {
             "." | ".." => {
-                let bound = "must not be '.' or '..', which clients remove from URL paths";
-                Err(self.invalid("id", bound))
+                let constraint = "must not be '.' or '..', which clients remove from URL paths";
+                Err(self.invalid("id", constraint))
             }
             _ => self.task_id("id", text),
         }
@@ -111,16 +111,16 @@ impl Fields {
         if text.len() <= bytes_max && !text.chars().any(char::is_control) {
             return Ok(());
         }
-        let bound = format!("must be at most {bytes_max} bytes, without control characters");
-        Err(self.invalid(name, bound))
+        let constraint = format!("must be at most {bytes_max} bytes, without control characters");
+        Err(self.invalid(name, constraint))
     }
 
     pub fn fits(self, name: &str, bytes: usize, bytes_max: usize) -> Result<(), Invalid> {
         if bytes <= bytes_max {
             return Ok(());
         }
-        let bound = format!("must be at most {bytes_max} bytes, got {bytes}");
-        Err(self.too_large(name, bound))
+        let constraint = format!("must be at most {bytes_max} bytes, got {bytes}");
+        Err(self.too_large(name, constraint))
     }
 
     /// Checks the number of items in a list that may be empty.
@@ -128,8 +128,8 @@ impl Fields {
         if items <= items_max {
             return Ok(());
         }
-        let bound = format!("must have at most {items_max} items, got {items}");
-        Err(self.too_large(name, bound))
+        let constraint = format!("must have at most {items_max} items, got {items}");
+        Err(self.too_large(name, constraint))
     }
 
     pub fn items(self, name: &str, items: usize, items_max: usize) -> Result<(), Invalid> {
@@ -157,8 +157,8 @@ impl Fields {
             Some(ms) => format!("in seconds; use {ms}"),
             None => format!("too small; the current time is {now_ms}"),
         };
-        let bound = format!("must be Unix time in milliseconds, but {value} is {hint}");
-        Err(self.invalid(name, bound))
+        let constraint = format!("must be Unix time in milliseconds, but {value} is {hint}");
+        Err(self.invalid(name, constraint))
     }
 
     /// Checks a number for which 0 selects the default.
@@ -166,8 +166,8 @@ impl Fields {
         if value == 0 || (min..=max).contains(&value) {
             return Ok(());
         }
-        let bound = format!("must be {min} to {max}, or 0 for the default, got {value}");
-        Err(self.invalid(name, bound))
+        let constraint = format!("must be {min} to {max}, or 0 for the default, got {value}");
+        Err(self.invalid(name, constraint))
     }
 }
 

@@ -66,7 +66,7 @@ mod tests {
     const NICENESS_MAX: i32 = 19;
 
     fn niceness() -> i32 {
-        rustix::process::getpriority_process(None).expect("it is told")
+        rustix::process::getpriority_process(None).expect("the priority is readable")
     }
 
     #[tokio::test]

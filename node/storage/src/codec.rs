@@ -329,7 +329,7 @@ mod tests {
         }
         assert!(
             get_entry(&mut Bytes::from(vec![9; 64])).is_err(),
-            "an unknown kind is refused"
+            "an unknown kind is rejected"
         );
     }
 }

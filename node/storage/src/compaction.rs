@@ -41,10 +41,10 @@ pub async fn compact_if_full<D: Disk>(log: &mut LogStore<D>, store: &Arc<Store>)
 
 async fn purge<D: Disk>(log: &mut LogStore<D>, store: &Store) -> io::Result<()> {
     let newest = store.snapshots().newest().map(|newest| newest.position());
-    let upto = newest.map(|newest| codec::log_id(newest.term, newest.index));
-    match upto {
-        Some(upto) if log.get_log_state().await?.last_purged_log_id < Some(upto) => {
-            log.purge(upto).await
+    let up_to = newest.map(|newest| codec::log_id(newest.term, newest.index));
+    match up_to {
+        Some(up_to) if log.get_log_state().await?.last_purged_log_id < Some(up_to) => {
+            log.purge(up_to).await
         }
         _ => Ok(()),
     }

@@ -258,7 +258,7 @@ fn invalid_data(error: LogError) -> io::Error {
     }
 }
 
-fn bounds(range: &impl RangeBounds<u64>) -> Range<u64> {
+fn half_open(range: &impl RangeBounds<u64>) -> Range<u64> {
     let start = match range.start_bound() {
         Bound::Included(start) => *start,
         Bound::Excluded(before) => before.saturating_add(1),
@@ -277,7 +277,7 @@ impl<D: Disk> RaftLogReader<TypeConfig> for LogStore<D> {
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        self.entries(bounds(&range), usize::MAX).await
+        self.entries(half_open(&range), usize::MAX).await
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
@@ -293,7 +293,7 @@ impl<D: Disk> RaftLogReader<TypeConfig> for LogStore<D> {
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
         let log = self.clone();
-        let pieces = futures::stream::try_unfold(bounds(&range), move |range| {
+        let pieces = futures::stream::try_unfold(half_open(&range), move |range| {
             let log = log.clone();
             async move {
                 let entries = log.entries(range.clone(), APPEND_BYTES_MAX).await?;

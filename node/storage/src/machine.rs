@@ -20,7 +20,7 @@ use super::snapshot::SnapshotHandle;
 use super::store::{Decoded, DecodedEntry, Store};
 use super::types::{Entry, LogId, Outcomes, StoredMembership, TypeConfig};
 
-/// Limits on the entries applied per lock acquisition, which bound how long readers wait.
+/// Limits on the entries applied per lock acquisition, which keep the wait of readers short.
 pub(super) const ENTRIES_PER_LOCK: usize = 64;
 const BYTES_PER_LOCK: usize = 256 << 10;
 

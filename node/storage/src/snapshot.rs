@@ -86,16 +86,16 @@ pub struct ScannedSnapshot {
 pub fn scan(
     dir: &Path,
     identity: &Lineage,
-    look: Verification,
+    verification: Verification,
 ) -> io::Result<Vec<ScannedSnapshot>> {
     let scanned = |file: SnapshotFile| {
-        let looked = SnapshotHandle::look(&file.path, identity, look);
-        let looked = looked.and_then(|handle| match handle.position() == file.position {
+        let opened = SnapshotHandle::open_with(&file.path, identity, verification);
+        let opened = opened.and_then(|handle| match handle.position() == file.position {
             true => Ok(handle),
             // `start::decide` relies on the position in the name.
             false => Err(corrupt("its position does not match its file name")),
         });
-        let good = unless_damaged(&file.path, looked)?;
+        let good = unless_damaged(&file.path, opened)?;
         Ok(ScannedSnapshot { file, good })
     };
     let newest = list(dir)?.into_iter().take(SNAPSHOTS_KEPT);
@@ -104,14 +104,14 @@ pub fn scan(
 
 fn unless_damaged(
     path: &Path,
-    looked: io::Result<SnapshotHandle>,
+    opened: io::Result<SnapshotHandle>,
 ) -> io::Result<Option<SnapshotHandle>> {
-    match looked {
+    match opened {
         Err(error) if is_damage(&error) => {
             tracing::warn!(path = %path.display(), %error, "snapshot is unusable");
             Ok(None)
         }
-        looked => looked.map(Some),
+        opened => opened.map(Some),
     }
 }
 
@@ -180,16 +180,16 @@ impl Snapshots {
     pub fn verify(&self) -> io::Result<()> {
         let kept = self.kept().clone();
         for handle in kept.into_iter().filter(|kept| !kept.is_verified) {
-            let looked = SnapshotHandle::open(&handle.path, &self.identity);
+            let opened = SnapshotHandle::open(&handle.path, &self.identity);
             let mut kept = self.kept();
-            let Some(place) = kept.iter().position(|kept| kept.path == handle.path) else {
+            let Some(slot) = kept.iter().position(|kept| kept.path == handle.path) else {
                 continue;
             };
-            let good = unless_damaged(&handle.path, looked)?;
+            let good = unless_damaged(&handle.path, opened)?;
             match good.filter(|good| good.id == handle.id) {
-                Some(verified) => kept[place] = verified,
+                Some(verified) => kept[slot] = verified,
                 None => {
-                    kept.remove(place);
+                    kept.remove(slot);
                     quarantine(&self.dir, &handle.path)?;
                 }
             }

@@ -142,7 +142,7 @@ pub fn decide(
     let is_usable = |one: &SnapshotFacts| one.good && Some(one.log_id) >= range.purged;
     let base = match (snapshots.iter().position(is_usable), range.purged) {
         _ if frames == 0 => Base::Empty,
-        (Some(place), _) => Base::Snapshot(place),
+        (Some(slot), _) => Base::Snapshot(slot),
         (None, None) if range.first == 0 => Base::LogFromStart,
         (None, None) => {
             let first = range.first;

@@ -45,10 +45,10 @@ pub struct Store {
 }
 
 struct Shared {
-    held: RwLock<AppliedState>,
+    data: RwLock<AppliedState>,
     scratch: Scratch,
     snapshots: Snapshots,
-    bounds: Limits,
+    limits: Limits,
     fatal: FatalHook,
     /// Aborts a snapshot in progress.
     is_closing: AtomicBool,
@@ -84,8 +84,8 @@ impl Store {
     pub fn with(
         snapshots: Snapshots,
         scratch: Scratch,
-        held: AppliedState,
-        bounds: Limits,
+        data: AppliedState,
+        limits: Limits,
         fatal: FatalHook,
     ) -> io::Result<Arc<Store>> {
         let ended = fatal.clone();
@@ -95,12 +95,12 @@ impl Store {
             snapshot_thread: Worker::start("snapshot-writer", lower_priority, panicked)?,
             snapshot_lock: tokio::sync::Mutex::default(),
             shared: Arc::new(Shared {
-                progress: watch::Sender::new(held.progress()),
-                rules: watch::Sender::new(held.state.access().cloned()),
-                held: RwLock::new(held),
+                progress: watch::Sender::new(data.progress()),
+                rules: watch::Sender::new(data.state.access().cloned()),
+                data: RwLock::new(data),
                 scratch,
                 snapshots,
-                bounds,
+                limits,
                 fatal,
                 is_closing: AtomicBool::default(),
                 gained: watch::Sender::default(),
@@ -119,12 +119,12 @@ impl Store {
 
     /// Reads a consistent view of the state. This blocks apply, so `read` must be short.
     pub fn read<T>(&self, read: impl FnOnce(&State) -> T) -> T {
-        read(&self.shared.held().state)
+        read(&self.shared.data().state)
     }
 
     pub fn applied_state(&self) -> (Option<LogId>, StoredMembership) {
-        let held = self.shared.held();
-        (held.applied, held.membership.clone())
+        let data = self.shared.data();
+        (data.applied, data.membership.clone())
     }
 
     pub fn progress(&self) -> watch::Receiver<Progress> {
@@ -156,16 +156,16 @@ impl Store {
             }
         }
         let incarnation = shared.snapshots.identity().incarnation;
-        let mut held = shared.held_mut();
+        let mut data = shared.data_mut();
         let outcomes = steps
             .into_iter()
-            .map(|step| held.step(incarnation, step))
+            .map(|step| data.step(incarnation, step))
             .collect::<io::Result<Vec<_>>>()?;
-        let gained = held.state.take_ready_queues();
-        let touched = Touched::take(&mut held.state);
-        let progress = held.progress();
-        let rules = held.state.access().cloned();
-        drop(held);
+        let gained = data.state.take_ready_queues();
+        let touched = Touched::take(&mut data.state);
+        let progress = data.progress();
+        let rules = data.state.access().cloned();
+        drop(data);
         shared.publish_rules(rules);
         shared.progress.send_replace(progress);
         shared.touch(touched);
@@ -199,12 +199,12 @@ impl Shared {
         });
     }
 
-    fn held(&self) -> RwLockReadGuard<'_, AppliedState> {
-        self.held.read().expect("apply does not panic")
+    fn data(&self) -> RwLockReadGuard<'_, AppliedState> {
+        self.data.read().expect("apply does not panic")
     }
 
-    fn held_mut(&self) -> RwLockWriteGuard<'_, AppliedState> {
-        self.held.write().expect("apply does not panic")
+    fn data_mut(&self) -> RwLockWriteGuard<'_, AppliedState> {
+        self.data.write().expect("apply does not panic")
     }
 }
 

@@ -70,13 +70,13 @@ pub trait Above: Send + Sync + Sized + 'static {
     ) -> Self;
 
     /// Handles a request that another member has forwarded.
-    fn answer(&self, request: Bytes, deadline: Instant) -> impl Future<Output = Bytes> + Send;
+    fn respond(&self, request: Bytes, deadline: Instant) -> impl Future<Output = Bytes> + Send;
 }
 
 impl Above for () {
     fn start(_: Consensus, _: Arc<Store>, _: Arc<Peers>, _: watch::Receiver<MemberReport>) {}
 
-    async fn answer(&self, request: Bytes, _deadline: Instant) -> Bytes {
+    async fn respond(&self, request: Bytes, _deadline: Instant) -> Bytes {
         request
     }
 }
@@ -118,7 +118,7 @@ struct FromPeers<S>(Arc<S>);
 
 impl<S: Above> Forwarded for FromPeers<S> {
     async fn handle(&self, _from: u64, request: Bytes, deadline: Instant) -> Bytes {
-        self.0.answer(request, deadline).await
+        self.0.respond(request, deadline).await
     }
 }
 
@@ -232,11 +232,11 @@ impl<S: Above> ClusterOf<S> {
             incarnation: 1,
         };
         let known = self.feature_levels.get(&n).copied();
-        let bounds = Limits {
+        let limits = Limits {
             feature_level_max: known.unwrap_or(feature_level_known()),
             ..Limits::default()
         };
-        let store = Store::open(dir, identity, None, bounds).unwrap();
+        let store = Store::open(dir, identity, None, limits).unwrap();
 
         let tls = Arc::new(TlsStore::load(&dir.join("tls")).unwrap());
         let me = Me {

@@ -8,7 +8,7 @@ use crate::membership::{Change, change};
 use crate::testing::cluster::{Cluster, SOON, create, id, tick};
 use storage::snapshot::{SnapshotHandle, list};
 
-/// Takes a snapshot, tells the engine about it and purges the log before it, as the service does.
+/// Takes a snapshot, registers it with the engine and purges the log before it, as the service does.
 async fn cut_and_purge(cluster: &Cluster) -> SnapshotHandle {
     let leader = cluster.member(1);
     let cut = leader.store.take_snapshot(async |_| Ok(())).await;

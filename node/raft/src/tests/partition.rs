@@ -98,7 +98,7 @@ async fn a_partitioned_leader_acknowledges_nothing_and_the_quorum_continues() {
     let written = cluster.write(new, "meanwhile").await;
     let raft = &cluster.member(new).raft;
     let read = timeout(SOON, raft.ensure_linearizable(ReadPolicy::ReadIndex)).await;
-    assert!(read.expect("answered").is_ok());
+    assert!(read.expect("a response").is_ok());
     assert!(!lost.is_finished() || lost.await.unwrap().is_err());
 
     for other in &others {

@@ -79,9 +79,9 @@ fn store(dir: &TempDir) -> Arc<Store> {
     };
     let snapshots = Snapshots::open(&dir.path().join("snapshots"), identity, Vec::new()).unwrap();
     let scratch = Scratch::open(&dir.path().join("scratch"), u64::MAX).unwrap();
-    let (bounds, fatal) = (Limits::default(), end_process());
-    let nothing = storage::store::AppliedState::new(bounds);
-    Store::with(snapshots, scratch, nothing, bounds, fatal).unwrap()
+    let (limits, fatal) = (Limits::default(), end_process());
+    let nothing = storage::store::AppliedState::new(limits);
+    Store::with(snapshots, scratch, nothing, limits, fatal).unwrap()
 }
 
 impl<D: Disk> Member<D> {
@@ -240,7 +240,7 @@ async fn a_snapshot_that_is_not_needed_is_acknowledged_once_the_entries_are_flus
     }
     assert!(!installing.is_finished() && !appending.is_finished());
     drop(held);
-    let installed = timeout(SOON, installing).await.expect("answered");
+    let installed = timeout(SOON, installing).await.expect("a response");
     assert_eq!(installed.unwrap().unwrap().vote, vote);
     assert!(appending.await.unwrap());
     consensus.shutdown().await;

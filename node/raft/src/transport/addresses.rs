@@ -72,7 +72,7 @@ impl Addresses {
         there.ok().and_then(Result::ok).ok_or(unknown)
     }
 
-    /// Connects to a member's last known address to see whether it still listens there. DNS cannot tell, because a
+    /// Connects to a member's last known address to see whether it still listens there. DNS is no help, because a
     /// pod's name disappears with the pod.
     pub async fn connect_last_known(&self, to: u64, name: &MemberName) -> io::Result<TcpStream> {
         match self.last_address(to) {
@@ -168,7 +168,7 @@ mod tests {
         let silent = book.lock().await;
         let callers = (0..3).map(|_| addresses.connect(1, &name));
         for found in join_all(callers).await {
-            found.expect("no answer");
+            found.expect("no response");
         }
         // The test, the addresses and their single lookup hold one reference each.
         assert_eq!(Arc::strong_count(&book), 3);

@@ -48,7 +48,7 @@ pub(crate) struct AppendStream<I> {
     session: u64,
     in_flight: usize,
     /// A delayed request without entries, and its send deadline.
-    held: Option<(Request, Instant)>,
+    delayed: Option<(Request, Instant)>,
     commit_delay: Duration,
     timeout: Duration,
     dead_at: Instant,
@@ -73,7 +73,7 @@ pub(crate) async fn open<I>(
         input: Some(input),
         session,
         in_flight: 0,
-        held: None,
+        delayed: None,
         commit_delay: options.commit_delay,
         timeout,
         dead_at: Instant::now(),
@@ -123,7 +123,7 @@ impl<I: Stream<Item = Request> + Send + Unpin> AppendStream<I> {
             let room = self.in_flight < APPENDS_IN_FLIGHT_MAX
                 && conn.writer.queued_bytes() < QUEUED_BYTES_MAX;
             let dead_at = (self.in_flight > 0).then_some(self.dead_at);
-            let due_at = self.held.as_ref().map(|(_, due_at)| *due_at);
+            let due_at = self.delayed.as_ref().map(|(_, due_at)| *due_at);
             let wake_at = dead_at.into_iter().chain(due_at).min();
             let next = tokio::select! {
                 biased;
@@ -142,34 +142,34 @@ impl<I: Stream<Item = Request> + Send + Unpin> AppendStream<I> {
                     }
                     Some(FollowerMessage::CommitWanted) => {
                         conn.commit_wanted_until = Instant::now() + COMMIT_WANTED_FOR;
-                        self.held.take().map(|(held, _)| held)
+                        self.delayed.take().map(|(delayed, _)| delayed)
                     }
                     None => None,
                 },
                 request = next_request(&mut self.input), if room && self.input.is_some() => match request {
                     Some(request) => {
-                        let held = self.held.take();
+                        let delayed = self.delayed.take();
                         // The first request also probes how much of the log the follower has.
-                        let says_more = !request.entries.is_empty() || self.matched.is_none();
-                        if says_more || conn.wants_commits() {
+                        let is_urgent = !request.entries.is_empty() || self.matched.is_none();
+                        if is_urgent || conn.wants_commits() {
                             Some(request)
                         } else {
-                            let due_at = held.map(|(_, due_at)| due_at);
+                            let due_at = delayed.map(|(_, due_at)| due_at);
                             let due_at = due_at.unwrap_or_else(|| Instant::now() + self.commit_delay);
-                            self.held = Some((request, due_at));
+                            self.delayed = Some((request, due_at));
                             None
                         }
                     }
                     None => {
                         self.input = None;
-                        self.held.take().map(|(held, _)| held)
+                        self.delayed.take().map(|(delayed, _)| delayed)
                     }
                 },
                 () = sleep_until(wake_at.unwrap_or(self.dead_at)), if wake_at.is_some() => {
                     if dead_at.is_some_and(|dead_at| dead_at <= Instant::now()) {
                         return Err(AppendError::Timeout(self.timeout));
                     }
-                    self.held.take().map(|(held, _)| held)
+                    self.delayed.take().map(|(delayed, _)| delayed)
                 }
             };
             if let Some(request) = next {

@@ -13,7 +13,7 @@ use super::lock;
 
 #[derive(Default)]
 pub struct Lagging {
-    /// The index up to which the engine was told to purge, even if a follower still needs the entries.
+    /// The index up to which the engine was asked to purge, even if a follower still needs the entries.
     purged: watch::Sender<u64>,
     /// The last index of the snapshot being sent to each follower.
     snapshots: Mutex<BTreeMap<u64, u64>>,
@@ -25,7 +25,7 @@ pub(crate) struct Sending<'a> {
 }
 
 impl Lagging {
-    /// Ends the append streams of followers that lack entries up to `index`. Tell the engine to purge up to there
+    /// Ends the append streams of followers that lack entries up to `index`. Ask the engine to purge up to there
     /// first, or it will not send them a snapshot.
     pub fn leave_behind(&self, index: u64) {
         self.purged.send_replace(index);

@@ -46,7 +46,7 @@ pub struct Mux {
 
 const WAITING: u8 = 0;
 const SENT: u8 = 1;
-const GIVEN_UP: u8 = 2;
+const ABANDONED: u8 = 2;
 
 /// Moves a waiting call to the next stage. Returns false if it is no longer waiting.
 fn ends_waiting(stage: &AtomicU8, next: u8) -> bool {
@@ -70,7 +70,7 @@ impl Call {
     }
 
     fn is_abandoned(&self) -> bool {
-        self.reply.is_closed() || self.stage.load(Ordering::Acquire) == GIVEN_UP
+        self.reply.is_closed() || self.stage.load(Ordering::Acquire) == ABANDONED
     }
 }
 
@@ -144,7 +144,7 @@ impl Mux {
                 outcome.unwrap_or_else(|_| Err(stopped()))
             }
             Err(_) => {
-                if !ends_waiting(&stage, GIVEN_UP) {
+                if !ends_waiting(&stage, ABANDONED) {
                     return Err(CallError::Unknown("the deadline passed".into()));
                 }
                 // The call was never sent and never will be.

@@ -198,7 +198,7 @@ impl Running {
             Ok((number, _)) if self.by_number.remove(&number).is_none() => Ok(()),
             Ok((number, body)) => conn.writer.push_call(Tag::Reply, number, &[], &body?),
             Err(ended) if ended.is_cancelled() => Ok(()),
-            // The outcome is unknown, and closing the connection tells the caller so.
+            // The outcome is unknown, and closing the connection reports that to the caller.
             Err(ended) => Err(std::io::Error::other(ended).into()),
         }
     }

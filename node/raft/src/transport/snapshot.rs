@@ -214,8 +214,8 @@ async fn take_one<R: RaftHandler>(
         peers.wait_for_heartbeat().await;
         raft.install(begin.vote.into(), meta, data).await
     };
-    let answer = keep_alive_until(conn, install).await?.map_err(local)?;
-    Ok(answer.vote)
+    let reply = keep_alive_until(conn, install).await?.map_err(local)?;
+    Ok(reply.vote)
 }
 
 async fn take_chunks<K: SnapshotSink>(

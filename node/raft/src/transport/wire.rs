@@ -296,21 +296,21 @@ impl From<VoteArgs> for VoteRequest<TypeConfig> {
 }
 
 impl From<&VoteResponse<TypeConfig>> for VoteReply {
-    fn from(answer: &VoteResponse<TypeConfig>) -> VoteReply {
+    fn from(reply: &VoteResponse<TypeConfig>) -> VoteReply {
         VoteReply {
-            vote: answer.vote.into(),
-            granted: answer.vote_granted,
-            last: answer.last_log_id.map(Into::into),
+            vote: reply.vote.into(),
+            granted: reply.vote_granted,
+            last: reply.last_log_id.map(Into::into),
         }
     }
 }
 
 impl From<VoteReply> for VoteResponse<TypeConfig> {
-    fn from(answer: VoteReply) -> VoteResponse<TypeConfig> {
+    fn from(reply: VoteReply) -> VoteResponse<TypeConfig> {
         VoteResponse {
-            vote: answer.vote.into(),
-            vote_granted: answer.granted,
-            last_log_id: answer.last.map(Into::into),
+            vote: reply.vote.into(),
+            vote_granted: reply.granted,
+            last_log_id: reply.last.map(Into::into),
         }
     }
 }
@@ -332,8 +332,8 @@ impl From<TransferArgs> for TransferLeaderRequest<TypeConfig> {
 }
 
 impl From<TransferLeaderResponse<TypeConfig>> for TransferReply {
-    fn from(answer: TransferLeaderResponse<TypeConfig>) -> TransferReply {
-        match answer {
+    fn from(reply: TransferLeaderResponse<TypeConfig>) -> TransferReply {
+        match reply {
             Ok(()) => TransferReply::Accepted,
             Err(VoteChanged { expected, actual }) => TransferReply::VoteChanged {
                 expected: expected.into(),
@@ -348,8 +348,8 @@ impl From<TransferLeaderResponse<TypeConfig>> for TransferReply {
 }
 
 impl From<TransferReply> for TransferLeaderResponse<TypeConfig> {
-    fn from(answer: TransferReply) -> TransferLeaderResponse<TypeConfig> {
-        match answer {
+    fn from(reply: TransferReply) -> TransferLeaderResponse<TypeConfig> {
+        match reply {
             TransferReply::Accepted => Ok(()),
             TransferReply::VoteChanged { expected, actual } => Err(VoteChanged {
                 expected: expected.into(),

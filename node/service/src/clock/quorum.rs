@@ -96,7 +96,7 @@ mod tests {
             }
         };
         let now = since_epoch(SystemTime::now());
-        let is_right = |clock: &Duration| clock.abs_diff(now) < JUMP_MAX;
-        assert!(all.len() == 3 && all.iter().all(is_right), "{all:?}");
+        let is_correct = |clock: &Duration| clock.abs_diff(now) < JUMP_MAX;
+        assert!(all.len() == 3 && all.iter().all(is_correct), "{all:?}");
     }
 }

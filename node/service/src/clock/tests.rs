@@ -39,7 +39,7 @@ impl Rig {
         self.sample(Some(1)).expect("a leader has clocks")
     }
 
-    fn refused_ms(&self) -> u64 {
+    fn ignored_jump_ms(&self) -> u64 {
         let ahead = self
             .clocks
             .ignored_jump
@@ -103,10 +103,10 @@ fn wall_time_is_monotonic_and_ignores_jumps_over_a_minute() {
     assert_eq!(rig.lead().wall_time_ms, START + 10_000);
     rig.system_ms = START + HOUR;
     assert_eq!(rig.lead().wall_time_ms, START + 10_000);
-    assert_eq!(rig.refused_ms(), HOUR - 10_000);
+    assert_eq!(rig.ignored_jump_ms(), HOUR - 10_000);
     rig.system_ms = START + 20_000;
     assert_eq!(rig.lead().wall_time_ms, START + 20_000);
-    assert_eq!(rig.refused_ms(), 0);
+    assert_eq!(rig.ignored_jump_ms(), 0);
 }
 
 #[test]
@@ -143,7 +143,7 @@ fn a_jump_seen_as_follower_stays_ignored_as_leader() {
     rig.sample(None);
     rig.pass(250);
     assert_eq!(rig.lead().wall_time_ms, START + 500);
-    assert_eq!(rig.refused_ms(), HOUR);
+    assert_eq!(rig.ignored_jump_ms(), HOUR);
 }
 
 #[test]
@@ -166,7 +166,7 @@ fn a_clock_that_was_set_back_may_be_corrected() {
     assert_eq!(rig.lead().wall_time_ms, START, "it waits");
     rig.system_ms += HOUR;
     assert_eq!(rig.lead().wall_time_ms, START + 600_000);
-    assert_eq!(rig.refused_ms(), 0);
+    assert_eq!(rig.ignored_jump_ms(), 0);
 }
 
 impl Rig {
@@ -192,7 +192,7 @@ fn a_persistent_jump_is_accepted_once_a_quorum_agrees() {
     assert!(rig.clocks.needs_confirmation());
     rig.hear(rig.system_ms);
     assert_eq!(rig.lead().wall_time_ms, START + 2 * HOUR + 30_000);
-    assert_eq!(rig.refused_ms(), 0);
+    assert_eq!(rig.ignored_jump_ms(), 0);
 }
 
 #[test]
@@ -206,7 +206,7 @@ fn an_unconfirmed_jump_stays_ignored() {
         rig.pass(1_000);
     }
     assert_eq!(rig.lead().wall_time_ms, START + 600_000);
-    assert_eq!(rig.refused_ms(), 2 * HOUR);
+    assert_eq!(rig.ignored_jump_ms(), 2 * HOUR);
 }
 
 #[test]
@@ -230,5 +230,5 @@ fn a_clock_that_is_ahead_at_startup_yields_to_the_quorum() {
     rig.hear(START - HOUR);
     rig.pass(1_000);
     assert_eq!(rig.lead().wall_time_ms, START - HOUR + 1_000);
-    assert_eq!(rig.refused_ms(), HOUR);
+    assert_eq!(rig.ignored_jump_ms(), HOUR);
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
 use tokio::sync::Notify;
 
-use limits::{COMMANDS_BESIDE_MIN, ENTRIES_IN_FLIGHT_MAX};
+use limits::{ENTRIES_IN_FLIGHT_MAX, PIPELINED_COMMANDS_MIN};
 
 #[derive(Default)]
 pub struct Pipeline {
@@ -79,7 +79,7 @@ impl Pipeline {
 fn batch_threshold(entries: usize, newest: usize) -> usize {
     match entries {
         0 => 1,
-        1..ENTRIES_IN_FLIGHT_MAX => COMMANDS_BESIDE_MIN.max(newest / 2),
+        1..ENTRIES_IN_FLIGHT_MAX => PIPELINED_COMMANDS_MIN.max(newest / 2),
         _ => usize::MAX,
     }
 }

@@ -26,8 +26,8 @@ const FIELDS: [&str; 5] = [
     "a day of the week (0-7 or SUN-SAT)",
 ];
 
-fn invalid<T>(field: &str, bound: impl Into<String>) -> Result<T, Invalid> {
-    Err(REQUEST.invalid(field, bound))
+fn invalid<T>(field: &str, constraint: impl Into<String>) -> Result<T, Invalid> {
+    Err(REQUEST.invalid(field, constraint))
 }
 
 /// Looks up a time zone. An empty name means UTC.
@@ -73,9 +73,9 @@ impl Cron {
     fn parse(cron: &str, zone: &str) -> Result<Cron, Invalid> {
         let mut fields: Vec<String> = cron.split_whitespace().map(str::to_owned).collect();
         let [_, hour, day, _, weekday] = &mut fields[..] else {
-            let bound = "must have five fields, such as 30 2 * * *: minute, hour, day of the month, month and day \
+            let constraint = "must have five fields, such as 30 2 * * *: minute, hour, day of the month, month and day \
                          of the week";
-            return invalid("cron", bound);
+            return invalid("cron", constraint);
         };
         if weekday.contains('L') {
             return invalid("cron", "must not have L in the day of the week");
@@ -87,8 +87,8 @@ impl Cron {
         *day = days;
         let follows_clock = hour.contains(['*', '/']);
         let Some(zone) = time_zone(zone) else {
-            let bound = "must be an IANA time zone, such as Europe/Berlin, got";
-            return invalid("time_zone", format!("{bound} {zone}"));
+            let constraint = "must be an IANA time zone, such as Europe/Berlin, got";
+            return invalid("time_zone", format!("{constraint} {zone}"));
         };
         match parse_crontab(&format!("{} UTC", fields.join(" "))) {
             Ok(fields) => Ok(Cron {

@@ -27,7 +27,7 @@ pub fn has_state_shrunk(snapshot_bytes: u64, now_bytes: u64) -> bool {
 /// `newest_half` returns the first index in the newest half of the log's budget. Entries after `retained_after` are
 /// still needed for log shipping or by a follower. If they are purged anyway, the follower gets a snapshot, and log
 /// shipping starts a new chain.
-pub fn purge_upto(
+pub fn purge_index(
     kept: &[u64],
     disk: LogDisk,
     newest_half: impl Fn() -> u64,
@@ -185,8 +185,8 @@ mod tests {
                 used_bytes: percent * MIB,
                 filesystem_free_bytes: 0,
             };
-            let upto = purge_upto(kept, disk, || half, retained_after);
-            assert_eq!(upto, expected, "{kept:?} at {percent} %, half from {half}");
+            let up_to = purge_index(kept, disk, || half, retained_after);
+            assert_eq!(up_to, expected, "{kept:?} at {percent} %, half from {half}");
         }
     }
 }

@@ -75,7 +75,7 @@ fn requests(golden: &mut Golden) {
     );
 }
 
-fn answers(golden: &mut Golden) {
+fn responses(golden: &mut Golden) {
     let mut ok = |what: &str, response| golden.line(what, Ok::<Response, Error>(response));
     ok("answer/outcome", Response::Outcome(Outcome::Done));
     let claimed = Claimed {
@@ -182,7 +182,7 @@ fn of_level_2(golden: &mut Golden) {
     let ok = Ok::<Response, Error>;
     let counts = Response::LegacyCounts(LegacyCounters::default(), 14);
     golden.line("2/answer/queue_counts", ok(counts));
-    let place = QueueCursor {
+    let position = QueueCursor {
         namespace: "ns".into(),
         queue: "r".into(),
     };
@@ -192,16 +192,16 @@ fn of_level_2(golden: &mut Golden) {
     };
     let list = ListQueues {
         filter,
-        from: place.clone(),
+        from: position.clone(),
         page_size: 3,
         with_recent: true,
     };
     golden.line("2/request/list_queues", Request::ListQueues(list));
     golden.line("2/request/list_members", Request::ListMembers);
     let queues = vec![("ns".into(), "q".into(), LegacyCounters::default(), 14)];
-    let queues = Response::LegacyQueues(queues, Some(place), vec![vec![[1, 2, 3, 4, 5]]]);
+    let queues = Response::LegacyQueues(queues, Some(position), vec![vec![[1, 2, 3, 4, 5]]]);
     golden.line("2/answer/queues", ok(queues));
-    let said = MemberStatus {
+    let actual = MemberStatus {
         leads: true,
         ready: true,
         disk_high_water: false,
@@ -213,7 +213,7 @@ fn of_level_2(golden: &mut Golden) {
         id: 1,
         name: "m1".into(),
         is_voter: true,
-        status: Some(said),
+        status: Some(actual),
     };
     golden.line("2/answer/members", ok(Response::Members(vec![member])));
 }
@@ -309,7 +309,7 @@ pub(crate) fn acquired() -> Response {
 fn forwarded_requests_and_responses_keep_their_encoding() {
     let mut golden = Golden::default();
     requests(&mut golden);
-    answers(&mut golden);
+    responses(&mut golden);
     errors(&mut golden);
     records(&mut golden);
     of_level_2(&mut golden);

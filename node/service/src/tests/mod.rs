@@ -19,8 +19,8 @@ use crate::request::{
 };
 use crate::{AttemptError, Origin, Service};
 use limits::{
-    ANSWER_BYTES_MAX, BATCH_ITEMS_MAX, COMMAND_BYTES_MAX, COMMANDS_BESIDE_MIN,
-    PROPOSALS_WAITING_BYTES_MAX, WAITERS_MAX,
+    BATCH_ITEMS_MAX, COMMAND_BYTES_MAX, PIPELINED_COMMANDS_MIN, PROPOSALS_WAITING_BYTES_MAX,
+    RESPONSE_BYTES_MAX, WAITERS_MAX,
 };
 use raft::consensus::Consensus;
 use raft::testing::cluster::{Above, ClusterOf, id};
@@ -38,7 +38,7 @@ use state::testing::records::write;
 use storage::store::Store;
 
 pub type Cluster = ClusterOf<Service>;
-type Answer = Result<Response, Error>;
+type CallResult = Result<Response, Error>;
 
 const SOON: Duration = Duration::from_secs(60);
 const A_WHILE_MS: u64 = 50_000;
@@ -53,7 +53,7 @@ impl Above for Service {
         Service::new(consensus, store, peers, own, Arc::new(Metrics::default()))
     }
 
-    async fn answer(&self, request: Bytes, deadline: tokio::time::Instant) -> Bytes {
+    async fn respond(&self, request: Bytes, deadline: tokio::time::Instant) -> Bytes {
         self.serve_peer(request, deadline.into_std()).await
     }
 }
@@ -112,8 +112,8 @@ fn complete(id: &str, token: Token) -> Request {
     Request::Write(Command::Settle(vec![Settle { lease, action }]))
 }
 
-fn tasks(answer: Answer) -> Vec<Claimed<TaskView>> {
-    match answer {
+fn tasks(outcome: CallResult) -> Vec<Claimed<TaskView>> {
+    match outcome {
         Ok(Response::Claimed(tasks)) => tasks,
         other => panic!("{other:?}"),
     }
@@ -121,8 +121,8 @@ fn tasks(answer: Answer) -> Vec<Claimed<TaskView>> {
 
 /// Test helpers for a cluster of services.
 pub trait Serving {
-    async fn ask(&self, n: u64, request: Request) -> Answer;
-    fn asking(&self, n: u64, request: Request, origin: Origin) -> JoinHandle<Answer>;
+    async fn ask(&self, n: u64, request: Request) -> CallResult;
+    fn asking(&self, n: u64, request: Request, origin: Origin) -> JoinHandle<CallResult>;
     fn follower(&self, leader: u64) -> u64;
     /// Returns a leader that serves requests.
     async fn serving_leader(&self) -> u64;
@@ -137,13 +137,13 @@ pub trait Serving {
 }
 
 impl Serving for Cluster {
-    async fn ask(&self, n: u64, request: Request) -> Answer {
+    async fn ask(&self, n: u64, request: Request) -> CallResult {
         let service = &self.member(n).above;
         let deadline = Instant::now() + SOON;
         service.serve(request, Origin::Client, deadline).await
     }
 
-    fn asking(&self, n: u64, request: Request, origin: Origin) -> JoinHandle<Answer> {
+    fn asking(&self, n: u64, request: Request, origin: Origin) -> JoinHandle<CallResult> {
         let service = self.member(n).above.clone();
         tokio::spawn(async move { service.serve(request, origin, Instant::now() + SOON).await })
     }
@@ -256,9 +256,9 @@ async fn a_retry_during_the_first_response_gets_the_same_tasks() {
         };
         claims.enter(claim, Instant::now() + SOON).unwrap()
     };
-    let ids = async |answer: oneshot::Receiver<Result<Grant, AttemptError>>| {
-        let answer = tokio::time::timeout(SOON / 2, answer).await;
-        let grant = answer.expect("not only when its time is over").unwrap();
+    let ids = async |outcome: oneshot::Receiver<Result<Grant, AttemptError>>| {
+        let outcome = tokio::time::timeout(SOON / 2, outcome).await;
+        let grant = outcome.expect("not only when its time is over").unwrap();
         let claimed = grant.unwrap().take().into_iter();
         let ids = claimed.map(|claimed| claimed.task.id.to_string());
         ids.collect::<Vec<String>>()
@@ -353,10 +353,10 @@ async fn waiters_fail_immediately_when_leadership_is_lost() {
             .transfer_leadership(id(to), SOON)
             .await
     );
-    let answer = tokio::time::timeout(SOON / 4, waiting).await.unwrap();
+    let outcome = tokio::time::timeout(SOON / 4, waiting).await.unwrap();
     assert!(
         matches!(
-            answer.unwrap(),
+            outcome.unwrap(),
             Err(Error::Unavailable {
                 cause: UnavailableCause::NoLeader,
                 ..
@@ -515,7 +515,7 @@ async fn a_page_of_many_large_tasks_passes_through_a_follower() {
             .iter()
             .map(|shown| shown.task.payload.len())
             .sum();
-        assert!(bytes <= ANSWER_BYTES_MAX);
+        assert!(bytes <= RESPONSE_BYTES_MAX);
         seen += page.tasks.len();
         after_seq = page.next_after_seq;
         if after_seq == 0 {
@@ -544,20 +544,20 @@ async fn a_leader_without_a_quorum_does_not_report_an_empty_queue() {
     let leader = cluster.leader_alone().await;
     let service = &cluster.member(leader).above;
     let deadline = Instant::now() + Duration::from_secs(2);
-    let answer = service.serve(claim("c", 0), Origin::Client, deadline).await;
+    let outcome = service.serve(claim("c", 0), Origin::Client, deadline).await;
     assert!(
-        matches!(answer, Err(Error::Unavailable { .. })),
-        "{answer:?}"
+        matches!(outcome, Err(Error::Unavailable { .. })),
+        "{outcome:?}"
     );
     // The write was appended and may still commit, so its outcome is unknown.
     let deadline = Instant::now() + Duration::from_secs(1);
-    let answer = service.serve(create("a"), Origin::Client, deadline).await;
+    let outcome = service.serve(create("a"), Origin::Client, deadline).await;
     assert!(
         matches!(
-            answer,
+            outcome,
             Err(Error::OutcomeUnknown { .. } | Error::Unavailable { .. })
         ),
-        "{answer:?}"
+        "{outcome:?}"
     );
 }
 
@@ -573,10 +573,10 @@ async fn queued_commands_fail_without_being_appended_after_quorum_loss() {
     while log_end() == before {
         tokio::task::yield_now().await;
     }
-    let answer = cluster.ask(leader, create("b")).await;
+    let outcome = cluster.ask(leader, create("b")).await;
     assert!(
-        matches!(answer, Err(Error::Unavailable { .. })),
-        "{answer:?}"
+        matches!(outcome, Err(Error::Unavailable { .. })),
+        "{outcome:?}"
     );
 }
 
@@ -590,7 +590,7 @@ async fn pending_proposals_are_limited_in_bytes() {
     // All later commands wait.
     let small = create_with(&["a".to_owned()], 60_000, b"");
     let mut begun = Vec::new();
-    for commands in [1, COMMANDS_BESIDE_MIN, COMMANDS_BESIDE_MIN] {
+    for commands in [1, PIPELINED_COMMANDS_MIN, PIPELINED_COMMANDS_MIN] {
         let before = log_end();
         let propose = |_| proposer.propose(small.clone()).unwrap();
         begun.extend((0..commands).map(propose));
@@ -722,9 +722,9 @@ async fn a_retried_acquire_returns_the_remaining_lease_time() {
     // Each retry's entry advances lease time.
     let again = async |n| {
         tokio::time::sleep(Duration::from_millis(5)).await;
-        let answer = cluster.ask(n, acquire("a")).await;
-        let Ok(Response::Acquired { written, lease_ms }) = answer else {
-            panic!("{answer:?}");
+        let outcome = cluster.ask(n, acquire("a")).await;
+        let Ok(Response::Acquired { written, lease_ms }) = outcome else {
+            panic!("{outcome:?}");
         };
         assert_eq!(written.revision, token);
         lease_ms
@@ -755,9 +755,9 @@ async fn an_oversized_command_does_not_hide_the_other_outcomes() {
     let small = create_with(&["a".to_owned()], 60_000, b"");
     let large = create_with(&["b".to_owned()], 60_000, &vec![7; COMMAND_BYTES_MAX]);
     let each = Request::WriteEach(vec![small, large.clone()]);
-    let answer = cluster.ask(leader, each).await;
-    let Ok(Response::Outcomes(outcomes)) = &answer else {
-        panic!("{:?}", answer.err());
+    let outcome = cluster.ask(leader, each).await;
+    let Ok(Response::Outcomes(outcomes)) = &outcome else {
+        panic!("{:?}", outcome.err());
     };
     assert!(matches!(&outcomes[0], Outcome::Created(each) if each[0].is_ok()));
     assert!(
@@ -803,13 +803,13 @@ async fn an_interrupted_bulk_action_reports_its_progress() {
     };
     cluster.until(leader, is_first_cancelled).await;
     cluster.member(leader).raft.shutdown().await.unwrap();
-    let answer = acting.await.unwrap();
+    let outcome = acting.await.unwrap();
     let Ok(Response::Outcome(Outcome::ActedOnAll {
         tasks,
         next_after_seq,
-    })) = answer
+    })) = outcome
     else {
-        panic!("{answer:?}");
+        panic!("{outcome:?}");
     };
     let changed = 10_000..MANY as u64;
     assert!(changed.contains(&tasks) && next_after_seq > 0, "{tasks}");

@@ -10,7 +10,7 @@ use crate::model::{
     TaskView, Token, Turn, TurnRow,
 };
 use crate::store::State;
-use limits::{ANSWER_BYTES_MAX, BATCH_ITEMS_MAX};
+use limits::{BATCH_ITEMS_MAX, RESPONSE_BYTES_MAX};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Claim {
@@ -124,7 +124,7 @@ impl State {
                 }
                 bytes += u64::from(row.payload_bytes);
                 response_bytes += self.response_bytes(row, true);
-                let over = bytes > claim.bytes_max || response_bytes > ANSWER_BYTES_MAX as u64;
+                let over = bytes > claim.bytes_max || response_bytes > RESPONSE_BYTES_MAX as u64;
                 if over && !chosen.is_empty() {
                     return (chosen, expired);
                 }

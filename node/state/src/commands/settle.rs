@@ -12,7 +12,7 @@ use crate::model::{
     Seq, SettleKind, TaskId, TaskRow, TaskState, Token,
 };
 use crate::store::State;
-use limits::{ERROR_BYTES_CROWDED, ERROR_BYTES_DISCARDED_CROWDED, NOT_BEFORE_AHEAD_MS_MAX};
+use limits::{DISCARDED_ERROR_BYTES_LOW_MEMORY, ERROR_BYTES_LOW_MEMORY, NOT_BEFORE_AHEAD_MS_MAX};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lease {
@@ -285,8 +285,8 @@ fn settle_row(
         } => {
             history.failures += 1;
             let error_bytes_max = match (is_low_on_memory, is_final) {
-                (true, false) => ERROR_BYTES_CROWDED,
-                (true, true) if now.level >= 2 => ERROR_BYTES_DISCARDED_CROWDED,
+                (true, false) => ERROR_BYTES_LOW_MEMORY,
+                (true, true) if now.level >= 2 => DISCARDED_ERROR_BYTES_LOW_MEMORY,
                 _ => error.len(),
             };
             error.truncate(error.floor_char_boundary(error_bytes_max));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::recent_writes::RecentWrites;
 use crate::format::{ByAge, ByDeadline, ByExpiry, ByRevision, SortedRecords};
 use crate::model::{DelayTime, Direction, Key, LeaseTime, NamespaceId, RecordRow};
-use limits::MARK_BYTES_BESIDE;
+use limits::TOMBSTONE_OVERHEAD_BYTES;
 
 #[derive(Default)]
 pub(crate) struct RecordIndex {
@@ -49,5 +49,5 @@ impl RecordIndex {
 }
 
 fn tombstone_bytes(row: &RecordRow) -> u64 {
-    MARK_BYTES_BESIDE + row.bytes()
+    TOMBSTONE_OVERHEAD_BYTES + row.bytes()
 }

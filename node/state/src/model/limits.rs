@@ -35,8 +35,8 @@ limits! {
     namespaces_max: usize = limits::NAMESPACES_MAX;
     records_max: u64 = limits::RECORDS_MAX;
     records_bytes_max: u64 = limits::RECORDS_BYTES_MAX;
-    tombstones_max: usize = limits::MARKS_MAX;
-    tombstone_bytes_max: u64 = limits::MARKS_BYTES_MAX;
+    tombstones_max: usize = limits::TOMBSTONES_MAX;
+    tombstone_bytes_max: u64 = limits::TOMBSTONES_BYTES_MAX;
     writes_bytes_max: u64 = limits::WRITES_BYTES_MAX;
     schedules_max: usize = limits::SCHEDULES_MAX;
     schedules_bytes_max: u64 = limits::SCHEDULES_BYTES_MAX;

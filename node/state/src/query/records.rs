@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::{Caller, DelayTime, Key, KeyRange, Name, RecordRow, Token};
 use crate::store::State;
-use limits::{LIST_SCAN_ROWS_MAX, RECORD_BYTES_BESIDE};
+use limits::{LIST_SCAN_ROWS_MAX, RECORD_OVERHEAD_BYTES};
 
 /// A record as callers see it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -206,7 +206,7 @@ impl State {
 /// A record's approximate size in a response.
 pub(crate) fn response_bytes(row: &RecordRow) -> usize {
     let holder = row.lease.as_ref().map_or(0, |lease| lease.holder.len());
-    RECORD_BYTES_BESIDE + row.bytes() as usize + holder
+    RECORD_OVERHEAD_BYTES + row.bytes() as usize + holder
 }
 
 /// The smallest key greater than this one.

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::selection::Selection;
 use crate::model::{Name, Seq, TaskId, TaskView};
 use crate::store::State;
-use limits::{ANSWER_BYTES_MAX, LIST_SCAN_ROWS_MAX, PAGE_SIZE_MAX};
+use limits::{LIST_SCAN_ROWS_MAX, PAGE_SIZE_MAX, RESPONSE_BYTES_MAX};
 
 /// The snapshot size of a row, excluding its payload, result and error.
 const ROW_BYTES_ESTIMATE: u64 = 512;
@@ -67,7 +67,7 @@ impl State {
                 && selection.matches(row, self)
             {
                 bytes += self.response_bytes(row, full);
-                if bytes > ANSWER_BYTES_MAX as u64 && !page.tasks.is_empty() {
+                if bytes > RESPONSE_BYTES_MAX as u64 && !page.tasks.is_empty() {
                     page.next_after_seq = last;
                     break;
                 }

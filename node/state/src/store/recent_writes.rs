@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use super::state::State;
 use crate::format::Row;
 use crate::model::{LeaseTime, WriteRow};
-use limits::WRITE_REMEMBERED_MS;
+use limits::WRITE_RETENTION_MS;
 
 impl State {
     pub(crate) fn recent_write(&self, id: &[u8; 16]) -> Option<&WriteRow> {
@@ -45,5 +45,5 @@ impl State {
 }
 
 fn expires_at(row: &WriteRow) -> LeaseTime {
-    row.lease_time_ms.after(WRITE_REMEMBERED_MS)
+    row.lease_time_ms.after(WRITE_RETENTION_MS)
 }

@@ -127,9 +127,9 @@ impl World {
         World::with(Limits::default())
     }
 
-    pub fn with(bounds: Limits) -> World {
+    pub fn with(limits: Limits) -> World {
         World {
-            state: State::with_limits(bounds),
+            state: State::with_limits(limits),
             payloads: BTreeMap::new(),
             index: 0,
             incarnation: 1,
@@ -138,12 +138,12 @@ impl World {
         }
     }
 
-    pub fn at_level_2(bounds: Limits) -> World {
-        World::at_level(2, bounds)
+    pub fn at_level_2(limits: Limits) -> World {
+        World::at_level(2, limits)
     }
 
-    pub fn at_level(level: u32, bounds: Limits) -> World {
-        let mut world = World::with(bounds);
+    pub fn at_level(level: u32, limits: Limits) -> World {
+        let mut world = World::with(limits);
         assert_eq!(world.one(Command::SetLevel(level)), Outcome::Done);
         world
     }

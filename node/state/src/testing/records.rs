@@ -82,8 +82,8 @@ impl World {
         World::of_records_with(Limits::default())
     }
 
-    pub fn of_records_with(bounds: Limits) -> World {
-        let mut world = World::with(bounds);
+    pub fn of_records_with(limits: Limits) -> World {
+        let mut world = World::with(limits);
         world.apply(vec![Command::SetLevel(2)]);
         world
     }

@@ -48,9 +48,9 @@ fn a_task_that_was_cancelled_by_mistake_runs_again() {
     let second = world.claim(claim_of(&["q"], "d", 1)).remove(0).token;
     assert!(world.settle("a", token, complete()).is_err());
     world.settle("a", second, complete()).expect("settled");
-    let refused = world.act("a", Action::Cancel);
+    let rejected = world.act("a", Action::Cancel);
     let state = TaskState::Completed;
-    assert_eq!(refused, Err(Rejection::WrongState { id: id("a"), state }));
+    assert_eq!(rejected, Err(Rejection::WrongState { id: id("a"), state }));
     world.check();
 }
 

@@ -1,7 +1,7 @@
 //! Claims: order, limits and idempotent retries.
 
 use super::*;
-use limits::{ANSWER_BYTES_MAX, BATCH_ITEMS_MAX, CLAIM_BYTES_MAX, ERROR_BYTES_MAX};
+use limits::{BATCH_ITEMS_MAX, CLAIM_BYTES_MAX, ERROR_BYTES_MAX, RESPONSE_BYTES_MAX};
 
 fn ids(claimed: &[Claimed<LegacyTask>]) -> Vec<String> {
     claimed
@@ -49,12 +49,12 @@ fn queues_are_tried_in_the_order_named() {
 fn a_claim_respects_its_byte_limit_but_gets_at_least_one_task() {
     let mut world = World::new();
     world.create("q", vec![task("four"), task("five5"), task("x")]);
-    let bounded = |claim_id: &str, bytes_max: u64| Claim {
+    let limited = |claim_id: &str, bytes_max: u64| Claim {
         bytes_max,
         ..claim_of(&["q"], claim_id, 9)
     };
-    assert_eq!(ids(&world.claim(bounded("c1", 1))), ["four"]);
-    assert_eq!(ids(&world.claim(bounded("c2", 6))), ["five5", "x"]);
+    assert_eq!(ids(&world.claim(limited("c1", 1))), ["four"]);
+    assert_eq!(ids(&world.claim(limited("c2", 6))), ["five5", "x"]);
 }
 
 #[test]
@@ -193,7 +193,7 @@ fn a_claim_counts_text_fields_against_the_response_limit() {
     });
     assert!(again.len() > 500 && again.len() < BATCH_ITEMS_MAX);
     let bytes = postcard::to_stdvec(&again).unwrap().len();
-    assert!(bytes <= ANSWER_BYTES_MAX, "{bytes}");
+    assert!(bytes <= RESPONSE_BYTES_MAX, "{bytes}");
 }
 
 /// Up to feature level 4, a worker that released a task got the same one again.

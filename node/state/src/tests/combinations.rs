@@ -22,8 +22,8 @@ impl Queue {
         Queue::with(fifo())
     }
 
-    fn at_level(level: u32, bounds: Limits, settings: QueueRules) -> Queue {
-        let world = World::at_level(level, bounds);
+    fn at_level(level: u32, limits: Limits, settings: QueueRules) -> Queue {
+        let world = World::at_level(level, limits);
         let mut queue = Queue { world };
         queue.configure(settings);
         queue
@@ -286,11 +286,11 @@ fn expired_tasks_count_against_no_limit() {
 fn an_expired_task_does_not_hold_its_unique_key() {
     // One entry expires one task, so the holder is still unfinished when the create arrives.
     for tick_items_max in [1, 100] {
-        let bounds = Limits {
+        let limits = Limits {
             tick_items_max,
             ..Limits::default()
         };
-        let mut queue = Queue::at_level(FEATURE_LEVEL, bounds, QueueRules::default());
+        let mut queue = Queue::at_level(FEATURE_LEVEL, limits, QueueRules::default());
         queue.create("other", expiring());
         queue.create("old", keyed(expiring()));
         queue.world.wall_time_ms += 101;
@@ -301,11 +301,11 @@ fn an_expired_task_does_not_hold_its_unique_key() {
 
 #[test]
 fn a_claim_skips_tasks_that_still_wait_to_be_expired() {
-    let bounds = Limits {
+    let limits = Limits {
         tick_items_max: 1,
         ..Limits::default()
     };
-    let mut queue = Queue::at_level(FEATURE_LEVEL, bounds, QueueRules::default());
+    let mut queue = Queue::at_level(FEATURE_LEVEL, limits, QueueRules::default());
     for id in ["x", "y", "z"] {
         queue.create(id, expiring());
     }
@@ -377,7 +377,7 @@ fn a_length_limit_counts_running_tasks_and_rejects_only_growth() {
 }
 
 #[test]
-fn a_size_limit_tells_a_full_queue_from_a_payload_that_can_never_fit() {
+fn a_size_limit_distinguishes_a_full_queue_from_a_payload_that_can_never_fit() {
     let mut queue = Queue::with(limited(0, 5));
     queue.create("abc", plain());
     assert_eq!(

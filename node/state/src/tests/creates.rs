@@ -103,16 +103,16 @@ fn an_old_uuid_is_rejected_unless_its_task_still_exists() {
     world
         .create("q", vec![version_4])
         .remove(0)
-        .expect("only a UUIDv7 tells its age");
+        .expect("only a UUIDv7 has a timestamp");
 }
 
 #[test]
 fn a_full_store_rejects_creates_but_still_settles() {
-    let bounds = Limits {
+    let limits = Limits {
         payloads_bytes_max: 10,
         ..Limits::default()
     };
-    let mut world = World::with(bounds);
+    let mut world = World::with(limits);
     world
         .create("q", vec![task("0123456789")])
         .remove(0)
@@ -142,8 +142,8 @@ fn finished_tasks_are_evicted_for_new_ones() {
         results_bytes_max: 64,
         ..Limits::default()
     };
-    for bounds in [few_rows, few_results] {
-        let mut world = World::with(bounds);
+    for limits in [few_rows, few_results] {
+        let mut world = World::with(limits);
         for n in 0..100 {
             let (queue, id) = (["q", "r"][n % 2], format!("t-{n}"));
             let created = world.create(queue, vec![task(&id)]).remove(0);

@@ -228,10 +228,10 @@ fn a_fifo_group_runs_serially_and_a_failed_task_keeps_its_position() {
     for (id, group) in [("a1", "a"), ("a2", "a"), ("b1", "b"), ("b2", "b")] {
         create(&mut world, id, v1::NewTask::default(), group);
     }
-    let refused = world.one(ordered(false));
+    let rejected = world.one(ordered(false));
     let (queue, tasks) = (name("q"), 4);
     assert_eq!(
-        refused,
+        rejected,
         Outcome::Queue(Err(Rejection::QueueInUse { queue, tasks }))
     );
     let first = world.claim(claim_of(&["q"], "1", 9));

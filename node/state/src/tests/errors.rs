@@ -4,8 +4,8 @@ use prost::Message;
 
 use super::*;
 use limits::{
-    ANSWER_BYTES_MAX, BATCH_ITEMS_MAX, CLAIM_BYTES_MAX, EARLIER_ERROR_BYTES_MAX,
-    ERROR_BYTES_BESIDE, ERROR_BYTES_MAX,
+    BATCH_ITEMS_MAX, CLAIM_BYTES_MAX, EARLIER_ERROR_BYTES_MAX, ERROR_BYTES_MAX,
+    ERROR_OVERHEAD_BYTES, RESPONSE_BYTES_MAX,
 };
 
 fn world() -> World {
@@ -130,7 +130,7 @@ fn the_oldest_tasks_lose_their_errors_in_a_store_that_has_too_many() {
     let mut world = World::at_level(
         4,
         Limits {
-            errors_bytes_max: 3 * ERROR_BYTES_BESIDE,
+            errors_bytes_max: 3 * ERROR_OVERHEAD_BYTES,
             ..Limits::default()
         },
     );
@@ -164,5 +164,5 @@ fn a_claim_counts_error_histories_against_the_response_limit() {
         .iter()
         .map(|one| world.message(&one.task.id.to_string()));
     let bytes: usize = tasks.map(|task| task.encoded_len()).sum();
-    assert!(bytes <= ANSWER_BYTES_MAX, "{bytes}");
+    assert!(bytes <= RESPONSE_BYTES_MAX, "{bytes}");
 }

@@ -635,8 +635,8 @@ fn access(golden: &mut Golden) {
         permission: Permission::Work,
         scope: Scope::Queue(name("ns"), name("q")),
     };
-    let refused = Rejection::NotAllowed(Box::new(denial));
-    golden.line("5/rejection/not-allowed", refused);
+    let rejected = Rejection::NotAllowed(Box::new(denial));
+    golden.line("5/rejection/not-allowed", rejected);
     let scopes = [
         Scope::Record(name("ns"), Key::parse("k").expect("a key")),
         Scope::Queues(None, "p".into()),

@@ -55,11 +55,11 @@ fn a_task_id_is_a_single_line_with_a_byte_limit() {
         assert_eq!(id(text).to_string(), text);
     }
     assert!(TaskId::parse(&"é".repeat(64)).is_ok());
-    let refused = |text: &str| TaskId::parse(text).unwrap_err().to_string();
-    assert_eq!(refused(&"é".repeat(65)), "must be 1 to 128 bytes, got 130");
-    assert_eq!(refused(""), "must be 1 to 128 bytes, got 0");
+    let rejected = |text: &str| TaskId::parse(text).unwrap_err().to_string();
+    assert_eq!(rejected(&"é".repeat(65)), "must be 1 to 128 bytes, got 130");
+    assert_eq!(rejected(""), "must be 1 to 128 bytes, got 0");
     for text in ["a\nb", "\0", "\u{7f}", "\u{85}"] {
-        assert_eq!(refused(text), "must not contain control characters");
+        assert_eq!(rejected(text), "must not contain control characters");
     }
 }
 

@@ -100,17 +100,17 @@ fn a_running_task_is_available_again_and_no_other_changes() {
 #[test]
 fn settles_stay_idempotent_across_incarnations() {
     let (mut world, tokens) = world();
-    let answers = |world: &mut World| {
+    let responses = |world: &mut World| {
         let mut settle = |at: usize, action| world.settle(tokens[at].0, tokens[at].1, action);
         let actions = [(0, complete()), (1, discard()), (2, fail())];
-        let mut answers: Vec<_> = actions.map(|(at, action)| settle(at, action)).to_vec();
-        answers.push(settle(4, SettleAction::Release));
-        answers
+        let mut responses: Vec<_> = actions.map(|(at, action)| settle(at, action)).to_vec();
+        responses.push(settle(4, SettleAction::Release));
+        responses
     };
-    let before = answers(&mut world);
+    let before = responses(&mut world);
     assert!(before.iter().all(Result::is_ok), "{before:?}");
     world.rewrite();
-    assert_eq!(answers(&mut world), before);
+    assert_eq!(responses(&mut world), before);
     let existed = world.create("q", vec![task("completed")]).remove(0);
     assert!(existed.expect("the same task").existed);
 }

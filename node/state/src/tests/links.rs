@@ -342,9 +342,9 @@ fn a_child_that_is_completed_late_has_not_failed() {
 
 #[test]
 fn results_of_children_stay_until_their_parent_has_ended() {
-    let bounds = Limits::default();
+    let limits = Limits::default();
     for runs_again in [false, true] {
-        let mut world = World::at_level(5, bounds);
+        let mut world = World::at_level(5, limits);
         world.tied(&[
             ("parent", "", ""),
             ("child", "", "parent"),
@@ -361,7 +361,7 @@ fn results_of_children_stay_until_their_parent_has_ended() {
         }
         assert_eq!(world.next("c2", 2), "last other");
         world.end("other", complete());
-        world.pass(2 * bounds.finished_age_ms_max);
+        world.pass(2 * limits.finished_age_ms_max);
         world.check();
         assert_eq!(world.get("other"), None);
         assert!(world.get("child").is_some(), "its parent still waits");

@@ -11,12 +11,12 @@ use crate::testing::records::{delete, put, write};
 const LEVEL: u32 = 5;
 
 fn world() -> World {
-    let bounds = Limits {
+    let limits = Limits {
         queues_max: 2,
         namespaces_max: 2,
         ..Limits::default()
     };
-    World::at_level(LEVEL, bounds)
+    World::at_level(LEVEL, limits)
 }
 
 fn set_settings(world: &mut World, queue: &str, running_max: u32) {
@@ -45,7 +45,7 @@ fn write_in(world: &mut World, namespace: &str, effect: Effect) -> Result<u64, R
     world.check();
     written
         .map(|written| written.revision)
-        .map_err(|refused| refused.rejection)
+        .map_err(|rejected| rejected.rejection)
 }
 
 #[test]

@@ -255,8 +255,8 @@ fn a_late_worker_resumes_unless_its_slot_was_taken() {
     world.extend("t1", token, 0).expect("nothing else runs");
     world.pass(31_000);
     assert_eq!(world.start("c2", 1)[0].0, "t2");
-    let refused = world.extend("t1", token, 0);
-    assert_eq!(refused, Err(Rejection::LeaseLost { id: id("t1") }));
+    let rejected = world.extend("t1", token, 0);
+    assert_eq!(rejected, Err(Rejection::LeaseLost { id: id("t1") }));
     let settled = world.settle("t1", token, complete()).expect("it is done");
     assert_eq!(settled.state, TaskState::Completed);
     world.check();

@@ -3,7 +3,7 @@
 use super::*;
 use crate::model::TaskState;
 use crate::query::{QueueCursor, QueueFilter, Selection, Survey};
-use limits::ANSWER_BYTES_MAX;
+use limits::RESPONSE_BYTES_MAX;
 
 #[test]
 fn pages_walk_a_queue_by_sequence() {
@@ -114,7 +114,7 @@ fn a_page_respects_the_response_size_limit() {
     loop {
         let page = list(after, true);
         let bytes: u64 = page.tasks.iter().map(|task| task.task.payload_bytes).sum();
-        assert!(bytes <= ANSWER_BYTES_MAX as u64 && !page.tasks.is_empty());
+        assert!(bytes <= RESPONSE_BYTES_MAX as u64 && !page.tasks.is_empty());
         seen += page.tasks.len();
         after = page.next_after_seq;
         if after == 0 {

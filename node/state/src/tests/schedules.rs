@@ -1,4 +1,4 @@
-//! Each tick of a schedule takes effect once, whatever the leaders propose.
+//! Each tick of a schedule is applied exactly once, whatever the leaders propose.
 
 use prost::Message;
 use taskstore_proto::v1;
@@ -11,8 +11,8 @@ use limits::SCHEDULE_RETRY_MS;
 
 const HOUR: u64 = 3_600_000;
 
-fn world(bounds: Limits) -> World {
-    let mut world = World::with(bounds);
+fn world(limits: Limits) -> World {
+    let mut world = World::with(limits);
     world.one(Command::SetLevel(3));
     world
 }

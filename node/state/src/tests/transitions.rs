@@ -71,7 +71,7 @@ fn short(result: Result<TaskState, Rejection>) -> String {
         Err(Rejection::TaskNotFound { .. }) => "not found".into(),
         Err(Rejection::LeaseLost { .. }) => "lost".into(),
         Err(Rejection::Duplicate { .. }) => "duplicate".into(),
-        Err(Rejection::AlreadyEnded { .. }) => "given up".into(),
+        Err(Rejection::AlreadyEnded { .. }) => "already ended".into(),
         Err(Rejection::WrongState { .. }) => "wrong state".into(),
         Err(other) => format!("{other:?}"),
     }
@@ -82,7 +82,7 @@ fn act(from: From, what: Do, level: u32) -> (String, String) {
     let mut settle = |action: SettleAction, token: Token| {
         short(world.settle("t", token, action).map(|s| s.state))
     };
-    let answer = match what {
+    let response = match what {
         Do::Complete => settle(complete(), token),
         Do::Fail => settle(fail(), token),
         Do::FailAtOnce => settle(
@@ -134,7 +134,7 @@ fn act(from: From, what: Do, level: u32) -> (String, String) {
     };
     world.check();
     (
-        answer,
+        response,
         world
             .get("t")
             .map_or("absent".into(), |view| format!("{:?}", view.state)),
@@ -305,7 +305,7 @@ fn every_command_in_every_state_does_what_the_table_says() {
     ];
     // What changes or is added at feature level 2.
     let at_level_2 = [
-        (CreateSame, (Discarded, "given up", "Discarded")),
+        (CreateSame, (Discarded, "already ended", "Discarded")),
         (LeaseRunsOut, (Running, "", "Retryable")),
         (DayPasses, (Discarded, "", "Discarded")),
         (Act(Action::Run), (Absent, "not found", "absent")),
@@ -342,10 +342,10 @@ fn every_command_in_every_state_does_what_the_table_says() {
     let second: Vec<(Do, Row)> = same.chain(at_level_2).collect();
     let mut wrong = Vec::new();
     for (level, cells) in [(1, cells), (2, second)] {
-        for (what, (from, answer, then)) in cells {
+        for (what, (from, response, then)) in cells {
             let got = act(from, what, level);
-            if (got.0.as_str(), got.1.as_str()) != (answer, then) {
-                let expected = (answer, then);
+            if (got.0.as_str(), got.1.as_str()) != (response, then) {
+                let expected = (response, then);
                 wrong.push(format!(
                     "{what:?} from {from:?} at level {level}: {got:?}, the table says {expected:?}"
                 ));

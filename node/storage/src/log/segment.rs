@@ -306,8 +306,8 @@ impl<'a, D: Disk> Window<'a, D> {
     pub fn sectors(&mut self, at: usize, count: usize) -> Result<&[u8], LogError> {
         let end = self.segments.geometry.sectors();
         let count = count.min(end - at);
-        let held = self.bytes.len() / SECTOR_BYTES;
-        if at < self.first || at + count > self.first + held {
+        let buffered = self.bytes.len() / SECTOR_BYTES;
+        if at < self.first || at + count > self.first + buffered {
             let read = count.max(self.ahead_sectors).min(end - at);
             self.bytes.resize(read * SECTOR_BYTES, 0);
             self.segments.read(self.generation, at, &mut self.bytes)?;

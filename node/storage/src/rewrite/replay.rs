@@ -18,7 +18,7 @@ use crate::machine::decode;
 use crate::snapshot::SnapshotHandle;
 use crate::store::AppliedState;
 use crate::types::{Entry, LogId};
-use limits::{APPEND_BYTES_MAX, REPLAY_PLACES_MORE};
+use limits::{APPEND_BYTES_MAX, REPLAY_LOCATIONS_SLACK};
 use state::State;
 use state::model::{Limits, Seq};
 
@@ -27,7 +27,7 @@ const ENTRIES_PER_CHUNK: usize = 64;
 
 /// A state that is being replayed, and the log entry that holds each of its payloads.
 pub struct Replay {
-    held: AppliedState,
+    base: AppliedState,
     incarnation: u16,
     /// (task, index of its entry). Pruned of deleted tasks whenever it has doubled.
     locations: Vec<(u64, u64)>,
@@ -40,14 +40,14 @@ impl Replay {
     pub fn begin(
         snapshot: Option<&SnapshotHandle>,
         incarnation: u16,
-        bounds: Limits,
+        limits: Limits,
     ) -> io::Result<Replay> {
-        let held = match snapshot {
-            Some(snapshot) => AppliedState::load(snapshot, bounds)?,
-            None => AppliedState::new(bounds),
+        let base = match snapshot {
+            Some(snapshot) => AppliedState::load(snapshot, limits)?,
+            None => AppliedState::new(limits),
         };
         Ok(Replay {
-            held,
+            base,
             incarnation,
             locations: Vec::new(),
             locations_kept: 0,
@@ -55,7 +55,7 @@ impl Replay {
     }
 
     fn next_index(&self) -> u64 {
-        self.held.applied.map_or(0, |applied| applied.index + 1)
+        self.base.applied.map_or(0, |applied| applied.index + 1)
     }
 
     /// Applies an entry. Fails if it is not the next one, or if it cannot be applied.
@@ -64,14 +64,14 @@ impl Replay {
         if index != next {
             bail_corrupt!("expected entry {next}, found entry {index}");
         }
-        self.held.step(self.incarnation, decode(entry)?)?;
+        self.base.step(self.incarnation, decode(entry)?)?;
         // No request waits during a replay, so discard the notifications before millions pile up.
-        self.held.state.take_changed_records();
-        self.held.state.take_finished();
-        let fresh = self.held.payloads.take_fresh();
+        self.base.state.take_changed_records();
+        self.base.state.take_finished();
+        let fresh = self.base.payloads.take_fresh();
         self.locations.extend(fresh.map(|seq| (seq, index)));
-        if self.locations.len() >= 2 * self.locations_kept + REPLAY_PLACES_MORE {
-            let tasks = &self.held.state.tables().tasks;
+        if self.locations.len() >= 2 * self.locations_kept + REPLAY_LOCATIONS_SLACK {
+            let tasks = &self.base.state.tables().tasks;
             self.locations
                 .retain(|(seq, _)| tasks.get(Seq(*seq)).is_some());
             self.locations_kept = self.locations.len();
@@ -82,8 +82,8 @@ impl Replay {
     /// Returns the state, its last entry and its payloads. There is no last entry if nothing was loaded or applied.
     pub fn finish(mut self, log: ReadEntries) -> (State, Option<LogId>, Payloads) {
         self.locations.sort_unstable();
-        let payloads = Payloads::new(self.held.payloads.cold, log, self.locations);
-        (self.held.state, self.held.applied, payloads)
+        let payloads = Payloads::new(self.base.payloads.cold, log, self.locations);
+        (self.base.state, self.base.applied, payloads)
     }
 }
 
@@ -92,9 +92,9 @@ pub async fn replay<D: Disk>(
     snapshot: Option<SnapshotHandle>,
     mut log: LogStore<D>,
     incarnation: u16,
-    bounds: Limits,
+    limits: Limits,
 ) -> io::Result<Option<(RecoveredState, Payloads)>> {
-    let begun = blocking(move || Replay::begin(snapshot.as_ref(), incarnation, bounds));
+    let begun = blocking(move || Replay::begin(snapshot.as_ref(), incarnation, limits));
     let mut replay = begun.await?;
     let mut reader = log.clone();
     let entries = reader.entries_stream(replay.next_index()..u64::MAX).await;

@@ -49,16 +49,16 @@ impl Drop for ReceivedFiles {
 impl SnapshotHandle {
     /// Opens a snapshot file after verifying all of it.
     pub fn open(path: &Path, identity: &Lineage) -> io::Result<SnapshotHandle> {
-        SnapshotHandle::look(path, identity, Verification::Full)
+        SnapshotHandle::open_with(path, identity, Verification::Full)
     }
 
-    pub(super) fn look(
+    pub(super) fn open_with(
         path: &Path,
         identity: &Lineage,
-        look: Verification,
+        verification: Verification,
     ) -> io::Result<SnapshotHandle> {
         let file = File::open(path)?;
-        let checked = match look {
+        let checked = match verification {
             Verification::Full => verify(&file)?,
             Verification::HeaderOnly => peek(&file)?,
         };
@@ -72,7 +72,7 @@ impl SnapshotHandle {
             path: path.into(),
             arrived: None,
             payload_offsets: Arc::default(),
-            is_verified: look == Verification::Full,
+            is_verified: verification == Verification::Full,
         })
     }
 

@@ -106,16 +106,16 @@ impl SnapshotHandle {
 }
 
 /// Loads the state. This takes seconds for millions of rows, so it must not run on an async thread.
-pub fn load(handle: &SnapshotHandle, bounds: Limits) -> io::Result<Loaded> {
+pub fn load(handle: &SnapshotHandle, limits: Limits) -> io::Result<Loaded> {
     let blocks = Blocks::begin(FileAt::new(&handle.file))?;
     let level = blocks.header.meta.feature_level;
-    let known = bounds.feature_level_max;
+    let known = limits.feature_level_max;
     if level > known {
         bail_corrupt!(
             "the snapshot requires feature level {level}, but this build supports up to {known}"
         );
     }
-    let mut loader = Loader::new(blocks.header.meta.clone(), bounds);
+    let mut loader = Loader::new(blocks.header.meta.clone(), limits);
     let mut payload_offsets = PayloadOffsets::default();
     let checked = blocks.each(|record, end| {
         if let Some(payload) = record.row.payload() {

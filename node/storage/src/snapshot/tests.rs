@@ -90,7 +90,7 @@ impl PayloadSource for Held<'_> {
     }
 }
 
-fn folder() -> (tempfile::TempDir, Snapshots) {
+fn directory() -> (tempfile::TempDir, Snapshots) {
     let dir = tempfile::tempdir().expect("a directory");
     let snapshots = open(dir.path());
     (dir, snapshots)
@@ -110,7 +110,7 @@ fn cut(snapshots: &Snapshots, world: &World) -> SnapshotHandle {
 
 #[test]
 fn a_loaded_snapshot_equals_the_original_state_and_behaves_like_it() {
-    let (_dir, snapshots) = folder();
+    let (_dir, snapshots) = directory();
     let mut before = world_of_records();
     let handle = cut(&snapshots, &before);
     let loaded = load(&handle, one_mark()).expect("loaded");
@@ -154,7 +154,7 @@ fn a_loaded_snapshot_equals_the_original_state_and_behaves_like_it() {
 
 #[test]
 fn a_discarded_task_and_a_key_are_in_a_snapshot() {
-    let (_dir, snapshots) = folder();
+    let (_dir, snapshots) = directory();
     let mut before = World::at_level_2(Limits::default());
     let unique = || UniqueKey {
         key: "k".into(),
@@ -179,15 +179,15 @@ fn a_discarded_task_and_a_key_are_in_a_snapshot() {
     after
         .act("dead", Action::Run)
         .expect("its payload is there");
-    let stands = after.create_unique("other", unique()).expect("one waits");
-    assert!(stands.existed);
+    let existing = after.create_unique("other", unique()).expect("one waits");
+    assert!(existing.existed);
     after.check();
 }
 
 #[test]
 fn the_same_state_gives_the_same_bytes_also_after_a_load() {
-    let (first_dir, first) = folder();
-    let (second_dir, second) = folder();
+    let (first_dir, first) = directory();
+    let (second_dir, second) = directory();
     let one = cut(&first, &world_of_records());
     let loaded = load(&one, Limits::default()).expect("loaded");
     let two = cut(
@@ -206,7 +206,7 @@ fn the_same_state_gives_the_same_bytes_also_after_a_load() {
 
 #[test]
 fn the_format_keeps_its_golden_id() {
-    let (_dir, snapshots) = folder();
+    let (_dir, snapshots) = directory();
     // Another id means that the format has changed. That needs a new format number or a higher feature
     // level, not just a new id here.
     assert_eq!(
@@ -217,31 +217,31 @@ fn the_format_keeps_its_golden_id() {
 
 #[test]
 fn every_bit_flip_truncation_and_extra_byte_is_detected() {
-    let (dir, snapshots) = folder();
+    let (dir, snapshots) = directory();
     let mut small = World::new();
     small.create("q", vec![task("a"), task("b")]);
     let handle = cut(&snapshots, &small);
     let good = handle.read_at(0, usize::MAX).expect("read");
     let path = dir.path().join("damaged");
-    let refused = |bytes: &[u8]| {
+    let rejected = |bytes: &[u8]| {
         fs::write(&path, bytes).expect("written");
         SnapshotHandle::open(&path, &identity()).is_err()
     };
-    assert!(!refused(&good));
+    assert!(!rejected(&good));
     for at in 0..good.len() {
         let mut bytes = good.clone();
         bytes[at] ^= 1 << (at % 8);
-        assert!(refused(&bytes), "a bit flipped in byte {at}");
-        assert!(refused(&good[..at]), "cut after {at} bytes");
+        assert!(rejected(&bytes), "a bit flipped in byte {at}");
+        assert!(rejected(&good[..at]), "cut after {at} bytes");
     }
     let mut longer = good.clone();
     longer.push(0);
-    assert!(refused(&longer));
+    assert!(rejected(&longer));
 }
 
 #[test]
 fn inconsistent_rows_are_rejected_even_with_valid_hashes() {
-    let (_dir, snapshots) = folder();
+    let (_dir, snapshots) = directory();
     let whole = world();
     let mut lying = frozen(&whole);
     lying.tables.meta.feature_level = crate::version::feature_level_known() + 1;
@@ -270,8 +270,8 @@ fn inconsistent_rows_are_rejected_even_with_valid_hashes() {
 }
 
 #[test]
-fn a_snapshot_of_another_cluster_or_incarnation_is_refused() {
-    let (dir, snapshots) = folder();
+fn a_snapshot_of_another_cluster_or_incarnation_is_rejected() {
+    let (dir, snapshots) = directory();
     cut(&snapshots, &world());
     let path = &list(dir.path()).expect("listed")[0].path;
     for other in [
@@ -284,7 +284,7 @@ fn a_snapshot_of_another_cluster_or_incarnation_is_refused() {
             ..identity()
         },
     ] {
-        let error = SnapshotHandle::open(path, &other).expect_err("refused");
+        let error = SnapshotHandle::open(path, &other).expect_err("rejected");
         assert!(
             error
                 .to_string()
@@ -296,7 +296,7 @@ fn a_snapshot_of_another_cluster_or_incarnation_is_refused() {
 
 #[test]
 fn the_newest_two_are_kept_and_a_bad_newest_leaves_the_older_one() {
-    let (dir, snapshots) = folder();
+    let (dir, snapshots) = directory();
     let mut world = world();
     for _ in 0..3 {
         cut(&snapshots, &world);
@@ -337,7 +337,7 @@ impl Write for Full {
 
 #[test]
 fn a_full_disk_at_any_offset_is_an_error_and_keeps_the_older_snapshot() {
-    let (dir, snapshots) = folder();
+    let (dir, snapshots) = directory();
     let mut world = world();
     let older = cut(&snapshots, &world);
     world.tick();
@@ -357,14 +357,14 @@ fn a_full_disk_at_any_offset_is_an_error_and_keeps_the_older_snapshot() {
         snapshots
             .write(&frozen, &mut Held(&world.payloads))
             .is_err(),
-        "a folder is in the way of the file"
+        "a directory has the file's name"
     );
     assert_eq!(snapshots.newest().map(|handle| handle.id), Some(older.id));
 }
 
 #[test]
 fn the_ballast_fits_one_snapshot_and_is_released_on_a_full_disk() {
-    let (dir, snapshots) = folder();
+    let (dir, snapshots) = directory();
     let mut world = world();
     let path = dir.path().join(BALLAST);
     let reserved = || fs::metadata(&path).map(|ballast| ballast.len());
@@ -389,9 +389,9 @@ fn the_ballast_fits_one_snapshot_and_is_released_on_a_full_disk() {
 
 #[test]
 fn an_interrupted_transfer_resumes_even_after_a_restart() {
-    let (_dir, leader) = folder();
+    let (_dir, leader) = directory();
     let handle = cut(&leader, &world());
-    let (dir, follower) = folder();
+    let (dir, follower) = directory();
     let mut receiver = SnapshotReceiver::begin(&follower, &handle.id, handle.bytes).expect("begun");
     receiver
         .write(0, &handle.read_at(0, 1_000).expect("read"))
@@ -427,9 +427,9 @@ fn an_interrupted_transfer_resumes_even_after_a_restart() {
 
 #[test]
 fn a_damaged_transfer_is_rejected_and_starts_over() {
-    let (_dir, leader) = folder();
+    let (_dir, leader) = directory();
     let handle = cut(&leader, &world());
-    let (_dir, follower) = folder();
+    let (_dir, follower) = directory();
     let mut bytes = handle.read_at(0, usize::MAX).expect("read");
     bytes[2_000] ^= 4;
     let mut receiver = SnapshotReceiver::begin(&follower, &handle.id, handle.bytes).expect("begun");
@@ -476,7 +476,7 @@ fn names(dir: &Path) -> Vec<String> {
 
 #[test]
 fn the_installing_marker_survives_a_crash_and_is_cleared_after_the_purge() {
-    let (dir, snapshots) = folder();
+    let (dir, snapshots) = directory();
     let handle = cut(&snapshots, &world());
     let position = handle.position();
     assert_eq!(installing(dir.path()).expect("read"), None);
@@ -494,9 +494,9 @@ fn the_installing_marker_survives_a_crash_and_is_cleared_after_the_purge() {
 
 #[test]
 fn an_install_needs_no_new_file_and_an_unused_snapshot_leaves_none() {
-    let (_dir, leader) = folder();
+    let (_dir, leader) = directory();
     let sent = cut(&leader, &world());
-    let (dir, follower) = folder();
+    let (dir, follower) = directory();
     drop(received(&follower, &sent));
     assert_eq!(names(dir.path()), [""; 0], "it was not needed");
 
@@ -518,7 +518,7 @@ fn an_install_needs_no_new_file_and_an_unused_snapshot_leaves_none() {
 
 #[test]
 fn a_damaged_file_is_quarantined_and_two_valid_ones_are_kept() {
-    let (dir, snapshots) = folder();
+    let (dir, snapshots) = directory();
     let mut world = world();
     let damage = |handle: &SnapshotHandle| {
         let path = dir.path().join(file_name(handle.position()));
@@ -561,7 +561,7 @@ fn a_damaged_file_is_quarantined_and_two_valid_ones_are_kept() {
 
 #[test]
 fn a_transient_open_error_is_not_treated_as_damage() {
-    let (dir, snapshots) = folder();
+    let (dir, snapshots) = directory();
     let path = dir
         .path()
         .join(file_name(cut(&snapshots, &world()).position()));

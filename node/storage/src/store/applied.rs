@@ -19,17 +19,17 @@ pub struct AppliedState {
 
 impl AppliedState {
     /// The state before the first entry.
-    pub fn new(bounds: Limits) -> AppliedState {
+    pub fn new(limits: Limits) -> AppliedState {
         AppliedState {
-            state: State::with_limits(bounds),
+            state: State::with_limits(limits),
             applied: None,
             membership: StoredMembership::default(),
             payloads: Tiers::default(),
         }
     }
 
-    pub fn load(handle: &SnapshotHandle, bounds: Limits) -> io::Result<AppliedState> {
-        AppliedState::of(load(handle, bounds)?)
+    pub fn load(handle: &SnapshotHandle, limits: Limits) -> io::Result<AppliedState> {
+        AppliedState::of(load(handle, limits)?)
     }
 
     pub fn of(loaded: Loaded) -> io::Result<AppliedState> {

@@ -24,13 +24,13 @@ impl Store {
                 bail_corrupt!("the snapshot does not match its announced metadata");
             }
             shared.stamp_feature_level(handle.header.meta.feature_level)?;
-            let Loaded { state, snapshot } = load(&handle, shared.bounds)?;
+            let Loaded { state, snapshot } = load(&handle, shared.limits)?;
             shared.snapshots.mark_installing(&snapshot)?;
             let snapshot = shared.snapshots.publish(snapshot)?;
-            let held = AppliedState::of(Loaded { state, snapshot })?;
-            let progress = held.progress();
-            let rules = held.state.access().cloned();
-            let before = std::mem::replace(&mut *shared.held_mut(), held);
+            let data = AppliedState::of(Loaded { state, snapshot })?;
+            let progress = data.progress();
+            let rules = data.state.access().cloned();
+            let before = std::mem::replace(&mut *shared.data_mut(), data);
             shared.publish_rules(rules);
             shared.progress.send_replace(progress);
             shared.touch(Touched::all());

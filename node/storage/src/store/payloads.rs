@@ -40,16 +40,16 @@ impl Store {
         // Pairs of an index in the result and the payload to read for it.
         let mut wanted = Vec::new();
         let cold = {
-            let held = self.shared.held();
+            let data = self.shared.data();
             for (index, task) in tasks.enumerate() {
-                if let Some(payload) = held.state.tables().payload(task.seq) {
-                    payloads[index] = held.payloads.fresh(task.seq);
+                if let Some(payload) = data.state.tables().payload(task.seq) {
+                    payloads[index] = data.payloads.fresh(task.seq);
                     if payloads[index].is_none() {
                         wanted.push((index, payload));
                     }
                 }
             }
-            held.payloads.cold.clone()
+            data.payloads.cold.clone()
         };
         if wanted.is_empty() {
             return Ok(payloads);
@@ -73,7 +73,7 @@ impl Store {
     /// is full too, this waits for disk space.
     pub(crate) async fn spill(&self) -> io::Result<()> {
         loop {
-            let excess = self.shared.held_mut().payloads.excess();
+            let excess = self.shared.data_mut().payloads.excess();
             let Some(excess) = excess else {
                 return Ok(());
             };
@@ -81,8 +81,8 @@ impl Store {
             let doing = "spilling payloads";
             let put = self.shared.on_disk(doing, move || shared.put(excess));
             match put.await? {
-                Some(moved) => self.shared.held_mut().payloads.spilled(&moved),
-                None if self.shared.held().payloads.are_full() => {
+                Some(moved) => self.shared.data_mut().payloads.spilled(&moved),
+                None if self.shared.data().payloads.are_full() => {
                     tracing::warn!(
                         "the disk is full; not applying entries until space is available"
                     );
@@ -105,12 +105,12 @@ impl Shared {
             checked => checked?,
         }
         // Only apply calls this, so creating the spill cannot race.
-        let newest = self.held().payloads.cold.newest_spill();
+        let newest = self.data().payloads.cold.newest_spill();
         let spill = match newest {
             Some(spill) => spill,
             None => {
                 let spill = Arc::new(self.scratch.spill()?);
-                self.held_mut().payloads.cold.begin_spill(spill.clone());
+                self.data_mut().payloads.cold.begin_spill(spill.clone());
                 spill
             }
         };

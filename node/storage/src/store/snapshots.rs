@@ -41,7 +41,7 @@ impl Store {
         let cut = self.snapshot_thread.run(move || {
             let written = shared.cut(&frozen, payloads)?;
             let published = shared.snapshots.publish(written)?;
-            let unneeded = shared.held_mut().payloads.rebase(published.clone());
+            let unneeded = shared.data_mut().payloads.rebase(published.clone());
             drop(unneeded);
             Ok(published)
         });
@@ -60,10 +60,10 @@ impl Store {
 
 impl Shared {
     fn freeze(&self) -> Option<(LogId, Frozen, Tiers)> {
-        let held = self.held();
-        let applied = held.applied?;
-        let frozen = Frozen::of(&held.state, applied, &held.membership);
-        Some((applied, frozen, held.payloads.clone()))
+        let data = self.data();
+        let applied = data.applied?;
+        let frozen = Frozen::of(&data.state, applied, &data.membership);
+        Some((applied, frozen, data.payloads.clone()))
     }
 
     fn cut(&self, frozen: &Frozen, payloads: Tiers) -> io::Result<SnapshotHandle> {

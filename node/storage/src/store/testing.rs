@@ -18,19 +18,19 @@ impl Store {
         root: &Path,
         identity: Lineage,
         from: Option<&Path>,
-        bounds: Limits,
+        limits: Limits,
     ) -> io::Result<Arc<Store>> {
         let dir = root.join("snapshots");
         let scanned = scan(&dir, &identity, Verification::Full)?;
         let snapshots = Snapshots::open(&dir, identity, scanned)?;
-        let held = match from {
+        let data = match from {
             Some(path) => {
-                AppliedState::load(&SnapshotHandle::open(path, snapshots.identity())?, bounds)?
+                AppliedState::load(&SnapshotHandle::open(path, snapshots.identity())?, limits)?
             }
-            None => AppliedState::new(bounds),
+            None => AppliedState::new(limits),
         };
         let fatal = end_process();
         let scratch = Scratch::open(&root.join("scratch"), SPILL_FREE_BYTES_MIN)?;
-        Store::with(snapshots, scratch, held, bounds, fatal)
+        Store::with(snapshots, scratch, data, limits, fatal)
     }
 }

@@ -55,13 +55,13 @@ impl Member {
         let dir = root.path().join("snapshots");
         let scanned = scan(&dir, &identity(), Verification::Full).expect("surveyed");
         let snapshots = Snapshots::open(&dir, identity(), scanned).expect("opened");
-        let held = match snapshots.newest() {
+        let data = match snapshots.newest() {
             Some(newest) => AppliedState::load(&newest, Limits::default()).expect("loaded"),
             None => AppliedState::new(Limits::default()),
         };
         let scratch = root.path().join("scratch");
         let scratch = Scratch::open(&scratch, free_bytes_min).expect("opened");
-        let store = Store::with(snapshots, scratch, held, Limits::default(), hook);
+        let store = Store::with(snapshots, scratch, data, Limits::default(), hook);
         let store = store.expect("started");
         let index = store.applied_state().0.map_or(0, |applied| applied.index());
         Member {
@@ -254,10 +254,10 @@ struct UnderWay {
 impl UnderWay {
     async fn of(member: &Member) -> UnderWay {
         let (stopped, is_stopped) = channel();
-        let (go_on, told) = channel();
+        let (go_on, reported) = channel();
         let watcher = Stopped {
             stopped: Mutex::new(stopped),
-            go_on: Mutex::new(told),
+            go_on: Mutex::new(reported),
         };
         let _watching = watch_steps(&member.root.path().join("snapshots"), Arc::new(watcher));
         let store = member.store.clone();
@@ -308,11 +308,11 @@ async fn a_snapshot_is_unaffected_by_changes_while_it_is_written() {
 /// Reads this payload of `LARGE` bytes until no other read has room, and returns the unread responses.
 async fn crowded(member: &Member, n: usize) -> Vec<Vec<Option<Bytes>>> {
     let quarter = vec![member.view(n); PAYLOADS_READ_BYTES_MAX / 4 / LARGE];
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for _ in 0..4 {
-        answers.push(member.store.payloads(quarter.iter()).await.expect("read"));
+        responses.push(member.store.payloads(quarter.iter()).await.expect("read"));
     }
-    answers
+    responses
 }
 
 #[tokio::test]
@@ -321,11 +321,11 @@ async fn payload_reads_are_limited_by_unfinished_responses() {
     member.create(0..1, LARGE).await;
     member.cut().await.expect("cut");
     let member = member.restart();
-    let mut answers = crowded(&member, 0).await;
+    let mut responses = crowded(&member, 0).await;
     let mut waits = Box::pin(member.payload(0));
     let early = tokio::time::timeout(Duration::from_millis(200), &mut waits);
     assert!(early.await.is_err(), "there was no room for it");
-    answers.pop();
+    responses.pop();
     assert_eq!(waits.await.expect("read"), Some(payload(0, LARGE)));
 }
 
@@ -340,12 +340,12 @@ async fn a_payload_requested_before_an_install_can_be_read_after_it() {
     let member = member.restart();
     leader.finish(10).await;
     let sent = leader.cut().await.expect("cut");
-    let answers = crowded(&member, 0).await;
+    let responses = crowded(&member, 0).await;
     let mut asked = Box::pin(member.payload(9));
     assert!(futures::poll!(&mut asked).is_pending(), "there is no room");
     let meta = with_meta(sent.clone()).expect("whole").meta;
     member.store.install(meta, sent).await.expect("installed");
-    drop(answers);
+    drop(responses);
     assert_eq!(asked.await.expect("read"), Some(payload(9, 50)));
     assert_eq!(member.payload(9).await.expect("read"), None);
     member.has_payloads(10..20, 50).await;
@@ -361,8 +361,8 @@ async fn a_payload_lost_from_the_newest_snapshot_is_fatal_and_the_restart_uses_t
     let newest = member.cut().await.expect("cut");
     let mut member = member.restart();
     let mut bytes = newest.read_at(0, usize::MAX).expect("read");
-    let place = bytes.windows(50).position(|some| *some == payload(9, 50));
-    bytes[place.expect("it is there")] ^= 1;
+    let slot = bytes.windows(50).position(|some| *some == payload(9, 50));
+    bytes[slot.expect("it is there")] ^= 1;
     std::fs::write(newest.path(), bytes).expect("written");
 
     assert!(member.payload(9).await.is_err());

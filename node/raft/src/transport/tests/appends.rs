@@ -34,22 +34,22 @@ async fn many_appends_are_in_flight_before_the_first_reply() {
     let mut client = leader.factory().new_client(id(2), &follower.name).await;
     let payload = Bytes::from_static(b"work");
     let input = futures::stream::iter((0..32).map(move |index| append(index, &payload)));
-    let mut answers = client.stream_append(input, option()).await.unwrap();
+    let mut responses = client.stream_append(input, option()).await.unwrap();
     // If only one request were in flight, the second one would never arrive.
     tokio::select! {
-        _ = answers.next() => panic!("nothing is answered yet"),
+        _ = responses.next() => panic!("no response is expected yet"),
         () = follower.raft.appends(32) => {}
     }
     follower.raft.gate.add_permits(32);
     for index in 0..32 {
-        let answer = timeout(SOON, answers.next())
+        let reply = timeout(SOON, responses.next())
             .await
             .unwrap()
             .unwrap()
             .unwrap();
-        assert_eq!(answer, Ok(Some(log_id(1, index))));
+        assert_eq!(reply, Ok(Some(log_id(1, index))));
     }
-    assert!(answers.next().await.is_none());
+    assert!(responses.next().await.is_none());
     let indexes: Vec<u64> = follower
         .raft
         .appended
@@ -72,22 +72,22 @@ async fn a_conflict_ends_the_stream_and_the_next_one_starts_clean() {
         futures::stream::iter((first..first + 10).map(move |index| append(index, &payload)))
     };
     {
-        let answers = client
+        let responses = client
             .stream_append(from(0, payload.clone()), option())
             .await
             .unwrap();
-        let answers: Vec<_> = answers.map(Result::unwrap).collect().await;
-        assert_eq!(answers.len(), 4);
-        assert_eq!(answers[3], Err(StreamAppendError::Conflict(log_id(1, 2))));
+        let responses: Vec<_> = responses.map(Result::unwrap).collect().await;
+        assert_eq!(responses.len(), 4);
+        assert_eq!(responses[3], Err(StreamAppendError::Conflict(log_id(1, 2))));
     }
     *follower.raft.conflicts_at.lock().unwrap() = None;
-    let answers = client
+    let responses = client
         .stream_append(from(3, payload), option())
         .await
         .unwrap();
-    let answers: Vec<_> = answers.map(Result::unwrap).collect().await;
+    let responses: Vec<_> = responses.map(Result::unwrap).collect().await;
     let expected: Vec<_> = (3..13).map(|index| Ok(Some(log_id(1, index)))).collect();
-    assert_eq!(answers, expected);
+    assert_eq!(responses, expected);
 }
 
 #[tokio::test]
@@ -99,15 +99,15 @@ async fn replies_to_an_abandoned_stream_do_not_reach_the_next_one() {
     {
         let payload = payload.clone();
         let input = futures::stream::iter((0..5).map(move |index| append(index, &payload)));
-        let mut answers = client.stream_append(input, option()).await.unwrap();
+        let mut responses = client.stream_append(input, option()).await.unwrap();
         tokio::select! {
-            _ = answers.next() => panic!("nothing is answered yet"),
+            _ = responses.next() => panic!("no response is expected yet"),
             () = follower.raft.appends(5) => {}
         }
     }
     follower.raft.gate.add_permits(100);
     let input = futures::stream::iter((20..25).map(move |index| append(index, &payload)));
-    let answers: Vec<_> = client
+    let responses: Vec<_> = client
         .stream_append(input, option())
         .await
         .unwrap()
@@ -115,7 +115,7 @@ async fn replies_to_an_abandoned_stream_do_not_reach_the_next_one() {
         .collect()
         .await;
     assert_eq!(
-        answers,
+        responses,
         (20..25)
             .map(|index| Ok(Some(log_id(1, index))))
             .collect::<Vec<_>>()
@@ -128,13 +128,13 @@ async fn a_large_entry_is_sent_and_an_oversized_one_fails_locally() {
     let mut client = leader.factory().new_client(id(2), &follower.name).await;
     let largest = Bytes::from(vec![7; limits::ENTRY_BYTES_MAX]);
     let input = futures::stream::iter([append(0, &largest)]);
-    let answers: Vec<_> = client
+    let responses: Vec<_> = client
         .stream_append(input, option())
         .await
         .unwrap()
         .collect()
         .await;
-    assert!(matches!(answers[..], [Ok(Ok(_))]));
+    assert!(matches!(responses[..], [Ok(Ok(_))]));
     let arrived = follower.raft.appended.lock().unwrap().pop().unwrap();
     assert_eq!(
         format!("{:?}", arrived.entries[0].payload),
@@ -143,13 +143,13 @@ async fn a_large_entry_is_sent_and_an_oversized_one_fails_locally() {
 
     let giant = Bytes::from(vec![7; limits::FRAME_BYTES_MAX]);
     let input = futures::stream::iter([append(1, &giant)]);
-    let answers: Vec<_> = client
+    let responses: Vec<_> = client
         .stream_append(input, option())
         .await
         .unwrap()
         .collect()
         .await;
-    assert!(matches!(answers[..], [Err(_)]));
+    assert!(matches!(responses[..], [Err(_)]));
 }
 
 #[tokio::test]
@@ -159,20 +159,20 @@ async fn a_follower_that_dies_ends_the_stream_with_an_error() {
     let mut client = leader.factory().new_client(id(2), &follower.name).await;
     let payload = Bytes::from_static(b"work");
     let input = futures::stream::iter([append(0, &payload)]).chain(futures::stream::pending());
-    let mut answers = client.stream_append(input, option()).await.unwrap();
+    let mut responses = client.stream_append(input, option()).await.unwrap();
     tokio::select! {
-        _ = answers.next() => panic!("nothing is answered yet"),
+        _ = responses.next() => panic!("no response is expected yet"),
         () = follower.raft.appends(1) => {}
     }
     follower.stop.cancel();
     assert!(
-        timeout(SOON, answers.next())
+        timeout(SOON, responses.next())
             .await
             .unwrap()
             .unwrap()
             .is_err()
     );
-    assert!(answers.next().await.is_none());
+    assert!(responses.next().await.is_none());
 }
 
 /// openraft applies its backoff inside the input, which is not polled while the peer is down.
@@ -216,17 +216,17 @@ async fn a_commit_is_sent_with_the_next_entries_unless_the_follower_waits_for_it
     let mut client = leader.factory().new_client(id(2), &follower.name).await;
     let (sender, input) = futures::channel::mpsc::unbounded();
     let send = |request| sender.unbounded_send(request).unwrap();
-    let mut answers = client.stream_append(input, option()).await.unwrap();
+    let mut responses = client.stream_append(input, option()).await.unwrap();
     for index in 0..3 {
         send(append(index, &Bytes::new()));
-        timeout(SOON, answers.next()).await.unwrap();
+        timeout(SOON, responses.next()).await.unwrap();
         send(commit(index));
     }
     let commits = || follower.raft.commits.load(Ordering::SeqCst);
     assert_eq!(commits(), 0);
     let _awaiting = follower.peers.awaiting();
     tokio::select! {
-        _ = answers.next() => {}
+        _ = responses.next() => {}
         () = follower.raft.arrived(|| commits() == 1) => {}
     }
     assert_eq!(commits(), 1);
@@ -238,10 +238,10 @@ async fn a_commit_without_further_entries_is_sent_after_a_short_delay() {
     let mut client = leader.factory().new_client(id(2), &follower.name).await;
     let input = futures::stream::iter([append(0, &Bytes::new()), commit(0)]);
     let input = input.chain(futures::stream::pending());
-    let mut answers = client.stream_append(input, option()).await.unwrap();
+    let mut responses = client.stream_append(input, option()).await.unwrap();
     for _ in 0..2 {
-        let answer = timeout(SOON, answers.next()).await.unwrap();
-        assert_eq!(answer.unwrap().unwrap(), Ok(Some(log_id(1, 0))));
+        let reply = timeout(SOON, responses.next()).await.unwrap();
+        assert_eq!(reply.unwrap().unwrap(), Ok(Some(log_id(1, 0))));
     }
     assert_eq!(follower.raft.commits.load(Ordering::SeqCst), 1);
 }
@@ -252,10 +252,10 @@ async fn a_follower_with_a_full_log_accepts_entries_later() {
     follower.raft.is_full.store(true, Ordering::SeqCst);
     let mut client = leader.factory().new_client(id(2), &follower.name).await;
     let input = futures::stream::iter([append(0, &Bytes::new())]);
-    let mut answers = client.stream_append(input, option()).await.unwrap();
-    let early = timeout(Duration::from_millis(200), answers.next()).await;
+    let mut responses = client.stream_append(input, option()).await.unwrap();
+    let early = timeout(Duration::from_millis(200), responses.next()).await;
     assert!(early.is_err() && follower.raft.appended.lock().unwrap().is_empty());
     follower.raft.is_full.store(false, Ordering::SeqCst);
-    let answer = timeout(SOON, answers.next()).await.unwrap();
-    assert_eq!(answer.unwrap().unwrap(), Ok(Some(log_id(1, 0))));
+    let reply = timeout(SOON, responses.next()).await.unwrap();
+    assert_eq!(reply.unwrap().unwrap(), Ok(Some(log_id(1, 0))));
 }

@@ -41,17 +41,17 @@ async fn forwarded_requests_share_a_connection_and_complete_in_any_order() {
         leader.service.parked(1).await;
         for n in 0..100 {
             let request = Bytes::from(format!("request {n}"));
-            let answer = follower
+            let reply = follower
                 .peers
                 .forward(id(2), &leader.name, request, soon())
                 .await
                 .unwrap();
-            assert_eq!(answer, format!("request {n} from 1"));
+            assert_eq!(reply, format!("request {n} from 1"));
         }
         leader.service.gate.add_permits(1);
     };
-    let (answer, ()) = tokio::join!(parked, others);
-    assert_eq!(answer.unwrap(), "park from 1");
+    let (reply, ()) = tokio::join!(parked, others);
+    assert_eq!(reply.unwrap(), "park from 1");
 }
 
 #[tokio::test]
@@ -259,11 +259,11 @@ async fn heartbeats_bypass_blocked_appends_and_return_the_peer_status() {
     let payload = Bytes::from(vec![1; 1 << 20]);
     let appends = futures::stream::iter((0..64).map(move |index| append(index, &payload)));
     let stuck = tokio::spawn(async move {
-        let mut answers = replication
+        let mut responses = replication
             .stream_append(appends, RPCOption::new(SOON))
             .await
             .unwrap();
-        answers.next().await;
+        responses.next().await;
     });
     follower.raft.appends(1).await;
 
@@ -276,12 +276,12 @@ async fn heartbeats_bypass_blocked_appends_and_return_the_peer_status() {
             leader_commit: None,
         };
         let beats = futures::stream::iter([beat]);
-        let mut answers = heart
+        let mut responses = heart
             .stream_append(beats, RPCOption::new(SOON))
             .await
             .unwrap();
-        assert!(matches!(answers.next().await, Some(Ok(Ok(None)))));
-        assert!(answers.next().await.is_none());
+        assert!(matches!(responses.next().await, Some(Ok(Ok(None)))));
+        assert!(responses.next().await.is_none());
     }
     let heard = leader.peers.heard(SOON);
     assert!(heard[&id(2)].report.ready);
@@ -300,8 +300,8 @@ async fn beat(leader: &Member, follower: &Member, (term, number): (u64, u64)) ->
         leader_commit: None,
     };
     let beats = futures::stream::iter([beat]);
-    let answers = heart.stream_append(beats, RPCOption::new(SOON)).await;
-    matches!(answers.unwrap().next().await, Some(Ok(Ok(_))))
+    let responses = heart.stream_append(beats, RPCOption::new(SOON)).await;
+    matches!(responses.unwrap().next().await, Some(Ok(Ok(_))))
 }
 
 #[tokio::test]

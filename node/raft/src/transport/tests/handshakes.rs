@@ -34,22 +34,22 @@ async fn try_dial(me: &Me, issued: &Issued, to: u64, name: &MemberName) -> Resul
 fn cause(outcome: Result<(), DialError>) -> RejectCause {
     match outcome {
         Err(DialError::Handshake {
-            source: HandshakeError::RejectedByPeer(refuse),
+            source: HandshakeError::RejectedByPeer(reject),
             ..
-        }) => refuse.cause,
-        other => panic!("refused by the peer, not {other:?}"),
+        }) => reject.cause,
+        other => panic!("expected a rejection by the peer, got {other:?}"),
     }
 }
 
 async fn still_serves(server: &Member, authority: &Authority) {
     let caller = Member::start(authority, 9).await;
     let deadline = Instant::now() + SOON;
-    let answer = caller
+    let reply = caller
         .peers
         .forward(id(1), &server.name, "hello".into(), deadline)
         .await
         .unwrap();
-    assert_eq!(answer, "hello from 9");
+    assert_eq!(reply, "hello from 9");
 }
 
 /// Opens a TLS connection and sends no frame yet.
@@ -76,7 +76,7 @@ fn hello(from: u64) -> Hello {
 }
 
 /// Returns the cause for which the server rejects a hand-made `Hello`.
-async fn refused(server: &Member, issued: &Issued, hello: &Hello) -> RejectCause {
+async fn rejected(server: &Member, issued: &Issued, hello: &Hello) -> RejectCause {
     let (read, write) = tokio::io::split(raw(server, issued).await.unwrap());
     let mut writer = FrameWriter::new(write, 4096);
     writer.push(Tag::Hello, hello).unwrap();
@@ -112,30 +112,36 @@ async fn unexpected_peers_are_rejected_with_the_reason() {
         ..hello(id(2))
     };
     assert_eq!(
-        refused(&server, &two, &foreign).await,
+        rejected(&server, &two, &foreign).await,
         RejectCause::ClusterId
     );
     let old = Hello {
         incarnation: 0,
         ..hello(2)
     };
-    assert_eq!(refused(&server, &two, &old).await, RejectCause::Incarnation);
+    assert_eq!(
+        rejected(&server, &two, &old).await,
+        RejectCause::Incarnation
+    );
     let not_here = Hello {
         to: id(5),
         ..hello(id(2))
     };
     assert_eq!(
-        refused(&server, &two, &not_here).await,
+        rejected(&server, &two, &not_here).await,
         RejectCause::MemberId
     );
     let myself = hello(id(1));
-    assert_eq!(refused(&server, &two, &myself).await, RejectCause::MemberId);
+    assert_eq!(
+        rejected(&server, &two, &myself).await,
+        RejectCause::MemberId
+    );
     let future = Hello {
         version_min: VERSION_MAX + 1,
         version_max: VERSION_MAX + 2,
         ..hello(id(2))
     };
-    assert_eq!(refused(&server, &two, &future).await, RejectCause::Version);
+    assert_eq!(rejected(&server, &two, &future).await, RejectCause::Version);
     still_serves(&server, &authority).await;
 }
 
@@ -150,14 +156,14 @@ async fn a_certificate_is_valid_only_for_its_own_member() {
         authority.member(2).unwrap(),
     ] {
         assert_eq!(
-            refused(&server, &issued, &hello(id(2))).await,
+            rejected(&server, &issued, &hello(id(2))).await,
             RejectCause::Certificate
         );
     }
 }
 
 #[tokio::test]
-async fn an_old_incarnation_is_refused_by_certificate_and_by_handshake() {
+async fn an_old_incarnation_is_rejected_by_certificate_and_by_handshake() {
     let authority = Authority::new(CLUSTER).unwrap();
     let server = Member::start(&authority, 1).await;
     let name = MemberName("127.0.0.1:1".into());

@@ -20,8 +20,8 @@ pub fn parse_access(access: &v1::Access) -> Parsed<AccessRow> {
         keys: issuer.keys.clone(),
     });
     if issuer.as_ref().map_or(0, |issuer| issuer.keys.len()) > ISSUER_KEYS_BYTES_MAX {
-        let bound = format!("must be at most {ISSUER_KEYS_BYTES_MAX} bytes");
-        return invalid("issuer.keys", bound);
+        let constraint = format!("must be at most {ISSUER_KEYS_BYTES_MAX} bytes");
+        return invalid("issuer.keys", constraint);
     }
     Ok(AccessRow {
         access: AccessPolicy {
@@ -64,12 +64,12 @@ fn parse_each<A, T>(
     read: impl Fn(&A) -> Parsed<T>,
 ) -> Parsed<Vec<T>> {
     if items.len() > ACCESS_ENTRIES_MAX {
-        let bound = format!("must have at most {ACCESS_ENTRIES_MAX} entries");
-        return invalid(&format!("{at}.{field}"), bound);
+        let constraint = format!("must have at most {ACCESS_ENTRIES_MAX} entries");
+        return invalid(&format!("{at}.{field}"), constraint);
     }
     let items = items.iter().enumerate();
     let items = items.map(|(index, item)| {
-        let named = |bound| Malformed(format!("{at}.{field}[{index}] {bound}"));
+        let named = |constraint| Malformed(format!("{at}.{field}[{index}] {constraint}"));
         read(item).map_err(named)
     });
     items.collect()
@@ -123,8 +123,8 @@ fn caller(caller: &v1::AccessCaller) -> Parsed<Caller> {
     })
 }
 
-fn invalid<T>(field: &str, bound: impl std::fmt::Display) -> Parsed<T> {
-    Err(Malformed(format!("{field} {bound}")))
+fn invalid<T>(field: &str, constraint: impl std::fmt::Display) -> Parsed<T> {
+    Err(Malformed(format!("{field} {constraint}")))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use taskstore_proto::v1;
 
 use crate::model::{Carried, LeaseTime, Seq, WallTime, carried};
-use limits::{DETAILS_BYTES_BESIDE, LABEL_BYTES_BESIDE};
+use limits::{DETAILS_OVERHEAD_BYTES, LABEL_OVERHEAD_BYTES};
 
 /// Persisted as a `v1::NewTask` with only these fields, so a new field does not change the hash of tasks that omit it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -51,7 +51,7 @@ impl Details {
     /// The size of the labels and carried fields, as counted against limits.
     pub fn bytes(&self) -> usize {
         let labels = self.labels.iter();
-        let labels: usize = labels.map(|label| label.len() + LABEL_BYTES_BESIDE).sum();
+        let labels: usize = labels.map(|label| label.len() + LABEL_OVERHEAD_BYTES).sum();
         labels + self.carried.bytes().len()
     }
 }
@@ -98,6 +98,6 @@ impl DetailsRow {
 
     /// The row's approximate memory use.
     pub fn bytes(&self) -> u64 {
-        (self.details.bytes() + self.progress.len()) as u64 + DETAILS_BYTES_BESIDE
+        (self.details.bytes() + self.progress.len()) as u64 + DETAILS_OVERHEAD_BYTES
     }
 }

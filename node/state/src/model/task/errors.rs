@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::model::{Seq, WallTime};
-use limits::ERROR_BYTES_BESIDE;
+use limits::ERROR_OVERHEAD_BYTES;
 
 /// Persisted as postcard: only append fields.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,7 +24,7 @@ impl ErrorsRow {
     /// The row's approximate memory use.
     pub fn bytes(&self) -> u64 {
         let errors = self.errors.iter();
-        let bytes = errors.map(|error| error.text.len() as u64 + ERROR_BYTES_BESIDE);
+        let bytes = errors.map(|error| error.text.len() as u64 + ERROR_OVERHEAD_BYTES);
         bytes.sum()
     }
 }

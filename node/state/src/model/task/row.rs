@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::model::{Now, PayloadFacts, Phase, QueueId, Seq, TaskId, TaskState, WallTime};
-use limits::ANSWER_ROW_BYTES;
+use limits::RESPONSE_ROW_BYTES;
 
 /// See `format/task.rs` for the stored form. There are millions of these, so every byte matters.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -149,7 +149,7 @@ impl TaskRow {
             true => u64::from(self.payload_bytes) + self.result_bytes(),
             false => error as u64,
         };
-        (ANSWER_ROW_BYTES + texts) as u64 + variable
+        (RESPONSE_ROW_BYTES + texts) as u64 + variable
     }
 
     /// The size of the result and last error, which stay in memory with the row.

@@ -67,22 +67,22 @@ fn a_watch_cursor_never_reveals_a_hidden_key() {
     world.done(vec![put("sessions/a", "v"), put("sessions/b", "v")]);
     let (ns, web) = (name("ns"), token("web"));
     let wanted = world.state.listable_keys(Some(&web), &ns, "");
-    let (mut told, mut place) = (Vec::new(), (0, None));
+    let (mut reported, mut position) = (Vec::new(), (0, None));
     loop {
-        let (revision, key) = &place;
+        let (revision, key) = &position;
         let after = (*revision, key.as_ref().map(crate::model::Key::as_str));
         let page = world.state.changes_of(&ns, &wanted, after, 1, 1 << 20);
         let page = page.expect("all are kept");
         let changes = page.changes.into_iter();
-        told.extend(changes.map(|change| change.record.key.to_string()));
+        reported.extend(changes.map(|change| change.record.key.to_string()));
         if !page.more {
             break;
         }
         let last = page.last_key.as_ref().map(ToString::to_string);
-        assert!(last.is_none_or(|last| told.contains(&last)));
-        place = (page.revision, page.last_key);
+        assert!(last.is_none_or(|last| reported.contains(&last)));
+        position = (page.revision, page.last_key);
     }
-    assert_eq!(told, ["flags", "sessions/a", "sessions/b"]);
+    assert_eq!(reported, ["flags", "sessions/a", "sessions/b"]);
 }
 
 #[test]

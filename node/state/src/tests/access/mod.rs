@@ -97,8 +97,8 @@ fn a_rule_grants_what_it_names_and_nothing_else() {
     ];
     let access = access();
     for (caller, permission, scope, expected) in table {
-        let said = access.may(&token(caller), permission, &scope);
-        assert_eq!(said, expected, "{caller} {permission} {scope}");
+        let actual = access.may(&token(caller), permission, &scope);
+        assert_eq!(actual, expected, "{caller} {permission} {scope}");
         let denied = access.check(&token(caller), permission, scope);
         assert_eq!(denied.is_ok(), expected);
     }
@@ -108,7 +108,7 @@ fn a_rule_grants_what_it_names_and_nothing_else() {
     };
     assert!(
         !access.may(&account, Read, &Scope::Store),
-        "an account has the rights of no token of its name"
+        "a ServiceAccount does not get the permissions of a token with its name"
     );
 }
 
@@ -184,8 +184,11 @@ fn a_lease_token_grants_no_permission() {
         other => panic!("{other:?}"),
     };
     // A caller with `Read` learns which permission is missing. Other callers learn nothing.
-    let told = of(world.one(called("web", settle("m1"))));
-    assert!(matches!(told, Err(Rejection::NotAllowed(_))), "{told:?}");
+    let reported = of(world.one(called("web", settle("m1"))));
+    assert!(
+        matches!(reported, Err(Rejection::NotAllowed(_))),
+        "{reported:?}"
+    );
     assert_eq!(
         of(world.one(called("mailer", settle("o1")))),
         Err(missing("o1"))
@@ -332,7 +335,7 @@ fn a_retried_claim_gets_only_tasks_of_its_own_queues() {
 /// Sets issuers with these keys in turn, hours apart and with a `revoked` value, and checks which keys remain valid.
 fn check_keys(steps: &[(Option<&str>, &str, u64, &str)]) {
     let mut world = world();
-    for (place, (keys, revoked, hours, expected)) in steps.iter().enumerate() {
+    for (position, (keys, revoked, hours, expected)) in steps.iter().enumerate() {
         world.pass(hours * 3_600_000);
         let row = AccessRow {
             issuer: keys.map(|keys| Issuer {
@@ -348,7 +351,7 @@ fn check_keys(steps: &[(Option<&str>, &str, u64, &str)]) {
         let row = world.state.access().expect("rules").clone();
         let issuers = row.issuers(world.state.wall_time_ms());
         let keys: Vec<_> = issuers.map(|(issuer, _)| &*issuer.keys).collect();
-        assert_eq!(keys.join(" "), *expected, "step {place}");
+        assert_eq!(keys.join(" "), *expected, "step {position}");
     }
 }
 

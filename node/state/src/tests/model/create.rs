@@ -186,7 +186,7 @@ impl Model {
 
     fn check_store_limit(&self, new: &NewTask) -> Result<(), Reason> {
         let bytes = self.payload_bytes(Task::is_unfinished) + new.payload.len() as u64;
-        match bytes > self.bounds.payloads_bytes_max {
+        match bytes > self.limits.payloads_bytes_max {
             true => Err(Reason::StoreFull),
             false => Ok(()),
         }
@@ -199,7 +199,7 @@ impl Model {
 
     /// Drops the payloads of discarded and cancelled tasks, oldest first, until a new one fits.
     fn evict_payloads(&mut self, bytes: u64) {
-        while self.payload_bytes(|task| task.has_payload) + bytes > self.bounds.payloads_bytes_max {
+        while self.payload_bytes(|task| task.has_payload) + bytes > self.limits.payloads_bytes_max {
             let dead = self
                 .tasks
                 .iter_mut()

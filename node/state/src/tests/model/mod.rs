@@ -88,7 +88,7 @@ struct Queue {
 struct Model {
     tasks: Vec<Task>,
     queues: BTreeMap<String, Queue>,
-    bounds: Limits,
+    limits: Limits,
     lease: u64,
     wall: u64,
     delay: u64,
@@ -110,11 +110,11 @@ impl Task {
 }
 
 impl Model {
-    fn new(bounds: Limits) -> Model {
+    fn new(limits: Limits) -> Model {
         Model {
             tasks: Vec::new(),
             queues: BTreeMap::new(),
-            bounds,
+            limits,
             lease: 0,
             wall: 0,
             delay: 0,

@@ -80,7 +80,7 @@ impl From<Outcome> for Expected {
             Outcome::Written(result) => Expected::Done(
                 result
                     .map(drop)
-                    .map_err(|refused| reason(refused.rejection)),
+                    .map_err(|rejected| reason(rejected.rejection)),
             ),
             Outcome::Queue(result) => Expected::Done(result.map(drop).map_err(reason)),
             Outcome::Done => Expected::Done(Ok(())),

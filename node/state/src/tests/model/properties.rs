@@ -68,14 +68,14 @@ fn check<S: Strategy>(test: &str, histories: S, property: impl Fn(S::Value) -> C
 }
 
 fn run(payloads_bytes_max: u64, entries: Vec<Vec<Step>>) -> Checked {
-    let bounds = Limits {
+    let limits = Limits {
         finished_rows_max: 3,
         finished_age_ms_max: 40_000,
         discarded_age_ms_max: 90_000,
         payloads_bytes_max,
         ..Limits::default()
     };
-    let (mut world, mut model) = (World::with(bounds), Model::new(bounds));
+    let (mut world, mut model) = (World::with(limits), Model::new(limits));
     let (mut tokens, mut last_claim) = (BTreeMap::new(), 0);
     let mut claimable = [0; QUEUES.len()];
     for steps in entries {

@@ -111,7 +111,7 @@ impl Model {
     }
 
     fn delete_old(&mut self) {
-        let (bounds, wall) = (self.bounds, self.wall);
+        let (limits, wall) = (self.limits, self.wall);
         let all = self.tasks.clone();
         // A result is kept for as long as its parent may read it.
         let is_awaited = |task: &Task| {
@@ -121,8 +121,8 @@ impl Model {
         let is_history = |task: &Task| !task.has_payload && !is_awaited(task);
         self.tasks
             .retain(|task| match task.is_dead() && task.has_payload {
-                true => task.until + bounds.discarded_age_ms_max > wall,
-                false => !is_history(task) || task.until + bounds.finished_age_ms_max > wall,
+                true => task.until + limits.discarded_age_ms_max > wall,
+                false => !is_history(task) || task.until + limits.finished_age_ms_max > wall,
             });
         let mut history = self.tasks.clone();
         history.retain(is_history);
@@ -131,7 +131,7 @@ impl Model {
                 other.queue == task.queue && (other.until, other.seq) > (task.until, task.seq)
             };
             let newer = history.iter().filter(is_newer).count() as u64;
-            !is_history(task) || newer < bounds.finished_rows_max
+            !is_history(task) || newer < limits.finished_rows_max
         });
     }
 }

@@ -15,7 +15,7 @@ use self::player::Player;
 type Recorded = (Vec<u8>, u64);
 
 /// Small enough that the random commands reach every limit.
-fn bounds() -> Limits {
+fn limits() -> Limits {
     Limits {
         task_rows_max: 150,
         queues_max: 12,
@@ -56,15 +56,15 @@ fn half_hash(state: &State) -> u64 {
 fn recorded_logs_replay_to_the_same_hashes() {
     for (level, log) in (1..).zip(LOGS) {
         let log: Vec<Recorded> = postcard::from_bytes(log).expect("a recorded log");
-        let mut state = State::with_limits(bounds());
+        let mut state = State::with_limits(limits());
         let (mut effects, mut commands) = (Vec::new(), 0);
         let entries = log.len() as u64;
-        for (place, (entry, hash)) in log.into_iter().enumerate() {
+        for (position, (entry, hash)) in log.into_iter().enumerate() {
             let entry: Entry = postcard::from_bytes(&entry).expect("an entry of this release");
             commands += entry.commands.len();
-            let at = LogPosition::new(1, place as u64 + 1);
+            let at = LogPosition::new(1, position as u64 + 1);
             state.apply(at, entry, &mut effects).expect("a known level");
-            assert_eq!(half_hash(&state), hash, "level {level}, entry {place}");
+            assert_eq!(half_hash(&state), hash, "level {level}, entry {position}");
         }
         assert!(commands > 5_000, "{commands} commands at level {level}");
 
@@ -91,7 +91,7 @@ const RECORD: &str = "TASKSTORE_RECORD";
 /// Applies random entries, starting at the level below. The hash and indexes must always match the rows, so that a
 /// member that loads a snapshot behaves like the others.
 fn play(seed: u64, entries: u32) -> Vec<Recorded> {
-    let mut world = World::with(bounds());
+    let mut world = World::with(limits());
     let mut player = Player::new(seed);
     let log = (0..entries).map(|round| {
         let mut commands = player.entry(&mut world);

@@ -298,8 +298,8 @@ impl Player {
     /// Usually a recent one, and sometimes an invalid one.
     fn lease(&mut self) -> Lease {
         let is_known = !self.leases.is_empty() && self.below(20) > 0;
-        let place = self.below(self.leases.len().max(1));
-        let known = self.leases.get(place).filter(|_| is_known).cloned();
+        let position = self.below(self.leases.len().max(1));
+        let known = self.leases.get(position).filter(|_| is_known).cloned();
         let (namespace, id, token) =
             known.unwrap_or_else(|| (self.namespace(), self.id(), Token::new(1, self.made)));
         Lease {

@@ -2,12 +2,12 @@
 
 use super::*;
 
-fn is_full(answer: TransactionResult, place: u32, what: &str) -> bool {
-    match answer {
+fn is_full(response: TransactionResult, position: u32, what: &str) -> bool {
+    match response {
         Err(WriteRejection {
             at: Some(WritePart::Effect(at)),
             rejection: Rejection::Full { bound },
-        }) => at == place && bound.contains(what),
+        }) => at == position && bound.contains(what),
         _ => false,
     }
 }
@@ -28,8 +28,8 @@ fn a_full_store_rejects_only_new_records() {
         new: (task("t"), TaskOptions::default()).into(),
     });
     for effect in [put("b", ""), add("b", 1), acquire("b", "me", true)] {
-        let answer = world.write(vec![], vec![create.clone(), effect]);
-        assert!(is_full(answer, 1, "3 records"));
+        let response = world.write(vec![], vec![create.clone(), effect]);
+        assert!(is_full(response, 1, "3 records"));
     }
     assert_eq!(world.get("t"), None, "nothing was done");
     let (held, token) = (held("lock", lock), Token(lock));
@@ -43,8 +43,8 @@ fn a_full_store_rejects_only_new_records() {
     world.done(vec![put("b", "")]);
     // The transaction frees the space for the record that it adds.
     world.done(vec![put("c", ""), delete("b")]);
-    let answer = world.write(vec![], vec![delete("n"), put("d", ""), put("e", "")]);
-    assert!(is_full(answer, 2, "3 records"));
+    let response = world.write(vec![], vec![delete("n"), put("d", ""), put("e", "")]);
+    assert!(is_full(response, 2, "3 records"));
     world.check();
 }
 
@@ -102,9 +102,9 @@ fn the_last_eighth_of_recent_writes_is_reserved_for_cleanup() {
         writes_bytes_max: 8 * limits::WRITE_ROW_BYTES,
         ..Limits::default()
     });
-    let is_over = |answer: TransactionResult| {
+    let is_over = |response: TransactionResult| {
         matches!(
-            answer,
+            response,
             Err(WriteRejection {
                 at: None,
                 rejection: Rejection::Quota { .. }
@@ -132,9 +132,9 @@ fn a_stored_rejection_counts_the_size_of_its_task_id() {
         token: Token(1),
         action: complete(),
     });
-    let refused = world.write(vec![], vec![settle]);
+    let rejected = world.write(vec![], vec![settle]);
     let missing = Rejection::TaskNotFound { id: id(&text) };
-    assert_eq!(refused, refusal(WritePart::Effect(0), missing));
+    assert_eq!(rejected, rejected_at(WritePart::Effect(0), missing));
     let bytes = world.state.record_index.recent_writes.bytes();
     assert!(bytes >= limits::WRITE_ROW_BYTES + text.len() as u64);
 }

@@ -74,8 +74,8 @@ fn records_are_listed_by_key_in_pages_and_from_both_ends() {
         (1, Some(key("!"))),
         "one is given whatever its size"
     );
-    let told = world.changes("", 0).expect("kept");
-    assert_eq!(told.len(), keys.len());
+    let reported = world.changes("", 0).expect("kept");
+    assert_eq!(reported.len(), keys.len());
     assert_eq!(world.changes("$", 0), Ok(vec![]));
 }
 
@@ -89,11 +89,11 @@ fn each_changed_key_is_reported_once_with_its_newest_value() {
     let last = world.done(vec![put("a", "3")]);
     world.done(vec![delete("b")]);
     let changes = world.changes("", listed).expect("kept");
-    let told: Vec<_> = changes
+    let reported: Vec<_> = changes
         .iter()
         .map(|one| (one.record.key.as_str(), &one.record.value[..], one.removed))
         .collect();
-    assert_eq!(told, [("b", &b""[..], true), ("a", &b"3"[..], false)]);
+    assert_eq!(reported, [("b", &b""[..], true), ("a", &b"3"[..], false)]);
     assert_eq!(world.changes("b", last), Ok(vec![]));
     assert_eq!(world.changes("c", listed), Ok(vec![]));
     assert_eq!(world.changes("", world.state.revision()), Ok(vec![]));
@@ -111,19 +111,19 @@ fn pages_of_changes_end_inside_a_revision_and_miss_nothing() {
     world.done(keys(10).collect());
     world.done(keys(20).collect());
     for most in [1, 3, 7, 20] {
-        let (mut told, mut after, mut after_key) = (Vec::new(), 0, None::<Key>);
+        let (mut reported, mut after, mut after_key) = (Vec::new(), 0, None::<Key>);
         loop {
             let after_key_text = after_key.as_ref().map(Key::as_str);
             let page = world.page("k", after, after_key_text, most).expect("kept");
             assert!(page.changes.len() <= most);
-            told.extend(page.changes.into_iter().map(|one| one.record.key));
+            reported.extend(page.changes.into_iter().map(|one| one.record.key));
             (after, after_key) = (page.revision, page.last_key);
             if !page.more {
                 break;
             }
         }
-        assert_eq!(told.len(), 14, "{most}");
-        assert!(told.is_sorted());
+        assert_eq!(reported.len(), 14, "{most}");
+        assert!(reported.is_sorted());
         assert_eq!(after, world.state.revision());
     }
 }
@@ -137,13 +137,19 @@ fn a_watcher_that_missed_a_dropped_tombstone_must_relist() {
     world.done(vec![put("a", ""), put("b", ""), put("c", ""), put("d", "")]);
     let listed = world.state.revision();
     let removed = world.done(vec![delete("a"), delete("b")]);
-    assert_eq!(world.changes("", listed).map(|told| told.len()), Ok(2));
+    assert_eq!(
+        world.changes("", listed).map(|reported| reported.len()),
+        Ok(2)
+    );
     let second = world.done(vec![delete("c")]);
     world.check();
     assert_eq!(world.changes("", listed), Err(Compacted));
     // The tombstone of a was dropped, but it was reported before that of b.
     assert_eq!(world.page("", removed, Some("a"), 9), Err(Compacted));
-    assert_eq!(world.changes("", removed).map(|told| told.len()), Ok(1));
+    assert_eq!(
+        world.changes("", removed).map(|reported| reported.len()),
+        Ok(1)
+    );
     assert_eq!(world.changes("", second), Ok(vec![]));
     let elsewhere = name("other");
     let empty = world.state.changes(&elsewhere, "", listed, None, 9, 9);

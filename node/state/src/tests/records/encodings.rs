@@ -111,7 +111,7 @@ fn encodings_match_the_golden_file() {
         found: vec![record.clone()],
     };
     golden.line("outcome/written", Outcome::Written(Ok(written)));
-    let refusals = [
+    let rejections = [
         ("lease-lost", Rejection::RecordLeaseLost { key: key() }),
         ("not-a-number", Rejection::NotANumber { key: key() }),
         (
@@ -133,9 +133,9 @@ fn encodings_match_the_golden_file() {
         Some(WritePart::Condition(1)),
         Some(WritePart::Effect(2)),
     ];
-    for ((what, rejection), at) in refusals.into_iter().zip(places.into_iter().cycle()) {
-        let refused = Outcome::Written(Err(WriteRejection { at, rejection }));
-        golden.line(&format!("outcome/{what}"), refused);
+    for ((what, rejection), at) in rejections.into_iter().zip(places.into_iter().cycle()) {
+        let rejected = Outcome::Written(Err(WriteRejection { at, rejection }));
+        golden.line(&format!("outcome/{what}"), rejected);
     }
     let changes = RecordChanges {
         changes: vec![RecordChange {
@@ -168,13 +168,13 @@ fn encodings_match_the_golden_file() {
         write_row(WriteOutcome::Done([-1, 300].into())),
     );
     golden.line("row/write-not-done", write_row(WriteOutcome::NotDone));
-    let refused = WriteRejection {
+    let rejected = WriteRejection {
         at: None,
         rejection: Rejection::NotANumber { key: key() },
     };
     golden.line(
         "row/write-refused",
-        write_row(WriteOutcome::Rejected(Box::new(refused))),
+        write_row(WriteOutcome::Rejected(Box::new(rejected))),
     );
     golden.check(include_str!("golden.txt"));
 }

@@ -13,7 +13,7 @@ fn records_stay_and_leases_end() {
         acquire("member", "me", true),
     ]);
     let adds = write("r", vec![], vec![add("n", 1)]);
-    let answer = world.send(&adds);
+    let response = world.send(&adds);
     world.done(vec![delete("b")]);
     let before = world.state.revision();
     world.rewrite();
@@ -26,7 +26,7 @@ fn records_stay_and_leases_end() {
     let stale = vec![Condition::Lease(held("lock", token))];
     assert!(world.write(stale, vec![put("a", "2")]).is_err());
     assert!(world.done(vec![acquire("lock", "other", false)]) > token);
-    assert_eq!(world.send(&adds), answer, "an add is done once here, too");
+    assert_eq!(world.send(&adds), response, "an add is done once here, too");
     world.check();
 }
 
@@ -44,7 +44,10 @@ fn watchers_must_relist() {
     let listed = world.state.revision();
     assert_eq!(world.changes("", listed), Ok(vec![]));
     world.done(vec![put("b", "2")]);
-    assert_eq!(world.changes("", listed).map(|told| told.len()), Ok(1));
+    assert_eq!(
+        world.changes("", listed).map(|reported| reported.len()),
+        Ok(1)
+    );
     let elsewhere = |after| world.state.changes(&name("new"), "", after, None, 9, 9);
     assert_eq!(elsewhere(before), Err(Compacted));
     assert!(elsewhere(0).is_ok());

@@ -30,7 +30,7 @@ fn a_leased_record_changes_only_under_its_lease() {
     assert!(second > first);
     let lost = Rejection::RecordLeaseLost { key: key("a") };
     let stale = world.write(mine(), vec![put("a", "3")]);
-    assert_eq!(stale, refusal(WritePart::Condition(0), lost));
+    assert_eq!(stale, rejected_at(WritePart::Condition(0), lost));
     assert_eq!(world.value("a").as_deref(), Some("2"), "handed over");
     world.check();
 }
@@ -90,7 +90,7 @@ fn an_extended_lease_changes_no_revision_and_wakes_nobody() {
     world.pass(500);
     let late = world.write(vec![], vec![extend(0)]);
     let lost = Rejection::RecordLeaseLost { key: key("a") };
-    assert_eq!(late, refusal(WritePart::Effect(0), lost));
+    assert_eq!(late, rejected_at(WritePart::Effect(0), lost));
     world.check();
 }
 
@@ -129,9 +129,9 @@ fn a_lock_alone_makes_no_record() {
     assert_eq!(world.value("n").as_deref(), Some("3"), "the sum stays");
 
     world.done(vec![put("empty", "")]);
-    let refused = world.write(vec![], vec![add("empty", 1)]);
+    let rejected = world.write(vec![], vec![add("empty", 1)]);
     assert!(matches!(
-        refused.unwrap_err().rejection,
+        rejected.unwrap_err().rejection,
         Rejection::NotANumber { .. }
     ));
     world.done(vec![acquire("empty", "me", false)]);

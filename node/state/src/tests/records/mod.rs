@@ -31,7 +31,7 @@ impl World {
     }
 }
 
-fn refusal(at: WritePart, rejection: Rejection) -> TransactionResult {
+fn rejected_at(at: WritePart, rejection: Rejection) -> TransactionResult {
     Err(WriteRejection {
         at: Some(at),
         rejection,

@@ -31,9 +31,9 @@ pub struct Tables {
 }
 
 /// Why a transaction is not applied: the blocking records, or an error.
-enum Not {
-    Free(Vec<String>),
-    Right(String),
+enum NotApplied {
+    Blocked(Vec<String>),
+    Rejected(String),
 }
 
 #[derive(Default)]
@@ -88,23 +88,23 @@ impl Model {
     fn write(&mut self, at: LogPosition, write: &Write) -> String {
         let decided = self.decide(at, write);
         let first = self.sent.iter().find(|sent| sent.0 == write.request_id);
-        let (said, answer) = match (first, decided) {
+        let (actual, response) = match (first, decided) {
             (Some(first), _) if first.1 != write.body_hash => return "REUSED None".into(),
-            (Some((.., Some(answer))), _) => return answer.clone(),
-            (Some(_), Err(Not::Free(keys))) => return self.not_done(keys),
+            (Some((.., Some(response))), _) => return response.clone(),
+            (Some(_), Err(NotApplied::Blocked(keys))) => return self.not_done(keys),
             (Some(_), _) => return self.not_done(Vec::new()),
             (None, Ok((after, added))) => {
                 self.now = after;
-                let said = format!("done {} {added:?}", self.revision);
-                (said.clone(), Some(said))
+                let actual = format!("done {} {added:?}", self.revision);
+                (actual.clone(), Some(actual))
             }
-            (None, Err(Not::Free(keys))) if write.waits => return self.not_done(keys),
-            (None, Err(Not::Free(keys))) => (self.not_done(keys), None),
-            (None, Err(Not::Right(rejection))) => (rejection.clone(), Some(rejection)),
+            (None, Err(NotApplied::Blocked(keys))) if write.waits => return self.not_done(keys),
+            (None, Err(NotApplied::Blocked(keys))) => (self.not_done(keys), None),
+            (None, Err(NotApplied::Rejected(rejection))) => (rejection.clone(), Some(rejection)),
         };
         let id = write.request_id.clone();
-        self.sent.push((id, write.body_hash, self.lease, answer));
-        said
+        self.sent.push((id, write.body_hash, self.lease, response));
+        actual
     }
 
     fn not_done(&self, mut keys: Vec<String>) -> String {
@@ -114,31 +114,34 @@ impl Model {
         format!("not done {keys:?}")
     }
 
-    fn decide(&self, at: LogPosition, write: &Write) -> Result<(Tables, Vec<i64>), Not> {
+    fn decide(&self, at: LogPosition, write: &Write) -> Result<(Tables, Vec<i64>), NotApplied> {
         let subjects: Vec<_> = write.effects.iter().map(target).collect();
         let twice = (0..subjects.len()).find(|at| subjects[..*at].contains(&subjects[*at]));
-        if let Some(place) = twice {
-            return Err(Not::Right(format!("CONTRADICTION Some(Effect({place}))")));
+        if let Some(position) = twice {
+            return Err(NotApplied::Rejected(format!(
+                "CONTRADICTION Some(Effect({position}))"
+            )));
         }
-        let (mut mine, mut in_the_way) = (Vec::new(), Vec::new());
-        for (place, condition) in write.conditions.iter().enumerate() {
+        let (mut mine, mut blocking) = (Vec::new(), Vec::new());
+        for (position, condition) in write.conditions.iter().enumerate() {
             match condition {
                 Condition::Record { key, revision } => {
                     let found = self.get(key.as_str());
                     if found.map_or(0, |kept| kept.revision) != *revision {
-                        in_the_way.push(key.to_string());
+                        blocking.push(key.to_string());
                     }
                 }
                 Condition::Lease(held) => {
-                    let rejection =
-                        |rejection| Not::Right(format!("{rejection} Some(Condition({place}))"));
+                    let rejection = |rejection| {
+                        NotApplied::Rejected(format!("{rejection} Some(Condition({position}))"))
+                    };
                     self.check_held(at, held).map_err(rejection)?;
                     mine.push(held.clone());
                 }
             }
         }
         let (mut after, mut added, mut wrong) = (self.now.clone(), Vec::new(), None);
-        for (place, effect) in write.effects.iter().enumerate() {
+        for (position, effect) in write.effects.iter().enumerate() {
             let result = match target(effect) {
                 ExclusiveTarget::Task(id) => self.task(at, effect, id.to_string(), &mut after),
                 ExclusiveTarget::Record(key) => {
@@ -150,18 +153,18 @@ impl Model {
             };
             match result {
                 Ok(()) => {}
-                Err(Not::Free(keys)) => in_the_way.extend(keys),
-                Err(Not::Right(rejection)) => {
-                    wrong.get_or_insert(format!("{rejection} Some(Effect({place}))"));
+                Err(NotApplied::Blocked(keys)) => blocking.extend(keys),
+                Err(NotApplied::Rejected(rejection)) => {
+                    wrong.get_or_insert(format!("{rejection} Some(Effect({position}))"));
                 }
             }
         }
         let count = after.records.len();
         match wrong {
-            _ if !in_the_way.is_empty() => Err(Not::Free(in_the_way)),
-            Some(wrong) => Err(Not::Right(wrong)),
+            _ if !blocking.is_empty() => Err(NotApplied::Blocked(blocking)),
+            Some(wrong) => Err(NotApplied::Rejected(wrong)),
             None if count > self.records_max.max(self.now.records.len()) => {
-                Err(Not::Right("FULL".into()))
+                Err(NotApplied::Rejected("FULL".into()))
             }
             None => Ok((after, added)),
         }
@@ -198,7 +201,7 @@ impl Model {
         is_mine: bool,
         after: &mut Tables,
         added: &mut Vec<i64>,
-    ) -> Result<(), Not> {
+    ) -> Result<(), NotApplied> {
         let before = self.get(&key);
         let end = |ttl_ms: u64| if ttl_ms == 0 { 0 } else { self.wall + ttl_ms };
         let mut kept = before.cloned().unwrap_or_default();
@@ -213,8 +216,8 @@ impl Model {
         match needs {
             Some(held) => self
                 .check_held(at, &held)
-                .map_err(|rejection| Not::Right(rejection.into()))?,
-            None if kept.lease.is_some() && !is_mine => return Err(Not::Free(vec![key])),
+                .map_err(|rejection| NotApplied::Rejected(rejection.into()))?,
+            None if kept.lease.is_some() && !is_mine => return Err(NotApplied::Blocked(vec![key])),
             None => {}
         }
         if !matches!(effect, Effect::Extend(_)) {
@@ -229,9 +232,11 @@ impl Model {
                 by, max, ttl_ms, ..
             }) => {
                 let value = before.map_or("0", |kept| &kept.value);
-                let value: i64 = value.parse().map_err(|_| Not::Right("NAN".into()))?;
+                let value: i64 = value
+                    .parse()
+                    .map_err(|_| NotApplied::Rejected("NAN".into()))?;
                 if *by > 0 && max.is_some_and(|max| value + by > max) {
-                    return Err(Not::Free(vec![key]));
+                    return Err(NotApplied::Blocked(vec![key]));
                 }
                 kept.value = (value + by).to_string();
                 kept.ends = before.map_or(end(*ttl_ms), |before| before.ends);
@@ -268,14 +273,16 @@ impl Model {
         effect: &Effect,
         id: String,
         after: &mut Tables,
-    ) -> Result<(), Not> {
+    ) -> Result<(), NotApplied> {
         let (held, action) = match effect {
             Effect::Settle(SettleTask { id, token, action }) => {
                 let (id, token) = (id.clone(), *token);
                 (HeldLease::Task { id, token }, Some(action))
             }
             Effect::Extend(ExtendLease { held, .. }) => (held.clone(), None),
-            _ if self.now.tasks.contains_key(&id) => return Err(Not::Right("DUPLICATE".into())),
+            _ if self.now.tasks.contains_key(&id) => {
+                return Err(NotApplied::Rejected("DUPLICATE".into()));
+            }
             _ => {
                 let order = after.tasks.len();
                 after.tasks.insert(id, (order, None, false));
@@ -283,7 +290,7 @@ impl Model {
             }
         };
         self.check_held(at, &held)
-            .map_err(|rejection| Not::Right(rejection.into()))?;
+            .map_err(|rejection| NotApplied::Rejected(rejection.into()))?;
         let task = after.tasks.get_mut(&id).expect("held");
         if let Some(action) = action {
             let is_done = matches!(action, SettleAction::Complete { .. });

@@ -47,7 +47,7 @@ fn play() -> impl Strategy<Value = Play> {
 }
 
 /// Uses revisions and tokens as they are before the entry, or one less.
-fn command(world: &World, play: &Play, place: usize, last: &mut Write) -> Command {
+fn command(world: &World, play: &Play, position: usize, last: &mut Write) -> Command {
     let record = |at: usize| world.record(KEYS[at]);
     let revision = |at| record(at).map_or(0, |record| record.revision);
     let token = |at| record(at).map_or(0, |record| record.lease_token);
@@ -126,7 +126,7 @@ fn command(world: &World, play: &Play, place: usize, last: &mut Write) -> Comman
         } => {
             let conditions = conditions.iter().map(condition).collect();
             let effects = effects.iter().map(effect).collect();
-            let new = write(&format!("w{}-{place}", world.index), conditions, effects);
+            let new = write(&format!("w{}-{position}", world.index), conditions, effects);
             let sent = match again {
                 Some(true) => last.clone(),
                 Some(false) => Write {
@@ -143,13 +143,13 @@ fn command(world: &World, play: &Play, place: usize, last: &mut Write) -> Comman
         }
         Play::Claim => Command::Claim(Claim {
             lease_ms: TASK_LEASE_MS,
-            ..claim_of(&["q"], &format!("c{}-{place}", world.index), 1)
+            ..claim_of(&["q"], &format!("c{}-{position}", world.index), 1)
         }),
         Play::Pass { .. } | Play::Reload => Command::Tick,
     }
 }
 
-fn said(outcome: &Outcome) -> String {
+fn summary(outcome: &Outcome) -> String {
     match outcome {
         Outcome::Written(Ok(done)) if done.done => {
             format!("done {} {:?}", done.revision, done.added)
@@ -203,7 +203,7 @@ fn run(entries: Vec<Vec<Play>>) -> Result<(), TestCaseError> {
         }
         let commands = plays.iter().enumerate();
         let commands: Vec<Command> = commands
-            .map(|(place, play)| command(&world, play, place, &mut last))
+            .map(|(position, play)| command(&world, play, position, &mut last))
             .collect();
         let entry = Entry {
             lease_time_ms: world.lease_time_ms,
@@ -212,7 +212,7 @@ fn run(entries: Vec<Vec<Play>>) -> Result<(), TestCaseError> {
         };
         let expected = model.apply(LogPosition::new(1, world.index + 1), &entry);
         let outcomes = world.apply(commands);
-        prop_assert_eq!(outcomes.iter().map(said).collect::<Vec<_>>(), expected);
+        prop_assert_eq!(outcomes.iter().map(summary).collect::<Vec<_>>(), expected);
         world.check();
         compare(&world, &model, &mut tokens)?;
     }
@@ -259,11 +259,11 @@ fn compare(
     let removed = model.now.removed.iter();
     changes.extend(removed.map(|(key, revision)| (*revision, key.as_str(), true)));
     changes.sort_unstable();
-    let told = world.changes("", 0).expect("not compacted");
-    let told = told
+    let reported = world.changes("", 0).expect("not compacted");
+    let reported = reported
         .iter()
         .map(|one| (one.record.revision, one.record.key.as_str(), one.removed));
-    prop_assert_eq!(told.collect::<Vec<_>>(), changes);
+    prop_assert_eq!(reported.collect::<Vec<_>>(), changes);
     for (text, (_, token, is_done)) in &model.now.tasks {
         let task = world.get(text).expect("there");
         let is_running = task.state == crate::model::TaskState::Running;

@@ -32,10 +32,10 @@ fn ttls_use_wall_time_and_restart_with_each_put() {
         "the entry itself lets it end first"
     );
     let changes = world.changes("", revision).expect("kept");
-    let told = changes
+    let reported = changes
         .iter()
         .map(|change| (change.record.key.as_str(), change.removed));
-    assert_eq!(told.collect::<Vec<_>>(), [("a", true), ("n", false)]);
+    assert_eq!(reported.collect::<Vec<_>>(), [("a", true), ("n", false)]);
     world.check();
 }
 

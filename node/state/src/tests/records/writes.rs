@@ -83,9 +83,9 @@ fn an_add_needs_a_number_that_fits() {
         Ok(vec![6])
     );
     for text in ["text", "most"] {
-        let refused = world.write(vec![], vec![delete("lines"), add(text, 1)]);
+        let rejected = world.write(vec![], vec![delete("lines"), add(text, 1)]);
         let rejection = Rejection::NotANumber { key: key(text) };
-        assert_eq!(refused, refusal(WritePart::Effect(1), rejection));
+        assert_eq!(rejected, rejected_at(WritePart::Effect(1), rejection));
     }
     assert!(world.record("lines").is_some(), "nothing was done");
 }
@@ -106,8 +106,8 @@ fn no_two_effects_name_the_same_record_or_task() {
     for (effects, what) in twice {
         let rejection = format!("an effect before it names {what}, too");
         let rejection = Rejection::Contradiction { message: rejection };
-        let refused = world.write(vec![], effects);
-        assert_eq!(refused, refusal(WritePart::Effect(1), rejection));
+        let rejected = world.write(vec![], effects);
+        assert_eq!(rejected, rejected_at(WritePart::Effect(1), rejection));
     }
     // A record and a task may have the same name.
     world.done(vec![put("t", "1"), create("q")]);
@@ -120,22 +120,22 @@ fn a_retried_write_is_idempotent() {
     let sums = write("r2", vec![], vec![add("a", 1), delete("gone")]);
     let taken = write("r3", vec![is_at("a", 0)], vec![put("a", "2")]);
     world.done(vec![put("a", "text")]);
-    let answers = [&adds, &sums, &taken].map(|write| world.send(write));
+    let responses = [&adds, &sums, &taken].map(|write| world.send(write));
     assert_eq!(
-        answers[0].as_ref().map(|done| &done.added[..]),
+        responses[0].as_ref().map(|done| &done.added[..]),
         Ok(&[1][..])
     );
     assert_eq!(
-        answers[1].as_ref().map(|done| &done.added[..]),
+        responses[1].as_ref().map(|done| &done.added[..]),
         Ok(&[2][..])
     );
-    assert!(answers[2].as_ref().is_ok_and(|written| !written.done));
+    assert!(responses[2].as_ref().is_ok_and(|written| !written.done));
     world.done(vec![add("n", 10)]);
     // Another leader, which has loaded a snapshot.
     world.state = reload(&world.state);
     world.pass(60_000);
-    assert_eq!(world.send(&adds), answers[0]);
-    assert_eq!(world.send(&sums), answers[1]);
+    assert_eq!(world.send(&adds), responses[0]);
+    assert_eq!(world.send(&sums), responses[1]);
     assert_eq!(world.value("n").as_deref(), Some("11"));
     // The response shows what blocks the transaction now. Even if nothing does, it is not applied.
     assert!(
@@ -179,11 +179,11 @@ fn a_retried_write_is_idempotent() {
 fn a_rejected_write_is_never_applied_later() {
     let mut world = World::of_records();
     world.done(vec![put("a", "text")]);
-    let refused = write("r", vec![], vec![add("a", 1)]);
-    let answer = world.send(&refused);
-    assert!(answer.is_err());
+    let rejected = write("r", vec![], vec![add("a", 1)]);
+    let response = world.send(&rejected);
+    assert!(response.is_err());
     world.done(vec![put("a", "1")]);
-    assert_eq!(world.send(&refused), answer);
+    assert_eq!(world.send(&rejected), response);
     assert_eq!(world.value("a").as_deref(), Some("1"));
 }
 
@@ -253,9 +253,9 @@ fn records_and_tasks_change_together_or_not_at_all() {
         })
     };
     let next = |effect| vec![put("cursor", "2"), create("next"), effect];
-    let refused = world.write(vec![], next(settle("b", token)));
+    let rejected = world.write(vec![], next(settle("b", token)));
     let lost = |text: &str| Rejection::LeaseLost { id: id(text) };
-    assert_eq!(refused, refusal(WritePart::Effect(2), lost("b")));
+    assert_eq!(rejected, rejected_at(WritePart::Effect(2), lost("b")));
     assert_eq!(world.get("next"), None);
     assert_eq!(world.value("cursor").as_deref(), Some("1"));
     world.check();
@@ -265,16 +265,16 @@ fn records_and_tasks_change_together_or_not_at_all() {
     assert!(world.get("next").is_some());
     // Under another request id, the effects would be applied twice.
     let again = world.write(vec![], vec![add("n", 1), settle("a", token)]);
-    assert_eq!(again, refusal(WritePart::Effect(1), lost("a")));
+    assert_eq!(again, rejected_at(WritePart::Effect(1), lost("a")));
     let again = world.write(vec![], vec![create("next")]);
     let duplicate = Rejection::Duplicate { id: id("next") };
-    assert_eq!(again, refusal(WritePart::Effect(0), duplicate));
+    assert_eq!(again, rejected_at(WritePart::Effect(0), duplicate));
     let of_task = |text: &str, token| {
         let (id, token) = (id(text), token);
         Condition::Lease(HeldLease::Task { id, token })
     };
     let stale = world.write(vec![of_task("a", token)], vec![add("n", 1)]);
-    assert_eq!(stale, refusal(WritePart::Condition(0), lost("a")));
+    assert_eq!(stale, rejected_at(WritePart::Condition(0), lost("a")));
     let token = world.claim(claim_of(&["q"], "d", 1)).remove(0).token;
     let mine = world.write(vec![of_task("b", token)], vec![add("n", 1)]);
     assert!(mine.is_ok_and(|written| written.done));
@@ -285,10 +285,10 @@ fn records_and_tasks_change_together_or_not_at_all() {
 fn a_write_is_rejected_below_its_feature_level() {
     let mut world = World::new();
     let hash = world.state.hash();
-    let refused = world.write(vec![], vec![put("a", "1")]);
+    let rejected = world.write(vec![], vec![put("a", "1")]);
     let rejection = Rejection::FeatureNotActive { level: 2 };
     assert_eq!(
-        refused,
+        rejected,
         Err(WriteRejection {
             at: None,
             rejection
@@ -321,7 +321,7 @@ fn a_write_passes_a_unique_key_on_from_the_task_that_it_finishes() {
     let rejection = "an effect before it names unique key nightly, too".into();
     assert_eq!(
         twice,
-        refusal(
+        rejected_at(
             WritePart::Effect(1),
             Rejection::Contradiction { message: rejection }
         )
@@ -330,7 +330,7 @@ fn a_write_passes_a_unique_key_on_from_the_task_that_it_finishes() {
     let token = world.claim(claim_of(&["q"], "c", 1)).remove(0).token;
     let second = world.write(vec![], vec![create("b")]);
     let duplicate = Rejection::Duplicate { id: id("a") };
-    assert_eq!(second, refusal(WritePart::Effect(0), duplicate));
+    assert_eq!(second, rejected_at(WritePart::Effect(0), duplicate));
     let settle = Effect::Settle(SettleTask {
         id: id("a"),
         token,
@@ -415,9 +415,9 @@ fn a_write_does_not_replace_a_task_that_it_holds() {
             world.check();
         }
         let (mut world, _) = late_worker();
-        let refused = world.write(vec![], vec![create_unique("next", true), of_lease]);
+        let rejected = world.write(vec![], vec![create_unique("next", true), of_lease]);
         let duplicate = Rejection::Duplicate { id: id("late") };
-        assert_eq!(refused, refusal(WritePart::Effect(0), duplicate));
+        assert_eq!(rejected, rejected_at(WritePart::Effect(0), duplicate));
     }
 }
 
@@ -458,7 +458,7 @@ fn a_write_succeeds_if_another_task_holds_the_unique_key() {
     // A repeat of the first transaction under another request id would write the old page again.
     let again = world.write(vec![], vec![put("page", "1"), index("t1")]);
     let duplicate = Rejection::Duplicate { id: id("t1") };
-    assert_eq!(again, refusal(WritePart::Effect(1), duplicate));
+    assert_eq!(again, rejected_at(WritePart::Effect(1), duplicate));
     // The child's parent was not created.
     let links = Links {
         group: "".into(),
@@ -468,8 +468,8 @@ fn a_write_succeeds_if_another_task_holds_the_unique_key() {
         queue: name("q"),
         new: (task("child"), (None, links).into()).into(),
     });
-    let refused = world.write(vec![], vec![index("t3"), child]);
+    let rejected = world.write(vec![], vec![index("t3"), child]);
     let missing = Rejection::TaskNotFound { id: id("t3") };
-    assert_eq!(refused, refusal(WritePart::Effect(1), missing));
+    assert_eq!(rejected, rejected_at(WritePart::Effect(1), missing));
     world.check();
 }
