@@ -42,6 +42,12 @@ pub enum Role {
     Follows { leader: Option<u64> },
 }
 
+impl Role {
+    pub fn is_leader(&self) -> bool {
+        matches!(self, Role::Leads { .. })
+    }
+}
+
 /// Why a proposal has no outcome.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ProposeError {
@@ -59,7 +65,6 @@ pub enum NoSuccessor {
     Never(String),
 }
 
-/// Watches the engine's metrics.
 pub struct EngineWatch<T: openraft::OptionalSend + openraft::OptionalSync + Clone + 'static>(
     WatchReceiverOf<TypeConfig, T>,
 );
@@ -78,7 +83,6 @@ impl<T: openraft::OptionalSend + openraft::OptionalSync + Clone + 'static> Engin
     }
 }
 
-/// A handle to the running engine.
 #[derive(Clone)]
 pub struct Consensus {
     raft: Raft,
@@ -128,8 +132,8 @@ impl Consensus {
     }
 
     /// Sets whether this member starts elections. It grants votes either way.
-    pub fn enable_elections(&self, stands: bool) {
-        self.raft.runtime_config().elect(stands);
+    pub fn enable_elections(&self, enabled: bool) {
+        self.raft.runtime_config().elect(enabled);
     }
 
     pub fn metrics(&self) -> RaftMetrics {
@@ -190,7 +194,7 @@ impl Consensus {
         let mut since: Option<Instant> = None;
         loop {
             let leads = server.current().state.is_leader();
-            let serves = matches!(*role.borrow_and_update(), Role::Leads { .. });
+            let serves = role.borrow_and_update().is_leader();
             since = (leads && !serves).then(|| since.unwrap_or_else(Instant::now));
             let changed = async {
                 tokio::select! {
@@ -258,10 +262,8 @@ impl Consensus {
             return false;
         }
         let mut role = self.watch_role();
-        let gone = role.wait_for(|role| !matches!(role, Role::Leads { .. }));
-        tokio::time::timeout(limit, gone)
-            .await
-            .is_ok_and(|role| role.is_ok())
+        let gone = role.wait_for(|role| !role.is_leader());
+        matches!(tokio::time::timeout(limit, gone).await, Ok(Ok(_)))
     }
 
     /// Sets the first configuration. Idempotent for the same voters, here or on another founder.
@@ -436,22 +438,22 @@ mod tests {
         assert_eq!(choose(None, &[2, 3, 4], 50), Ok(3));
         assert_eq!(choose(Some(2), &[2, 3], 48), Ok(2));
         assert_eq!(choose(None, &[2], 48), Ok(2), "the better one is away");
-        for (to, why) in [(1, "itself"), (4, "a learner"), (9, "nobody knows it")] {
-            let refused = choose(Some(to), &[1, 2, 3, 4, 9], 0);
-            assert!(matches!(refused, Err(NoSuccessor::Never(_))), "{why}");
+        for (to, case) in [(1, "itself"), (4, "a learner"), (9, "nobody knows it")] {
+            let rejected = choose(Some(to), &[1, 2, 3, 4, 9], 0);
+            assert!(matches!(rejected, Err(NoSuccessor::Never(_))), "{case}");
         }
         let none = successor_of(&set(&[]), &matched, None, &set(&[]), 0);
         assert!(
             matches!(none, Err(NoSuccessor::Never(_))),
             "one voter alone"
         );
-        for (to, reachable, why) in [
+        for (to, reachable, case) in [
             (Some(2), &[2, 3][..], "it lags"),
             (Some(3), &[2], "silent"),
             (None, &[], "all are silent"),
         ] {
-            let refused = choose(to, reachable, 50);
-            assert!(matches!(refused, Err(NoSuccessor::NotYet(_))), "{why}");
+            let rejected = choose(to, reachable, 50);
+            assert!(matches!(rejected, Err(NoSuccessor::NotYet(_))), "{case}");
         }
     }
 }

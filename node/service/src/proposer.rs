@@ -20,7 +20,7 @@ use limits::{
     COMMAND_BYTES_MAX, ENTRY_COMMAND_BYTES_MAX, ENTRY_COMMANDS_MAX, PROPOSALS_WAITING_BYTES_MAX,
     PROPOSALS_WAITING_MAX,
 };
-use raft::consensus::{Consensus, ProposeError, Role};
+use raft::consensus::{Consensus, ProposeError};
 use state::commands::{Command, Entry, Outcome};
 use storage::types::EntryBytes;
 
@@ -41,7 +41,6 @@ struct Proposal {
     _waiting: OwnedSemaphorePermit,
 }
 
-/// Queues commands for the log.
 #[derive(Clone)]
 pub struct Proposer {
     queue: mpsc::Sender<Proposal>,
@@ -112,10 +111,9 @@ impl Proposer {
     }
 }
 
-/// The error for an exceeded limit on work in flight.
-pub fn overloaded(bound: usize, unit: &str) -> Error {
+pub fn overloaded(limit: usize, unit: &str) -> Error {
     Error::Overloaded {
-        bound: format!("{bound} {unit}"),
+        bound: format!("{limit} {unit}"),
         retry_after_ms: RETRY_AFTER.as_millis() as u64,
     }
 }
@@ -127,9 +125,9 @@ async fn run(
     clock: Clock,
     metrics: Arc<Metrics>,
 ) {
-    let mut held: Option<Proposal> = None;
+    let mut overflow: Option<Proposal> = None;
     loop {
-        let first = match held.take() {
+        let first = match overflow.take() {
             Some(proposal) => proposal,
             None => match waiting.recv().await {
                 Some(proposal) => proposal,
@@ -140,7 +138,7 @@ async fn run(
         // Callers of the previous entry are about to send their next commands.
         tokio::task::yield_now().await;
         let mut batch = vec![first];
-        held = fill_batch(&mut waiting, &mut batch);
+        overflow = fill_batch(&mut waiting, &mut batch);
         let (commands, replies): (Vec<Bytes>, Vec<Reply>) = batch
             .into_iter()
             .map(|proposal| (proposal.command, proposal.reply))
@@ -196,7 +194,7 @@ async fn wait_for_pipeline(
 /// so that the commands can be retried on another leader.
 async fn wait_for_log_space(bytes: usize, pipeline: &Pipeline, consensus: &Consensus) -> bool {
     while !consensus.budget().has_room(pipeline.bytes() + bytes) {
-        let leads = matches!(consensus.role(), Role::Leads { .. });
+        let leads = consensus.role().is_leader();
         if !leads || consensus.has_lost_quorum(QUORUM_TIMEOUT) {
             return false;
         }

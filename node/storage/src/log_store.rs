@@ -16,6 +16,7 @@ use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use tokio::sync::watch;
 
+use super::background::OnPanic;
 use super::log::budget::Budget;
 use super::log::disk::{Disk, SystemDisk};
 use super::log::queue::{Done, Item, QueuedEntry, Shared, State};
@@ -24,7 +25,6 @@ use super::log::recovery::Recovered;
 use super::log::segment::Segments;
 use super::log::writer::{OnDisk, Writer};
 use super::log::{FatalHook, LogError, LogHooks};
-use super::on_panic::OnPanic;
 use super::types::{Entry, LogId, TypeConfig, Vote};
 use limits::{
     APPEND_BYTES_MAX, FREE_BYTES_MIN, LOG_HIGH_WATER_PERCENT, LOG_MARK_MS, LOG_QUIET_MS,
@@ -236,9 +236,8 @@ impl<D: Disk> LogStore<D> {
                 return Ok(plan.recent);
             }
             let (start, segments) = (plan.start, self.owner.segments.clone());
-            let read =
-                tokio::task::spawn_blocking(move || read_plan(&segments, plan, bytes_max)).await;
-            let error = match read.map_err(io::Error::other)? {
+            let read = tokio::task::spawn_blocking(move || read_plan(&segments, plan, bytes_max));
+            let error = match read.await.map_err(io::Error::other)? {
                 Ok(entries) => return Ok(entries),
                 Err(error) => invalid_data(error),
             };
@@ -259,7 +258,7 @@ fn invalid_data(error: LogError) -> io::Error {
     }
 }
 
-fn bounds(range: &impl RangeBounds<u64>) -> Range<u64> {
+fn half_open(range: &impl RangeBounds<u64>) -> Range<u64> {
     let start = match range.start_bound() {
         Bound::Included(start) => *start,
         Bound::Excluded(before) => before.saturating_add(1),
@@ -278,7 +277,7 @@ impl<D: Disk> RaftLogReader<TypeConfig> for LogStore<D> {
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        self.entries(bounds(&range), usize::MAX).await
+        self.entries(half_open(&range), usize::MAX).await
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
@@ -294,7 +293,7 @@ impl<D: Disk> RaftLogReader<TypeConfig> for LogStore<D> {
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
         let log = self.clone();
-        let pieces = futures::stream::try_unfold(bounds(&range), move |range| {
+        let pieces = futures::stream::try_unfold(half_open(&range), move |range| {
             let log = log.clone();
             async move {
                 let entries = log.entries(range.clone(), APPEND_BYTES_MAX).await?;
@@ -356,11 +355,8 @@ impl<D: Disk> RaftLogStorage<TypeConfig> for LogStore<D> {
         let queued: Vec<QueuedEntry> = entries.iter().map(QueuedEntry::new).collect();
         let bytes_max = self.owner.segments.geometry().entry_bytes_max();
         if let Some(large) = queued.iter().find(|entry| entry.bytes() > bytes_max) {
-            let reason = format!(
-                "entry {} has {} bytes, more than {bytes_max}",
-                large.id,
-                large.bytes()
-            );
+            let (id, bytes) = (large.id, large.bytes());
+            let reason = format!("entry {id} has {bytes} bytes, more than {bytes_max}");
             return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
         }
         let mut append = Some((entries, queued, callback));

@@ -20,7 +20,7 @@ use super::snapshot::SnapshotHandle;
 use super::store::{Decoded, DecodedEntry, Store};
 use super::types::{Entry, LogId, Outcomes, StoredMembership, TypeConfig};
 
-/// Limits on the entries applied per lock acquisition, which bound how long readers wait.
+/// Limits on the entries applied per lock acquisition, which keep the wait of readers short.
 pub(super) const ENTRIES_PER_LOCK: usize = 64;
 const BYTES_PER_LOCK: usize = 256 << 10;
 
@@ -141,7 +141,6 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
     }
 }
 
-/// Converts a local or received snapshot to openraft's type.
 pub fn with_meta(handle: SnapshotHandle) -> io::Result<SnapshotOf<TypeConfig, SnapshotHandle>> {
     let meta = super::store::meta_of(&handle.header)?;
     Ok(Snapshot {

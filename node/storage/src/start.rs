@@ -134,17 +134,15 @@ pub fn decide(
         // A damaged snapshot may lie beyond the log's end if its install was unfinished.
         let was_installing = found.installing == Some(snapshot.log_id) && !snapshot.good;
         if Some(snapshot.log_id) > range.last && !was_installing {
-            let reason = format!(
-                "the snapshot at {} is beyond the end of the log, {:?}",
-                snapshot.log_id, range.last
-            );
+            let (id, last) = (snapshot.log_id, range.last);
+            let reason = format!("the snapshot at {id} is beyond the end of the log, {last:?}");
             return Decision::Damaged(reason);
         }
     }
     let is_usable = |one: &SnapshotFacts| one.good && Some(one.log_id) >= range.purged;
     let base = match (snapshots.iter().position(is_usable), range.purged) {
         _ if frames == 0 => Base::Empty,
-        (Some(place), _) => Base::Snapshot(place),
+        (Some(slot), _) => Base::Snapshot(slot),
         (None, None) if range.first == 0 => Base::LogFromStart,
         (None, None) => {
             let first = range.first;
@@ -201,7 +199,6 @@ pub struct StartOptions<D> {
     pub hooks: LogHooks,
 }
 
-/// What is wrong with a damaged log.
 #[derive(Debug, Clone)]
 pub struct Damage(pub String);
 

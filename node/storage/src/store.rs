@@ -30,8 +30,7 @@ use super::log::FatalHook;
 use super::snapshot::{Header, Position, Snapshots};
 use super::spill::Scratch;
 use super::types::{LogId, Membership, StoredMembership, TypeConfig};
-use super::worker::Worker;
-use crate::background;
+use crate::background::{Worker, lower_priority};
 use limits::PAYLOADS_READ_BYTES_MAX;
 use state::commands::{Deadlines, Outcome};
 use state::model::{AccessRow, Limits, Name};
@@ -46,10 +45,10 @@ pub struct Store {
 }
 
 struct Shared {
-    held: RwLock<AppliedState>,
+    data: RwLock<AppliedState>,
     scratch: Scratch,
     snapshots: Snapshots,
-    bounds: Limits,
+    limits: Limits,
     fatal: FatalHook,
     /// Aborts a snapshot in progress.
     is_closing: AtomicBool,
@@ -70,7 +69,6 @@ pub struct Progress {
     pub deadlines: Deadlines,
 }
 
-/// A decoded log entry.
 pub struct DecodedEntry {
     pub log_id: LogId,
     pub content: Decoded,
@@ -83,31 +81,26 @@ pub enum Decoded {
 }
 
 impl Store {
-    /// Creates a store that continues from `applied`.
     pub fn with(
         snapshots: Snapshots,
         scratch: Scratch,
-        held: AppliedState,
-        bounds: Limits,
+        data: AppliedState,
+        limits: Limits,
         fatal: FatalHook,
     ) -> io::Result<Arc<Store>> {
         let ended = fatal.clone();
         // sled panics when it finds its own file damaged.
         let panicked = move || ended("snapshot writer", &io::Error::other("it panicked"));
         Ok(Arc::new(Store {
-            snapshot_thread: Worker::start(
-                "snapshot-writer",
-                background::lower_priority,
-                panicked,
-            )?,
+            snapshot_thread: Worker::start("snapshot-writer", lower_priority, panicked)?,
             snapshot_lock: tokio::sync::Mutex::default(),
             shared: Arc::new(Shared {
-                progress: watch::Sender::new(held.progress()),
-                rules: watch::Sender::new(held.state.access().cloned()),
-                held: RwLock::new(held),
+                progress: watch::Sender::new(data.progress()),
+                rules: watch::Sender::new(data.state.access().cloned()),
+                data: RwLock::new(data),
                 scratch,
                 snapshots,
-                bounds,
+                limits,
                 fatal,
                 is_closing: AtomicBool::default(),
                 gained: watch::Sender::default(),
@@ -126,12 +119,12 @@ impl Store {
 
     /// Reads a consistent view of the state. This blocks apply, so `read` must be short.
     pub fn read<T>(&self, read: impl FnOnce(&State) -> T) -> T {
-        read(&self.shared.held().state)
+        read(&self.shared.data().state)
     }
 
     pub fn applied_state(&self) -> (Option<LogId>, StoredMembership) {
-        let held = self.shared.held();
-        (held.applied, held.membership.clone())
+        let data = self.shared.data();
+        (data.applied, data.membership.clone())
     }
 
     pub fn progress(&self) -> watch::Receiver<Progress> {
@@ -163,16 +156,16 @@ impl Store {
             }
         }
         let incarnation = shared.snapshots.identity().incarnation;
-        let mut held = shared.held_mut();
+        let mut data = shared.data_mut();
         let outcomes = steps
             .into_iter()
-            .map(|step| held.step(incarnation, step))
+            .map(|step| data.step(incarnation, step))
             .collect::<io::Result<Vec<_>>>()?;
-        let gained = held.state.take_ready_queues();
-        let touched = Touched::take(&mut held.state);
-        let progress = held.progress();
-        let rules = held.state.access().cloned();
-        drop(held);
+        let gained = data.state.take_ready_queues();
+        let touched = Touched::take(&mut data.state);
+        let progress = data.progress();
+        let rules = data.state.access().cloned();
+        drop(data);
         shared.publish_rules(rules);
         shared.progress.send_replace(progress);
         shared.touch(touched);
@@ -192,10 +185,8 @@ impl Drop for Store {
 
 impl Shared {
     fn stamp_feature_level(&self, level: u32) -> io::Result<()> {
-        match self.store_dir.get() {
-            Some(store_dir) => store_dir.raise_feature_level(level),
-            None => Ok(()),
-        }
+        let store_dir = self.store_dir.get();
+        store_dir.map_or(Ok(()), |dir| dir.raise_feature_level(level))
     }
 
     fn publish_rules(&self, rules: Option<Arc<AccessRow>>) {
@@ -208,12 +199,12 @@ impl Shared {
         });
     }
 
-    fn held(&self) -> RwLockReadGuard<'_, AppliedState> {
-        self.held.read().expect("apply does not panic")
+    fn data(&self) -> RwLockReadGuard<'_, AppliedState> {
+        self.data.read().expect("apply does not panic")
     }
 
-    fn held_mut(&self) -> RwLockWriteGuard<'_, AppliedState> {
-        self.held.write().expect("apply does not panic")
+    fn data_mut(&self) -> RwLockWriteGuard<'_, AppliedState> {
+        self.data.write().expect("apply does not panic")
     }
 }
 

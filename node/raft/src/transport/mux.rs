@@ -46,7 +46,7 @@ pub struct Mux {
 
 const WAITING: u8 = 0;
 const SENT: u8 = 1;
-const GIVEN_UP: u8 = 2;
+const ABANDONED: u8 = 2;
 
 /// Moves a waiting call to the next stage. Returns false if it is no longer waiting.
 fn ends_waiting(stage: &AtomicU8, next: u8) -> bool {
@@ -70,7 +70,7 @@ impl Call {
     }
 
     fn is_abandoned(&self) -> bool {
-        self.reply.is_closed() || self.stage.load(Ordering::Acquire) == GIVEN_UP
+        self.reply.is_closed() || self.stage.load(Ordering::Acquire) == ABANDONED
     }
 }
 
@@ -144,7 +144,7 @@ impl Mux {
                 outcome.unwrap_or_else(|_| Err(stopped()))
             }
             Err(_) => {
-                if !ends_waiting(&stage, GIVEN_UP) {
+                if !ends_waiting(&stage, ABANDONED) {
                     return Err(CallError::Unknown("the deadline passed".into()));
                 }
                 // The call was never sent and never will be.
@@ -342,7 +342,7 @@ impl Session {
     }
 
     fn receive(&mut self, frame: Frame) -> Result<(), FrameError> {
-        let (number, mut body) = match frame.tag {
+        let (number, body) = match frame.tag {
             Tag::Pong => return Ok(()),
             Tag::Reply | Tag::NotTaken => take_number(frame.tag, frame.body)?,
             other => return Err(FrameError::Unexpected(other)),
@@ -352,9 +352,8 @@ impl Session {
         };
         let outcome = match frame.tag {
             Tag::NotTaken => {
-                let reason =
-                    String::from_utf8_lossy(&body.split_to(body.len().min(256))).into_owned();
-                Err(CallError::NotSent(reason))
+                let reason = String::from_utf8_lossy(&body[..body.len().min(256)]);
+                Err(CallError::NotSent(reason.into_owned()))
             }
             _ => Ok(body),
         };
@@ -363,7 +362,6 @@ impl Session {
     }
 }
 
-/// Splits the call's number off the front of a body.
 pub(super) fn take_number(tag: Tag, mut body: Bytes) -> Result<(u64, Bytes), FrameError> {
     if body.len() < 8 {
         return Err(tag.malformed("missing call number"));

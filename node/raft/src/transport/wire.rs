@@ -18,15 +18,12 @@ pub const VERSION_MAX: u16 = 2;
 /// From this version on, a follower asks for immediate commit notifications when it needs them.
 pub const VERSION_OF_COMMIT_WANTED: u16 = 2;
 
-/// The purpose of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Lane {
     /// Heartbeats, votes, pre-votes and leadership transfers.
     Control,
-    /// The append stream.
     Append,
     Snapshot,
-    /// Forwarded client requests.
     Forward,
 }
 
@@ -190,7 +187,6 @@ pub enum TransferReply {
     },
 }
 
-/// The header of a forwarded request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForwardHead {
     /// The time that was left when the request was sent.
@@ -273,9 +269,7 @@ impl From<&types::Membership> for Membership {
 impl TryFrom<Membership> for types::Membership {
     type Error = MembershipError<u64>;
 
-    fn try_from(
-        Membership { configs, members }: Membership,
-    ) -> Result<types::Membership, Self::Error> {
+    fn try_from(Membership { configs, members }: Membership) -> Result<Self, Self::Error> {
         let members = members.into_iter().map(|(id, name)| (id, MemberName(name)));
         types::Membership::new(configs, BTreeMap::from_iter(members))
     }
@@ -302,21 +296,21 @@ impl From<VoteArgs> for VoteRequest<TypeConfig> {
 }
 
 impl From<&VoteResponse<TypeConfig>> for VoteReply {
-    fn from(answer: &VoteResponse<TypeConfig>) -> VoteReply {
+    fn from(reply: &VoteResponse<TypeConfig>) -> VoteReply {
         VoteReply {
-            vote: answer.vote.into(),
-            granted: answer.vote_granted,
-            last: answer.last_log_id.map(Into::into),
+            vote: reply.vote.into(),
+            granted: reply.vote_granted,
+            last: reply.last_log_id.map(Into::into),
         }
     }
 }
 
 impl From<VoteReply> for VoteResponse<TypeConfig> {
-    fn from(answer: VoteReply) -> VoteResponse<TypeConfig> {
+    fn from(reply: VoteReply) -> VoteResponse<TypeConfig> {
         VoteResponse {
-            vote: answer.vote.into(),
-            vote_granted: answer.granted,
-            last_log_id: answer.last.map(Into::into),
+            vote: reply.vote.into(),
+            vote_granted: reply.granted,
+            last_log_id: reply.last.map(Into::into),
         }
     }
 }
@@ -338,8 +332,8 @@ impl From<TransferArgs> for TransferLeaderRequest<TypeConfig> {
 }
 
 impl From<TransferLeaderResponse<TypeConfig>> for TransferReply {
-    fn from(answer: TransferLeaderResponse<TypeConfig>) -> TransferReply {
-        match answer {
+    fn from(reply: TransferLeaderResponse<TypeConfig>) -> TransferReply {
+        match reply {
             Ok(()) => TransferReply::Accepted,
             Err(VoteChanged { expected, actual }) => TransferReply::VoteChanged {
                 expected: expected.into(),
@@ -354,8 +348,8 @@ impl From<TransferLeaderResponse<TypeConfig>> for TransferReply {
 }
 
 impl From<TransferReply> for TransferLeaderResponse<TypeConfig> {
-    fn from(answer: TransferReply) -> TransferLeaderResponse<TypeConfig> {
-        match answer {
+    fn from(reply: TransferReply) -> TransferLeaderResponse<TypeConfig> {
+        match reply {
             TransferReply::Accepted => Ok(()),
             TransferReply::VoteChanged { expected, actual } => Err(VoteChanged {
                 expected: expected.into(),

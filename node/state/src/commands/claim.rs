@@ -10,7 +10,7 @@ use crate::model::{
     TaskView, Token, Turn, TurnRow,
 };
 use crate::store::State;
-use limits::{ANSWER_BYTES_MAX, BATCH_ITEMS_MAX};
+use limits::{BATCH_ITEMS_MAX, RESPONSE_BYTES_MAX};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Claim {
@@ -63,10 +63,9 @@ impl State {
         for (position, seq) in seqs.iter().enumerate() {
             let run_until_ms = self.start_attempt(*seq);
             let queue = self.update(*seq, |row| {
-                let lease_ms = if claim.lease_ms == 0 {
-                    u64::from(row.lease_ms)
-                } else {
-                    claim.lease_ms
+                let lease_ms = match claim.lease_ms {
+                    0 => row.lease_ms.into(),
+                    requested => requested,
                 };
                 let running = RunningLease {
                     deadline_ms: now.after(lease_ms).min(run_until_ms),
@@ -125,7 +124,7 @@ impl State {
                 }
                 bytes += u64::from(row.payload_bytes);
                 response_bytes += self.response_bytes(row, true);
-                let over = bytes > claim.bytes_max || response_bytes > ANSWER_BYTES_MAX as u64;
+                let over = bytes > claim.bytes_max || response_bytes > RESPONSE_BYTES_MAX as u64;
                 if over && !chosen.is_empty() {
                     return (chosen, expired);
                 }

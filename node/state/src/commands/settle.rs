@@ -12,7 +12,7 @@ use crate::model::{
     Seq, SettleKind, TaskId, TaskRow, TaskState, Token,
 };
 use crate::store::State;
-use limits::{ERROR_BYTES_CROWDED, ERROR_BYTES_DISCARDED_CROWDED, NOT_BEFORE_AHEAD_MS_MAX};
+use limits::{DISCARDED_ERROR_BYTES_LOW_MEMORY, ERROR_BYTES_LOW_MEMORY, NOT_BEFORE_AHEAD_MS_MAX};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lease {
@@ -150,11 +150,8 @@ impl Extend {
         if !has_time || !may_run_again && !state.holds(row, &self.lease) {
             return Err(Rejection::LeaseLost { id: self.lease.id });
         }
-        let granted_ms = row
-            .history()
-            .phase
-            .running()
-            .and_then(|(_, granted_ms)| granted_ms);
+        let running = row.history().phase.running();
+        let granted_ms = running.and_then(|(_, granted_ms)| granted_ms);
         let lease_ms = match self.lease_ms {
             0 => granted_ms.unwrap_or(row.lease_ms).into(),
             requested => requested,
@@ -168,14 +165,8 @@ impl Extend {
 
     /// Returns the granted lease duration in milliseconds.
     pub(crate) fn act(state: &mut State, plan: ExtendPlan) -> u64 {
-        let ExtendPlan {
-            seq,
-            lease_ms,
-            progress,
-        } = plan;
-        let now_ms = state.tables.meta.lease_time_ms;
-        let until_ms = now_ms.after(lease_ms);
-        let until_ms = until_ms.min(state.run_until_ms(seq));
+        let (seq, now_ms) = (plan.seq, state.tables.meta.lease_time_ms);
+        let until_ms = now_ms.after(plan.lease_ms).min(state.run_until_ms(seq));
         state.update(seq, |row| match &mut row.history_mut().phase {
             Phase::Running(running) | Phase::RunningFor(running, _) => {
                 running.deadline_ms = until_ms;
@@ -189,7 +180,7 @@ impl Extend {
                 });
             }
         });
-        state.set_progress(seq, &progress);
+        state.set_progress(seq, &plan.progress);
         until_ms.since(now_ms)
     }
 }
@@ -294,8 +285,8 @@ fn settle_row(
         } => {
             history.failures += 1;
             let error_bytes_max = match (is_low_on_memory, is_final) {
-                (true, false) => ERROR_BYTES_CROWDED,
-                (true, true) if now.level >= 2 => ERROR_BYTES_DISCARDED_CROWDED,
+                (true, false) => ERROR_BYTES_LOW_MEMORY,
+                (true, true) if now.level >= 2 => DISCARDED_ERROR_BYTES_LOW_MEMORY,
                 _ => error.len(),
             };
             error.truncate(error.floor_char_boundary(error_bytes_max));

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::selection::Selection;
 use crate::model::{Name, Seq, TaskId, TaskView};
 use crate::store::State;
-use limits::{ANSWER_BYTES_MAX, LIST_SCAN_ROWS_MAX, PAGE_SIZE_MAX};
+use limits::{LIST_SCAN_ROWS_MAX, PAGE_SIZE_MAX, RESPONSE_BYTES_MAX};
 
 /// The snapshot size of a row, excluding its payload, result and error.
 const ROW_BYTES_ESTIMATE: u64 = 512;
@@ -19,7 +19,6 @@ pub struct TaskPage<T = TaskView> {
 }
 
 impl<T> TaskPage<T> {
-    /// Converts each task.
     pub fn with<U>(self, task: impl FnMut(T) -> U) -> TaskPage<U> {
         TaskPage {
             tasks: self.tasks.into_iter().map(task).collect(),
@@ -62,15 +61,15 @@ impl State {
         for (scanned, seq) in rows.enumerate() {
             if page.tasks.len() == size || scanned == LIST_SCAN_ROWS_MAX {
                 page.next_after_seq = last;
-                return page;
+                break;
             }
             if let Some(row) = self.tables.tasks.get(seq)
                 && selection.matches(row, self)
             {
                 bytes += self.response_bytes(row, full);
-                if bytes > ANSWER_BYTES_MAX as u64 && !page.tasks.is_empty() {
+                if bytes > RESPONSE_BYTES_MAX as u64 && !page.tasks.is_empty() {
                     page.next_after_seq = last;
-                    return page;
+                    break;
                 }
                 page.tasks.push(self.view(row, full));
             }

@@ -53,15 +53,12 @@ pub struct Checked {
 /// sync of another file waits for one small read and not for megabytes.
 pub fn verify(file: &File) -> io::Result<Checked> {
     fadvise(file, 0, None, Advice::Random)?;
-    let checked = check(file);
+    let checked = Blocks::begin(FileAt::new(file)).and_then(|mut blocks| {
+        while blocks.next()?.is_some() {}
+        blocks.end(None)
+    });
     fadvise(file, 0, None, Advice::Normal)?;
     checked
-}
-
-fn check(file: &File) -> io::Result<Checked> {
-    let mut blocks = Blocks::begin(FileAt::new(file))?;
-    while blocks.next()?.is_some() {}
-    blocks.end(None)
 }
 
 /// Reads the header and the id. The rest of the file is not verified.
@@ -109,16 +106,16 @@ impl SnapshotHandle {
 }
 
 /// Loads the state. This takes seconds for millions of rows, so it must not run on an async thread.
-pub fn load(handle: &SnapshotHandle, bounds: Limits) -> io::Result<Loaded> {
+pub fn load(handle: &SnapshotHandle, limits: Limits) -> io::Result<Loaded> {
     let blocks = Blocks::begin(FileAt::new(&handle.file))?;
     let level = blocks.header.meta.feature_level;
-    let known = bounds.feature_level_max;
+    let known = limits.feature_level_max;
     if level > known {
         bail_corrupt!(
             "the snapshot requires feature level {level}, but this build supports up to {known}"
         );
     }
-    let mut loader = Loader::new(blocks.header.meta.clone(), bounds);
+    let mut loader = Loader::new(blocks.header.meta.clone(), limits);
     let mut payload_offsets = PayloadOffsets::default();
     let checked = blocks.each(|record, end| {
         if let Some(payload) = record.row.payload() {
@@ -176,7 +173,6 @@ pub(super) struct Blocks<R> {
     blocks: u64,
 }
 
-/// The encoded records of one block.
 struct Block {
     records: Vec<u8>,
     /// Where the records begin in the file.

@@ -6,7 +6,7 @@ use openraft::alias::SnapshotMetaOf;
 
 use super::{AppliedState, Store, Touched, meta_of};
 use crate::background::blocking;
-use crate::files::corrupt;
+use crate::files::bail_corrupt;
 use crate::snapshot::{Loaded, SnapshotHandle, load};
 use crate::types::TypeConfig;
 
@@ -21,18 +21,16 @@ impl Store {
         let installed = blocking(move || {
             let handle = shared.snapshots.adopt(&handle)?;
             if meta_of(&handle.header)? != meta {
-                return Err(corrupt(
-                    "the snapshot does not match its announced metadata",
-                ));
+                bail_corrupt!("the snapshot does not match its announced metadata");
             }
             shared.stamp_feature_level(handle.header.meta.feature_level)?;
-            let Loaded { state, snapshot } = load(&handle, shared.bounds)?;
+            let Loaded { state, snapshot } = load(&handle, shared.limits)?;
             shared.snapshots.mark_installing(&snapshot)?;
             let snapshot = shared.snapshots.publish(snapshot)?;
-            let held = AppliedState::of(Loaded { state, snapshot })?;
-            let progress = held.progress();
-            let rules = held.state.access().cloned();
-            let before = std::mem::replace(&mut *shared.held_mut(), held);
+            let data = AppliedState::of(Loaded { state, snapshot })?;
+            let progress = data.progress();
+            let rules = data.state.access().cloned();
+            let before = std::mem::replace(&mut *shared.data_mut(), data);
             shared.publish_rules(rules);
             shared.progress.send_replace(progress);
             shared.touch(Touched::all());
