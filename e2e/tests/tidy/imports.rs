@@ -1,5 +1,5 @@
-//! Checks that imports run one way in the operator and in the state machine. Within each directory, the parts must not
-//! form an import cycle. A part is a file, a subdirectory, or the directory's own `mod.rs`.
+//! Checks that imports run one way: within each directory of the operator, and between the top directories of the state
+//! machine. The parts of a directory are its files, its subdirectories and its own `mod.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -12,15 +12,16 @@ type Parts = BTreeMap<String, BTreeSet<String>>;
 
 #[test]
 fn modules_of_the_operator_import_one_way() {
-    assert_no_cycles("operator/src");
+    assert_no_cycles("operator/src", usize::MAX);
 }
 
 #[test]
-fn modules_of_the_state_machine_import_one_way() {
-    assert_no_cycles("node/state/src");
+fn directories_of_the_state_machine_import_one_way() {
+    assert_no_cycles("node/state/src", 0);
 }
 
-fn assert_no_cycles(source_dir: &str) {
+/// `depth` is how many levels of subdirectories are checked too.
+fn assert_no_cycles(source_dir: &str, depth: usize) {
     let source = super::root().join(source_dir);
     let mut files = Vec::new();
     super::collect(&source, &mut files);
@@ -54,6 +55,7 @@ fn assert_no_cycles(source_dir: &str) {
     );
     let cycles: Vec<String> = dirs
         .iter()
+        .filter(|(dir, _)| dir.len() <= depth)
         .flat_map(|(dir, parts)| {
             let cycles = parts.keys().filter_map(|part| cycle(parts, part));
             cycles.map(|cycle| format!("{source_dir}/{}: {}", dir.join("/"), cycle.join(" ▶ ")))

@@ -108,7 +108,7 @@ impl Field {
     pub fn may_change(&self) -> bool {
         let words = self.schema["description"].as_str().unwrap_or_default();
         let words = words.split_whitespace().collect::<Vec<_>>().join(" ");
-        let rejected = ["Never changes", "May only grow", "May change until"];
+        let rejected = ["Immutable", "can only grow"];
         !rejected.iter().any(|part| words.contains(part))
     }
 

@@ -183,9 +183,12 @@ fn compare_queues(world: &mut World, model: &Model, last_claimable: &mut [u64]) 
         let claimable = model.claimable(queue);
         let before = std::mem::replace(last, claimable);
         prop_assert_eq!(world.state.available(&namespace, &name(queue)), claimable);
+        // A rate limit frees starts gradually. Claims wait beyond the first one only for claims in flight, whose
+        // completion wakes them.
+        let is_gradual = before > 0 && model.queue(queue).settings.starts_max > 0;
         let is_woken = ready_queues.contains(&(namespace.clone(), name(queue)));
         prop_assert!(
-            is_woken || claimable <= before,
+            is_woken || is_gradual || claimable <= before,
             "claims that wait for {queue} are not woken"
         );
 
