@@ -9,7 +9,7 @@ fn a_transient_read_error_exits_the_process() {
     let dir = tempfile::tempdir().unwrap();
     let volume = dir.path().join("store");
     fs::create_dir(&volume).unwrap();
-    // A link to itself gives an error, as too many open files would: nobody can tell what is on the disk.
+    // A link to itself gives an error, as too many open files would: the disk's content is unknown.
     symlink("CURRENT", volume.join("CURRENT")).unwrap();
     let ended = Command::new(env!("CARGO_BIN_EXE_taskstore"))
         .args(["dev", "--client-port", "0", "--health-port", "0"])

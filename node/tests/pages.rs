@@ -19,7 +19,7 @@ struct Store(Child);
 
 impl Drop for Store {
     fn drop(&mut self) {
-        // Both calls fail if the member has already exited, but then the page has failed too.
+        // Both calls fail if the member has already exited, but then the documented example has failed too.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }

@@ -17,7 +17,7 @@ fn a_put_frees_the_memory_that_it_replaces() {
     };
     put(0..20_000);
     put(20_000..40_000);
-    // crossbeam runs this closure only after it has freed everything that was given up earlier.
+    // crossbeam runs this closure only after it has freed everything that was retired earlier.
     let (freed, is_freed) = channel();
     crossbeam_epoch::pin().defer(move || freed.send(()));
     put(40_000..40_001);

@@ -23,15 +23,15 @@ pub enum CheckError {
 /// Leaves no object behind unless the delete fails. `unique` distinguishes the canary from those of concurrent checks.
 pub async fn check(archive: &Archive, unique: &str) -> Result<(), CheckError> {
     archive.bucket.newest_key().await?;
-    let canary = archive.folder().join(format!("check-{unique}"));
+    let canary = archive.dir().join(format!("check-{unique}"));
     let checked = try_all(archive, &canary).await;
-    checked.map_err(|unfit| match unfit {
+    checked.map_err(|error| match error {
         // Name the directory instead of the canary, so that the same problem always gives the same message.
         CheckError::Failed(Error::Unavailable { access, reason, .. }) => {
-            let folder = archive.name_of(&archive.folder());
-            CheckError::Failed(Error::unavailable(access, folder, reason))
+            let dir = archive.name_of(&archive.dir());
+            CheckError::Failed(Error::unavailable(access, dir, reason))
         }
-        unfit => unfit,
+        error => error,
     })
 }
 
@@ -62,15 +62,13 @@ async fn write_and_read(archive: &Archive, canary: &Path) -> Result<(), CheckErr
             "the object store overwrites existing objects: it does not support conditional writes";
         return Err(lacks(Access::Create, reason));
     }
-    bucket.folders(&archive.folder()).await?;
+    bucket.dirs(&archive.dir()).await?;
     Ok(())
 }
 
 fn lacks(missing: Access, reason: impl Into<String>) -> CheckError {
-    CheckError::MissingPermission {
-        missing,
-        reason: reason.into(),
-    }
+    let reason = reason.into();
+    CheckError::MissingPermission { missing, reason }
 }
 
 impl From<Error> for CheckError {

@@ -20,17 +20,15 @@ pub async fn delete(archive: &Archive, name: &BackupName) -> Result<(), Error> {
     match read_manifest(archive, name).await {
         Ok(manifest) => tombstone::write(archive, &manifest).await?,
         // Without a readable manifest there is no tombstone.
-        Err(error) if error.is_final() || matches!(error, Error::Forbidden { .. }) => {}
+        Err(error) if error.is_final_or_forbidden() => {}
         Err(error) => return Err(error),
     }
     archive.bucket.delete(&archive.manifest(name)).await?;
-    let found = archive.bucket.objects(&archive.backup(name)).await?;
+    let dir = archive.backup(name);
+    let found = archive.bucket.objects(&dir).await?;
     let paths = found.into_iter().map(|found| found.path).collect();
     archive.bucket.delete_all(paths).await?;
-    archive
-        .bucket
-        .delete_directories(&archive.backup(name))
-        .await;
+    archive.bucket.delete_directories(&dir).await;
     Ok(())
 }
 
@@ -53,10 +51,10 @@ pub async fn prune(
 ) -> Result<Pruned, Error> {
     let listed = backups(archive).await?;
     delete_leftover_directories(archive, &listed).await?;
-    let held: Vec<Candidate> = listed.iter().filter_map(held).collect();
+    let candidates: Vec<Candidate> = listed.iter().filter_map(candidate).collect();
     let mut deleted = Vec::new();
     let mut is_put_off = may_be_read(archive, now_ms).await?;
-    for name in needless(archive, &listed, &held, policy, now_ms).await? {
+    for name in deletable(archive, &listed, &candidates, policy, now_ms).await? {
         if is_put_off {
             break;
         }
@@ -83,11 +81,11 @@ async fn delete_leftover_directories(archive: &Archive, listed: &[Listed]) -> Re
     if !archive.bucket.has_empty_directories {
         return Ok(());
     }
-    let folders = archive.bucket.folders(&archive.backups()).await?;
+    let dirs = archive.bucket.dirs(&archive.backups()).await?;
     let is_left = |name: &&String| listed.iter().all(|listed| listed.name.as_str() != *name);
-    for name in folders.iter().filter(is_left) {
-        let folder = archive.backups().join(name.as_str());
-        archive.bucket.delete_directories(&folder).await;
+    for name in dirs.iter().filter(is_left) {
+        let dir = archive.backups().join(name.as_str());
+        archive.bucket.delete_directories(&dir).await;
     }
     Ok(())
 }
@@ -100,30 +98,33 @@ async fn may_be_read(archive: &Archive, now_ms: u64) -> Result<bool, Error> {
 /// Returns the backups that may be deleted. After a gap in the log, only the backup at the start of the new chain
 /// reaches the points in time up to the next backup, so it is kept as long as any older backup is. An unreadable backup
 /// is treated as the oldest.
-async fn needless<'a>(
+async fn deletable<'a>(
     archive: &Archive,
     listed: &[Listed],
-    held: &'a [Candidate],
+    candidates: &'a [Candidate],
     policy: &RetentionPolicy,
     now_ms: u64,
 ) -> Result<Vec<&'a BackupName>, Error> {
-    let expendable = expendable(held, policy, now_ms);
-    let kept = held
+    let expendable = expendable(candidates, policy, now_ms);
+    let kept = candidates
         .iter()
-        .filter(|held| held.is_complete && !expendable.contains(held));
-    let unread = listed
+        .filter(|backup| backup.is_complete && !expendable.contains(backup));
+    let unreadable = listed
         .iter()
         .filter(|listed| matches!(listed.state, State::Unreadable(_)));
-    let oldest = kept.map(|held| held.index).chain(unread.map(|_| 0)).min();
+    let oldest = kept
+        .map(|backup| backup.index)
+        .chain(unreadable.map(|_| 0))
+        .min();
     let oldest = oldest.unwrap_or(u64::MAX);
-    let mut needless = Vec::new();
-    for held in expendable {
-        let is_link = held.index > oldest && starts_chain(archive, held.index + 1).await?;
+    let mut deletable = Vec::new();
+    for backup in expendable {
+        let is_link = backup.index > oldest && starts_chain(archive, backup.index + 1).await?;
         if !is_link {
-            needless.push(&held.name);
+            deletable.push(&backup.name);
         }
     }
-    Ok(needless)
+    Ok(deletable)
 }
 
 /// Whether a chain starts at this segment. Assumed true if the segment is unreadable, so that the backup before it is
@@ -132,8 +133,7 @@ async fn starts_chain(archive: &Archive, first_index: u64) -> Result<bool, Error
     match ship::read(archive, first_index).await {
         Ok(segment) => Ok(segment.starts_chain()),
         Err(Error::Missing { .. }) => Ok(false),
-        Err(Error::Forbidden { .. }) => Ok(true),
-        Err(error) if error.is_final() => Ok(true),
+        Err(error) if error.is_final_or_forbidden() => Ok(true),
         Err(error) => Err(error),
     }
 }
@@ -161,7 +161,7 @@ async fn prune_log(archive: &Archive, kept: impl Iterator<Item = &Listed>) -> Re
     Ok(())
 }
 
-fn held(listed: &Listed) -> Option<Candidate> {
+fn candidate(listed: &Listed) -> Option<Candidate> {
     let (index, at_ms, is_complete) = match &listed.state {
         State::Complete(manifest) => {
             let at_ms = manifest.created_at_ms.max(manifest.wall_time_ms);

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use crate::error::Error;
 use crate::layout::{Archive, BackupName};
@@ -28,7 +28,7 @@ pub async fn download(
     if to.try_exists()? {
         return Err(named(to)(io::ErrorKind::AlreadyExists.into()).into());
     }
-    let partial = partial(to);
+    let partial = to.with_added_extension("partial");
     let file = File::create_new(&partial).map_err(named(&partial))?;
     let file = BufWriter::with_capacity(BUFFER_BYTES, file);
     let placed = async {
@@ -51,9 +51,9 @@ pub async fn download(
 /// Gives the file its final name. A hard link fails if the name exists already, unlike a rename.
 fn place(partial: &Path, to: &Path) -> io::Result<()> {
     fs::hard_link(partial, to).map_err(named(to))?;
-    let folder = to.parent().filter(|folder| !folder.as_os_str().is_empty());
+    let dir = to.parent().filter(|dir| !dir.as_os_str().is_empty());
     let synced = fs::remove_file(partial)
-        .and_then(|()| File::open(folder.unwrap_or(Path::new(".")))?.sync_all());
+        .and_then(|()| File::open(dir.unwrap_or(Path::new(".")))?.sync_all());
     if synced.is_err() {
         let _ = fs::remove_file(to);
     }
@@ -62,10 +62,4 @@ fn place(partial: &Path, to: &Path) -> io::Result<()> {
 
 fn named(path: &Path) -> impl Fn(io::Error) -> io::Error {
     move |error| io::Error::new(error.kind(), format!("{}: {error}", path.display()))
-}
-
-fn partial(to: &Path) -> PathBuf {
-    let mut name = to.as_os_str().to_owned();
-    name.push(".partial");
-    name.into()
 }

@@ -1,7 +1,6 @@
 //! Backup errors, and how object store errors map to them.
 
-use std::fmt;
-use std::io;
+use std::{fmt, io};
 
 use crate::bucket::classify::{self, ErrorClass, shortened};
 use storage::identity::Lineage;
@@ -129,6 +128,10 @@ impl Error {
     /// Whether the object is damaged or cannot be decrypted with the available keys.
     pub fn is_unreadable(&self) -> bool {
         matches!(self, Error::Damaged { .. } | Error::Locked { .. })
+    }
+
+    pub fn is_final_or_forbidden(&self) -> bool {
+        self.is_final() || matches!(self, Error::Forbidden { .. })
     }
 
     /// Whether retries fail until the bucket's content or the request changes.

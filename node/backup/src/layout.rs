@@ -14,9 +14,9 @@ pub fn lineage(cluster_id: &str, incarnation: u16) -> Result<Lineage, Error> {
     let is_ours = |b: u8| b.is_ascii_alphanumeric() || b == b'-';
     let lengths = 1..=BACKUP_CLUSTER_ID_CHARS_MAX;
     if !lengths.contains(&cluster_id.len()) || !cluster_id.bytes().all(is_ours) {
-        let bound =
+        let reason =
             format!("must be 1 to {BACKUP_CLUSTER_ID_CHARS_MAX} letters, digits and hyphens");
-        return Err(Error::invalid("cluster_id", bound));
+        return Err(Error::invalid("cluster_id", reason));
     }
     if incarnation == 0 {
         return Err(Error::invalid("incarnation", "must be at least 1"));
@@ -35,22 +35,19 @@ pub struct Archive {
 }
 
 impl Archive {
-    /// Returns the full name of an object, for messages.
     pub fn name_of(&self, path: &Path) -> String {
         self.bucket.name_of(path)
     }
 
-    pub fn folder(&self) -> Path {
+    pub fn dir(&self) -> Path {
         let incarnation = self.lineage.incarnation.to_string();
         Path::from_iter([self.lineage.cluster_id.as_str(), &incarnation])
     }
 
-    /// Returns the directory that holds one directory per backup.
     pub fn backups(&self) -> Path {
-        self.folder().join("backups")
+        self.dir().join("backups")
     }
 
-    /// Returns the directory that holds all objects of one backup.
     pub fn backup(&self, name: &BackupName) -> Path {
         self.backups().join(name.as_str())
     }
@@ -61,12 +58,11 @@ impl Archive {
 
     pub fn part(&self, name: &BackupName, part: &str) -> Path {
         part.split('/')
-            .fold(self.backup(name), |folder, segment| folder.join(segment))
+            .fold(self.backup(name), |dir, segment| dir.join(segment))
     }
 
-    /// Returns the directory with the segments of the log.
     pub fn log(&self) -> Path {
-        self.folder().join("log")
+        self.dir().join("log")
     }
 
     /// Returns the segment that begins with this entry.
@@ -74,14 +70,13 @@ impl Archive {
         self.log().join(format!("{first_index:020}.segment"))
     }
 
-    /// Returns the full name of this segment, for messages.
     pub fn segment_name(&self, first_index: u64) -> String {
         self.name_of(&self.segment(first_index))
     }
 
     /// The tombstone of a deleted backup.
     pub fn deleted(&self, name: &BackupName) -> Path {
-        self.folder().join("deleted").join(format!("{name}.json"))
+        self.dir().join("deleted").join(format!("{name}.json"))
     }
 }
 
@@ -107,11 +102,11 @@ impl BackupName {
             && text.starts_with(is_end)
             && text.ends_with(is_end);
         if !is_good {
-            let bound = format!(
+            let reason = format!(
                 "must be 1 to {BACKUP_NAME_CHARS_MAX} lower-case letters, digits, hyphens and dots, \
                  with a letter or digit at both ends"
             );
-            return Err(Error::invalid("name", bound));
+            return Err(Error::invalid("name", reason));
         }
         Ok(BackupName(text.into()))
     }

@@ -34,9 +34,9 @@ pub enum State {
 /// Returns the archive of each lineage in the bucket, sorted by lineage.
 pub async fn archives(bucket: &Bucket) -> Result<Vec<Archive>, Error> {
     let mut found = Vec::new();
-    for cluster_id in bucket.folders(&Path::default()).await? {
-        let folder = Path::from(cluster_id.as_str());
-        for incarnation in bucket.folders(&folder).await? {
+    for cluster_id in bucket.dirs(&Path::default()).await? {
+        let dir = Path::from(cluster_id.as_str());
+        for incarnation in bucket.dirs(&dir).await? {
             let incarnation = incarnation.parse().ok();
             let lineage =
                 incarnation.and_then(|incarnation| lineage(&cluster_id, incarnation).ok());
@@ -45,7 +45,7 @@ pub async fn archives(bucket: &Bucket) -> Result<Vec<Archive>, Error> {
             let bucket = bucket.clone();
             let archive = Archive { bucket, lineage };
             // In a `file://` destination, earlier versions left the empty directory of a check.
-            if !archive.bucket.folders(&archive.folder()).await?.is_empty() {
+            if !archive.bucket.dirs(&archive.dir()).await?.is_empty() {
                 found.push(archive);
             }
         }
@@ -57,7 +57,7 @@ pub async fn archives(bucket: &Bucket) -> Result<Vec<Archive>, Error> {
 /// Returns a lineage's backups by log index, oldest first, with unreadable and unfinished ones last. A transient
 /// failure to read a manifest is an error, not a missing backup.
 pub async fn backups(archive: &Archive) -> Result<Vec<Listed>, Error> {
-    let names = archive.bucket.folders(&archive.backups()).await?;
+    let names = archive.bucket.dirs(&archive.backups()).await?;
     let names: Vec<BackupName> = names
         .iter()
         .filter_map(|name| BackupName::parse(name).ok())
@@ -97,9 +97,7 @@ async fn look(archive: &Archive, name: BackupName) -> Result<Option<Listed>, Err
             Some(modified_ms) => State::Unfinished { modified_ms },
             None => return Ok(None),
         },
-        Err(error) if error.is_final() || matches!(error, Error::Forbidden { .. }) => {
-            State::Unreadable(error)
-        }
+        Err(error) if error.is_final_or_forbidden() => State::Unreadable(error),
         Err(error) => return Err(error),
     };
     Ok(Some(Listed { name, state }))

@@ -143,7 +143,6 @@ impl Manifest {
         part.bytes + with.map_or(0, |with| added_bytes(&with.key_id)) as u64
     }
 
-    /// Returns the manifest with its checksum filled in.
     pub fn sealed(mut self) -> Manifest {
         self.checksum = self.checksum();
         self
@@ -157,7 +156,6 @@ impl Manifest {
         sha256_hex(&open.encode())
     }
 
-    /// Returns the content of the manifest's file.
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = serde_json::to_vec_pretty(self).expect("a manifest always serializes");
         bytes.push(b'\n');
@@ -201,7 +199,6 @@ impl Manifest {
         Ok(manifest)
     }
 
-    /// Returns the reference by which a later manifest names this one.
     pub fn reference(&self) -> ManifestRef {
         ManifestRef {
             name: self.name.clone(),
@@ -266,7 +263,7 @@ impl Manifest {
     }
 }
 
-/// What a snapshot's header says about its content.
+/// The manifest fields that come from a snapshot's header.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Described {
     pub log_id: Position,

@@ -54,13 +54,9 @@ pub async fn verify_parts<W: Write + Send + 'static>(
         return Err(Error::Local(error));
     }
     let object = archive.name_of(&archive.manifest(&manifest.name));
-    let invalid = |error| {
-        Error::damaged(
-            &object,
-            format!("its parts do not form a valid snapshot: {error}"),
-        )
-    };
-    manifest.check_snapshot(&checked.map_err(invalid)?, &object)?;
+    let invalid = |error| format!("its parts do not form a valid snapshot: {error}");
+    let checked = checked.map_err(|error| Error::damaged(&object, invalid(error)))?;
+    manifest.check_snapshot(&checked, &object)?;
     Ok(sink)
 }
 

@@ -3,7 +3,6 @@
 use taskstore_api::v1::{BackupPhase, BackupProgress};
 use tokio::sync::watch;
 
-/// Publishes progress to watchers.
 #[derive(Debug, Clone)]
 pub struct ProgressReporter(watch::Sender<BackupProgress>);
 

@@ -50,13 +50,8 @@ pub async fn test_restore(
         backup,
         upto,
     };
-    let restored = restore(
-        &archive.bucket,
-        &wanted(None, RecoveryTarget::Latest),
-        directory,
-        reporter,
-    )
-    .await?;
+    let latest = wanted(None, RecoveryTarget::Latest);
+    let restored = restore(&archive.bucket, &latest, directory, reporter).await?;
     let (restorable, newest) = (restored.facts.clone(), restored.backup.clone());
     let root = directory.join(VOLUME);
     let volume = Arc::new(Volume::open(&root)?);
@@ -83,7 +78,7 @@ pub async fn test_restore(
             check_same_state(&replayed.facts, &newest, &object)?;
             report.compared = Some(before.name);
         }
-        Err(Error::Missing { object }) if is_segment(&object) => report.gap = Some(object),
+        Err(Error::Missing { object }) if object.ends_with(".segment") => report.gap = Some(object),
         Err(error) => return Err(error),
     }
     Ok(report)
@@ -97,16 +92,11 @@ fn scratch_member(lineage: &Lineage) -> Successor {
             cluster_id: lineage.cluster_id.clone(),
             incarnation,
             member_id: u64::from(incarnation) << 32,
-            volume_uid: "drill".into(),
+            volume_uid: "restore-test".into(),
         },
-        name: MemberName("drill".into()),
+        name: MemberName("restore-test".into()),
         log: Geometry::for_budget(LOG_BUDGET_BYTES_MIN),
     }
-}
-
-/// Returns whether the object is a segment of the log and not part of a backup.
-fn is_segment(object: &str) -> bool {
-    object.ends_with(".segment")
 }
 
 /// Fails if the replayed state differs from that of the backup, whose manifest is `object`.

@@ -33,21 +33,21 @@ pub struct Candidate {
 
 /// Returns the backups to delete, oldest first, so that an interrupted deletion has kept the newest.
 pub fn expendable<'a>(
-    held: &'a [Candidate],
+    candidates: &'a [Candidate],
     policy: &RetentionPolicy,
     now_ms: u64,
 ) -> Vec<&'a Candidate> {
-    let mut newest_first: Vec<&Candidate> = held.iter().collect();
-    newest_first.sort_by_key(|held| std::cmp::Reverse((held.index, held.at_ms, held.name.clone())));
+    let mut newest_first: Vec<&Candidate> = candidates.iter().collect();
+    newest_first.sort_by_key(|it| std::cmp::Reverse((it.index, it.at_ms, it.name.clone())));
     // Backups that only start a log chain must not displace requested ones.
     let (mut complete_newer, mut chains_newer) = (0, 0);
     let mut expendable = Vec::new();
-    for held in newest_first {
-        let age_ms = now_ms.saturating_sub(held.at_ms);
-        let may_go = match held.is_complete {
+    for candidate in newest_first {
+        let age_ms = now_ms.saturating_sub(candidate.at_ms);
+        let may_go = match candidate.is_complete {
             true => {
                 let is_last = complete_newer + chains_newer == 0;
-                let begins_chain = held.name.begins_chain();
+                let begins_chain = candidate.name.begins_chain();
                 let newer = match begins_chain {
                     true => chains_newer.max(complete_newer),
                     false => complete_newer,
@@ -62,8 +62,8 @@ pub fn expendable<'a>(
             }
             false => age_ms > BACKUP_UNFINISHED_AGE_MS_MIN,
         };
-        if may_go && !policy.in_use.contains(&held.name) {
-            expendable.push(held);
+        if may_go && !policy.in_use.contains(&candidate.name) {
+            expendable.push(candidate);
         }
     }
     expendable.reverse();
@@ -87,7 +87,7 @@ mod tests {
     const NOW_MS: u64 = 100 * DAY_MS;
 
     /// Parses a list of backups: `b3` is a complete one of three days ago, `u3` an unfinished one.
-    fn held(words: &str) -> Vec<Candidate> {
+    fn candidate(words: &str) -> Vec<Candidate> {
         let one = |word: &str| {
             let days = word.trim_start_matches(|letter: char| !letter.is_ascii_digit());
             let days: u64 = days.parse().expect("days");
@@ -102,8 +102,11 @@ mod tests {
         words.split_whitespace().map(one).collect()
     }
 
-    fn names(held: &[&Candidate]) -> String {
-        let names: Vec<&str> = held.iter().map(|held| held.name.as_str()).collect();
+    fn names(candidate: &[&Candidate]) -> String {
+        let names: Vec<&str> = candidate
+            .iter()
+            .map(|candidate| candidate.name.as_str())
+            .collect();
         names.join(" ")
     }
 
@@ -134,10 +137,13 @@ mod tests {
             let policy = RetentionPolicy {
                 count,
                 age_ms: days.map(|days: u64| days * DAY_MS),
-                in_use: held(in_use).into_iter().map(|held| held.name).collect(),
+                in_use: candidate(in_use)
+                    .into_iter()
+                    .map(|candidate| candidate.name)
+                    .collect(),
             };
-            let held = held(words);
-            let deleted = names(&expendable(&held, &policy, NOW_MS));
+            let candidate = candidate(words);
+            let deleted = names(&expendable(&candidate, &policy, NOW_MS));
             assert_eq!(deleted, expected, "{words} with {policy:?}");
         }
     }
@@ -146,7 +152,7 @@ mod tests {
     fn a_backup_from_a_clock_ahead_is_kept_and_deletes_nothing_by_age() {
         let ahead = Candidate {
             at_ms: NOW_MS + DAY_MS,
-            ..held("b0").remove(0)
+            ..candidate("b0").remove(0)
         };
         let policy = RetentionPolicy {
             age_ms: Some(DAY_MS),
@@ -157,7 +163,7 @@ mod tests {
 
     #[test]
     fn the_newest_backup_is_decided_by_log_index_and_not_by_clock() {
-        let mut all = held("b1 b2 b3");
+        let mut all = candidate("b1 b2 b3");
         all[2].at_ms = NOW_MS + DAY_MS;
         for (count, expected) in [(1, "b3 b2"), (2, "b3")] {
             let policy = RetentionPolicy {

@@ -57,7 +57,7 @@ pub fn random_faults(seed: u64, one_in: u8) -> impl FnMut(Access) -> Fault + Sen
             ],
             Access::List => &[Fault::Refused, Fault::Silent, Fault::Stale],
             Access::Write | Access::Create | Access::Delete => {
-                &[Fault::Refused, Fault::Silent, Fault::Unanswered]
+                &[Fault::Refused, Fault::Silent, Fault::ResponseLost]
             }
         };
         random_faults[rng.usize(..random_faults.len())]
@@ -71,7 +71,7 @@ pub enum Fault {
     /// The server rejects the request without acting, because it is busy or has an error.
     Refused,
     /// The request succeeds, but its response is lost.
-    Unanswered,
+    ResponseLost,
     /// Nothing happens, and no response ever arrives.
     Silent,
     /// A read's body ends early.
@@ -86,7 +86,7 @@ pub enum Fault {
     NoBucket,
     /// The caller lacks the permission.
     Forbidden,
-    /// The bucket refuses to overwrite and delete objects.
+    /// The bucket rejects overwrites and deletes.
     Immutable,
     /// The server ignores the condition of a write.
     Unconditional,
@@ -121,9 +121,9 @@ impl FaultyStore {
         let fate = (self.plan)(access, path);
         match fate {
             Fault::Refused | Fault::Forbidden | Fault::Immutable | Fault::NoBucket => {
-                Err(refused(fate, access, path))
+                Err(rejected(fate, access, path))
             }
-            Fault::Unanswered => {
+            Fault::ResponseLost => {
                 let _ = request.await;
                 Err(failed("the connection was reset"))
             }
@@ -146,7 +146,7 @@ pub fn failed(reason: &str) -> object_store::Error {
 }
 
 /// The error that the S3 client reports for a denial. It has its own kind only for single-object requests.
-fn refused(fate: Fault, access: Access, path: &Path) -> object_store::Error {
+fn rejected(fate: Fault, access: Access, path: &Path) -> object_store::Error {
     let (status, code) = match fate {
         Fault::Forbidden => ("403 Forbidden", "AccessDenied"),
         Fault::Immutable => ("409 Conflict", "BlobImmutableDueToPolicy"),
@@ -158,11 +158,11 @@ fn refused(fate: Fault, access: Access, path: &Path) -> object_store::Error {
         let key = format!("DeleteObjects request failed for key {path}");
         return failed(&format!("{key}: Access Denied (code: {code})"));
     }
-    let answer = format!("Server returned non-2xx status code: {status}");
-    let answer = format!("{answer}: <Error><Code>{code}</Code><Message>No.</Message></Error>");
-    let source = answer.as_str().into();
+    let response = format!("Server returned non-2xx status code: {status}");
+    let response = format!("{response}: <Error><Code>{code}</Code><Message>No.</Message></Error>");
+    let source = response.as_str().into();
     match (access, fate) {
-        (Access::List, _) | (_, Fault::Refused) => failed(&answer),
+        (Access::List, _) | (_, Fault::Refused) => failed(&response),
         (_, Fault::Forbidden) => object_store::Error::PermissionDenied { path, source },
         (_, Fault::Immutable) => object_store::Error::AlreadyExists { path, source },
         _ => object_store::Error::NotFound { path, source },
@@ -242,13 +242,13 @@ impl ObjectStore for FaultyStore {
                 async move {
                     match fate {
                         Fault::Refused | Fault::Forbidden | Fault::NoBucket | Fault::Immutable => {
-                            Err(refused(fate, Access::Delete, &location))
+                            Err(rejected(fate, Access::Delete, &location))
                         }
                         Fault::Silent => std::future::pending().await,
                         fate => {
                             inner.delete(&location).await?;
                             match fate {
-                                Fault::Unanswered => Err(failed("the connection was reset")),
+                                Fault::ResponseLost => Err(failed("the connection was reset")),
                                 _ => Ok(location),
                             }
                         }
@@ -262,9 +262,9 @@ impl ObjectStore for FaultyStore {
         let path = prefix.cloned().unwrap_or_default();
         match (self.plan)(Access::List, &path) {
             Fault::Stale => futures::stream::empty().boxed(),
-            fate @ (Fault::Refused | Fault::Unanswered | Fault::NoBucket | Fault::Forbidden) => {
-                let refused = refused(fate, Access::List, &path);
-                futures::stream::once(async { Err(refused) }).boxed()
+            fate @ (Fault::Refused | Fault::ResponseLost | Fault::NoBucket | Fault::Forbidden) => {
+                let rejected = rejected(fate, Access::List, &path);
+                futures::stream::once(async { Err(rejected) }).boxed()
             }
             Fault::Silent => futures::stream::pending().boxed(),
             Fault::Slow => {

@@ -19,7 +19,6 @@ struct Tombstone {
     wall_time_ms: u64,
 }
 
-/// Writes the tombstone of a backup that is about to be deleted.
 pub async fn write(archive: &Archive, manifest: &Manifest) -> Result<(), Error> {
     let name = &manifest.name;
     if name.begins_chain() || name.is_scheduled(&archive.lineage) {

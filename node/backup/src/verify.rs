@@ -24,13 +24,7 @@ pub async fn verify(
     reporter: &ProgressReporter,
 ) -> Result<Manifest, Error> {
     let manifest = read_manifest(archive, name).await?;
-    verify_parts(
-        archive,
-        &manifest,
-        io::sink(),
-        &RateLimit::new(None),
-        reporter,
-    )
-    .await?;
+    let unlimited = RateLimit::new(None);
+    verify_parts(archive, &manifest, io::sink(), &unlimited, reporter).await?;
     Ok(manifest)
 }

@@ -102,8 +102,8 @@ async fn upload(
 ) -> Result<Vec<Part>, Error> {
     let count = usize::try_from(snapshot.bytes.div_ceil(BACKUP_PART_BYTES)).unwrap_or(usize::MAX);
     if count > BACKUP_PARTS_MAX {
-        let bound = format!("would have {count} parts, but the limit is {BACKUP_PARTS_MAX}");
-        return Err(Error::invalid("snapshot", bound));
+        let reason = format!("would have {count} parts, but the limit is {BACKUP_PARTS_MAX}");
+        return Err(Error::invalid("snapshot", reason));
     }
     reporter.enter(BackupPhase::Uploading, snapshot.bytes);
     futures::stream::iter(0..count)

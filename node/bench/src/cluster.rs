@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::net::Ipv4Addr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A member's index is its member number minus one.
 pub struct LocalCluster {
-    dir: PathBuf,
+    pub dir: PathBuf,
     keep: bool,
     pub has_rbac: bool,
     cluster_id: String,
@@ -231,7 +231,6 @@ impl LocalCluster {
         Ok(admin::connect(address, &name, self.operator.clone()).await?)
     }
 
-    /// Returns the addresses of one port of all members.
     pub fn addresses(&self, port: u16) -> Vec<String> {
         let of = |member: &Member| format!("{}:{port}", member.address);
         self.members.iter().map(of).collect()
@@ -289,10 +288,6 @@ impl LocalCluster {
         self.members.len()
     }
 
-    pub fn dir(&self) -> &Path {
-        &self.dir
-    }
-
     /// Best effort: the kernel may not allow it.
     pub fn reset_peak_memory(&self) {
         for pid in self.processes() {
@@ -306,7 +301,6 @@ impl LocalCluster {
         all.map(|it| it.resident_bytes_max).max().unwrap_or(0)
     }
 
-    /// Returns the members' process ids.
     pub fn processes(&self) -> Vec<u32> {
         let members = self.members.iter();
         members.filter_map(|member| member.process.id()).collect()

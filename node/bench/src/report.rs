@@ -47,8 +47,7 @@ impl Report {
             true => self.print_json(),
             false => self.print_lines(),
         }
-        loads.iter().for_each(warn);
-        ensure_progress(loads)
+        check(loads)
     }
 
     /// Prints JSON or a table row.
@@ -57,8 +56,7 @@ impl Report {
             true => self.print_json(),
             false => self.print_cells(),
         }
-        warn(load);
-        ensure_progress(std::slice::from_ref(load))
+        check(std::slice::from_ref(load))
     }
 
     fn print_lines(&self) {
@@ -78,10 +76,8 @@ impl Report {
             Some(text(name, value))
         };
         let cells = COLUMNS.map(|(_, name)| found(name).unwrap_or_default());
-        (self.print)(format_args!(
-            "{}",
-            row(cells.each_ref().map(String::as_str))
-        ));
+        let row = row(cells.each_ref().map(String::as_str));
+        (self.print)(format_args!("{row}"));
         for name in EXTRA_METRICS {
             if let Some(value) = found(name) {
                 (self.print)(format_args!("{name:>16} {value}"));
@@ -96,18 +92,18 @@ impl Report {
     }
 }
 
-fn ensure_progress(loads: &[Measured]) -> anyhow::Result<()> {
+/// Warns about errors, and fails if no task was processed.
+fn check(loads: &[Measured]) -> anyhow::Result<()> {
+    for load in loads {
+        if let Some(error) = &load.error {
+            eprintln!("first of {} errors: {error}", load.errors);
+        }
+    }
     ensure!(
         loads.iter().any(|load| load.tasks > 0),
         "the store processed no tasks"
     );
     Ok(())
-}
-
-fn warn(load: &Measured) {
-    if let Some(error) = &load.error {
-        eprintln!("first of {} errors: {error}", load.errors);
-    }
 }
 
 pub fn print_header(print: PrintLine) {

@@ -53,18 +53,11 @@ pub async fn run(
         Some(_) => None,
         None => Some(LocalCluster::start(&options).await?),
     };
-    let dir = store
-        .as_ref()
-        .map_or(options.dir.clone(), |store| store.dir().to_owned());
-    if !options.json
-        && !options
-            .scenarios
-            .iter()
-            .all(|scenario| scenario.needs_fresh_store())
-    {
+    let dir = store.as_ref().map_or(&options.dir, |it| &it.dir).clone();
+    let scenarios = options.scenarios.clone();
+    if !options.json && !scenarios.iter().all(|it| it.needs_fresh_store()) {
         print_header(print);
     }
-    let scenarios = options.scenarios.clone();
     let mut runner = Runner {
         options,
         store,
@@ -198,12 +191,12 @@ impl Runner {
         };
         let fdatasync = self.begin_scenario()?;
         let load = self.load(Kind::Create, BACKGROUND_CLIENTS, 1).await?;
-        let held = Workload {
+        let backlog = Workload {
             queue: format!("held-{}", Uuid::new_v4().simple()),
             payload_bytes: SNAPSHOT_PAYLOAD_BYTES,
             ..load.clone()
         };
-        held.fill(SNAPSHOT_TASKS).await?;
+        backlog.fill(SNAPSHOT_TASKS).await?;
         let (mut measured, spans) = self.creates_during_snapshots(store, &load).await?;
         // Only creates during a snapshot count here.
         measured.latency_us = during(&measured, &spans)?;

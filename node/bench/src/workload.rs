@@ -127,7 +127,7 @@ impl Workload {
                 kind: self.kind,
                 batch: self.batch,
                 payload: payload.clone(),
-                held: Vec::new(),
+                pending: Vec::new(),
                 transport: match self.protocol {
                     Protocol::Grpc if self.is_shared => Transport::Grpc(shared.clone()),
                     Protocol::Grpc => Transport::Grpc(self.queue(number)?),
@@ -149,7 +149,7 @@ struct BenchClient {
     batch: usize,
     payload: Bytes,
     /// Tasks that the last step has claimed and the next one completes.
-    held: Vec<v1::ClaimedTask>,
+    pending: Vec<v1::ClaimedTask>,
     transport: Transport,
 }
 
@@ -178,9 +178,9 @@ impl Client for BenchClient {
         let (took, tasks) = match (self.kind, &self.transport) {
             (Kind::Create, _) => (created, self.batch as u64),
             (Kind::PipelinedCycle, Transport::Grpc(queue)) => {
-                let completed = complete(queue, std::mem::take(&mut self.held));
+                let completed = complete(queue, std::mem::take(&mut self.pending));
                 let (tasks, claimed) = try_join(completed, queue.claim(request)).await?;
-                self.held = claimed;
+                self.pending = claimed;
                 (created, tasks)
             }
             (_, Transport::Grpc(queue)) => {
@@ -209,7 +209,6 @@ impl BenchClient {
     }
 }
 
-/// Returns how many tasks were completed.
 async fn complete(queue: &Queue, claimed: Vec<v1::ClaimedTask>) -> anyhow::Result<u64> {
     let attempts = queue.complete(claimed, |_| Bytes::new()).await?;
     let accepted = attempts.iter().filter(|attempt| attempt.is_accepted);

@@ -27,7 +27,7 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a backup waits for this member to catch up before it fails, so that another member can be tried.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Allows one backup at a time, which bounds the memory that backups take.
+/// Allows one backup at a time, which limits their memory use.
 #[derive(Debug, Clone)]
 pub struct Backups(Arc<Semaphore>);
 
@@ -45,7 +45,6 @@ pub struct Target {
 }
 
 impl Target {
-    /// Connects to this store's directory in the bucket.
     pub async fn archive(&self, member: &Identity) -> Result<Archive, Error> {
         Ok(Archive {
             lineage: lineage(&member.cluster_id, member.incarnation)?,
@@ -72,19 +71,19 @@ impl Backups {
         let reporter = ProgressReporter::default();
         let progress = reporter.watch();
         let first = progress.borrow().clone();
-        let work = tokio::spawn(make(permit, running, target, spec, reporter));
-        let under_way = Some((AbortOnDropHandle::new(work), progress));
-        let later = stream::unfold(under_way, |under_way| async move {
-            let (mut work, mut progress) = under_way?;
+        let work = tokio::spawn(back_up(permit, running, target, spec, reporter));
+        let in_progress = Some((AbortOnDropHandle::new(work), progress));
+        let later = stream::unfold(in_progress, |in_progress| async move {
+            let (mut work, mut progress) = in_progress?;
             let moved = async {
                 tokio::time::sleep(REPORT_INTERVAL).await;
                 progress.changed().await
             };
             tokio::select! {
                 biased;
-                made = &mut work => {
-                    let made = made.unwrap_or_else(|error| Err(io::Error::other(error).into()));
-                    Some((made.map(last_report), None))
+                result = &mut work => {
+                    let result = result.unwrap_or_else(|error| Err(io::Error::other(error).into()));
+                    Some((result.map(last_report), None))
                 }
                 // `moved` fails when the work ends, which the branch above reports.
                 Ok(()) = moved => {
@@ -97,7 +96,7 @@ impl Backups {
     }
 }
 
-async fn make(
+async fn back_up(
     _permit: OwnedSemaphorePermit,
     running: Arc<Running>,
     target: Target,
@@ -116,10 +115,10 @@ async fn make(
     caught_up
         .await
         .map_err(|reason| Error::Behind(reason.to_string()))?;
-    let cut = running.snapshots.take_now().await;
+    let snapshot = running.snapshots.take_now().await;
     // The file stays open until the upload ends, so it can be read even after newer snapshots have replaced
     // it.
-    let snapshot = cut.map_err(io::Error::other)?;
+    let snapshot = snapshot.map_err(io::Error::other)?;
     let manifest = write(&archive, &snapshot, &spec, &reporter).await?;
     running.service.record_backup(manifest.created_at_ms);
     tracing::info!(

@@ -23,14 +23,12 @@ pub struct Changes {
 
 impl Changes {
     pub fn of(member: Arc<Member>) -> Changes {
-        let (phase, own) = (member.watch_phase(), member.watch_own());
-        let (fenced, restore) = (member.watch_fenced(), member.restore.subscribe());
         Changes {
+            phase: member.phase.subscribe(),
+            own: member.own.subscribe(),
+            fenced: member.fenced.subscribe(),
+            restore: member.restore.subscribe(),
             member,
-            phase,
-            own,
-            fenced,
-            restore,
             metrics: None,
             leader: None,
         }

@@ -1,6 +1,6 @@
 //! A member's configuration and its validation.
 
-use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv6Addr};
 use std::path::PathBuf;
 
 use backup::bucket::credentials::Credentials;
@@ -88,12 +88,11 @@ pub struct Config {
     pub restore: Option<RestoreRequest>,
     /// Whether to format a blank volume and initialize a single-member cluster without the operator.
     pub standalone: bool,
-    /// How long the member keeps serving clients after it is told to stop.
+    /// How long the member keeps serving clients after SIGTERM.
     pub shutdown_delay_ms: u64,
 }
 
 impl Config {
-    /// Returns the configuration of a member with the default settings.
     pub fn new(data_dir: PathBuf, member: Identity, name: String, tls_dir: PathBuf) -> Config {
         Config {
             data_dir,
@@ -121,10 +120,6 @@ impl Config {
         }
     }
 
-    pub fn address(&self, port: u16) -> SocketAddr {
-        SocketAddr::new(self.listen, port)
-    }
-
     /// The error names the first invalid argument and its limit.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let incarnation = self.member.member_id >> 32;
@@ -145,8 +140,8 @@ impl Config {
         if starts.into_iter().filter(|is_asked| *is_asked).count() > 1 {
             return Err(ConfigError::ConflictingModes);
         }
-        if let Some(order) = &self.restore
-            && order.wanted.lineage.incarnation >= self.member.incarnation
+        if let Some(request) = &self.restore
+            && request.wanted.lineage.incarnation >= self.member.incarnation
         {
             return Err(ConfigError::RestoreIncarnation(self.member.incarnation));
         }

@@ -1,5 +1,5 @@
 //! Raises the store's feature level once every member supports it. The level never decreases: a build that does not
-//! support it refuses to start on any of the volumes.
+//! support it will not start on any of the volumes.
 //!
 //! A new or restored store raises its own level before it serves. Later the operator requests it, after a rolling
 //! update.
@@ -51,9 +51,7 @@ impl Running {
 
     /// Fails, naming the member, if a voter or learner is unreachable or does not support the level.
     pub async fn raise_feature_level(&self, level: u32) -> Result<(), AdminError> {
-        if !self.leads() {
-            return Err(AdminError::Rejected("this member is not the leader".into()));
-        }
+        self.require_leader()?;
         if self.state.read(|state| state.feature_level()) >= level {
             return Ok(());
         }
@@ -69,9 +67,7 @@ impl Running {
 
     /// Sets the access rules. Requires leadership and feature level 5.
     pub async fn set_access(&self, access: Option<AccessRow>) -> Result<(), AdminError> {
-        if !self.leads() {
-            return Err(AdminError::Rejected("this member is not the leader".into()));
-        }
+        self.require_leader()?;
         match self.propose(Command::SetAccess(access.map(Box::new))).await {
             Ok(_) => Ok(()),
             Err(Error::Rejected(Rejection::FeatureNotActive { level })) => {
@@ -101,6 +97,11 @@ impl Running {
         }
     }
 
+    fn require_leader(&self) -> Result<(), AdminError> {
+        let not_leader = || AdminError::Rejected("this member is not the leader".into());
+        self.leads().then_some(()).ok_or_else(not_leader)
+    }
+
     /// The highest feature level that each voter and learner supports, or `None` if it is unreachable.
     fn levels_known(&self) -> Vec<(u64, Option<u32>)> {
         let metrics = self.consensus.metrics();
@@ -118,15 +119,10 @@ impl Running {
 
 /// Returns the member that supports the lowest level, and that level. Fails if a member is unreachable.
 fn lowest(members: Vec<(u64, Option<u32>)>) -> Result<(u64, u32), AdminError> {
-    let mut lowest = None;
-    for (id, known) in members {
-        let unreachable =
-            || AdminError::Rejected(format!("member {id} has not responded recently"));
-        let known = known.ok_or_else(unreachable)?;
-        if lowest.is_none_or(|(_, lowest)| known < lowest) {
-            lowest = Some((id, known));
-        }
-    }
+    let unreachable = |id| AdminError::Rejected(format!("member {id} has not responded recently"));
+    let level = |(id, known): (u64, Option<u32>)| Ok((id, known.ok_or_else(|| unreachable(id))?));
+    let levels: Result<Vec<_>, AdminError> = members.into_iter().map(level).collect();
+    let lowest = levels?.into_iter().min_by_key(|(_, level)| *level);
     Ok(lowest.unwrap_or((0, FIRST)))
 }
 

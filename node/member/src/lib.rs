@@ -75,7 +75,6 @@ pub struct Inspected {
     pub stamped: Option<Identity>,
 }
 
-/// Why a volume could not be formatted or fenced.
 #[derive(Debug, thiserror::Error)]
 pub enum VolumeError {
     #[error("the member is {0}")]
@@ -143,10 +142,6 @@ impl Member {
         self.phase.borrow().clone()
     }
 
-    pub fn watch_phase(&self) -> watch::Receiver<Phase> {
-        self.phase.subscribe()
-    }
-
     pub fn enter(&self, phase: Phase) {
         tracing::info!(?phase, "entering phase");
         self.phase.send_replace(phase);
@@ -172,7 +167,6 @@ impl Member {
         self.readiness.subscribe()
     }
 
-    /// The phase as text, as in "the member is too old".
     pub fn phase_name(&self) -> String {
         self.phase.borrow().name()
     }
@@ -274,7 +268,6 @@ impl Member {
         let _ = self.inspected.set(inspected);
     }
 
-    /// Records the progress of the restore into this volume.
     pub fn note_restore(&self, status: v1::RestoreStatus) {
         self.restore.send_replace(Some(status));
     }
@@ -286,12 +279,12 @@ impl Member {
     /// Formats the blank volume, if the request names this member and this volume. Waits for a member that is still
     /// checking its volume.
     pub async fn format(&self, requested: &v1::Identity) -> Result<(), VolumeError> {
-        let own = self.identity();
+        let own = identity_message(&self.config.member);
         if *requested != own {
             let requested = requested.clone();
             return Err(VolumeError::WrongIdentity { requested, own });
         }
-        let mut phase = self.watch_phase();
+        let mut phase = self.phase.subscribe();
         let looked = phase.wait_for(|phase| *phase != Phase::Recovering);
         // A member that is still recovering after the timeout has a log, so its volume is not blank.
         let _ = tokio::time::timeout(FORMAT_TIMEOUT, looked).await;
@@ -309,13 +302,8 @@ impl Member {
         }
     }
 
-    /// Waits for a `format` request.
     pub async fn format_requested(&self) {
         self.format_request.notified().await;
-    }
-
-    pub fn identity(&self) -> v1::Identity {
-        identity_message(&self.config.member)
     }
 
     pub fn status(&self) -> v1::MemberStatus {
@@ -325,7 +313,7 @@ impl Member {
         let own = self.own.borrow().clone();
         let tls = self.tls.current();
         v1::MemberStatus {
-            identity: Some(self.identity()),
+            identity: Some(identity_message(&self.config.member)),
             phase: phase.message().into(),
             version: own.version,
             feature_level_max: own.feature_level_max,
@@ -399,7 +387,7 @@ mod tests {
     #[tokio::test]
     async fn a_format_request_waits_until_the_volume_is_checked() {
         let member = Arc::new(member());
-        let requested = member.identity();
+        let requested = identity_message(&member.config.member);
         let order = {
             let member = member.clone();
             tokio::spawn(async move { member.format(&requested).await })

@@ -1,7 +1,6 @@
 //! Process statistics (memory, bytes written) and kernel settings (open files, huge pages).
 
-use std::fs;
-use std::io;
+use std::{fs, io};
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::thread::disable_transparent_huge_pages;

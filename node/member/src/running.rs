@@ -153,9 +153,8 @@ impl Running {
         gauges.applied_index.set(raft.applied_index);
         gauges.snapshot_index.set(raft.snapshot_index);
         gauges.feature_level.set(u64::from(raft.feature_level));
-        gauges
-            .proposals_waiting
-            .set(self.service.proposer().waiting() as u64);
+        let waiting = self.service.proposer().waiting();
+        gauges.proposals_waiting.set(waiting as u64);
         gauges.forwards.set(self.peers.forwards());
         let missed = self.peers.heartbeats_missed();
         metrics

@@ -3,7 +3,7 @@
 
 use std::convert::Infallible;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use taskstore_api::v1::LogShipped;
@@ -35,7 +35,7 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(300);
 const MINUTE_MS: u64 = 60_000;
 /// The backoff reaches this two minutes after the first failure. By then a key added to the Secret has reached every
 /// member, so an unreadable chain is abandoned.
-const GIVE_UP_PAUSE: Duration = Duration::from_secs(64);
+const ABANDON_CHAIN_PAUSE: Duration = Duration::from_secs(64);
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct ShippingSpec {
@@ -63,7 +63,7 @@ impl Shipping {
         backups: &Backups,
         spec: Option<ShippingSpec>,
     ) -> Option<watch::Receiver<LogShipped>> {
-        let mut job = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut job = self.job();
         if let (Some(job), Some(spec)) = (&*job, &spec)
             && job.spec == *spec
         {
@@ -91,12 +91,15 @@ impl Shipping {
 
     /// The progress, or `None` if this member is not shipping.
     pub fn shipped(&self) -> Option<LogShipped> {
-        let job = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        job.as_ref().map(|job| job.shipped.borrow().clone())
+        self.job().as_ref().map(|job| job.shipped.borrow().clone())
     }
 
     pub fn stop(&self) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.job() = None;
+    }
+
+    fn job(&self) -> MutexGuard<'_, Option<Job>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -134,8 +137,8 @@ impl Shipper {
         let mut pause = None;
         loop {
             let before = self.shipped.borrow().shipped_to;
-            let is_given_up = pause.is_some_and(|pause| pause >= GIVE_UP_PAUSE);
-            let Err(error) = self.ship(is_given_up, &hold).await;
+            let skip_unreadable = pause.is_some_and(|pause| pause >= ABANDON_CHAIN_PAUSE);
+            let Err(error) = self.ship(skip_unreadable, &hold).await;
             tracing::warn!(%error, "log shipping failed");
             self.shipped
                 .send_modify(|shipped| shipped.problem = error.to_string());
@@ -146,15 +149,15 @@ impl Shipper {
         }
     }
 
-    /// Ships until an error occurs. With `is_given_up`, an unreadable chain in the bucket is left behind and
+    /// Ships until an error occurs. With `skip_unreadable`, an unreadable chain in the bucket is left behind and
     /// a new one is started.
-    async fn ship(&self, is_given_up: bool, hold: &LogHold) -> Result<Infallible, Error> {
+    async fn ship(&self, skip_unreadable: bool, hold: &LogHold) -> Result<Infallible, Error> {
         let identity = self.running.store_dir.stamp().identity;
         let archive = self.spec.target.archive(&identity).await?;
         // If the bucket's outage was shorter than the log reaches back, its newest segment starts within the log.
         let near = self.running.log.index_within(u64::MAX);
         let rate_limit = Some(self.spec.bytes_per_second_max);
-        let mut at = match chain::tail(&archive, near, is_given_up).await? {
+        let mut at = match chain::tail(&archive, near, skip_unreadable).await? {
             Tail::Open(end) => self.check_history(&archive, end).await?,
             Tail::Nothing => self.start_chain(&archive, None, rate_limit, hold).await?,
             Tail::Unreadable(end) => {
@@ -187,8 +190,8 @@ impl Shipper {
                 hold.retain_after(at.last.index);
                 self.note(at, waits_since);
             };
-            let (upto, _) = source.applied();
-            let round = round(&archive, &mut at, upto, source, note);
+            let (last_index, _) = source.applied();
+            let round = round(&archive, &mut at, last_index, source, note);
             if round.await? == Step::Gap {
                 hold.retain_after(u64::MAX);
                 // If the entries after the last backup were purged before that backup was complete, the next
@@ -280,18 +283,18 @@ impl Shipper {
             None => {
                 // A backup that this member is still writing may be the one to continue from, so wait for it.
                 let _permit = self.backups.permit().await;
-                let maker = ChainBackup {
+                let chain_backup = ChainBackup {
                     by: self.running.creator(),
                     now_ms: now_ms(),
                     bytes_per_second_max,
                 };
-                let cut = async || {
-                    let cut = self.running.snapshots.take_now().await;
-                    let cut = cut.map_err(io::Error::other)?;
-                    hold.retain_after(cut.position().index);
-                    Ok(cut)
+                let snapshot = async || {
+                    let snapshot = self.running.snapshots.take_now().await;
+                    let snapshot = snapshot.map_err(io::Error::other)?;
+                    hold.retain_after(snapshot.position().index);
+                    Ok(snapshot)
                 };
-                chain::start(archive, ended, source, maker, cut).await?
+                chain::start(archive, ended, source, chain_backup, snapshot).await?
             }
         };
         self.shipped.send_modify(|shipped| {

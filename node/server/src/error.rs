@@ -171,7 +171,6 @@ impl Problem {
         Problem::new(reason, detail).with(ACCEPT_ENCODING_KEY, "identity")
     }
 
-    /// Converts the error to the result of a batch item.
     pub fn into_item(self) -> v1::ItemError {
         v1::ItemError {
             code: self.reason.code() as i32,

@@ -35,12 +35,10 @@ async fn ready(State(health): State<Health>) -> (StatusCode, String) {
 }
 
 async fn metrics(State(health): State<Health>) -> impl IntoResponse {
-    let (refresh, metrics) = (health.refresh.clone(), health.metrics.clone());
+    let (refresh, metrics) = (health.refresh, health.metrics.clone());
     // Scanning many queues would block this runtime thread.
     let _ = tokio::task::spawn_blocking(move || refresh(&metrics)).await;
     let content_type = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    (
-        [(header::CONTENT_TYPE, content_type)],
-        health.metrics.text(),
-    )
+    let text = health.metrics.text();
+    ([(header::CONTENT_TYPE, content_type)], text)
 }

@@ -48,10 +48,7 @@ pub fn check_incarnation_header(own: u16, headers: &HeaderMap) -> ApiResult<()> 
     let Some(value) = headers.get(INCARNATION_HEADER) else {
         return Ok(());
     };
-    let seen = value
-        .to_str()
-        .ok()
-        .and_then(|text| text.parse::<u16>().ok());
+    let seen = value.to_str().unwrap_or_default().parse::<u16>().ok();
     let invalid = || Problem::field(INCARNATION_HEADER, "must be a number from 1 to 65535");
     check_incarnation(own, seen.ok_or_else(invalid)?.into())
 }

@@ -115,7 +115,6 @@ async fn open_disk(member: &Arc<Member>, metrics: &Arc<Metrics>) -> Result<Disk,
     })
 }
 
-/// The log and the state of a formatted disk.
 pub struct Loaded<D: log::disk::Disk> {
     pub log: LogStore<D>,
     pub store: Arc<Store>,
@@ -147,7 +146,7 @@ pub async fn load<D: log::disk::Disk>(
     let store = blocking(move || {
         let snapshots = Snapshots::open(&dir, lineage, chosen.surveyed)?;
         let scratch = Scratch::open(&scratch, SPILL_FREE_BYTES_MIN)?;
-        let store = Store::with(snapshots, scratch, chosen.held, bounds(), fatal)?;
+        let store = Store::with(snapshots, scratch, chosen.applied, bounds(), fatal)?;
         if clear {
             store.snapshots().clear_installing()?;
         }
@@ -165,7 +164,7 @@ pub async fn load<D: log::disk::Disk>(
 /// The startup decision and the state loaded for it.
 struct Chosen {
     decision: Decision,
-    held: AppliedState,
+    applied: AppliedState,
     surveyed: Vec<ScannedSnapshot>,
 }
 
@@ -174,13 +173,13 @@ async fn choose<D: log::disk::Disk>(
     home: &StoreDir,
     identity: &Identity,
     read: &LogRead<D>,
-    look: Verification,
+    verification: Verification,
 ) -> Result<Chosen, StartError> {
-    let (mut surveyed, found) = survey(home, identity.lineage(), look).await?;
+    let (mut surveyed, found) = survey(home, identity.lineage(), verification).await?;
     let decision = decide(&home.stamp(), identity, facts_of(read), found);
     let snapshot = decision.base().and_then(|base| base_of(&surveyed, base));
     blocking(move || {
-        let held = match snapshot {
+        let applied = match snapshot {
             None => AppliedState::new(bounds()),
             Some(snapshot) => {
                 let classify = |error| classify_read_error("reading the snapshot", error);
@@ -195,7 +194,7 @@ async fn choose<D: log::disk::Disk>(
         };
         Ok(Chosen {
             decision,
-            held,
+            applied,
             surveyed,
         })
     })
@@ -254,7 +253,6 @@ pub fn successor(config: &Config, log: Geometry) -> Successor {
     }
 }
 
-/// Returns the snapshot that `base` refers to, if any.
 pub fn base_of(surveyed: &[ScannedSnapshot], base: Base) -> Option<SnapshotHandle> {
     match base {
         Base::Empty | Base::LogFromStart => None,
@@ -266,11 +264,11 @@ pub fn base_of(surveyed: &[ScannedSnapshot], base: Base) -> Option<SnapshotHandl
 pub async fn survey(
     home: &StoreDir,
     lineage: Lineage,
-    look: Verification,
+    verification: Verification,
 ) -> Result<(Vec<ScannedSnapshot>, FoundOnDisk), StartError> {
     let dir = home.snapshots_directory();
     blocking(move || {
-        let surveyed = snapshot::scan(&dir, &lineage, look)?;
+        let surveyed = snapshot::scan(&dir, &lineage, verification)?;
         let installing = snapshot::installing(&dir)
             .map_err(|error| classify_read_error("the installing marker", error))?;
         let facts = |one: &ScannedSnapshot| SnapshotFacts {

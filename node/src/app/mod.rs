@@ -58,13 +58,9 @@ pub async fn run(config: Config, shutdown: Shutdown) -> anyhow::Result<()> {
     config.validate()?;
     let tls = Arc::new(TlsStore::load(&config.tls_dir).context("certificates")?);
     let metrics = Arc::new(Metrics::default());
-    let client_tls = match config.client_tls {
-        true => Some(
-            ClientTls::load(&config.tls_dir, config.clients_ca_file.as_deref())
-                .map_err(|reason| anyhow!("certificates: {reason}"))?,
-        ),
-        false => None,
-    };
+    let load = || ClientTls::load(&config.tls_dir, config.clients_ca_file.as_deref());
+    let client_tls = config.client_tls.then(load).transpose();
+    let client_tls = client_tls.map_err(|reason| anyhow!("certificates: {reason}"))?;
     let client_tls = client_tls.map(Arc::new);
     let member = Arc::new(Member::new(config, tls.clone()));
     let tokens_dir = member.config.tokens_dir.as_deref();
@@ -266,8 +262,8 @@ fn offline_mode(member: &Arc<Member>) -> Option<BoxFuture<'_, anyhow::Result<()>
     if config.rewrite_from.is_some() || config.rewrite_any {
         return Some(rewrite::run(member, config.rewrite_from).boxed());
     }
-    if let Some(order) = &config.restore {
-        return Some(restore::run(member, order).boxed());
+    if let Some(request) = &config.restore {
+        return Some(restore::run(member, request).boxed());
     }
     config.inspect.then(|| inspect::run(member).boxed())
 }
@@ -287,16 +283,11 @@ async fn catch_up(
     deferred_gate: Option<Arc<ClientGate>>,
 ) {
     let mut watch = running.consensus.watch_server_metrics();
-    let mut metrics = watch.current();
-    while !metrics
-        .membership_config
-        .nodes()
-        .any(|(id, _)| *id == metrics.id)
-    {
+    let id = watch.current().id;
+    while watch.current().membership_config.get_node(&id).is_none() {
         if !watch.changed().await {
             return;
         }
-        metrics = watch.current();
     }
     member.enter(Phase::Recovering);
     if running.consensus.recovered().await {

@@ -167,7 +167,6 @@ fn not_ready(reason: &str) -> Error {
     }
 }
 
-/// The tasks that serve the ports.
 pub struct Ports {
     pub gate: Arc<ClientGate>,
     pub client_tls: Option<Arc<ClientTls>>,
@@ -199,9 +198,8 @@ impl Ports {
             grace: GRACE,
         };
         let refreshed = member.clone();
-        let readiness = member.watch_readiness();
         let health = Health {
-            readiness,
+            readiness: member.watch_readiness(),
             metrics: metrics.clone(),
             refresh: Arc::new(move |metrics: &Metrics| refreshed.set_gauges(metrics)),
         };
@@ -310,6 +308,11 @@ impl Ports {
     }
 }
 
+pub(crate) fn is_in_use(error: &anyhow::Error) -> bool {
+    let cause = error.downcast_ref::<std::io::Error>();
+    cause.is_some_and(|cause| cause.kind() == ErrorKind::AddrInUse)
+}
+
 async fn bind(ip: IpAddr, port: u16, name: &str) -> anyhow::Result<TcpListener> {
     let address = SocketAddr::new(ip, port);
     let bound = match TcpListener::bind(address).await {
@@ -334,11 +337,6 @@ async fn bind_all(config: &Config, port: u16, name: &str) -> anyhow::Result<Vec<
         }
     }
     Ok(bound)
-}
-
-fn is_in_use(error: &anyhow::Error) -> bool {
-    let cause = error.downcast_ref::<std::io::Error>();
-    cause.is_some_and(|cause| cause.kind() == ErrorKind::AddrInUse)
 }
 
 /// Serves one router at every address of a port.

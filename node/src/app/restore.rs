@@ -18,8 +18,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use taskstore_api::v1;
 
-use super::disk;
-use super::inspect;
+use super::{disk, inspect};
 use backup::error::Error;
 use backup::layout::lineage;
 use backup::progress::ProgressReporter;
@@ -49,16 +48,19 @@ struct Receipt {
 }
 
 /// An error is not a verdict on the disk, so a restart may succeed.
-pub async fn run(member: &Arc<Member>, order: &RestoreRequest) -> anyhow::Result<()> {
-    inspect::report(member, restore_and_inspect(member, order).await)
+pub async fn run(member: &Arc<Member>, request: &RestoreRequest) -> anyhow::Result<()> {
+    inspect::report(member, restore_and_inspect(member, request).await)
 }
 
-async fn restore_and_inspect(member: &Member, order: &RestoreRequest) -> Result<Phase, StartError> {
+async fn restore_and_inspect(
+    member: &Member,
+    request: &RestoreRequest,
+) -> Result<Phase, StartError> {
     let volume = &disk::open_volume(member).await?;
     let mut backoff = BACKOFF_MIN;
     while disk::stamped(volume).await?.is_none() {
         member.enter(Phase::Blank);
-        let Err(error) = fill_with_progress(member, volume, order).await else {
+        let Err(error) = fill_with_progress(member, volume, request).await else {
             break;
         };
         let is_permanent = error.is_final();
@@ -92,10 +94,10 @@ async fn restore_and_inspect(member: &Member, order: &RestoreRequest) -> Result<
 async fn fill_with_progress(
     member: &Member,
     volume: &Arc<Volume>,
-    order: &RestoreRequest,
+    request: &RestoreRequest,
 ) -> Result<(), Error> {
-    let noted = ProgressReporter::default();
-    let mut progress = noted.watch();
+    let reporter = ProgressReporter::default();
+    let mut progress = reporter.watch();
     let report = async {
         loop {
             let now = progress.borrow_and_update().clone();
@@ -105,14 +107,14 @@ async fn fill_with_progress(
                 ..v1::RestoreStatus::default()
             });
             tokio::time::sleep(PROGRESS_INTERVAL).await;
-            // The wait cannot fail, because `noted` outlives this loop.
+            // The wait cannot fail, because `reporter` outlives this loop.
             let _ = progress.changed().await;
         }
     };
     let log = Geometry::for_budget(member.config.log_budget_bytes);
     let successor = disk::successor(&member.config, log);
     tokio::select! {
-        filled = fill(volume, successor, order, &noted) => filled.map(drop),
+        filled = fill(volume, successor, request, &reporter) => filled.map(drop),
         never = report => never,
     }
 }
@@ -121,25 +123,25 @@ async fn fill_with_progress(
 pub async fn fill(
     volume: &Arc<Volume>,
     successor: Successor,
-    order: &RestoreRequest,
-    noted: &ProgressReporter,
+    request: &RestoreRequest,
+    reporter: &ProgressReporter,
 ) -> Result<RestoreSummary, Error> {
     let dir = restore_dir(volume);
     // An earlier attempt may have left files.
     if_exists(fs::remove_dir_all(&dir))?;
     fs::create_dir(&dir)?;
-    let bucket = order.from.connect(&order.credentials).await?;
-    let store = &order.wanted.lineage.cluster_id;
+    let bucket = request.from.connect(&request.credentials).await?;
+    let store = &request.wanted.lineage.cluster_id;
     let identity = &successor.identity;
     let new_lineage = lineage(&identity.cluster_id, identity.incarnation)?;
-    let is_claimed = order.claims_incarnation && reserve(&bucket, store, &new_lineage).await?;
-    let reading = match order.claims_incarnation {
+    let is_claimed = request.claims_incarnation && reserve(&bucket, store, &new_lineage).await?;
+    let reading = match request.claims_incarnation {
         true => None,
         false => begin_reading(&bucket, store).await,
     };
     let filled = async {
-        let mut restored = restore(&bucket, &order.wanted, &dir, noted).await?;
-        if order.is_closed {
+        let mut restored = restore(&bucket, &request.wanted, &dir, reporter).await?;
+        if request.is_closed {
             restored.rescued.state.deny_all();
         }
         tracing::info!(facts = ?restored.facts, is_claimed, "downloaded the backup");

@@ -58,7 +58,11 @@ async fn rewrite_and_inspect(member: &Member, before: Option<u64>) -> Result<Pha
         let base = former.snapshot();
         match former.rewrite_for(member, volume).await {
             Err(StartError::Io(full)) if full.kind() == ErrorKind::StorageFull => {
-                if has_freed_space || !delete_rebuildable_files(home, base).await? {
+                let free_space = move || {
+                    tracing::warn!("the disk is full; deleting files that can be rebuilt");
+                    storage::rewrite::free_space(&home, base.as_ref())
+                };
+                if has_freed_space || !blocking(free_space).await? {
                     let reason = format!("the volume has no space for a second directory: {full}");
                     return Err(io::Error::new(ErrorKind::StorageFull, reason).into());
                 }
@@ -73,15 +77,6 @@ async fn rewrite_and_inspect(member: &Member, before: Option<u64>) -> Result<Pha
         disk::finish_switch(volume, &home).await?;
     }
     Ok(phase)
-}
-
-/// Deletes everything but the log and this snapshot. Returns false if there is nothing to delete.
-async fn delete_rebuildable_files(
-    home: StoreDir,
-    kept: Option<SnapshotHandle>,
-) -> Result<bool, StartError> {
-    tracing::warn!("the disk is full; deleting files that can be rebuilt");
-    Ok(blocking(move || storage::rewrite::free_space(&home, kept.as_ref())).await?)
 }
 
 /// Accepts any member of an earlier incarnation, even a removed one.

@@ -16,11 +16,9 @@ pub async fn run(
     let mut had_rules = rules.borrow_and_update().is_some();
     while rules.changed().await.is_ok() {
         let has_rules = rules.borrow_and_update().is_some();
-        match (had_rules, has_rules) {
-            (false, true) => gate.reject_waiting_claims(),
-            (true, false) => client_tls
-                .iter()
-                .for_each(|tls| tls.close_optional_auth_connections()),
+        match (had_rules, has_rules, &client_tls) {
+            (false, true, _) => gate.reject_waiting_claims(),
+            (true, false, Some(tls)) => tls.close_optional_auth_connections(),
             _ => {}
         }
         had_rules = has_rules;

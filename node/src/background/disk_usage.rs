@@ -10,7 +10,6 @@ use storage::store::Store;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Runs until it is aborted.
 pub async fn run(member: Arc<Member>, log: LogStore, store: Arc<Store>) {
     let mut interval = tokio::time::interval(POLL_INTERVAL);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);

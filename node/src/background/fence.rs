@@ -8,7 +8,6 @@ use member::Member;
 use member::running::Running;
 use raft::consensus::Role;
 
-/// How long a leadership transfer may take.
 pub const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 

@@ -9,7 +9,6 @@ use member::running::Running;
 
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Runs until it is aborted.
 pub async fn run(running: Arc<Running>) {
     while running
         .consensus

@@ -11,7 +11,6 @@ use server::net::tls::ClientTls;
 /// The kubelet renews mounted Secrets about once a minute.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Runs until it is dropped.
 pub async fn run(
     member: Arc<Member>,
     client_tls: Option<Arc<ClientTls>>,

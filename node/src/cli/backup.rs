@@ -34,7 +34,7 @@ pub async fn run(args: BackupArgs) -> anyhow::Result<ExitCode> {
         Action::Create(args) => create(&bucket_args, &args, is_json).await?,
         Action::List => {
             let mut all = Vec::new();
-            for archive in matching_archives(&open(&bucket_args).await?, &bucket_args).await? {
+            for archive in matching_archives(&bucket_args).await? {
                 let listed = backups(&archive).await?;
                 all.push((archive.lineage, listed));
             }
@@ -59,8 +59,8 @@ pub async fn run(args: BackupArgs) -> anyhow::Result<ExitCode> {
         }
         Action::TestRestore { scratch_dir } => {
             let archive = single_archive(&bucket_args).await?;
-            let drilled = in_scratch(&archive, &scratch_dir).await?;
-            show::restore_tested(is_json, &drilled);
+            let tested = in_scratch(&archive, &scratch_dir).await?;
+            show::restore_tested(is_json, &tested);
         }
         Action::Export { name, file } => {
             let (archive, name) = find_backup(&bucket_args, &name).await?;
@@ -96,10 +96,8 @@ pub async fn run(args: BackupArgs) -> anyhow::Result<ExitCode> {
 }
 
 async fn open(bucket_args: &BucketArgs) -> anyhow::Result<Bucket> {
-    Ok(bucket_args
-        .destination()?
-        .connect(&bucket_args.credentials())
-        .await?)
+    let destination = bucket_args.destination()?;
+    Ok(destination.connect(&bucket_args.credentials()).await?)
 }
 
 fn print_deleted(is_json: bool, names: &[BackupName]) {
@@ -112,11 +110,9 @@ fn print_deleted(is_json: bool, names: &[BackupName]) {
 async fn create(bucket_args: &BucketArgs, create: &Create, is_json: bool) -> anyhow::Result<()> {
     let request = create.request(bucket_args.destination()?)?;
     let mut client = admin::connect(&create.admin, &create.server_name, create.tls()?).await?;
-    let mut stream = client
-        .backup(request)
-        .await
-        .map_err(status_error)?
-        .into_inner();
+    let status_error = |status: tonic::Status| anyhow!("{}", status.message());
+    let response = client.backup(request).await.map_err(status_error)?;
+    let mut stream = response.into_inner();
     while let Some(progress) = stream.message().await.map_err(status_error)? {
         match &progress.facts {
             Some(facts) if progress.phase() == v1::BackupPhase::Done => {
@@ -137,10 +133,6 @@ async fn create(bucket_args: &BucketArgs, create: &Create, is_json: bool) -> any
     bail!("the member closed the stream before the backup completed")
 }
 
-fn status_error(status: tonic::Status) -> anyhow::Error {
-    anyhow!("{}", status.message())
-}
-
 fn keep(args: Prune) -> anyhow::Result<RetentionPolicy> {
     if args.keep_count.is_none() && args.keep_days.is_none() {
         bail!("--keep-count or --keep-days is required");
@@ -158,11 +150,11 @@ async fn find_backup(
     bucket_args: &BucketArgs,
     name: &str,
 ) -> anyhow::Result<(Archive, BackupName)> {
-    let bucket = open(bucket_args).await?;
     let name = BackupName::parse(name)?;
     let mut found = Vec::new();
-    for archive in matching_archives(&bucket, bucket_args).await? {
-        if !bucket.objects(&archive.backup(&name)).await?.is_empty() {
+    for archive in matching_archives(bucket_args).await? {
+        let objects = archive.bucket.objects(&archive.backup(&name)).await?;
+        if !objects.is_empty() {
             found.push(archive);
         }
     }
@@ -170,18 +162,12 @@ async fn find_backup(
 }
 
 pub async fn single_archive(bucket_args: &BucketArgs) -> anyhow::Result<Archive> {
-    exactly_one(
-        matching_archives(&open(bucket_args).await?, bucket_args).await?,
-        "backups",
-    )
+    exactly_one(matching_archives(bucket_args).await?, "backups")
 }
 
 /// Filters the bucket's archives by `--cluster-id` and `--incarnation`.
-async fn matching_archives(
-    bucket: &Bucket,
-    bucket_args: &BucketArgs,
-) -> anyhow::Result<Vec<Archive>> {
-    let mut found = archives(bucket).await?;
+async fn matching_archives(bucket_args: &BucketArgs) -> anyhow::Result<Vec<Archive>> {
+    let mut found = archives(&open(bucket_args).await?).await?;
     if let Some(id) = &bucket_args.cluster_id {
         found.retain(|archive| archive.lineage.cluster_id == *id);
     }
@@ -193,10 +179,7 @@ async fn matching_archives(
 
 fn exactly_one(mut found: Vec<Archive>, what: &str) -> anyhow::Result<Archive> {
     if found.len() > 1 {
-        let names: Vec<String> = found
-            .iter()
-            .map(|exactly_one| exactly_one.lineage.to_string())
-            .collect();
+        let names: Vec<String> = found.iter().map(|it| it.lineage.to_string()).collect();
         let names = names.join(", ");
         bail!(
             "several stores have {what}: {names}; select one with --cluster-id and --incarnation"

@@ -27,7 +27,6 @@ const DEADLINE: Duration = Duration::from_secs(10);
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1_500);
 pub const PAGE_SIZE: u32 = v1::bounds::LIST_PAGE_SIZE_MAX as u32;
 
-/// A client command with subcommands.
 #[derive(Debug, Clone, Args)]
 pub struct ClientArgs<A: Subcommand> {
     #[command(flatten)]
@@ -215,13 +214,10 @@ impl Session {
     pub fn print_changes<M: Message + Name>(&self, name: &str, after: &M, changes: &[String]) {
         self.print(after, |_| match changes {
             [] => println!("{name}: unchanged"),
-            _ => changes
-                .iter()
-                .for_each(|change| println!("{name}: {change}")),
+            _ => changes.iter().for_each(|it| println!("{name}: {it}")),
         });
     }
 
-    /// Makes a call and prints its response.
     pub async fn call<Q: Method>(
         &self,
         request: Q,
@@ -274,7 +270,6 @@ impl Session {
     }
 }
 
-/// Prints a failed call to stderr.
 pub fn print_error(error: &CallError, is_json: bool) {
     if is_json {
         let mut problem = json!({ "reason": error.reason(), "detail": error.message });

@@ -3,7 +3,7 @@
 mod access;
 mod copy;
 
-use std::io::{ErrorKind, Write};
+use std::io::Write;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -12,6 +12,7 @@ use anyhow::{Context, anyhow};
 
 use super::DevArgs;
 use super::member::serve;
+use crate::app::ports::is_in_use;
 use member::config::{Config, Ports};
 use raft::certs::Authority;
 use storage::identity::{Content, Identity, Volume};
@@ -57,18 +58,19 @@ pub fn run(args: DevArgs) -> anyhow::Result<ExitCode> {
     if let Some(file) = &args.access {
         (config.access, config.tokens_dir) = access::read(file)?;
     }
-    let banner = banner(&args, config.address(config.ports.client), is_copy);
+    let banner = banner(&args, is_copy);
     // Keep running if stdout is closed.
     let _ = std::io::stdout().write_all(banner.as_bytes());
-    serve(config).map_err(|error| match error.downcast_ref::<std::io::Error>() {
-        Some(cause) if cause.kind() == ErrorKind::AddrInUse => anyhow!(
+    serve(config).map_err(|error| match is_in_use(&error) {
+        true => anyhow!(
             "{error:#}\nThe port is in use. Choose another with --client-port or --health-port."
         ),
-        _ => error,
+        false => error,
     })
 }
 
-fn banner(args: &DevArgs, address: SocketAddr, is_copy: bool) -> String {
+fn banner(args: &DevArgs, is_copy: bool) -> String {
+    let address = SocketAddr::new(args.listen_ip, args.client_port);
     let mut banner = format!(
         "clients: http://{address} (gRPC, HTTP and web UI)\ndata:    {}\n",
         args.data_dir.display()
@@ -82,7 +84,6 @@ fn banner(args: &DevArgs, address: SocketAddr, is_copy: bool) -> String {
     banner
 }
 
-/// Returns the volume's path inside a data directory.
 pub fn store_dir(data_dir: &Path) -> PathBuf {
     data_dir.join("store")
 }
@@ -132,7 +133,7 @@ mod tests {
         ] {
             let found = DevArgs::augment_args(Command::new("dev")).get_matches_from(arguments);
             let args = DevArgs::from_arg_matches(&found).unwrap();
-            let text = banner(&args, ([127, 0, 0, 1], 7400).into(), false);
+            let text = banner(&args, false);
             assert_eq!(
                 text.contains("Authorization is disabled"),
                 is_open,

@@ -126,6 +126,13 @@ impl Setting {
     }
 }
 
+/// Uses the largest unit that needs no fraction, so that parsing returns the same value.
+fn in_largest_unit(value: u64, units: &[(u64, &str)], base: &str) -> String {
+    let is_exact = |(size, _): &(u64, &str)| value > 0 && value.is_multiple_of(*size);
+    let (size, unit) = units.iter().copied().find(is_exact).unwrap_or((1, base));
+    format!("{}{unit}", value / size)
+}
+
 /// Returns all values of a message, including those of unset fields.
 pub fn values<M: Message + Name>(message: &M) -> Values {
     let encoded = message.encode_to_vec();

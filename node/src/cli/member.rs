@@ -46,10 +46,10 @@ pub fn run(args: MemberArgs) -> anyhow::Result<ExitCode> {
     config.rewrite_from = args.rewrite_from;
     config.rewrite_any = args.rewrite_any;
     let dir = config.backup_credentials_dir.as_deref();
-    let order = args.restore.map(|order| order.validate(dir));
-    config.restore = order.transpose()?;
-    if let Some(order) = &mut config.restore {
-        order.is_closed = args.restore_closed;
+    let request = args.restore.map(|request| request.validate(dir));
+    config.restore = request.transpose()?;
+    if let Some(request) = &mut config.restore {
+        request.is_closed = args.restore_closed;
     }
     config.raft = Timings {
         heartbeat_ms: args.heartbeat_ms,
@@ -99,7 +99,6 @@ pub fn serve(config: Config) -> anyhow::Result<ExitCode> {
     })
 }
 
-/// Runs a command's future on a runtime of its own.
 pub fn block_on(
     command: impl Future<Output = anyhow::Result<ExitCode>>,
 ) -> anyhow::Result<ExitCode> {

@@ -65,14 +65,10 @@ fn with_common_settings(command: clap::Command) -> clap::Command {
     let command = command.mut_args(|arg| {
         let has_value = arg.get_action().takes_values() && !arg.is_positional();
         let is_empty = arg.get_default_values() == [""];
-        let arg = match has_value {
-            true => arg.allow_hyphen_values(true),
-            false => arg,
-        };
-        match is_empty {
-            true => arg.hide_default_value(true),
-            false => arg,
-        }
+        let allows_dash = has_value || arg.is_allow_hyphen_values_set();
+        let hides_default = is_empty || arg.is_hide_default_value_set();
+        arg.allow_hyphen_values(allows_dash)
+            .hide_default_value(hides_default)
     });
     command.mut_subcommands(with_common_settings)
 }

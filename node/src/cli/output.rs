@@ -53,10 +53,7 @@ pub fn catch_stdout_error(command: impl FnOnce() -> ExitCode) -> ExitCode {
     match unwound.downcast::<StdoutError>() {
         Ok(failed) if failed.0.kind() == ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         Ok(failed) => {
-            stderr_line(format_args!(
-                "taskstore: cannot write to stdout: {}",
-                failed.0
-            ));
+            eprintln!("taskstore: cannot write to stdout: {}", failed.0);
             ExitCode::FAILURE
         }
         Err(panic) => resume_unwind(panic),

@@ -19,7 +19,7 @@ use super::task::Payload;
 
 /// Long-poll timeout of a watch.
 const WATCH_MS: u64 = 30_000;
-/// Exit codes follow `grep`, so that a script can tell a negative result from an error.
+/// Exit codes follow `grep`, so that a script can distinguish a negative result from an error.
 const NO_MATCH: u8 = 1;
 const FAILED: u8 = 2;
 

@@ -57,16 +57,14 @@ pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
     let highest = highest(&bucket, &lineage.cluster_id).await?;
     let incarnation = highest.max(lineage.incarnation).checked_add(1);
     let incarnation = incarnation.context("the store has reached the maximum incarnation")?;
-    let order = RestoreRequest {
+    let time_ms = args.target_time.map(Timestamp::as_millisecond);
+    let request = RestoreRequest {
         from: args.bucket_args.destination()?,
         credentials: args.bucket_args.credentials(),
         wanted: RestoreSource {
             lineage,
             backup: args.backup.as_deref().map(BackupName::parse).transpose()?,
-            upto: upto(
-                args.target_index,
-                args.target_time.map(Timestamp::as_millisecond),
-            )?,
+            upto: recovery_target(args.target_index, time_ms)?,
         },
         claims_incarnation: false,
         is_closed: false,
@@ -79,12 +77,12 @@ pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
     let config = dev::config(&args.data_dir, incarnation);
     let log = Geometry::for_budget(config.log_budget_bytes);
     let successor = disk::successor(&config, log);
-    let facts = fill(&volume, successor, &order, &ProgressReporter::default()).await?;
+    let facts = fill(&volume, successor, &request, &ProgressReporter::default()).await?;
     restored(args.json, &facts, &args.data_dir);
     Ok(ExitCode::SUCCESS)
 }
 
-fn upto(index: Option<u64>, time_ms: Option<i64>) -> Result<RecoveryTarget, Error> {
+fn recovery_target(index: Option<u64>, time_ms: Option<i64>) -> Result<RecoveryTarget, Error> {
     let invalid = |field, reason| Err(Error::invalid(field, reason));
     match (index, time_ms.map(u64::try_from)) {
         (None, None) => Ok(RecoveryTarget::Latest),
@@ -128,9 +126,10 @@ impl FromStr for RestoreSpec {
 }
 
 impl RestoreSpec {
-    pub fn validate(self, credentials_dir: Option<&Path>) -> Result<RestoreRequest, Error> {
+    /// `dir` is `--backup-credentials-dir`.
+    pub fn validate(self, dir: Option<&Path>) -> Result<RestoreRequest, Error> {
         Ok(RestoreRequest {
-            credentials: Credentials::referred(credentials_dir, &self.credentials)?,
+            credentials: Credentials::referred(dir, &self.credentials)?,
             from: Destination {
                 url: self.url,
                 endpoint: self.endpoint,
@@ -138,16 +137,12 @@ impl RestoreSpec {
                 path_style: self.path_style,
                 account: self.account,
                 ca_pem: self.ca_bundle,
-                encryption_keys: referred(
-                    credentials_dir,
-                    "encryption_keys",
-                    &self.encryption_keys,
-                )?,
+                encryption_keys: referred(dir, "encryption_keys", &self.encryption_keys)?,
             },
             wanted: RestoreSource {
                 lineage: lineage(&self.cluster_id, self.incarnation)?,
                 backup: self.backup.as_deref().map(BackupName::parse).transpose()?,
-                upto: upto(self.upto_index, self.upto_time_ms)?,
+                upto: recovery_target(self.upto_index, self.upto_time_ms)?,
             },
             claims_incarnation: true,
             is_closed: false,
@@ -161,18 +156,18 @@ mod tests {
 
     #[test]
     fn a_spec_selects_the_source_and_the_target() {
-        let order = r#"{"url": "s3://b/p", "pathStyle": true, "credentials": "restore",
+        let request = r#"{"url": "s3://b/p", "pathStyle": true, "credentials": "restore",
                         "encryptionKeys": "keys", "clusterId": "c",
                         "incarnation": 3, "uptoTimeMs": 5}"#;
-        let order: RestoreSpec = order.parse().unwrap();
-        let order = order.validate(Some(Path::new("/credentials"))).unwrap();
+        let request: RestoreSpec = request.parse().unwrap();
+        let request = request.validate(Some(Path::new("/credentials"))).unwrap();
         let dir = PathBuf::from("/credentials/restore");
-        assert_eq!(order.credentials, Credentials::Directory(dir));
+        assert_eq!(request.credentials, Credentials::Directory(dir));
         let keys = PathBuf::from("/credentials/keys");
-        assert_eq!(order.from.encryption_keys, Some(keys));
-        assert_eq!(order.wanted.lineage, lineage("c", 3).unwrap());
-        assert_eq!(order.wanted.upto, RecoveryTarget::WallTimeMs(5));
-        assert!(order.from.path_style);
+        assert_eq!(request.from.encryption_keys, Some(keys));
+        assert_eq!(request.wanted.lineage, lineage("c", 3).unwrap());
+        assert_eq!(request.wanted.upto, RecoveryTarget::WallTimeMs(5));
+        assert!(request.from.path_style);
     }
 
     #[test]
@@ -199,7 +194,7 @@ mod tests {
         for (json, reason) in rows {
             let error = match json.parse::<RestoreSpec>() {
                 Err(error) => error.to_string(),
-                Ok(order) => order.validate(None).unwrap_err().to_string(),
+                Ok(request) => request.validate(None).unwrap_err().to_string(),
             };
             assert!(error.contains(reason), "{error}");
         }

@@ -31,7 +31,7 @@ pub struct TestRestoreArgs {
 pub async fn run(args: TestRestoreArgs) -> anyhow::Result<ExitCode> {
     let result = execute(&args).await;
     let report = match &result {
-        Ok(drilled) => json!({ "drilled": drilled }),
+        Ok(tested) => json!({ "drilled": tested }),
         Err(error) => json!({ "problem": {
             "words": error.to_string(),
             "is_final": error.is_final(),
@@ -43,19 +43,19 @@ pub async fn run(args: TestRestoreArgs) -> anyhow::Result<ExitCode> {
 
 async fn execute(args: &TestRestoreArgs) -> Result<RestoreTestReport, Error> {
     let credentials_dir = args.backup_credentials_dir.as_deref();
-    let order = args.request.clone().validate(credentials_dir)?;
-    let bucket = order.from.connect(&order.credentials).await?;
-    let lineage = order.wanted.lineage;
+    let request = args.request.clone().validate(credentials_dir)?;
+    let bucket = request.from.connect(&request.credentials).await?;
+    let lineage = request.wanted.lineage;
     in_scratch(&Archive { bucket, lineage }, &args.scratch_dir).await
 }
 
 /// Runs a restore test in a temporary directory under `scratch_dir`.
 pub async fn in_scratch(archive: &Archive, scratch_dir: &Path) -> Result<RestoreTestReport, Error> {
-    let dir = scratch_dir.join(format!("drill-{}", uuid::Uuid::new_v4().simple()));
+    let dir = scratch_dir.join(format!("restore-test-{}", uuid::Uuid::new_v4().simple()));
     std::fs::create_dir_all(&dir)?;
-    let drilled = restore_test::test_restore(archive, &dir, &ProgressReporter::default()).await;
+    let tested = restore_test::test_restore(archive, &dir, &ProgressReporter::default()).await;
     let removed = std::fs::remove_dir_all(&dir);
-    let drilled = drilled?;
+    let tested = tested?;
     removed?;
-    Ok(drilled)
+    Ok(tested)
 }

@@ -23,7 +23,7 @@ pub const NEW_MEMBER: u64 = (2 << 32) + 1;
 const VOTED: u64 = 4;
 
 impl Rig {
-    /// Rewrites the identity as the process does. An error says what the volume turned out to be, or that the
+    /// Rewrites the identity as the process does. An error reports what the volume turned out to be, or that the
     /// rewrite must be retried.
     pub async fn rewrite(&self, root: &Path, from: u64, to: u64) -> Result<Arc<Member>, String> {
         let mut config = self.config_of(root, to);

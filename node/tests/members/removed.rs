@@ -110,7 +110,7 @@ async fn a_former_quorum_that_never_learned_of_its_removal_elects_nobody() {
     let raft = cluster.status(stays).await.raft.unwrap();
     assert_eq!((raft.leads, raft.term), (true, term), "it is disturbed");
 
-    // The removed members elect nobody, even when no member is left that would refuse their votes.
+    // The removed members elect nobody, even when no member is left that would reject their votes.
     cluster.kill(stays);
     for index in removed {
         asks_for_votes(&cluster, index).await;

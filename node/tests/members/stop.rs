@@ -1,4 +1,4 @@
-//! Tests a member that is told to stop while new clients still reach it. These clients are simple: each
+//! Tests a member that is shutting down while new clients still reach it. These clients are simple: each
 //! connects once and sends one request.
 
 use std::sync::Arc;
@@ -51,7 +51,7 @@ async fn a_stopping_member_keeps_serving_until_clients_are_routed_elsewhere() {
     let mut cluster = Cluster::serving(3).await;
     let stopping = 0;
     cluster.kill(stopping);
-    // The delay is longer than the test, so everything that is answered before the second signal is answered
+    // The delay is longer than the test, so everything that is served before the second signal is served
     // within it.
     cluster.start_with(stopping, &["--shutdown-delay-ms=600000".into()]);
     cluster.until(stopping, |status| status.ready).await;
@@ -117,7 +117,7 @@ async fn a_removed_member_keeps_serving_until_clients_are_routed_elsewhere() {
     };
     let handed = cluster.admin(leader).await.transfer_leader(to_next).await;
     handed.unwrap_or_else(|error| panic!("{error}\n{}", cluster.log_tails()));
-    // A request that came before the member was told to stop is answered once it has been told.
+    // A request that arrived before the shutdown began is served during it.
     let (waited, ()) = tokio::join!(
         post(&cluster, removed, TASKS, r#"{"id": "early"}"#),
         async { cluster.terminate(removed) }

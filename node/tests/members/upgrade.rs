@@ -102,7 +102,7 @@ async fn clients_without_a_token_keep_working_during_a_rolling_update() {
     assert_eq!(work.ledger.seen().completed_twice().count(), 0);
     let tasks = work.ledger.progress.borrow().created as u64;
     for index in 0..3 {
-        // A leader answers from its own rows.
+        // A leader serves reads from its own rows.
         hand_over(&cluster, index).await;
         assert_eq!(stats(&cluster.client(&[index])).await, (tasks, tasks));
     }

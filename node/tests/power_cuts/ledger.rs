@@ -67,7 +67,7 @@ impl Ledger {
         self.tasks.entry(id.into()).or_default().ended = true;
     }
 
-    /// Returns how many tasks the member does not hold as clients were told. Each lost task is counted once.
+    /// Returns how many tasks the member does not hold as acknowledged. Each lost task is counted once.
     pub fn lost(&mut self, store: &Store) -> u64 {
         let view = |id: &str| {
             let id = TaskId::parse(id).unwrap();

@@ -240,7 +240,7 @@ impl Member {
         newest.is_some_and(|newest| newest.position().index > self.found.log_end)
     }
 
-    /// Whether the member has installed a snapshot of the leader since it started. This is only right while it
+    /// Whether the member has installed a snapshot of the leader since it started. This is only valid while it
     /// has cut none itself.
     pub fn has_installed(&self) -> bool {
         let purged = self.consensus.metrics().purged;

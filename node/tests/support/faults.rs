@@ -66,7 +66,7 @@ struct Lost {
     slot: u32,
     offset: u64,
     before: Vec<u8>,
-    /// Whether a lying disk has already answered an fsync for this sector.
+    /// Whether a lying disk has already acknowledged an fsync for this sector.
     is_promised: bool,
 }
 
@@ -127,7 +127,7 @@ impl FaultDisk {
     }
 
     /// From now on, records every possible power loss during an fsync of at most 10 sectors. Bit n of a cut's number
-    /// says that sector n is lost.
+    /// means that sector n is lost.
     pub fn cut_every_subset(&self) {
         self.0.lock().unwrap().every_subset = true;
     }

@@ -1,4 +1,4 @@
-//! Starts a member's log with what the test says was found beside it.
+//! Starts a member's log with the findings on disk that the test specifies.
 
 use storage::identity::{Identity, StoreDir};
 use storage::log::disk::Disk;

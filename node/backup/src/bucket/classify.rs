@@ -114,8 +114,7 @@ pub fn classify(access: Access, error: &Store) -> (ErrorClass, String) {
         return (class, redirect.to_string());
     }
     let request = error.to_string();
-    let root = causes(error).last().map(ToString::to_string);
-    let root = root.unwrap_or_default();
+    let root = causes(error).last().unwrap_or(error).to_string();
     let mut response = Response::read(&root);
     response.is_of_identity |= request.contains(POD_IDENTITY);
     let mut reason = response.reason();
@@ -156,12 +155,10 @@ struct OAuthError {
 }
 
 impl<'a> Response<'a> {
-    /// Reads the text of the client's innermost error.
     fn read(text: &'a str) -> Response<'a> {
         if let Some((message, code)) = bulk_delete_error(text) {
-            let status = code.parse().ok();
             return Response {
-                status,
+                status: code.parse().ok(),
                 code: Some(code.into()),
                 message: Some(message.into()),
                 text,
@@ -179,9 +176,9 @@ impl<'a> Response<'a> {
             body,
             ..Response::default()
         };
-        if let Ok(refused) = serde_json::from_str::<OAuthError>(body) {
-            response.code = Some(refused.error);
-            response.message = Some(refused.error_description);
+        if let Ok(rejected) = serde_json::from_str::<OAuthError>(body) {
+            response.code = Some(rejected.error);
+            response.message = Some(rejected.error_description);
             response.is_of_identity = true;
             return response;
         }
@@ -278,7 +275,6 @@ fn causes(error: &Store) -> impl Iterator<Item = &(dyn StdError + 'static)> {
     std::iter::successors(Some(first), |&error| error.source())
 }
 
-/// Returns the host that a request was sent to.
 fn host(request: &str) -> Option<&str> {
     let (_, request) = request.split_once("Error performing ")?;
     let (_, url) = request.split_once("://")?;

@@ -11,11 +11,10 @@ use object_store::local::LocalFileSystem;
 use object_store::{ClientOptions, ObjectStore, RetryConfig};
 use url::{Host, Url};
 
-use crate::bucket::Bucket;
 use crate::bucket::credentials::{AZURE, Credentials, GOOGLE, S3, Variables};
 use crate::bucket::destination::{Destination, Location, endpoint, unusable};
 use crate::bucket::http::Connector;
-use crate::bucket::profile;
+use crate::bucket::{Bucket, profile};
 use crate::encryption::keys::Keys;
 use crate::error::Error;
 use limits::BACKUP_RETRIES_MAX;
@@ -46,8 +45,8 @@ impl Destination {
             Location::Azure { container } => {
                 self.azure(container, &credentials.variables(&AZURE).await?)?
             }
-            Location::Directory(folder) => {
-                let opened = LocalFileSystem::new_with_prefix(folder);
+            Location::Directory(dir) => {
+                let opened = LocalFileSystem::new_with_prefix(dir);
                 let opened = opened.map_err(|error| unusable("url", &error))?;
                 // Without the cleanup, the empty directories of deleted backups would be listed forever.
                 Arc::new(opened.with_fsync(true).with_automatic_cleanup(true))
@@ -171,9 +170,7 @@ impl Destination {
         if let Some(endpoint) = self.endpoint_url()? {
             return Ok(Some(endpoint));
         }
-        let named = names
-            .iter()
-            .find_map(|name| Some((*name, given.get(name)?)));
+        let named = names.iter().find_map(|it| Some((*it, given.get(it)?)));
         named.map(|(name, text)| endpoint(name, text)).transpose()
     }
 
@@ -265,8 +262,8 @@ mod tests {
         ];
         for (bucket, address, may) in rows {
             let address = address.map(|text| endpoint("endpoint", text).expect("good"));
-            let told = may_be_host(bucket, address.as_ref());
-            assert_eq!(told, may, "{bucket} {address:?}");
+            let found = may_be_host(bucket, address.as_ref());
+            assert_eq!(found, may, "{bucket} {address:?}");
         }
     }
 
@@ -274,7 +271,7 @@ mod tests {
     fn a_connection_string_is_equivalent_to_its_variables() {
         let whole = "DefaultEndpointsProtocol=https;AccountName=acme;AccountKey=a2V5==;\
                      EndpointSuffix=core.chinacloudapi.cn";
-        let told = parse_connection_string(whole);
+        let found = parse_connection_string(whole);
         let rows = [
             ("AZURE_STORAGE_ACCOUNT", Some("acme")),
             ("AZURE_STORAGE_ACCOUNT_KEY", Some("a2V5==")),
@@ -285,7 +282,7 @@ mod tests {
             ),
         ];
         for (name, value) in rows {
-            assert_eq!(told.get(name), value, "{name}");
+            assert_eq!(found.get(name), value, "{name}");
         }
         let emulator =
             parse_connection_string("AccountName=a;BlobEndpoint=http://127.0.0.1:10000/a;");

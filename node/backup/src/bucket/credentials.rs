@@ -2,13 +2,13 @@
 //! never appear in a log, an error or debug output.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
+use std::{fmt, io};
 
 use crate::error::Error;
 use limits::{BACKUP_CREDENTIAL_BYTES_MAX, NAME_CHARS_MAX};
+use storage::files::if_exists;
 
 /// A provider's standard variables, from the environment or as the files of a Secret.
 #[derive(Debug)]
@@ -48,14 +48,14 @@ pub enum Credentials {
 impl Credentials {
     /// Returns the named credentials. An empty name selects the environment and the pod's identity.
     pub fn referred(dir: Option<&Path>, reference: &str) -> Result<Credentials, Error> {
-        let folder = referred(dir, "credentials", reference)?;
-        Ok(folder.map_or(Credentials::Environment, Credentials::Directory))
+        let dir = referred(dir, "credentials", reference)?;
+        Ok(dir.map_or(Credentials::Environment, Credentials::Directory))
     }
 
     /// Reads the provider's variables. A Secret must contain at least one.
     pub async fn variables(&self, provider: &Provider) -> Result<Variables, Error> {
         let is_known = |name: &str| provider.begins.iter().any(|begin| name.starts_with(begin));
-        let Credentials::Directory(folder) = self else {
+        let Credentials::Directory(dir) = self else {
             let all = std::env::vars_os();
             let all = all.filter_map(|(name, value)| {
                 Some((name.into_string().ok()?, value.into_string().ok()?))
@@ -63,9 +63,9 @@ impl Credentials {
             return Ok(all.filter(|(name, _)| is_known(name)).collect());
         };
         let mut found = Vec::new();
-        for name in names(folder).await? {
+        for name in names(dir).await? {
             if is_known(&name.to_ascii_uppercase())
-                && let Some(value) = read_file(&folder.join(&name), &name).await?
+                && let Some(value) = read_file(&dir.join(&name), &name).await?
             {
                 found.push((name, value));
             }
@@ -109,7 +109,6 @@ impl Variables {
         others
     }
 
-    /// Keeps only the variables of these names.
     pub fn only(mut self, names: &[&str]) -> Variables {
         self.0.retain(|name, _| names.contains(&name.as_str()));
         self
@@ -135,9 +134,9 @@ pub fn referred(
     }
     let is_ours = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
     if reference.len() > NAME_CHARS_MAX || !reference.bytes().all(is_ours) {
-        let bound =
+        let reason =
             format!("must be at most {NAME_CHARS_MAX} lower-case letters, digits and hyphens");
-        return Err(Error::invalid(field, bound));
+        return Err(Error::invalid(field, reason));
     }
     let without = "must be empty: the member was started without backup-credentials-dir";
     let dir = dir.ok_or_else(|| Error::invalid(field, without))?;
@@ -145,11 +144,10 @@ pub fn referred(
 }
 
 /// Returns the names of the files in a directory; none if there is no directory.
-async fn names(folder: &Path) -> Result<Vec<String>, Error> {
+async fn names(dir: &Path) -> Result<Vec<String>, Error> {
     let unreadable = |error: io::Error| Error::invalid("credentials", error.to_string());
-    let mut files = match tokio::fs::read_dir(folder).await {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        files => files.map_err(unreadable)?,
+    let Some(mut files) = if_exists(tokio::fs::read_dir(dir).await).map_err(unreadable)? else {
+        return Ok(Vec::new());
     };
     let mut names = Vec::new();
     while let Some(file) = files.next_entry().await.map_err(unreadable)? {
@@ -167,10 +165,10 @@ async fn read_file(path: &Path, name: &str) -> Result<Option<String>, Error> {
         metadata => metadata.map_err(unreadable)?.len(),
     };
     if bytes > BACKUP_CREDENTIAL_BYTES_MAX {
-        let bound = format!(
+        let reason = format!(
             "file {name} must be at most {BACKUP_CREDENTIAL_BYTES_MAX} bytes, and has {bytes}"
         );
-        return Err(Error::invalid("credentials", bound));
+        return Err(Error::invalid("credentials", reason));
     }
     let text = tokio::fs::read_to_string(path).await.map_err(unreadable)?;
     Ok(Some(text.trim().to_owned()))
@@ -190,19 +188,19 @@ mod tests {
             );
         }
         assert!(Credentials::referred(None, "s3").is_err());
-        let folder = dir.path().join("s3");
-        std::fs::create_dir(&folder).expect("made");
+        let secret = dir.path().join("s3");
+        std::fs::create_dir(&secret).expect("made");
         let credentials = Credentials::referred(Some(dir.path()), "s3").expect("a reference");
-        let refused = credentials
+        let rejected = credentials
             .variables(&S3)
             .await
-            .expect_err("an empty folder");
+            .expect_err("an empty directory");
         assert!(
-            refused.to_string().contains("AWS_ACCESS_KEY_ID"),
-            "{refused}"
+            rejected.to_string().contains("AWS_ACCESS_KEY_ID"),
+            "{rejected}"
         );
-        std::fs::write(folder.join("AWS_SECRET_ACCESS_KEY"), "very secret\n").expect("written");
-        std::fs::write(folder.join("OTHER"), [0xff]).expect("written");
+        std::fs::write(secret.join("AWS_SECRET_ACCESS_KEY"), "very secret\n").expect("written");
+        std::fs::write(secret.join("OTHER"), [0xff]).expect("written");
         let read = credentials.variables(&S3).await.expect("read");
         assert_eq!(read.get("AWS_SECRET_ACCESS_KEY"), Some("very secret"));
         assert!(!format!("{read:?}").contains("very"));

@@ -62,8 +62,8 @@ impl Destination {
             "gs" => Location::Gcs { bucket: host()? },
             "azure" => Location::Azure { container: host()? },
             "file" => {
-                let folder = url.to_file_path();
-                Location::Directory(folder.map_err(|()| invalid("must name a local directory"))?)
+                let dir = url.to_file_path();
+                Location::Directory(dir.map_err(|()| invalid("must name a local directory"))?)
             }
             _ => {
                 let reason = "must start with s3://, gs://, azure:// or file:///";
@@ -109,18 +109,17 @@ impl Destination {
         };
         let url = endpoint("endpoint", given)?;
         if !matches!(url.path(), "" | "/") {
-            let reason = "must not have a path";
-            return Err(Error::invalid("endpoint", reason));
+            return Err(Error::invalid("endpoint", "must not have a path"));
         }
         Ok(Some(url))
     }
 
     /// Creates the directory of a `file://` destination. Only for writers: a reader must get an error if it is missing.
     pub async fn create_directory(&self) -> Result<(), Error> {
-        let (Location::Directory(folder), _) = self.parse()? else {
+        let (Location::Directory(dir), _) = self.parse()? else {
             return Ok(());
         };
-        let made = tokio::fs::create_dir_all(folder).await;
+        let made = tokio::fs::create_dir_all(dir).await;
         made.map_err(|error| unusable("url", &error))
     }
 }
@@ -166,11 +165,8 @@ mod tests {
             (Location::S3 { bucket }, "team/a")
         );
         let (location, prefix) = at("file:///mnt/backups").parse().expect("good");
-        let folder = PathBuf::from("/mnt/backups");
-        assert_eq!(
-            (location, prefix.as_ref()),
-            (Location::Directory(folder), "")
-        );
+        let dir = PathBuf::from("/mnt/backups");
+        assert_eq!((location, prefix.as_ref()), (Location::Directory(dir), ""));
         let azure = Destination {
             account: Some("acme".into()),
             ..at("azure://container")
@@ -181,7 +177,7 @@ mod tests {
     #[test]
     fn an_invalid_destination_is_rejected_with_the_field_name() {
         let s3 = || at("s3://bucket/a");
-        let folder = || at("file:///mnt");
+        let dir = || at("file:///mnt");
         let text = |text: &str| Some(text.to_owned());
         #[rustfmt::skip]
         let rows = [
@@ -196,9 +192,9 @@ mod tests {
             (at("file://host/mnt"), "url"),
             (at(&format!("s3://bucket/{}", "a".repeat(BACKUP_URL_CHARS_MAX))), "url"),
             (Destination { account: text("acme"), ..s3() }, "account"),
-            (Destination { region: text("here"), ..folder() }, "region"),
-            (Destination { path_style: true, ..folder() }, "path_style"),
-            (Destination { endpoint: text("https://host"), ..folder() }, "endpoint"),
+            (Destination { region: text("here"), ..dir() }, "region"),
+            (Destination { path_style: true, ..dir() }, "path_style"),
+            (Destination { endpoint: text("https://host"), ..dir() }, "endpoint"),
             (Destination { endpoint: text("host:9000"), ..s3() }, "endpoint"),
             (Destination { endpoint: text("https://a:secret@host"), ..s3() }, "endpoint"),
             (Destination { endpoint: text("https://host/path"), ..s3() }, "endpoint"),

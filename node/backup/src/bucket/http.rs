@@ -26,9 +26,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Debug)]
-pub struct Connector {
-    tls: ClientConfig,
-}
+pub struct Connector(ClientConfig);
 
 impl Connector {
     /// Trusts the CAs in `ca_pem` in addition to the public ones, because the service that issues a pod's credentials
@@ -53,7 +51,7 @@ impl Connector {
             .map_err(|error| Error::invalid("ca_pem", error.to_string()))?
             .with_root_certificates(roots)
             .with_no_client_auth();
-        Ok(Connector { tls })
+        Ok(Connector(tls))
     }
 }
 
@@ -61,7 +59,7 @@ impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
         let may_be_plain = options.get_config_value(&ClientConfigKey::AllowHttp);
         let client = reqwest::Client::builder()
-            .tls_backend_preconfigured(self.tls.clone())
+            .tls_backend_preconfigured(self.0.clone())
             .http1_only()
             .https_only(may_be_plain.as_deref() != Some("true"))
             .connect_timeout(CONNECT_TIMEOUT)
@@ -100,7 +98,7 @@ impl HttpService for NoRedirects {
     }
 }
 
-/// A response that says the bucket is elsewhere.
+/// A redirect to the bucket's real location.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Redirect {
     #[error("the bucket is in {0}")]

@@ -189,14 +189,14 @@ impl Bucket {
         let all = async {
             let mut all = vec![below.clone()];
             let mut looked = 0;
-            while let Some(folder) = all.get(looked).cloned() {
-                let names = self.folders(&folder).await?;
-                all.extend(names.iter().map(|name| folder.clone().join(name.as_str())));
+            while let Some(dir) = all.get(looked).cloned() {
+                let names = self.dirs(&dir).await?;
+                all.extend(names.iter().map(|name| dir.clone().join(name.as_str())));
                 looked += 1;
             }
             // Delete the deepest directories first.
-            for folder in all.into_iter().rev() {
-                self.delete(&folder).await?;
+            for dir in all.into_iter().rev() {
+                self.delete(&dir).await?;
             }
             Ok::<_, Error>(())
         };
@@ -206,7 +206,7 @@ impl Bucket {
     }
 
     /// Returns the names of the directories directly below this one, sorted.
-    pub async fn folders(&self, below: &Path) -> Result<Vec<String>, Error> {
+    pub async fn dirs(&self, below: &Path) -> Result<Vec<String>, Error> {
         let object = self.name_of(below);
         let listed = self.store.list_with_delimiter(Some(below));
         let listed = self.send(Access::List, &object, listed).await?;

@@ -1,11 +1,11 @@
 //! Reads AWS profiles from the files of `aws configure`, for CLI users whose credentials, region or endpoint are not in
 //! the environment.
 
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use crate::bucket::credentials::Variables;
 use crate::error::Error;
+use storage::files::if_exists;
 
 /// Variables that select a credential source. They override the profile's credentials.
 const SOURCES: [&str; 5] = [
@@ -70,12 +70,10 @@ pub fn with_defaults(environment: Variables) -> Result<Variables, Error> {
 
 /// Returns the file's text; an empty one if there is no file.
 fn content(path: &Path) -> Result<String, Error> {
-    match std::fs::read_to_string(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(String::new()),
-        read => read.map_err(|error| {
-            Error::invalid("credentials", format!("file {}: {error}", path.display()))
-        }),
-    }
+    let unreadable = |error| format!("file {}: {error}", path.display());
+    let text = if_exists(std::fs::read_to_string(path));
+    let text = text.map_err(|error| Error::invalid("credentials", unreadable(error)))?;
+    Ok(text.unwrap_or_default())
 }
 
 /// Returns the settings below the header `[name]`, under the names of the matching variables: `region` becomes

@@ -41,7 +41,6 @@ impl Key {
         }
     }
 
-    /// Encrypts the content of the object at this path.
     pub fn encrypt(&self, path: &Path, content: &[u8]) -> io::Result<Bytes> {
         Ok(encrypt(self, path, content, &ObjectSecrets::draw()?))
     }
@@ -51,11 +50,11 @@ impl Key {
 impl Keys {
     /// Returns the key for new objects; `None` if they are not to be encrypted.
     pub fn newest(&self) -> Result<Option<Key>, Error> {
-        let Some(folder) = &self.0 else {
+        let Some(dir) = &self.0 else {
             return Ok(None);
         };
         let mut newest = None;
-        for file in fs::read_dir(folder).map_err(unreadable)? {
+        for file in fs::read_dir(dir).map_err(unreadable)? {
             let name = file.map_err(unreadable)?.file_name();
             let id = name.to_str().filter(|name| is_key_id(name));
             newest = newest.max(id.map(str::to_owned));
@@ -88,10 +87,10 @@ impl Keys {
 
     /// Returns the key with this id; `None` if there is none.
     fn read(&self, id: &str) -> Result<Option<Key>, Error> {
-        let Some(folder) = self.0.as_ref().filter(|_| is_key_id(id)) else {
+        let Some(dir) = self.0.as_ref().filter(|_| is_key_id(id)) else {
             return Ok(None);
         };
-        let file = match File::open(folder.join(id)) {
+        let file = match File::open(dir.join(id)) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             file => file.map_err(unreadable)?,
         };

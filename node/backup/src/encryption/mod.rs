@@ -7,7 +7,7 @@
 //!
 //! Each object has its own data key, which is encrypted with the key that the id names. The content is bound to
 //! the object's path within the prefix, and so to its lineage, backup and number: it cannot be decrypted at
-//! another path. The hash tells damage from a wrong key, and can be checked without a key.
+//! another path. The hash distinguishes damage from a wrong key, and can be checked without a key.
 
 pub mod keys;
 

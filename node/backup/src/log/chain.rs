@@ -24,11 +24,11 @@ pub enum Tail {
     Unreadable(End),
 }
 
-/// Finds the end of the log in the bucket. With `is_given_up`, the caller has stopped waiting for a missing key, and an
+/// Finds the end of the log in the bucket. With `skip_unreadable`, the caller has stopped waiting for a missing key, and an
 /// unreadable segment is not an error. The newest segment probably starts at `near` or later.
-pub async fn tail(archive: &Archive, near: u64, is_given_up: bool) -> Result<Tail, Error> {
+pub async fn tail(archive: &Archive, near: u64, skip_unreadable: bool) -> Result<Tail, Error> {
     match end(archive, near).await {
-        Err(error) if is_given_up && error.is_unreadable() => {
+        Err(error) if skip_unreadable && error.is_unreadable() => {
             tracing::warn!(%error, "cannot continue the shipped log");
             let index = ship::newest(archive, near).await?.unwrap_or_default();
             let complete = complete(archive).await?;
@@ -62,7 +62,6 @@ impl Start {
     }
 }
 
-/// Parameters for the backup that starts a chain.
 #[derive(Debug, Clone)]
 pub struct ChainBackup {
     pub by: Creator,
@@ -155,7 +154,7 @@ async fn check_permissions(archive: &Archive, member_id: u64) -> Result<(), Erro
             Access::Delete => Ok(()),
             access => Err(Error::Forbidden {
                 access,
-                object: archive.name_of(&archive.folder()),
+                object: archive.name_of(&archive.dir()),
                 reason,
             }),
         },

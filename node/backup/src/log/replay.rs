@@ -30,7 +30,6 @@ pub enum RecoveryTarget {
     WallTimeMs(u64),
 }
 
-/// The result of a replay.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ReplaySummary {
     pub last: Position,
@@ -68,8 +67,8 @@ async fn replay_by(
     };
     match target {
         RecoveryTarget::Index(index) if index < after.index => {
-            let bound = format!("must be at least {}, where the backup ends", after.index);
-            return Err(Error::invalid("index", bound));
+            let reason = format!("must be at least {}, where the backup ends", after.index);
+            return Err(Error::invalid("index", reason));
         }
         RecoveryTarget::Index(index) if index == after.index => return Ok(reached),
         _ => {}

@@ -14,7 +14,6 @@ use storage::snapshot::Position;
 use storage::store::position;
 use storage::types::{Entry, wall_time_ms_of};
 
-/// A source of committed entries.
 pub trait Source {
     /// Returns committed entries from this index, up to about `bytes_max` but at least one. An empty list means that
     /// there are none yet; `None` means that the entry at `from` was purged.
@@ -34,7 +33,6 @@ pub struct End {
     pub(super) hash: Option<Hash>,
 }
 
-/// The result of one step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
     /// The log in the bucket now ends here.
@@ -90,15 +88,15 @@ pub async fn newest(archive: &Archive, near: u64) -> Result<Option<u64>, Error> 
     Ok(newest)
 }
 
-/// Ships all entries up to `upto`, in as many segments as needed. Advances `end` and calls `each` after every segment.
+/// Ships all entries up to `last_index`, in as many segments as needed. Advances `end` and calls `each` after every segment.
 pub async fn round(
     archive: &Archive,
     end: &mut End,
-    upto: u64,
+    last_index: u64,
     source: &impl Source,
     each: impl Fn(&End),
 ) -> Result<Step, Error> {
-    while end.last.index < upto {
+    while end.last.index < last_index {
         match step(archive, end, source).await? {
             Step::Shipped(next) => *end = next,
             stopped => return Ok(stopped),
@@ -171,7 +169,7 @@ pub(super) fn not_continued(archive: &Archive, first_index: u64) -> Error {
 pub fn diverged(archive: &Archive, own: Position) -> Error {
     let Position { term, index } = own;
     Error::Foreign {
-        object: archive.name_of(&archive.folder()),
+        object: archive.name_of(&archive.dir()),
         found: format!("a store with a different entry {index} of term {term}"),
         expected:
             "this one: its disks were rolled back, or a copy of it ships there; use another url"
@@ -241,8 +239,6 @@ async fn each(archive: &Archive, from: u64, mut each: impl FnMut(u64)) -> Result
         name.parse().ok()
     };
     let look = |found| first_index(found).into_iter().for_each(&mut each);
-    let (bucket, folder) = (&archive.bucket, archive.log());
-    bucket
-        .each(&folder, behind.as_ref(), usize::MAX, look)
-        .await
+    let (bucket, dir) = (&archive.bucket, archive.log());
+    bucket.each(&dir, behind.as_ref(), usize::MAX, look).await
 }

@@ -82,13 +82,8 @@ impl Restored {
     /// Writes the state to the volume, for the successor. The volume keeps its old content until this returns. Payloads
     /// are re-read from the bucket.
     pub async fn settle(self, volume: &Arc<Volume>, successor: Successor) -> Result<(), Error> {
-        let written = rewrite(
-            volume,
-            successor,
-            self.rescued,
-            self.payloads,
-            end_process(),
-        );
+        let (state, payloads) = (self.rescued, self.payloads);
+        let written = rewrite(volume, successor, state, payloads, end_process());
         written.await.map_err(|error| match error.kind() {
             ErrorKind::InvalidData => Error::damaged(self.object, error.to_string()),
             _ => error.into(),
@@ -96,12 +91,12 @@ impl Restored {
     }
 }
 
-/// Restores a state. The snapshot needs space in `directory` until the result is dropped. An error names the object
+/// Restores a state. The snapshot needs space in `dir` until the result is dropped. An error names the object
 /// that is wrong or missing.
 pub async fn restore(
     bucket: &Bucket,
     source: &RestoreSource,
-    folder: &Path,
+    dir: &Path,
     reporter: &ProgressReporter,
 ) -> Result<Restored, Error> {
     let archive = Archive {
@@ -114,7 +109,7 @@ pub async fn restore(
     if found > known {
         return Err(Error::newer(object, "feature level", found, known));
     }
-    let file = folder.join(SNAPSHOT);
+    let file = dir.join(SNAPSHOT);
     let mut manifest = download(&archive, &chosen.name, &file, reporter).await?;
     let lineage = source.lineage.clone();
     let loaded = blocking(move || {

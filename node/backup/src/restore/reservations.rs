@@ -36,29 +36,33 @@ pub async fn highest(bucket: &Bucket, cluster_id: &str) -> Result<u16, Error> {
         if !visited.insert(cluster_id.clone()) {
             continue;
         }
-        let lives = bucket.folders(&Path::from(cluster_id.as_str())).await?;
-        let lives = lives.iter().filter_map(|life| life.parse().ok());
-        highest = lives.fold(highest, u16::max);
-        for (incarnation, heir) in reservations(bucket, &cluster_id).await? {
+        let incarnations = bucket.dirs(&Path::from(cluster_id.as_str())).await?;
+        let incarnations = incarnations.iter().filter_map(|name| name.parse().ok());
+        highest = incarnations.fold(highest, u16::max);
+        for (incarnation, successor) in reservations(bucket, &cluster_id).await? {
             highest = highest.max(incarnation);
-            next.extend(heir.map(|heir| heir.cluster_id));
+            next.extend(successor.map(|successor| successor.cluster_id));
         }
     }
     Ok(highest)
 }
 
-/// Reserves the incarnation of `heir`, which is being restored from the store `cluster_id`. Each retry renews the
+/// Reserves the incarnation of `successor`, which is being restored from the store `cluster_id`. Each retry renews the
 /// reservation, so that retention keeps what the restore reads. Returns false if there is no such store or the bucket
 /// is read-only. Fails if another store has this incarnation or a higher one.
-pub async fn reserve(bucket: &Bucket, cluster_id: &str, heir: &Lineage) -> Result<bool, Error> {
-    let path = path(cluster_id, heir.incarnation);
-    let content: Bytes = serde_json::to_vec(heir)
+pub async fn reserve(
+    bucket: &Bucket,
+    cluster_id: &str,
+    successor: &Lineage,
+) -> Result<bool, Error> {
+    let path = path(cluster_id, successor.incarnation);
+    let content: Bytes = serde_json::to_vec(successor)
         .expect("a lineage is always valid JSON")
         .into();
-    if read(bucket, &path).await?.as_ref() == Some(heir) {
+    if read(bucket, &path).await?.as_ref() == Some(successor) {
         let renewed = async {
             bucket.put(&path, content).await?;
-            let has_read = read_path(cluster_id, heir.incarnation);
+            let has_read = read_path(cluster_id, successor.incarnation);
             bucket.delete(&has_read).await
         };
         return match renewed.await {
@@ -70,28 +74,28 @@ pub async fn reserve(bucket: &Bucket, cluster_id: &str, heir: &Lineage) -> Resul
     let outlived = |highest| Error::Outlived {
         object: bucket.name_of(&Path::from(cluster_id)),
         highest,
-        incarnation: heir.incarnation,
+        incarnation: successor.incarnation,
     };
     let highest = highest(bucket, cluster_id).await?;
     if highest == 0 {
         return Ok(false);
     }
-    if highest >= heir.incarnation {
+    if highest >= successor.incarnation {
         return Err(outlived(highest));
     }
     match bucket.create(&path, content).await {
         Ok(Created::Now) => Ok(true),
         // This may be our own reservation, if the response to an earlier create was lost.
-        Ok(Created::Before) if read(bucket, &path).await?.as_ref() == Some(heir) => Ok(true),
-        Ok(Created::Before) => Err(outlived(heir.incarnation)),
+        Ok(Created::Before) if read(bucket, &path).await?.as_ref() == Some(successor) => Ok(true),
+        Ok(Created::Before) => Err(outlived(successor.incarnation)),
         Err(Error::Forbidden { .. } | Error::Unsupported { .. }) => Ok(false),
         Err(error) => Err(error),
     }
 }
 
-/// Records that `heir` has finished reading.
-pub async fn has_read(bucket: &Bucket, cluster_id: &str, heir: &Lineage) -> Result<(), Error> {
-    let path = read_path(cluster_id, heir.incarnation);
+/// Records that `successor` has finished reading.
+pub async fn has_read(bucket: &Bucket, cluster_id: &str, successor: &Lineage) -> Result<(), Error> {
+    let path = read_path(cluster_id, successor.incarnation);
     bucket.create(&path, Bytes::new()).await.map(drop)
 }
 
@@ -99,7 +103,7 @@ pub async fn has_read(bucket: &Bucket, cluster_id: &str, heir: &Lineage) -> Resu
 /// reader then continues unprotected.
 pub async fn begin_reading(bucket: &Bucket, cluster_id: &str) -> Option<Path> {
     let name = format!("{}{READING}", Uuid::new_v4().simple());
-    let path = folder(cluster_id).join(name);
+    let path = dir(cluster_id).join(name);
     match bucket.put(&path, Bytes::new()).await {
         Ok(()) => Some(path),
         Err(error) => {
@@ -111,7 +115,7 @@ pub async fn begin_reading(bucket: &Bucket, cluster_id: &str) -> Option<Path> {
 
 /// The start time, by the bucket's clock, of the latest reader that may still be active.
 pub async fn reading_since_ms(bucket: &Bucket, cluster_id: &str) -> Result<Option<u64>, Error> {
-    let found = bucket.objects(&folder(cluster_id)).await?;
+    let found = bucket.objects(&dir(cluster_id)).await?;
     let has_read = |incarnation| {
         let path = read_path(cluster_id, incarnation);
         found.iter().any(|found| found.path == path)
@@ -123,19 +127,18 @@ pub async fn reading_since_ms(bucket: &Bucket, cluster_id: &str) -> Result<Optio
     Ok(reading.map(|reserve| reserve.modified_ms).max())
 }
 
-fn folder(cluster_id: &str) -> Path {
+fn dir(cluster_id: &str) -> Path {
     Path::from_iter([cluster_id, "claims"])
 }
 
 fn path(cluster_id: &str, incarnation: u16) -> Path {
-    folder(cluster_id).join(format!("{incarnation:05}.json"))
+    dir(cluster_id).join(format!("{incarnation:05}.json"))
 }
 
 fn read_path(cluster_id: &str, incarnation: u16) -> Path {
-    folder(cluster_id).join(format!("{incarnation:05}.read"))
+    dir(cluster_id).join(format!("{incarnation:05}.read"))
 }
 
-/// Parses the incarnation from a reservation's file name.
 fn reserved(name: &str) -> Option<u16> {
     name.strip_suffix(".json")?.parse().ok()
 }
@@ -145,7 +148,7 @@ async fn reservations(
     bucket: &Bucket,
     cluster_id: &str,
 ) -> Result<Vec<(u16, Option<Lineage>)>, Error> {
-    let found = bucket.objects(&folder(cluster_id)).await?;
+    let found = bucket.objects(&dir(cluster_id)).await?;
     let reserved = found
         .into_iter()
         .filter_map(|found| Some((reserved(found.path.filename()?)?, found.path)));

@@ -39,9 +39,9 @@ pub const SERVICES: [Service; 3] = [Service::S3, Service::Google, Service::Azure
 
 /// A rejection, with the service's status, code and message.
 #[derive(Debug, Clone, Copy)]
-pub struct Refusal(pub u16, pub &'static str, pub &'static str);
+pub struct ErrorResponse(pub u16, pub &'static str, pub &'static str);
 
-type Plan = dyn Fn(Access, usize) -> Option<Refusal> + Send + Sync;
+type Plan = dyn Fn(Access, usize) -> Option<ErrorResponse> + Send + Sync;
 
 pub struct Cloud {
     service: Service,
@@ -49,7 +49,7 @@ pub struct Cloud {
     plan: Box<Plan>,
     objects: Mutex<BTreeMap<String, Bytes>>,
     /// Directories that were made with an object in them, and stay without one. Only Azure has them.
-    folders: Mutex<BTreeSet<String>>,
+    dirs: Mutex<BTreeSet<String>>,
     requests: AtomicUsize,
     /// The headers of the last request.
     seen: Mutex<HeaderMap>,
@@ -87,11 +87,11 @@ impl Service {
     }
 
     /// The service's response to a missing permission.
-    pub fn denied(self) -> Refusal {
+    pub fn denied(self) -> ErrorResponse {
         match self {
-            Service::S3 => Refusal(403, "AccessDenied", "Access Denied"),
-            Service::Google => Refusal(403, "AccessDenied", "Access denied."),
-            Service::Azure => Refusal(
+            Service::S3 => ErrorResponse(403, "AccessDenied", "Access Denied"),
+            Service::Google => ErrorResponse(403, "AccessDenied", "Access denied."),
+            Service::Azure => ErrorResponse(
                 403,
                 "AuthorizationPermissionMismatch",
                 "This request is not authorized to perform this operation using this permission.",
@@ -100,12 +100,12 @@ impl Service {
     }
 
     /// The service's response for a missing bucket.
-    pub fn no_bucket(self) -> Refusal {
+    pub fn no_bucket(self) -> ErrorResponse {
         match self {
             Service::S3 | Service::Google => {
-                Refusal(404, "NoSuchBucket", "The specified bucket does not exist")
+                ErrorResponse(404, "NoSuchBucket", "The specified bucket does not exist")
             }
-            Service::Azure => Refusal(
+            Service::Azure => ErrorResponse(
                 404,
                 "ContainerNotFound",
                 "The specified container does not exist.",
@@ -116,11 +116,11 @@ impl Service {
 
 /// Connects with these files in the Secret.
 pub async fn connect(destination: &Destination, secret: &[(&str, &str)]) -> Bucket {
-    let folder = tempfile::tempdir().expect("a directory");
+    let dir = tempfile::tempdir().expect("a directory");
     for (name, value) in secret {
-        std::fs::write(folder.path().join(name), value).expect("written");
+        std::fs::write(dir.path().join(name), value).expect("written");
     }
-    let credentials = Credentials::Directory(folder.path().to_owned());
+    let credentials = Credentials::Directory(dir.path().to_owned());
     destination.connect(&credentials).await.expect("connected")
 }
 
@@ -128,19 +128,19 @@ impl Cloud {
     /// Starts a server. Returns it with its address.
     pub async fn listen(
         service: Service,
-        plan: impl Fn(Access, usize) -> Option<Refusal> + Send + Sync + 'static,
+        plan: impl Fn(Access, usize) -> Option<ErrorResponse> + Send + Sync + 'static,
     ) -> (Arc<Cloud>, String) {
         let cloud = Arc::new(Cloud {
             service,
             plan: Box::new(plan),
             objects: Mutex::default(),
-            folders: Mutex::default(),
+            dirs: Mutex::default(),
             requests: AtomicUsize::default(),
             seen: Mutex::default(),
         });
         let listener = TcpListener::bind((own_address(), 0)).await.expect("free");
         let endpoint = format!("http://{}", listener.local_addr().expect("bound"));
-        let app = axum::Router::new().fallback(answer);
+        let app = axum::Router::new().fallback(handle);
         let app = app.with_state(cloud.clone());
         tokio::spawn(axum::serve(listener, app).into_future());
         (cloud, endpoint)
@@ -149,7 +149,7 @@ impl Cloud {
     /// Starts a server and connects to it.
     pub async fn start(
         service: Service,
-        plan: impl Fn(Access, usize) -> Option<Refusal> + Send + Sync + 'static,
+        plan: impl Fn(Access, usize) -> Option<ErrorResponse> + Send + Sync + 'static,
     ) -> (Arc<Cloud>, Bucket) {
         let (cloud, endpoint) = Cloud::listen(service, plan).await;
         let bucket = connect(&service.destination(&endpoint), service.secret()).await;
@@ -161,17 +161,17 @@ impl Cloud {
         objects.keys().cloned().collect()
     }
 
-    pub fn folders(&self) -> Vec<String> {
-        let folders = self.folders.lock().expect("no panic under it");
-        folders.iter().cloned().collect()
+    pub fn dirs(&self) -> Vec<String> {
+        let dirs = self.dirs.lock().expect("no panic under it");
+        dirs.iter().cloned().collect()
     }
 
     /// Makes the directories that this object lies in.
-    fn make_folders(&self, key: &str) {
+    fn make_dirs(&self, key: &str) {
         if self.service == Service::Azure {
-            let mut folders = self.folders.lock().expect("no panic under it");
+            let mut dirs = self.dirs.lock().expect("no panic under it");
             let ends = key.match_indices('/').map(|(at, _)| key[..at].to_owned());
-            folders.extend(ends);
+            dirs.extend(ends);
         }
     }
 
@@ -183,7 +183,7 @@ impl Cloud {
     }
 
     /// Handles a request for one object, or for the whole bucket if the key is empty.
-    fn answer(&self, method: &Method, key: &str, is_new: bool, content: Bytes) -> Response {
+    fn respond(&self, method: &Method, key: &str, is_new: bool, content: Bytes) -> Response {
         let mut objects = self.objects.lock().expect("no panic under it");
         let headers = [(ETAG, "\"e\""), (LAST_MODIFIED, LONG_AGO)];
         match *method {
@@ -194,15 +194,15 @@ impl Cloud {
             Method::PUT if is_new && objects.contains_key(key) => match self.service {
                 Service::S3 | Service::Google => {
                     let words = "At least one of the pre-conditions you specified did not hold";
-                    Refusal(412, "PreconditionFailed", words).response(self.service)
+                    ErrorResponse(412, "PreconditionFailed", words).response(self.service)
                 }
                 Service::Azure => {
                     let words = "The specified blob already exists.";
-                    Refusal(409, "BlobAlreadyExists", words).response(self.service)
+                    ErrorResponse(409, "BlobAlreadyExists", words).response(self.service)
                 }
             },
             Method::PUT => {
-                self.make_folders(key);
+                self.make_dirs(key);
                 objects.insert(key.into(), content);
                 (StatusCode::OK, headers, "").into_response()
             }
@@ -214,12 +214,14 @@ impl Cloud {
         }
     }
 
-    fn missing(&self) -> Refusal {
-        let unlisted = (self.plan)(Access::List, 0).filter(|refusal| refusal.0 == 403);
+    fn missing(&self) -> ErrorResponse {
+        let unlisted = (self.plan)(Access::List, 0).filter(|rejection| rejection.0 == 403);
         match self.service {
-            Service::Azure => Refusal(404, "BlobNotFound", "The specified blob does not exist."),
+            Service::Azure => {
+                ErrorResponse(404, "BlobNotFound", "The specified blob does not exist.")
+            }
             // Only a caller that may list learns that an object is missing.
-            _ => unlisted.unwrap_or(Refusal(
+            _ => unlisted.unwrap_or(ErrorResponse(
                 404,
                 "NoSuchKey",
                 "The specified key does not exist.",
@@ -228,61 +230,61 @@ impl Cloud {
     }
 
     /// A bulk delete. Denials are reported per object, in a response that is a success as a whole.
-    fn delete(&self, order: &Bytes, refusal: Option<Refusal>) -> Response {
+    fn delete(&self, order: &Bytes, rejection: Option<ErrorResponse>) -> Response {
         let order = String::from_utf8_lossy(order);
         let delete = |key: &str| {
-            if refusal.is_none() {
+            if rejection.is_none() {
                 let mut objects = self.objects.lock().expect("no panic under it");
-                let mut folders = self.folders.lock().expect("no panic under it");
+                let mut dirs = self.dirs.lock().expect("no panic under it");
                 let within = format!("{key}/");
-                let names = objects.keys().chain(&*folders);
+                let names = objects.keys().chain(&*dirs);
                 let is_full = names.clone().any(|name| name.starts_with(&within));
-                assert!(!is_full, "{key} is a folder with something in it");
+                assert!(!is_full, "{key} is not empty");
                 objects.remove(key);
-                folders.remove(key);
+                dirs.remove(key);
             }
         };
-        let mut answer = String::new();
+        let mut response = String::new();
         if self.service == Service::S3 {
             for key in order.split("<Key>").skip(1) {
                 let (key, _) = key.split_once("</Key>").expect("it ends");
                 delete(key);
-                answer += &match refusal {
+                response += &match rejection {
                     None => format!("<Deleted><Key>{key}</Key></Deleted>"),
-                    Some(Refusal(_, code, message)) => format!(
+                    Some(ErrorResponse(_, code, message)) => format!(
                         "<Error><Key>{key}</Key><Code>{code}</Code><Message>{message}</Message></Error>"
                     ),
                 };
             }
-            return format!("<DeleteResult>{answer}</DeleteResult>").into_response();
+            return format!("<DeleteResult>{response}</DeleteResult>").into_response();
         }
         for (number, key) in order.split("DELETE /acme/backups/").skip(1).enumerate() {
             let (key, _) = key.split_once(' ').expect("it ends");
             delete(&percent_decode_str(key).decode_utf8_lossy());
-            let status = match refusal {
+            let status = match rejection {
                 None => "202 Accepted".to_owned(),
-                Some(Refusal(status, code, message)) => {
+                Some(ErrorResponse(status, code, message)) => {
                     format!("{status} {message}\r\nx-ms-error-code: {code}")
                 }
             };
-            answer += &format!(
+            response += &format!(
                 "--batch\r\nContent-Type: application/http\r\nContent-ID: {number}\r\n\r\n\
                  HTTP/1.1 {status}\r\n\r\n"
             );
         }
         let kind = [(CONTENT_TYPE, "multipart/mixed; boundary=batch")];
-        (StatusCode::ACCEPTED, kind, answer + "--batch--\r\n").into_response()
+        (StatusCode::ACCEPTED, kind, response + "--batch--\r\n").into_response()
     }
 
     fn list(&self, query: &BTreeMap<String, String>) -> String {
         let objects = self.objects.lock().expect("no panic under it");
         let prefix = query.get("prefix").map_or("", String::as_str);
-        let (mut found, mut folders) = (String::new(), BTreeSet::new());
-        for folder in self.folders() {
-            let rest = folder.strip_prefix(prefix).filter(|rest| !rest.is_empty());
+        let (mut found, mut dirs) = (String::new(), BTreeSet::new());
+        for dir in self.dirs() {
+            let rest = dir.strip_prefix(prefix).filter(|rest| !rest.is_empty());
             if let Some(rest) = rest.filter(|_| query.contains_key("delimiter")) {
                 let first = rest.split('/').next().unwrap_or_default();
-                folders.insert(format!("{prefix}{first}/"));
+                dirs.insert(format!("{prefix}{first}/"));
             }
         }
         for (key, content) in &*objects {
@@ -290,25 +292,24 @@ impl Cloud {
                 continue;
             };
             match rest.split_once('/') {
-                Some((folder, _)) if query.contains_key("delimiter") => {
-                    folders.insert(format!("{prefix}{folder}/"));
+                Some((dir, _)) if query.contains_key("delimiter") => {
+                    dirs.insert(format!("{prefix}{dir}/"));
                 }
                 _ => found += &self.listed(key, content.len()),
             }
         }
         if self.service == Service::Azure {
-            let folders = folders.iter();
-            let folders = folders.map(|it| format!("<BlobPrefix><Name>{it}</Name></BlobPrefix>"));
-            let folders: String = folders.collect();
+            let dirs = dirs.iter();
+            let dirs = dirs.map(|it| format!("<BlobPrefix><Name>{it}</Name></BlobPrefix>"));
+            let dirs: String = dirs.collect();
             return format!(
-                "<EnumerationResults><Blobs>{found}{folders}</Blobs><NextMarker/></EnumerationResults>"
+                "<EnumerationResults><Blobs>{found}{dirs}</Blobs><NextMarker/></EnumerationResults>"
             );
         }
-        let folders = folders.iter();
-        let folders =
-            folders.map(|it| format!("<CommonPrefixes><Prefix>{it}</Prefix></CommonPrefixes>"));
-        let folders: String = folders.collect();
-        format!("<ListBucketResult>{found}{folders}</ListBucketResult>")
+        let dirs = dirs.iter();
+        let dirs = dirs.map(|it| format!("<CommonPrefixes><Prefix>{it}</Prefix></CommonPrefixes>"));
+        let dirs: String = dirs.collect();
+        format!("<ListBucketResult>{found}{dirs}</ListBucketResult>")
     }
 
     fn listed(&self, key: &str, size: usize) -> String {
@@ -326,9 +327,9 @@ impl Cloud {
     }
 }
 
-impl Refusal {
+impl ErrorResponse {
     fn response(self, service: Service) -> Response {
-        let Refusal(status, code, message) = self;
+        let ErrorResponse(status, code, message) = self;
         let status = StatusCode::from_u16(status).expect("a status");
         let id = match service {
             Service::Azure => "\nRequestId:8fe67858\nTime:2026-01-01T00:00:00.0000000Z",
@@ -347,7 +348,7 @@ impl Refusal {
     }
 }
 
-async fn answer(
+async fn handle(
     State(cloud): State<Arc<Cloud>>,
     Query(query): Query<BTreeMap<String, String>>,
     request: Request,
@@ -371,14 +372,14 @@ async fn answer(
     let number = cloud.requests.fetch_add(1, Ordering::Relaxed);
     match (cloud.plan)(access, number) {
         // A bulk delete without the permission is denied per object.
-        refusal
+        rejection
             if parts.method == Method::POST
-                && refusal.is_none_or(|it| it.1 == cloud.service.denied().1) =>
+                && rejection.is_none_or(|it| it.1 == cloud.service.denied().1) =>
         {
-            cloud.delete(&content, refusal)
+            cloud.delete(&content, rejection)
         }
-        Some(refusal) => refusal.response(cloud.service),
+        Some(rejection) => rejection.response(cloud.service),
         None if access == Access::List => cloud.list(&query).into_response(),
-        None => cloud.answer(&parts.method, key, is_new, content),
+        None => cloud.respond(&parts.method, key, is_new, content),
     }
 }

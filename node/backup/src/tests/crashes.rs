@@ -48,7 +48,7 @@ async fn outlives_any_death<T>(
     done.map(drop).expect("nothing is in its way");
     let expected = objects(&undisturbed).await;
     for at in 0..REQUESTS_MAX {
-        for fate in [Fault::Refused, Fault::Unanswered] {
+        for fate in [Fault::Refused, Fault::ResponseLost] {
             let memory = Arc::new(before.fork());
             let (bucket, asked) = mortal(&memory, at, fate);
             let first = work(&bucket).await;
@@ -69,8 +69,8 @@ async fn outlives_any_death<T>(
 async fn ship(bucket: &Bucket, log: &Log) -> Result<(), Error> {
     let nothing = End::of_backup(Position { term: 0, index: 0 }, 0);
     let mut end = end(&ours(bucket), 0).await?.unwrap_or(nothing);
-    let upto = log.committed.load(Ordering::Relaxed);
-    round(&ours(bucket), &mut end, upto, log, |_| {})
+    let last_index = log.committed.load(Ordering::Relaxed);
+    round(&ours(bucket), &mut end, last_index, log, |_| {})
         .await
         .map(drop)
 }
@@ -114,7 +114,7 @@ async fn starting_a_chain() {
         for at in 0.. {
             assert!(at < REQUESTS_MAX, "it never ends");
             let mut is_over = false;
-            for fate in [Fault::Refused, Fault::Unanswered] {
+            for fate in [Fault::Refused, Fault::ResponseLost] {
                 let memory = Arc::new(before.fork());
                 let (bucket, asked) = mortal(&memory, at, fate);
                 let first = begin(&bucket).await;
@@ -179,9 +179,9 @@ async fn reserving_an_incarnation() {
     let bucket = bucket_over(memory.clone());
     let any = Path::from("a/1/any");
     bucket.put(&any, "any".into()).await.expect("put");
-    let heir = lineage("b", 2).expect("a lineage");
+    let successor = lineage("b", 2).expect("a lineage");
     let requests = outlives_any_death(&memory, async |bucket| {
-        let is_ours = reserve(bucket, "a", &heir).await?;
+        let is_ours = reserve(bucket, "a", &successor).await?;
         assert!(is_ours);
         Ok(())
     });
@@ -193,7 +193,7 @@ async fn reserving_an_incarnation() {
 async fn writing_a_backup() {
     let (cut, reporter) = (cut("one", 3), ProgressReporter::default());
     for at in 0..REQUESTS_MAX {
-        for fate in [Fault::Refused, Fault::Unanswered] {
+        for fate in [Fault::Refused, Fault::ResponseLost] {
             let memory = Arc::new(InMemory::new());
             let (bucket, asked) = mortal(&memory, at, fate);
             let first = write(&ours(&bucket), &cut.handle, &order("b-1"), &reporter).await;

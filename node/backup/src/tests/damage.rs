@@ -198,11 +198,11 @@ async fn damage_all(what: &str, keys: Keys) {
         .expect("undamaged, it is good");
     // Printed to stderr, because the test's own output is shown only on failure.
     let objects = of_newest.len();
-    let told = writeln!(
+    let printed = writeln!(
         stderr(),
         "{what}: objects={objects} trials={trials} silent={silent}"
     );
-    told.expect("somebody may read it");
+    printed.expect("the output is writable");
     assert_eq!(silent, 0, "{unnamed:#?}");
     assert!(unnamed.is_empty(), "seed {seed}: {unnamed:#?}");
     assert!(trials * one_in * 2 >= TRIALS_MIN, "{trials}");

@@ -1,5 +1,5 @@
 //! Encrypted backups: the bucket reveals nothing of their content, a new key takes effect at once, and a reader
-//! without the key is told which one is missing.
+//! without the key learns which one is missing.
 
 use std::fs;
 use std::sync::Arc;
@@ -63,11 +63,11 @@ async fn the_bucket_reveals_nothing_about_the_content_of_a_backup() {
     let manifest = manifest.expect("written");
     let state_hash = format!("{:032x}", cut.handle.header.state_hash);
     for (path, content) in objects(&store).await {
-        for told in ["salt-that", &state_hash, &cut.handle.id] {
-            let told = told.as_bytes();
-            let is_told = content.windows(told.len()).any(|window| window == told);
+        for secret in ["salt-that", &state_hash, &cut.handle.id] {
+            let secret = secret.as_bytes();
+            let is_leaked = content.windows(secret.len()).any(|window| window == secret);
             assert!(
-                !is_told && !path.as_ref().contains(&cut.handle.id),
+                !is_leaked && !path.as_ref().contains(&cut.handle.id),
                 "{path}"
             );
         }
@@ -91,16 +91,16 @@ async fn a_backup_whose_keys_are_not_mounted_yet_is_retryable() {
 async fn a_new_key_applies_at_once_and_old_backups_stay_readable_with_theirs() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
     write_as(&bucket, "plain", "plain").await;
-    let (folder, keys) = keys(&["2026-01"]);
+    let (dir, keys) = keys(&["2026-01"]);
     let bucket = bucket.with_keys(keys);
     write_as(&bucket, "old", "old").await;
-    let january = folder.path().join("2026-01");
-    let february = folder.path().join("2026-02");
+    let january = dir.path().join("2026-01");
+    let february = dir.path().join("2026-02");
     fs::write(&february, "c2hvcnQ=").expect("written");
-    let refused = bucket.newest_key().await.expect_err("it is too short");
+    let rejected = bucket.newest_key().await.expect_err("it is too short");
     let words = "encryption_keys has a file 2026-02 that must contain 32 bytes";
-    assert!(refused.to_string().starts_with(words), "{refused}");
-    assert!(!refused.to_string().contains("c2hvcnQ"), "{refused}");
+    assert!(rejected.to_string().starts_with(words), "{rejected}");
+    assert!(!rejected.to_string().contains("c2hvcnQ"), "{rejected}");
     let (other, _) = rig::keys(&["2026-02"]);
     fs::copy(other.path().join("2026-02"), &february).expect("copied");
     write_as(&bucket, "new", "new").await;
@@ -122,16 +122,16 @@ async fn a_new_key_applies_at_once_and_old_backups_stay_readable_with_theirs() {
     read_back(&bucket, "new").await.expect("good");
     fs::remove_file(&february).expect("removed");
     let cut = cut("none", 0);
-    let refused = write(
+    let rejected = write(
         &ours(&bucket),
         &cut.handle,
         &order("none"),
         &ProgressReporter::default(),
     )
     .await;
-    let refused = refused.expect_err("it must not be written without a key");
-    assert_eq!(refused.to_string(), "encryption_keys contains no key");
-    assert!(!refused.is_final());
+    let rejected = rejected.expect_err("it must not be written without a key");
+    assert_eq!(rejected.to_string(), "encryption_keys contains no key");
+    assert!(!rejected.is_final());
 }
 
 #[tokio::test]

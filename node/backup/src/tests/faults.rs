@@ -38,8 +38,8 @@ async fn run(seed: u64, cuts: [&Cut; 2]) {
         ordered += 1;
         let listed = proven(&memory).await;
         assert!(listed.len() <= 1, "seed {seed}");
-        for answer in [&one, &two] {
-            match answer {
+        for response in [&one, &two] {
+            match response {
                 Ok(manifest) => assert_eq!(listed.first(), Some(manifest), "seed {seed}"),
                 Err(Error::Unavailable { .. }) => {}
                 Err(error) => panic!("seed {seed}: not its own fault, and yet: {error}"),

@@ -101,18 +101,18 @@ fn a_newer_format_another_lineage_and_another_name_are_rejected() {
     read(GOLDEN, &lineage(), "b-1").expect("good");
     let later = GOLDEN.replacen("\"format\": 1", "\"format\": 4", 1);
     let later = later.replacen("\"name\"", "\"sealed_with\": \"k\", \"name\"", 1);
-    let refused = read(&later, &lineage(), "b-1");
+    let rejected = read(&later, &lineage(), "b-1");
     assert!(
-        matches!(refused, Err(Error::Newer { found: 4, .. })),
-        "{refused:?}"
+        matches!(rejected, Err(Error::Newer { found: 4, .. })),
+        "{rejected:?}"
     );
     let golden = Manifest::decode(GOLDEN.as_bytes(), "m", &lineage(), &name("b-1"));
     let mut later = golden.expect("good");
     later.snapshot.format += 1;
     let later = String::from_utf8(later.sealed().encode()).expect("text");
-    let refused = read(&later, &lineage(), "b-1").expect_err("newer");
+    let rejected = read(&later, &lineage(), "b-1").expect_err("newer");
     let words = "m has snapshot format 2, but this version supports snapshot formats up to 1";
-    assert_eq!(refused.to_string(), words);
+    assert_eq!(rejected.to_string(), words);
     let other = crate::layout::lineage("c-1", 2).expect("a lineage");
     assert!(matches!(
         read(GOLDEN, &other, "b-1"),

@@ -19,7 +19,7 @@ fn dying(memory: &Arc<InMemory>, requests: usize, is_lost: bool) -> (Bucket, Arc
     let seen = count.clone();
     let store = FaultyStore::new(memory.clone(), move |_, _| {
         match seen.fetch_add(1, Ordering::Relaxed) + 1 {
-            n if n == requests && is_lost => Fault::Unanswered,
+            n if n == requests && is_lost => Fault::ResponseLost,
             n if n <= requests => Fault::Fine,
             _ => Fault::Refused,
         }

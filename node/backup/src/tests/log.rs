@@ -146,10 +146,10 @@ async fn a_log_that_diverges_from_the_backup_is_rejected() {
     ship(&bucket, &log, End::of_backup(NOTHING, 0)).await;
     for index in [3, 7, 14, 20, 40] {
         let other = Position { term: 9, index };
-        let refused = read(&bucket, other, RecoveryTarget::Latest).await;
+        let rejected = read(&bucket, other, RecoveryTarget::Latest).await;
         assert!(
-            matches!(refused, Err(Error::Damaged { .. })),
-            "{index}: {refused:?}"
+            matches!(rejected, Err(Error::Damaged { .. })),
+            "{index}: {rejected:?}"
         );
     }
 }
@@ -174,9 +174,9 @@ async fn after_a_gap_a_new_chain_starts_from_a_backup() {
         .await
         .expect("good");
     assert_eq!(entries, log.entries[..50]);
-    let refused = read(&bucket, NOTHING, RecoveryTarget::Index(90)).await;
-    let Err(Error::Missing { object }) = refused else {
-        panic!("{refused:?}");
+    let rejected = read(&bucket, NOTHING, RecoveryTarget::Index(90)).await;
+    let Err(Error::Missing { object }) = rejected else {
+        panic!("{rejected:?}");
     };
     assert!(
         object.ends_with("/00000000000000000051.segment"),
@@ -190,8 +190,11 @@ async fn after_a_gap_a_new_chain_starts_from_a_backup() {
     // If the segment after the gap is missing too, nothing shows that the log starts over there.
     let begins = ours(&bucket).segment(81);
     bucket.delete(&begins).await.expect("deleted");
-    let refused = read(&bucket, NOTHING, RecoveryTarget::Latest).await;
-    assert!(matches!(refused, Err(Error::Missing { .. })), "{refused:?}");
+    let rejected = read(&bucket, NOTHING, RecoveryTarget::Latest).await;
+    assert!(
+        matches!(rejected, Err(Error::Missing { .. })),
+        "{rejected:?}"
+    );
 }
 
 #[tokio::test]
@@ -249,10 +252,10 @@ async fn an_outage_during_a_replay_is_neither_damage_nor_the_end_of_the_log() {
             true => Fault::Refused,
             false => Fault::Fine,
         });
-        let refused = read(&bucket_over(outage), at(&log, 20), RecoveryTarget::Latest).await;
+        let rejected = read(&bucket_over(outage), at(&log, 20), RecoveryTarget::Latest).await;
         assert!(
-            matches!(refused, Err(Error::Unavailable { .. })),
-            "{name}: {refused:?}"
+            matches!(rejected, Err(Error::Unavailable { .. })),
+            "{name}: {rejected:?}"
         );
     }
 }
@@ -317,16 +320,19 @@ async fn damage_before_a_backup_does_not_block_its_replay() {
         .await
         .expect("good");
     assert_eq!(entries, log.entries[30..]);
-    let refused = read(&bucket, at(&log, 10), RecoveryTarget::Latest).await;
-    assert!(matches!(refused, Err(Error::Damaged { .. })), "{refused:?}");
+    let rejected = read(&bucket, at(&log, 10), RecoveryTarget::Latest).await;
+    assert!(
+        matches!(rejected, Err(Error::Damaged { .. })),
+        "{rejected:?}"
+    );
 }
 
 #[tokio::test]
 async fn a_key_used_only_before_a_backup_can_be_removed() {
     let memory = Arc::new(InMemory::new());
     let with_keys = |ids: &[&str]| {
-        let (folder, keys) = keys(ids);
-        (folder, bucket_over(memory.clone()).with_keys(keys))
+        let (dir, keys) = keys(ids);
+        (dir, bucket_over(memory.clone()).with_keys(keys))
     };
     let log = log(60);
     let (_old, bucket) = with_keys(&["a"]);
@@ -340,8 +346,11 @@ async fn a_key_used_only_before_a_backup_can_be_removed() {
         .await
         .expect("good");
     assert_eq!(entries, log.entries[30..]);
-    let refused = read(&bucket, at(&log, 20), RecoveryTarget::Latest).await;
-    assert!(matches!(refused, Err(Error::Locked { .. })), "{refused:?}");
+    let rejected = read(&bucket, at(&log, 20), RecoveryTarget::Latest).await;
+    assert!(
+        matches!(rejected, Err(Error::Locked { .. })),
+        "{rejected:?}"
+    );
 }
 
 #[tokio::test]
@@ -387,8 +396,11 @@ async fn shipping_continues_after_an_unreadable_last_segment() {
     ship(&before, &log, End::of_backup(NOTHING, 0)).await;
 
     let bucket = bucket_over(memory);
-    let refused = tail(&ours(&bucket), 0, false).await;
-    assert!(matches!(refused, Err(Error::Locked { .. })), "{refused:?}");
+    let rejected = tail(&ours(&bucket), 0, false).await;
+    assert!(
+        matches!(rejected, Err(Error::Locked { .. })),
+        "{rejected:?}"
+    );
     let found = tail(&ours(&bucket), 0, true).await.expect("listed");
     let Tail::Unreadable(ended) = found else {
         panic!("{found:?}");
@@ -412,8 +424,11 @@ async fn shipping_continues_after_an_unreadable_last_segment() {
         .await
         .expect("good");
     assert_eq!(entries, log.entries[late_index as usize..]);
-    let refused = read(&bucket, NOTHING, RecoveryTarget::Latest).await;
-    assert!(matches!(refused, Err(Error::Locked { .. })), "{refused:?}");
+    let rejected = read(&bucket, NOTHING, RecoveryTarget::Latest).await;
+    assert!(
+        matches!(rejected, Err(Error::Locked { .. })),
+        "{rejected:?}"
+    );
 }
 
 #[tokio::test]
@@ -554,9 +569,9 @@ async fn a_copy_of_the_store_that_ships_to_the_same_bucket_is_detected() {
     copy.entries[33] = copy.entries[40].clone();
     copy.entries[33].log_id = theirs.log_id;
     ship(&bucket, &log, both).await;
-    let refused = step(&ours(&bucket), &both, &copy).await;
-    let Err(Error::Foreign { found, .. }) = &refused else {
-        panic!("{refused:?}");
+    let rejected = step(&ours(&bucket), &both, &copy).await;
+    let Err(Error::Foreign { found, .. }) = &rejected else {
+        panic!("{rejected:?}");
     };
     assert!(found.contains("different entry 34"), "{found}");
     let (entries, _) = read(&bucket, NOTHING, RecoveryTarget::Latest)

@@ -34,18 +34,18 @@ async fn each_missing_permission_is_named_and_an_outage_is_not_one() {
         Access::Delete,
     ];
     for access in rights {
-        let (refused, left) = checked(Some((access, Fault::Forbidden))).await;
-        let Err(CheckError::MissingPermission { missing, reason }) = &refused else {
-            panic!("{access}: {refused:?}");
+        let (rejected, left) = checked(Some((access, Fault::Forbidden))).await;
+        let Err(CheckError::MissingPermission { missing, reason }) = &rejected else {
+            panic!("{access}: {rejected:?}");
         };
         assert_eq!(*missing, access, "{reason}");
         assert!(reason.contains("AccessDenied"), "{reason}");
         assert_eq!(left, usize::from(access == Access::Delete), "{access}");
         for fate in [Fault::Refused, Fault::Silent] {
-            let (refused, _) = checked(Some((access, fate))).await;
+            let (rejected, _) = checked(Some((access, fate))).await;
             assert!(
-                matches!(refused, Err(CheckError::Failed(_))),
-                "{access} {fate:?}: {refused:?}"
+                matches!(rejected, Err(CheckError::Failed(_))),
+                "{access} {fate:?}: {rejected:?}"
             );
         }
     }
@@ -58,19 +58,19 @@ async fn the_same_problem_always_gives_the_same_message() {
         let bucket = bucket_over(FaultyStore::new(Arc::new(InMemory::new()), move |_, _| {
             fate
         }));
-        let mut told = Vec::new();
+        let mut found = Vec::new();
         for unique in ["1", "2"] {
             let unfit = check(&ours(&bucket), unique).await;
-            told.push(unfit.expect_err("it was refused").to_string());
+            found.push(unfit.expect_err("rejected").to_string());
         }
-        assert_eq!(told[0], told[1]);
+        assert_eq!(found[0], found[1]);
     }
 }
 
 #[tokio::test]
 async fn an_object_store_without_conditional_writes_fails_the_check() {
-    let (refused, left) = checked(Some((Access::Create, Fault::Unconditional))).await;
-    let Err(CheckError::MissingPermission { missing, reason }) = refused else {
+    let (rejected, left) = checked(Some((Access::Create, Fault::Unconditional))).await;
+    let Err(CheckError::MissingPermission { missing, reason }) = rejected else {
         panic!("it was accepted");
     };
     assert_eq!((missing, left), (Access::Create, 0), "{reason}");
@@ -85,9 +85,9 @@ async fn a_missing_bucket_is_an_error_and_a_missing_prefix_is_empty() {
         backups(&ours(&bucket)).await.map(drop),
         newest(&ours(&bucket), 0).await.map(drop),
     ];
-    for refused in listed {
-        let Err(Error::Invalid { field, reason }) = &refused else {
-            panic!("{refused:?}");
+    for rejected in listed {
+        let Err(Error::Invalid { field, reason }) = &rejected else {
+            panic!("{rejected:?}");
         };
         assert_eq!(*field, "url");
         assert!(reason.contains("NoSuchBucket"), "{reason}");
@@ -116,10 +116,10 @@ async fn a_missing_directory_is_named() {
         url: "file:///nowhere/at/all".into(),
         ..Destination::default()
     };
-    let refused = destination.connect(&Credentials::Environment).await;
+    let rejected = destination.connect(&Credentials::Environment).await;
     assert!(
-        refused
-            .expect_err("refused")
+        rejected
+            .expect_err("rejected")
             .to_string()
             .starts_with("url ")
     );

@@ -18,8 +18,8 @@ fn store(cluster_id: &str, incarnation: u16) -> Lineage {
 }
 
 /// Writes an object, so that this incarnation exists in the bucket.
-async fn live(bucket: &Bucket, life: &Lineage) {
-    let any = Path::from(format!("{}/{}/any", life.cluster_id, life.incarnation));
+async fn live(bucket: &Bucket, name: &Lineage) {
+    let any = Path::from(format!("{}/{}/any", name.cluster_id, name.incarnation));
     let written = bucket.put(&any, Bytes::from_static(b"any")).await;
     written.expect("written");
 }
@@ -38,8 +38,8 @@ async fn two_restores_of_one_store_never_take_the_same_incarnation() {
     let (one, two) = (store("b", 2), store("c", 2));
     let claimed = tokio::join!(reserve(&bucket, "a", &one), reserve(&bucket, "a", &two));
     let (winner, other) = match claimed {
-        (Ok(true), refused) => (one, (two, refused)),
-        (refused, Ok(true)) => (two, (one, refused)),
+        (Ok(true), rejected) => (one, (two, rejected)),
+        (rejected, Ok(true)) => (two, (one, rejected)),
         none => panic!("{none:?}"),
     };
     is_outlived(other.1, 2);
@@ -53,8 +53,8 @@ async fn two_restores_of_one_store_never_take_the_same_incarnation() {
 #[tokio::test]
 async fn incarnations_of_restored_stores_are_included() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
-    for life in [store("a", 1), store("a", 2), store("other", 9)] {
-        live(&bucket, &life).await;
+    for name in [store("a", 1), store("a", 2), store("other", 9)] {
+        live(&bucket, &name).await;
     }
     is_outlived(reserve(&bucket, "a", &store("b", 2)).await, 2);
     assert!(reserve(&bucket, "a", &store("b", 3)).await.expect("above"));
@@ -96,14 +96,18 @@ async fn a_reservation_whose_response_was_lost_is_found_again() {
     let memory = Arc::new(InMemory::new());
     live(&bucket_over(memory.clone()), &store("a", 1)).await;
     let unanswered = FaultyStore::new(memory.clone(), |access, _| match access {
-        Access::Create => Fault::Unanswered,
+        Access::Create => Fault::ResponseLost,
         _ => Fault::Fine,
     });
-    let heir = store("b", 2);
-    let lost = reserve(&bucket_over(unanswered), "a", &heir).await;
+    let successor = store("b", 2);
+    let lost = reserve(&bucket_over(unanswered), "a", &successor).await;
     assert!(lost.is_err_and(|error| !error.is_final()));
     let bucket = bucket_over(memory);
-    assert!(reserve(&bucket, "a", &heir).await.expect("it is there"));
+    assert!(
+        reserve(&bucket, "a", &successor)
+            .await
+            .expect("it is there")
+    );
 }
 
 #[tokio::test]

@@ -17,10 +17,10 @@ struct Failed {
 }
 
 /// Returns the error of a listing whose request gets this response.
-fn told(asked: &'static str, answer: &str) -> Error {
+fn listing_error(asked: &'static str, response: &str) -> Error {
     let source = Box::new(Failed {
         asked,
-        source: answer.into(),
+        source: response.into(),
     });
     let error = Store::Generic {
         store: "test",
@@ -52,9 +52,9 @@ fn a_denial_by_an_identity_service_is_a_credentials_error() {
              400 Bad Request",
         ),
     ];
-    for (asked, answer, expected) in rows {
+    for (asked, response, expected) in rows {
         assert_eq!(
-            told(asked, &format!("{token}{answer}")).to_string(),
+            listing_error(asked, &format!("{token}{response}")).to_string(),
             expected
         );
     }
@@ -67,29 +67,29 @@ fn clock_skew_is_not_reported_as_a_wrong_key() {
         "<Code>AuthenticationFailed</Code><Message>Server failed to authenticate the request.</Message>\
          <AuthenticationErrorDetail>Request date header too old: 'x'</AuthenticationErrorDetail>",
     ];
-    for answer in rows {
-        let answer = format!("Server returned non-2xx status code: 403 Forbidden: {answer}");
-        let told = told("GET https://b.s3.amazonaws.com", &answer);
-        assert!(!told.is_final(), "{told}");
-        assert!(told.to_string().contains("the clocks of"), "{told}");
+    for response in rows {
+        let response = format!("Server returned non-2xx status code: 403 Forbidden: {response}");
+        let found = listing_error("GET https://b.s3.amazonaws.com", &response);
+        assert!(!found.is_final(), "{found}");
+        assert!(found.to_string().contains("the clocks of"), "{found}");
     }
 }
 
 #[test]
 fn an_unreachable_host_is_named() {
     let asked = "GET https://acme2.blob.core.windows.net/box?restype=container";
-    let told = told(asked, "failed to lookup address information").to_string();
+    let found = listing_error(asked, "failed to lookup address information").to_string();
     let expected = "cannot list s3://b now: acme2.blob.core.windows.net: \
                     failed to lookup address information";
-    assert_eq!(told, expected);
+    assert_eq!(found, expected);
 }
 
 #[test]
 fn an_archived_object_is_forbidden_and_not_a_conflict() {
-    let answer = "Server returned non-2xx status code: 409 Conflict: <Code>BlobArchived</Code>";
+    let response = "Server returned non-2xx status code: 409 Conflict: <Code>BlobArchived</Code>";
     let error = Store::AlreadyExists {
         path: "a".into(),
-        source: answer.into(),
+        source: response.into(),
     };
     for (access, class) in [
         (Access::Read, ErrorClass::Forbidden),
@@ -101,12 +101,12 @@ fn an_archived_object_is_forbidden_and_not_a_conflict() {
 
 #[test]
 fn a_reason_is_one_short_line_without_the_request() {
-    let answer = "Server returned non-2xx status code: 403 Forbidden: <?xml?>\n<Error>\
+    let response = "Server returned non-2xx status code: 403 Forbidden: <?xml?>\n<Error>\
                   <Code>AccessDenied</Code><Message>You may\nnot &#34;put&#34; &amp;quot;.</Message>\
                   <StringToSign>AWS4</StringToSign></Error>";
     let error = Store::PermissionDenied {
         path: "a".into(),
-        source: answer.into(),
+        source: response.into(),
     };
     let shown = Error::of_store(Access::Write, "s3://b/a".into(), &error).to_string();
     let expected = "no permission to write s3://b/a: AccessDenied: You may not \"put\" &quot;.";

@@ -66,7 +66,7 @@ pub fn order(text: &str) -> BackupSpec {
 /// A verified snapshot. Its directory is removed when this is dropped.
 pub struct Cut {
     pub handle: SnapshotHandle,
-    _folder: TempDir,
+    _dir: TempDir,
 }
 
 /// Takes a snapshot of a state with `large` tasks of 1 MiB, and with records if there are such tasks. Each `salt` gives
@@ -99,9 +99,9 @@ pub fn cut_at_level(feature_level: u32) -> Cut {
 }
 
 fn cut_of(world: &World, feature_level: u32) -> Cut {
-    let folder = tempfile::tempdir().expect("a directory");
-    let surveyed = scan(folder.path(), &lineage(), Verification::Full).expect("surveyed");
-    let snapshots = Snapshots::open(folder.path(), lineage(), surveyed).expect("opened");
+    let dir = tempfile::tempdir().expect("a directory");
+    let surveyed = scan(dir.path(), &lineage(), Verification::Full).expect("surveyed");
+    let snapshots = Snapshots::open(dir.path(), lineage(), surveyed).expect("opened");
     let members = BTreeMap::from([((1 << 32) + 1, MemberName("demo-1-1.demo-peers".into()))]);
     let voters = BTreeSet::from([(1 << 32) + 1]);
     let membership = Membership::new(vec![voters], members).expect("a configuration");
@@ -123,7 +123,7 @@ fn cut_of(world: &World, feature_level: u32) -> Cut {
         .expect("written");
     Cut {
         handle: snapshots.publish(written).expect("published"),
-        _folder: folder,
+        _dir: dir,
     }
 }
 
@@ -137,14 +137,14 @@ impl PayloadSource for Payloads<'_> {
 
 /// Creates a directory with these keys, laid out like a mounted Secret. The same id always gives the same key.
 pub fn keys(ids: &[&str]) -> (TempDir, Keys) {
-    let folder = tempfile::tempdir().expect("a directory");
+    let dir = tempfile::tempdir().expect("a directory");
     for id in ids {
         let secret = BASE64_STANDARD.encode(blake3::hash(id.as_bytes()).as_bytes());
-        std::fs::write(folder.path().join(id), secret + "\n").expect("written");
+        std::fs::write(dir.path().join(id), secret + "\n").expect("written");
     }
-    std::fs::create_dir(folder.path().join("..data")).expect("made");
-    let keys = Keys(Some(folder.path().to_owned()));
-    (folder, keys)
+    std::fs::create_dir(dir.path().join("..data")).expect("made");
+    let keys = Keys(Some(dir.path().to_owned()));
+    (dir, keys)
 }
 
 /// Returns the manifests of all complete backups after reading each back. Panics if a listed backup is bad.

@@ -39,13 +39,13 @@ fn now_ms() -> u64 {
     now.expect("it is past 1970").as_millis() as u64
 }
 
-async fn folder(dir: &std::path::Path) -> Bucket {
+async fn local_bucket(dir: &std::path::Path) -> Bucket {
     let destination = Destination {
         url: format!("file://{}", dir.display()),
         ..Destination::default()
     };
     let connected = destination.connect(&Credentials::Environment).await;
-    connected.expect("a folder is a destination")
+    connected.expect("a directory is a destination")
 }
 
 #[tokio::test]
@@ -53,7 +53,10 @@ async fn a_downloaded_backup_is_the_original_snapshot() {
     let dir = tempfile::tempdir().expect("a directory");
     let memory = bucket_over(Arc::new(InMemory::new()));
     let cut = cut("whole", 9);
-    for (at, bucket) in [memory, folder(dir.path()).await].into_iter().enumerate() {
+    for (at, bucket) in [memory, local_bucket(dir.path()).await]
+        .into_iter()
+        .enumerate()
+    {
         let reporter = ProgressReporter::default();
         let progress = reporter.watch();
         let first = ManifestRef {
@@ -87,9 +90,9 @@ async fn a_downloaded_backup_is_the_original_snapshot() {
         assert_eq!((again, &handle.id), (manifest, &cut.handle.id));
         let loaded = load(&handle, Limits::default()).expect("loaded");
         assert_eq!(loaded.state.hash(), cut.handle.header.state_hash);
-        let refused = download(&ours(&bucket), &name("b-1"), &to, &reporter).await;
+        let rejected = download(&ours(&bucket), &name("b-1"), &to, &reporter).await;
         assert!(
-            matches!(refused, Err(Error::Local(_))),
+            matches!(rejected, Err(Error::Local(_))),
             "nothing is overwritten"
         );
     }
@@ -109,8 +112,8 @@ async fn a_download_overwrites_nothing_and_leaves_no_temporary_file() {
     // Somebody's file has the name that the unfinished download would use.
     let partial = dir.path().join("b-1.snapshot.partial");
     std::fs::write(&partial, "mine").expect("written");
-    let refused = download(&ours(&bucket), &name("b-1"), &to, &reporter).await;
-    assert!(matches!(refused, Err(Error::Local(_))), "{refused:?}");
+    let rejected = download(&ours(&bucket), &name("b-1"), &to, &reporter).await;
+    assert!(matches!(rejected, Err(Error::Local(_))), "{rejected:?}");
     assert_eq!(std::fs::read(&partial).expect("there"), b"mine");
     assert!(!to.exists());
     std::fs::remove_file(&partial).expect("removed");
@@ -123,8 +126,8 @@ async fn a_download_overwrites_nothing_and_leaves_no_temporary_file() {
         Fault::Fine
     });
     let bucket = bucket_over(meanwhile);
-    let refused = download(&ours(&bucket), &name("b-1"), &to, &reporter).await;
-    assert!(matches!(refused, Err(Error::Local(_))), "{refused:?}");
+    let rejected = download(&ours(&bucket), &name("b-1"), &to, &reporter).await;
+    assert!(matches!(rejected, Err(Error::Local(_))), "{rejected:?}");
     assert_eq!(std::fs::read(&to).expect("there"), b"theirs");
     assert!(!partial.exists());
 }
@@ -145,7 +148,7 @@ async fn a_repeated_request_returns_the_existing_backup() {
     };
     let again = write(&ours(&bucket), &second.handle, &later, &reporter)
         .await
-        .expect("answered");
+        .expect("succeeded");
     assert_eq!(again, written);
     assert_eq!(objects(&store).await, before);
 }
@@ -221,10 +224,10 @@ async fn an_inaccessible_manifest_does_not_block_other_backups() {
         ..RetentionPolicy::default()
     };
     let bucket = bucket_over(archived);
-    let folder = tempfile::tempdir().expect("a directory");
-    let drilled = test_restore(&ours(&bucket), folder.path(), &ProgressReporter::default()).await;
-    let drilled = drilled.expect("restored");
-    assert_eq!(drilled.restorable.backup, name("b-3"));
+    let dir = tempfile::tempdir().expect("a directory");
+    let tested = test_restore(&ours(&bucket), dir.path(), &ProgressReporter::default()).await;
+    let tested = tested.expect("restored");
+    assert_eq!(tested.restorable.backup, name("b-3"));
     let pruned = prune(&ours(&bucket), &keep, START_MS).await;
     let pruned = pruned.expect("pruned");
     assert_eq!(pruned.deleted, [name("b-2")]);
@@ -242,7 +245,7 @@ async fn two_members_writing_one_name_leave_one_backup_and_no_extra_parts() {
         write(&archive, &one.handle, &asked, &reporter),
         write(&archive, &two.handle, &asked, &reporter),
     );
-    let (one, two) = (one.expect("answered"), two.expect("answered"));
+    let (one, two) = (one.expect("succeeded"), two.expect("succeeded"));
     assert_eq!(one, two);
     assert_eq!(objects(&store).await.len(), one.parts.len() + 1);
     assert_eq!(proven(&store).await, [one]);
@@ -295,8 +298,8 @@ async fn retention_deletes_nothing_while_a_restore_may_be_reading() {
         .await;
         written.expect("written");
     }
-    let heir = layout::lineage("elsewhere", 2).expect("a lineage");
-    let claimed = reserve(&bucket, CLUSTER, &heir).await;
+    let successor = layout::lineage("elsewhere", 2).expect("a lineage");
+    let claimed = reserve(&bucket, CLUSTER, &successor).await;
     assert!(claimed.expect("claimed"));
     let keep = RetentionPolicy {
         count: Some(1),
@@ -317,13 +320,13 @@ async fn retention_deletes_nothing_while_a_restore_may_be_reading() {
     )
     .await;
     written.expect("written");
-    has_read(&bucket, CLUSTER, &heir).await.expect("noted");
+    has_read(&bucket, CLUSTER, &successor).await.expect("noted");
     // The restored store loses its volume, so its restore begins again.
-    let again = reserve(&bucket, CLUSTER, &heir).await;
+    let again = reserve(&bucket, CLUSTER, &successor).await;
     assert!(again.expect("it is its own"));
     let soon = prune(&ours(&bucket), &keep, now_ms()).await;
     assert!(soon.expect("looked at").is_put_off);
-    has_read(&bucket, CLUSTER, &heir).await.expect("noted");
+    has_read(&bucket, CLUSTER, &successor).await.expect("noted");
     // Someone reads the backup on a laptop, without reserving an incarnation.
     let reading = begin_reading(&bucket, CLUSTER).await;
     let soon = prune(&ours(&bucket), &keep, now_ms()).await;
@@ -337,7 +340,7 @@ async fn retention_deletes_nothing_while_a_restore_may_be_reading() {
 #[tokio::test]
 async fn lineages_are_independent_and_retention_keeps_the_newest() {
     let dir = tempfile::tempdir().expect("a directory");
-    let bucket = folder(dir.path()).await;
+    let bucket = local_bucket(dir.path()).await;
     let cut = cut("kept", 0);
     for n in 0..4 {
         let asked = BackupSpec {
@@ -394,8 +397,8 @@ async fn a_backup_from_a_newer_version_is_rejected_permanently_and_named() {
         upto: RecoveryTarget::Latest,
     };
     let dir = tempfile::tempdir().expect("a directory");
-    let refused = restore(&bucket, &wanted, dir.path(), &ProgressReporter::default()).await;
-    let error = refused.err().expect("it cannot be read");
+    let rejected = restore(&bucket, &wanted, dir.path(), &ProgressReporter::default()).await;
+    let error = rejected.err().expect("it cannot be read");
     let words = error.to_string();
     assert!(error.is_final(), "{words}");
     assert!(

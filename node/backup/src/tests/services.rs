@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use object_store::path::Path;
 
-use super::cloud::{ACCOUNT, Cloud, REGION, Refusal, SERVICES, Service, connect};
+use super::cloud::{ACCOUNT, Cloud, ErrorResponse, REGION, SERVICES, Service, connect};
 use super::rig::{cut, order, ours};
 use crate::bucket::Created;
 use crate::bucket::credentials::Credentials;
@@ -20,10 +20,14 @@ use crate::write::write;
 /// One request in this many fails because the server is busy, alternately with status 503 and 429.
 const BUSY_EVERY: usize = 5;
 
-fn busy(_: Access, request: usize) -> Option<Refusal> {
+fn busy(_: Access, request: usize) -> Option<ErrorResponse> {
     match request % (2 * BUSY_EVERY) {
-        0 => Some(Refusal(503, "SlowDown", "Please reduce your request rate.")),
-        BUSY_EVERY => Some(Refusal(429, "TooManyRequests", "Slow down.")),
+        0 => Some(ErrorResponse(
+            503,
+            "SlowDown",
+            "Please reduce your request rate.",
+        )),
+        BUSY_EVERY => Some(ErrorResponse(429, "TooManyRequests", "Slow down.")),
         _ => None,
     }
 }
@@ -51,9 +55,9 @@ async fn a_bucket_of_each_service_holds_backups() {
         assert_eq!(listed.len(), 1, "{service:?}");
         assert!(cloud.keys().iter().all(|key| key.starts_with("team/")));
         // No directory is left of a deleted backup either.
-        let folders = cloud.folders();
-        assert!(!folders.iter().any(|it| it.contains("/b-1")), "{folders:?}");
-        assert_eq!(folders.is_empty(), service != Service::Azure);
+        let dirs = cloud.dirs();
+        assert!(!dirs.iter().any(|it| it.contains("/b-1")), "{dirs:?}");
+        assert_eq!(dirs.is_empty(), service != Service::Azure);
     }
 }
 
@@ -86,8 +90,8 @@ async fn the_name_of_a_deleted_backup_cannot_be_reused() {
             .expect("written");
         delete(&ours(&bucket), &order.name).await.expect("deleted");
     }
-    let refused = write(&ours(&bucket), &after.handle, &chosen, &reporter).await;
-    let words = refused
+    let rejected = write(&ours(&bucket), &after.handle, &chosen, &reporter).await;
+    let words = rejected
         .expect_err("the name stands for another state")
         .to_string();
     assert!(
@@ -126,8 +130,8 @@ async fn a_missing_permission_is_named_on_every_service() {
 }
 
 /// Tries every operation on one object.
-async fn asked(service: Service, refusal: Refusal) -> Vec<(Access, Error)> {
-    let (_cloud, bucket) = Cloud::start(service, move |_, _| Some(refusal)).await;
+async fn asked(service: Service, rejection: ErrorResponse) -> Vec<(Access, Error)> {
+    let (_cloud, bucket) = Cloud::start(service, move |_, _| Some(rejection)).await;
     let (path, content) = (Path::from("a"), Bytes::new());
     vec![
         (Access::Read, bucket.get(&path, 1).await.map(drop)),
@@ -136,17 +140,17 @@ async fn asked(service: Service, refusal: Refusal) -> Vec<(Access, Error)> {
             Access::Create,
             bucket.create(&path, content).await.map(drop),
         ),
-        (Access::List, bucket.folders(&path).await.map(drop)),
+        (Access::List, bucket.dirs(&path).await.map(drop)),
         (Access::Delete, bucket.delete(&path).await),
     ]
     .into_iter()
-    .map(|(access, asked)| (access, asked.expect_err("it was refused")))
+    .map(|(access, asked)| (access, asked.expect_err("rejected")))
     .collect()
 }
 
 #[tokio::test]
 async fn a_wrong_bucket_region_or_key_is_named_for_every_operation() {
-    let redirect = Refusal(301, "PermanentRedirect", "Use the specified endpoint.");
+    let redirect = ErrorResponse(301, "PermanentRedirect", "Use the specified endpoint.");
     let malformed = "The authorization header is malformed; the region 'us-east-1' is wrong; \
                      expecting 'eu-west-1'";
     #[rustfmt::skip]
@@ -155,19 +159,19 @@ async fn a_wrong_bucket_region_or_key_is_named_for_every_operation() {
         (Service::Google, Service::Google.no_bucket(), "url names a bucket"),
         (Service::Azure, Service::Azure.no_bucket(), "url names a bucket"),
         (Service::S3, redirect, "region does not match the bucket"),
-        (Service::S3, Refusal(400, "AuthorizationHeaderMalformed", malformed), "region does not match the bucket"),
-        (Service::S3, Refusal(403, "InvalidAccessKeyId", "It is unknown."), "credentials are not accepted"),
-        (Service::S3, Refusal(403, "SignatureDoesNotMatch", "Check your key."), "credentials are not accepted"),
-        (Service::S3, Refusal(400, "ExpiredToken", "It has expired."), "credentials are not accepted"),
-        (Service::Google, Refusal(401, "AuthenticationRequired", "Required."), "credentials are not accepted"),
-        (Service::Azure, Refusal(403, "AuthenticationFailed", "Check it."), "credentials are not accepted"),
+        (Service::S3, ErrorResponse(400, "AuthorizationHeaderMalformed", malformed), "region does not match the bucket"),
+        (Service::S3, ErrorResponse(403, "InvalidAccessKeyId", "It is unknown."), "credentials are not accepted"),
+        (Service::S3, ErrorResponse(403, "SignatureDoesNotMatch", "Check your key."), "credentials are not accepted"),
+        (Service::S3, ErrorResponse(400, "ExpiredToken", "It has expired."), "credentials are not accepted"),
+        (Service::Google, ErrorResponse(401, "AuthenticationRequired", "Required."), "credentials are not accepted"),
+        (Service::Azure, ErrorResponse(403, "AuthenticationFailed", "Check it."), "credentials are not accepted"),
     ];
-    for (service, refusal, words) in rows {
-        for (access, error) in asked(service, refusal).await {
-            let told = error.to_string();
-            assert!(told.starts_with(words), "{service:?} {access}: {told}");
-            let has_detail = told.ends_with(refusal.2) || told.ends_with(REGION);
-            assert!(has_detail, "{service:?} {access}: {told}");
+    for (service, rejection, words) in rows {
+        for (access, error) in asked(service, rejection).await {
+            let found = error.to_string();
+            assert!(found.starts_with(words), "{service:?} {access}: {found}");
+            let has_detail = found.ends_with(rejection.2) || found.ends_with(REGION);
+            assert!(has_detail, "{service:?} {access}: {found}");
         }
     }
 }
@@ -176,15 +180,15 @@ async fn a_wrong_bucket_region_or_key_is_named_for_every_operation() {
 async fn checking_a_missing_bucket_does_not_report_a_missing_permission() {
     let plan = |_: Access, _: usize| Some(Service::S3.no_bucket());
     let (_cloud, bucket) = Cloud::start(Service::S3, plan).await;
-    let refused = check(&ours(&bucket), "1").await.expect_err("refused");
-    let told = refused.to_string();
-    assert!(told.starts_with("url names a bucket"), "{told}");
+    let rejected = check(&ours(&bucket), "1").await.expect_err("rejected");
+    let found = rejected.to_string();
+    assert!(found.starts_with("url names a bucket"), "{found}");
 }
 
 #[tokio::test]
 async fn a_write_conflict_does_not_mean_that_the_object_exists() {
     let conflict = "A conflicting conditional operation is currently in progress.";
-    let conflict = Refusal(409, "ConditionalRequestConflict", conflict);
+    let conflict = ErrorResponse(409, "ConditionalRequestConflict", conflict);
     let plan = move |access: Access, request: usize| {
         (access == Access::Create && request < 2).then_some(conflict)
     };
@@ -197,15 +201,15 @@ async fn a_write_conflict_does_not_mean_that_the_object_exists() {
         let (_cloud, bucket) = Cloud::start(service, |_, _| None).await;
         for expected in [Created::Now, Created::Before] {
             let created = bucket.create(&path, content.clone()).await;
-            assert_eq!(created.expect("answered"), expected, "{service:?}");
+            assert_eq!(created.expect("succeeded"), expected, "{service:?}");
         }
     }
     let (_cloud, bucket) = Cloud::start(Service::S3, move |_, _| Some(conflict)).await;
-    let refused = bucket.create(&path, content).await.expect_err("for ever");
-    assert!(!refused.is_final(), "{refused}");
+    let rejected = bucket.create(&path, content).await.expect_err("for ever");
+    assert!(!rejected.is_final(), "{rejected}");
     assert!(
-        refused.to_string().starts_with("cannot create "),
-        "{refused}"
+        rejected.to_string().starts_with("cannot create "),
+        "{rejected}"
     );
 }
 
@@ -215,14 +219,14 @@ async fn a_missing_list_permission_is_reported_for_a_missing_object() {
         let plan =
             move |access: Access, _: usize| (access == Access::List).then(|| service.denied());
         let (_cloud, bucket) = Cloud::start(service, plan).await;
-        let refused = bucket
+        let rejected = bucket
             .get(&Path::from("a"), 1)
             .await
             .expect_err("not there");
-        let told = refused.to_string();
+        let found = rejected.to_string();
         assert!(
-            told.starts_with("no permission to list "),
-            "{service:?}: {told}"
+            found.starts_with("no permission to list "),
+            "{service:?}: {found}"
         );
     }
 }
@@ -230,7 +234,7 @@ async fn a_missing_list_permission_is_reported_for_a_missing_object() {
 #[tokio::test]
 async fn an_object_store_without_conditional_writes_is_rejected_at_once() {
     let none = "A header you provided implies functionality that is not implemented";
-    let none = Refusal(501, "NotImplemented", none);
+    let none = ErrorResponse(501, "NotImplemented", none);
     let plan = move |access: Access, _: usize| (access == Access::Create).then_some(none);
     let (cloud, bucket) = Cloud::start(Service::S3, plan).await;
     let checked = check(&ours(&bucket), "1").await;
@@ -276,7 +280,7 @@ async fn standard_variables_in_a_secret_set_the_endpoint() {
     for (variables, region) in rows {
         let secret = [&keys[..], &variables].concat();
         let bucket = connect(&at("s3://backups/team"), &secret).await;
-        bucket.folders(&Path::default()).await.expect("listed");
+        bucket.dirs(&Path::default()).await.expect("listed");
         let signed = format!("/{region}/s3/aws4_request");
         let authorization = cloud.seen("authorization");
         assert!(authorization.contains(&signed), "{authorization}");
@@ -290,7 +294,7 @@ async fn standard_variables_in_a_secret_set_the_endpoint() {
     };
     let variables = [("AWS_ENDPOINT_URL_S3", elsewhere), ("AWS_REGION", "there")];
     let bucket = connect(&destination, &[keys, variables].concat()).await;
-    bucket.folders(&Path::default()).await.expect("listed");
+    bucket.dirs(&Path::default()).await.expect("listed");
     assert!(cloud.seen("authorization").contains("/here/s3/"));
 
     let (_cloud, endpoint) = Cloud::listen(Service::Azure, |_, _| None).await;
@@ -305,17 +309,17 @@ async fn standard_variables_in_a_secret_set_the_endpoint() {
     ];
     for variables in rows {
         let bucket = connect(&at("azure://backups/team"), &variables).await;
-        bucket.folders(&Path::default()).await.expect("listed");
+        bucket.dirs(&Path::default()).await.expect("listed");
     }
     let (_cloud, endpoint) = Cloud::listen(Service::Google, |_, _| None).await;
     let secret = [("GOOGLE_APPLICATION_CREDENTIALS", ACCOUNT)];
     let bucket = connect(&Service::Google.destination(&endpoint), &secret).await;
-    bucket.folders(&Path::default()).await.expect("listed");
+    bucket.dirs(&Path::default()).await.expect("listed");
 }
 
 #[tokio::test]
 async fn errors_contain_no_secrets() {
-    let refusal = Refusal(400, "InvalidRequest", "No.");
+    let rejection = ErrorResponse(400, "InvalidRequest", "No.");
     let rows = [
         (
             Service::S3,
@@ -334,35 +338,35 @@ async fn errors_contain_no_secrets() {
         ),
     ];
     for (service, secret) in rows {
-        let plan = move |_: Access, _: usize| Some(refusal);
+        let plan = move |_: Access, _: usize| Some(rejection);
         let (_cloud, endpoint) = Cloud::listen(service, plan).await;
         let destination = service.destination(&endpoint);
         let bucket = connect(&destination, &secret).await;
-        let refused = bucket.get(&Path::from("a"), 1).await.expect_err("refused");
-        let shown = format!("{refused} {refused:?} {bucket:?} {destination:?}");
+        let rejected = bucket.get(&Path::from("a"), 1).await.expect_err("rejected");
+        let shown = format!("{rejected} {rejected:?} {bucket:?} {destination:?}");
         assert!(
             !shown.contains("secret") && !shown.contains("dG9wc2VjcmV0"),
             "{shown}"
         );
     }
-    let folder = tempfile::tempdir().expect("a directory");
-    let credentials = Credentials::Directory(folder.path().to_owned());
+    let dir = tempfile::tempdir().expect("a directory");
+    let credentials = Credentials::Directory(dir.path().to_owned());
     let google = Destination {
         url: "gs://bucket".into(),
         ..Destination::default()
     };
-    let refused = google.connect(&credentials).await.expect_err("no key");
+    let rejected = google.connect(&credentials).await.expect_err("no key");
     assert!(
-        refused.to_string().contains("GOOGLE_SERVICE_ACCOUNT_KEY"),
-        "{refused}"
+        rejected.to_string().contains("GOOGLE_SERVICE_ACCOUNT_KEY"),
+        "{rejected}"
     );
     let key = r#"{"private_key": "topsecret", "private_key_id": "1", "client_email": "a@b"}"#;
-    std::fs::write(folder.path().join("GOOGLE_SERVICE_ACCOUNT_KEY"), key).expect("written");
-    let refused = google
+    std::fs::write(dir.path().join("GOOGLE_SERVICE_ACCOUNT_KEY"), key).expect("written");
+    let rejected = google
         .connect(&credentials)
         .await
         .expect_err("it is no key");
-    let shown = format!("{refused} {refused:?}");
+    let shown = format!("{rejected} {rejected:?}");
     assert!(
         shown.starts_with("credentials ") && !shown.contains("topsecret"),
         "{shown}"
@@ -371,20 +375,20 @@ async fn errors_contain_no_secrets() {
         ca_pem: Some("no certificate".into()),
         ..google
     };
-    std::fs::write(folder.path().join("GOOGLE_SERVICE_ACCOUNT_KEY"), ACCOUNT).expect("written");
-    let refused = with_authority
+    std::fs::write(dir.path().join("GOOGLE_SERVICE_ACCOUNT_KEY"), ACCOUNT).expect("written");
+    let rejected = with_authority
         .connect(&credentials)
         .await
-        .expect_err("refused");
-    assert!(refused.to_string().starts_with("ca_pem "), "{refused}");
+        .expect_err("rejected");
+    assert!(rejected.to_string().starts_with("ca_pem "), "{rejected}");
     let nowhere = Destination {
         url: "azure://box".into(),
         ..Destination::default()
     };
-    std::fs::write(folder.path().join("AZURE_STORAGE_KEY"), "a2V5").expect("written");
-    let refused = nowhere.connect(&credentials).await.expect_err("no account");
+    std::fs::write(dir.path().join("AZURE_STORAGE_KEY"), "a2V5").expect("written");
+    let rejected = nowhere.connect(&credentials).await.expect_err("no account");
     assert!(
-        refused.to_string().starts_with("account is required "),
-        "{refused}"
+        rejected.to_string().starts_with("account is required "),
+        "{rejected}"
     );
 }

@@ -31,11 +31,9 @@ pub struct Measured {
     pub cpu: Duration,
     pub latency_us: Histogram<u64>,
     pub errors: u64,
-    /// The first error.
     pub error: Option<String>,
     /// When each step ended, and how long its call took.
     pub steps: Vec<(Instant, Duration)>,
-    /// When the measurement ended.
     pub ended: Instant,
 }
 
@@ -57,7 +55,7 @@ impl Measured {
         self.tasks += other.tasks;
         self.latency_us
             .add(other.latency_us)
-            .expect("all histograms have the same bounds");
+            .expect("all histograms have the same range");
         self.errors += other.errors;
         self.error = self.error.take().or(other.error);
         self.steps.extend(other.steps);
@@ -89,7 +87,7 @@ impl Measured {
 }
 
 pub fn latencies_us() -> Histogram<u64> {
-    Histogram::new_with_max(LATENCY_US_MAX, 3).expect("the bounds are in order")
+    Histogram::new_with_max(LATENCY_US_MAX, 3).expect("the limits are valid")
 }
 
 fn longest_gap(from: Instant, mut steps: Vec<Instant>, ended: Instant) -> Duration {

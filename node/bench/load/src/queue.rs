@@ -134,7 +134,6 @@ impl Queue {
         Ok(())
     }
 
-    /// Reads all tasks, page by page.
     pub async fn tasks(&self) -> Result<Vec<v1::Task>> {
         let request = v1::ListRequest {
             namespace: self.namespace.clone(),

@@ -97,7 +97,7 @@ pub async fn run(options: &Options, clients: usize) -> Result<Run> {
             connection: servers.connect().await?,
             payload,
             is_pipelined: options.pipeline,
-            held: None,
+            pending: None,
         });
     }
     let processes: Vec<_> = servers.processes.iter().filter_map(Child::id).collect();
@@ -118,7 +118,7 @@ struct Worker {
     payload: Vec<u8>,
     is_pipelined: bool,
     /// The task to complete together with the next claim.
-    held: Option<Vec<u8>>,
+    pending: Option<Vec<u8>>,
 }
 
 impl Client for Worker {
@@ -133,9 +133,9 @@ impl Client for Worker {
         let took = begin.elapsed();
 
         let mut claim = pipe();
-        let tasks = u64::from(self.held.is_some());
-        if let Some(held) = self.held.take() {
-            claim.lrem(RUNNING, 1, held).ignore();
+        let tasks = u64::from(self.pending.is_some());
+        if let Some(pending) = self.pending.take() {
+            claim.lrem(RUNNING, 1, pending).ignore();
         }
         claim.lmove(WAITING, RUNNING, Direction::Right, Direction::Left);
         let (claimed,): (Option<Vec<u8>>,) = replicated(&mut claim).query_async(connection).await?;
@@ -147,8 +147,8 @@ impl Client for Worker {
                     .await?;
                 Ok(Step { tasks: 1, took })
             }
-            held => {
-                self.held = held;
+            pending => {
+                self.pending = pending;
                 Ok(Step { tasks, took })
             }
         }

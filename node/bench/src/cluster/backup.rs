@@ -1,4 +1,4 @@
-//! Backups and log shipping to a directory that stands in for a bucket.
+//! Backups and log shipping to a directory that serves as the bucket.
 
 use std::path::Path;
 use std::process::Stdio;

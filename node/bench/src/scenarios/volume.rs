@@ -18,23 +18,21 @@ impl Runner {
         report.add("tasks", self.options.tasks);
         report.add("payload_bytes", self.options.payload_bytes);
         report.add("fdatasync_per_second", self.begin_scenario()?);
-        let held = self.load(Kind::Create, 1, 1).await?;
+        let backlog = self.load(Kind::Create, 1, 1).await?;
         let creates = self.load(Kind::Create, BACKGROUND_CLIENTS, 1).await?;
         // This scenario adds a member, so it needs the store mutably.
         let Some(mut store) = self.store.take() else {
             return Ok(());
         };
-        let (tasks, time) = (
-            self.options.tasks,
-            Duration::from_secs(self.options.seconds),
-        );
+        let tasks = self.options.tasks;
+        let time = Duration::from_secs(self.options.seconds);
         tokio::time::sleep(IDLE).await;
         let follower = store.follower().await?;
         let idle = store.memory(follower)?;
         let written_before = store.written_bytes()?;
 
         let begin = Instant::now();
-        let retries = held.fill(tasks).await?;
+        let retries = backlog.fill(tasks).await?;
         let load_seconds = begin.elapsed().as_secs_f64();
         report.add("load_seconds", load_seconds);
         report.add("loaded_per_second", tasks as f64 / load_seconds);
@@ -67,7 +65,7 @@ impl Runner {
 
         let claimer = Workload {
             kind: Kind::Claim,
-            ..held
+            ..backlog
         };
         let claims_alone = claimer.run_for(time).await?;
         report.add("claim_alone", latency(&claims_alone.latency_us));
@@ -81,11 +79,11 @@ impl Runner {
 
         let alone = creates.run_for(time).await?;
         report.add("create_alone", latency(&alone.latency_us));
-        let (cut, spans) = self.creates_during_snapshots(&store, &creates).await?;
-        report.add("create_during_cut", latency(&during(&cut, &spans)?));
+        let (snapshots, spans) = self.creates_during_snapshots(&store, &creates).await?;
+        report.add("create_during_cut", latency(&during(&snapshots, &spans)?));
         let total: Duration = spans.iter().map(|(from, to)| *to - *from).sum();
-        let cut_seconds = total.as_secs_f64() / spans.len().max(1) as f64;
-        report.add("cut_seconds", cut_seconds);
+        let snapshot_seconds = total.as_secs_f64() / spans.len().max(1) as f64;
+        report.add("cut_seconds", snapshot_seconds);
 
         let learner = store.add_blank().await?;
         let (sent, (), from) = creates.run_around(WARM_UP, store.catch_up(learner)).await?;
@@ -93,7 +91,7 @@ impl Runner {
         report.add("create_during_send", latency(&during(&sent, &[span])?));
         report.add("send_seconds", (span.1 - span.0).as_secs_f64());
 
-        let all = [claims_alone, claims_busy, alone, cut, sent];
+        let all = [claims_alone, claims_busy, alone, snapshots, sent];
         report.print(self.options.json, &all)?;
         self.store = Some(store);
         Ok(())

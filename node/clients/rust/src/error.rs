@@ -123,14 +123,10 @@ impl CallError {
 impl From<Status> for CallError {
     fn from(status: Status) -> CallError {
         let details = status.get_error_details();
-        let (reason, facts) = match details.error_info() {
-            Some(info) => {
-                let mut facts: Vec<_> = info.metadata.clone().into_iter().collect();
-                facts.sort();
-                (info.reason.clone(), facts)
-            }
-            None => Default::default(),
-        };
+        let info = details.error_info().cloned();
+        let (reason, metadata) = info.map(|it| (it.reason, it.metadata)).unwrap_or_default();
+        let mut facts = Vec::from_iter(metadata);
+        facts.sort();
         let mut message = status.message().to_owned();
         // tonic's message is only "transport error"; the cause is in the error's sources.
         let mut source = std::error::Error::source(&status);

@@ -1,7 +1,7 @@
 //! Polls a future again immediately when it wakes itself. Going through the scheduler would add latency, and often
 //! wake another thread.
 
-use std::future::{Future, poll_fn};
+use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};

@@ -1,7 +1,5 @@
 //! OpenTelemetry propagation: a new task carries the current trace context, and each attempt is a span in that trace.
 
-use std::future::Future;
-
 use opentelemetry::trace::{
     FutureExt, SpanContext, SpanId, SpanKind, Status, TraceContextExt, TraceFlags, TraceId, Tracer,
 };
@@ -30,7 +28,6 @@ pub(crate) fn inject(task: &mut v1::NewTask) {
     });
 }
 
-/// Parses the task's trace context.
 fn parent(task: &v1::Task) -> Option<SpanContext> {
     let mut parts = task.traceparent.split('-').skip(1);
     let trace = TraceId::from_hex(parts.next()?).ok()?;

@@ -1,6 +1,5 @@
 //! The worker loop: claims tasks, runs a handler for each while renewing its lease, and settles it.
 
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -144,7 +143,7 @@ struct Attempt {
     /// True during graceful shutdown.
     stopping: watch::Receiver<bool>,
     slot: Option<OwnedSemaphorePermit>,
-    /// Limits the tasks that have given up their slot but are not settled yet.
+    /// Limits the tasks that have freed their slot but are not settled yet.
     settles: Arc<Semaphore>,
 }
 
@@ -203,7 +202,7 @@ impl Attempt {
     }
 
     /// Retries past the call deadline, because lease timers pause while there is no leader and finished work should not
-    /// be repeated. During shutdown, gives up after one failed call.
+    /// be repeated. During shutdown, stops after one failed call.
     async fn settle(&self, lease: v1::Lease, mut outcome: Result<Bytes, Failure>) {
         loop {
             let settled = match &outcome {

@@ -1,6 +1,6 @@
 //! Generates the Python client's types and constants, already formatted for ruff.
 //!
-//! A field in milliseconds drops the `ms` from its name. It becomes a `datetime` if its comment timestamps with
+//! A field in milliseconds drops the `ms` from its name. It becomes a `datetime` if its comment starts with
 //! `TIMESTAMP`, and a duration in seconds otherwise.
 
 use protox::prost_reflect::{DescriptorPool, FieldDescriptor, Kind};

@@ -21,7 +21,6 @@ pub fn messages(pool: &DescriptorPool) -> impl Iterator<Item = MessageDescriptor
         .filter(|message| has_json_form(message.parent_file()) && message.name() != "FieldLimit")
 }
 
-/// Returns the fields of all [`messages`].
 pub fn fields(pool: &DescriptorPool) -> impl Iterator<Item = FieldDescriptor> {
     messages(pool).flat_map(|message| message.fields().collect::<Vec<_>>())
 }

@@ -19,10 +19,9 @@ use backup::restore::reservations;
 use backup::retention::RetentionPolicy;
 use backup::write::BackupSpec;
 use limits::BACKUPS_LISTED_MAX;
-use member::Member;
 use member::backups::Target;
 use member::running::Running;
-use member::shipping;
+use member::{Member, shipping};
 use service::clock::now_ms;
 
 /// Starts a backup. Invalid requests are rejected before the stream begins.
@@ -32,7 +31,7 @@ pub fn backup(
     request: v1::BackupRequest,
 ) -> Result<ResponseStream<v1::BackupProgress>, Status> {
     let target = target(member, request.destination)?;
-    let order = BackupSpec {
+    let spec = BackupSpec {
         name: BackupName::parse(&request.name).map_err(status)?,
         asked_by: Some(request.uid).filter(|uid| !uid.is_empty()),
         previous: request.previous.map(previous).transpose()?,
@@ -42,7 +41,7 @@ pub fn backup(
     };
     let progress = member
         .backups
-        .start(running, target, order)
+        .start(running, target, spec)
         .ok_or_else(|| Status::unavailable("another backup is in progress on this member"))?;
     Ok(Box::pin(progress.map_err(status)))
 }
@@ -53,14 +52,12 @@ pub fn ship_log(
     running: Arc<Running>,
     request: v1::ShipLogRequest,
 ) -> Result<ResponseStream<v1::LogShipped>, Status> {
-    let order = match request.destination {
-        Some(requested) => Some(shipping::ShippingSpec {
-            target: target(member, Some(requested))?,
-            bytes_per_second_max: request.bytes_per_second_max,
-        }),
-        None => None,
-    };
-    let Some(shipped) = member.shipping.configure(running, &member.backups, order) else {
+    let target = request.destination.map(|it| target(member, Some(it)));
+    let spec = target.transpose()?.map(|target| shipping::ShippingSpec {
+        target,
+        bytes_per_second_max: request.bytes_per_second_max,
+    });
+    let Some(shipped) = member.shipping.configure(running, &member.backups, spec) else {
         return Ok(Box::pin(futures::stream::empty()));
     };
     // The stream ends when the job is stopped or replaced.
@@ -79,11 +76,8 @@ pub async fn check(
     request: v1::CheckDestinationRequest,
 ) -> Result<v1::CheckDestinationResponse, Status> {
     let target = target(member, request.destination)?;
-    target
-        .destination
-        .create_directory()
-        .await
-        .map_err(status)?;
+    let created = target.destination.create_directory().await;
+    created.map_err(status)?;
     let archive = connect(member, &target).await?;
     let unique = Uuid::new_v4().simple().to_string();
     let highest = reservations::highest(&archive.bucket, &archive.lineage.cluster_id);
@@ -109,8 +103,8 @@ pub async fn prune(
     request: v1::PruneBackupsRequest,
 ) -> Result<v1::PruneBackupsResponse, Status> {
     if request.in_use.len() > BACKUPS_LISTED_MAX {
-        let bound = format!("in_use must be at most {BACKUPS_LISTED_MAX} names");
-        return Err(Status::invalid_argument(bound));
+        let detail = format!("in_use must be at most {BACKUPS_LISTED_MAX} names");
+        return Err(Status::invalid_argument(detail));
     }
     let in_use = request.in_use.iter().map(|name| BackupName::parse(name));
     let keep = RetentionPolicy {

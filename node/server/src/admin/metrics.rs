@@ -18,28 +18,26 @@ pub fn counted(admin: Router, metrics: Arc<Metrics>) -> Router {
 async fn count(State(metrics): State<Arc<Metrics>>, request: Request, next: Next) -> Response {
     let method = request.uri().path().rsplit('/').next();
     let mut guard = CountOnDrop {
-        method: method.unwrap_or_default().to_owned(),
-        is_unknown: false,
+        method: Some(method.unwrap_or_default().to_owned()),
         metrics,
     };
     let response = next.run(request).await;
     let status = Status::from_header_map(response.headers());
-    guard.is_unknown = status.is_some_and(|status| status.code() == Code::Unimplemented);
+    let is_unknown = status.is_some_and(|status| status.code() == Code::Unimplemented);
+    guard.method.take_if(|_| is_unknown);
     response
 }
 
 /// Unknown methods are not counted, to limit label cardinality.
 struct CountOnDrop {
-    method: String,
-    is_unknown: bool,
+    method: Option<String>,
     metrics: Arc<Metrics>,
 }
 
 impl Drop for CountOnDrop {
     fn drop(&mut self) {
-        if !self.is_unknown {
-            self.metrics
-                .record_admin_request(std::mem::take(&mut self.method));
+        if let Some(method) = self.method.take() {
+            self.metrics.record_admin_request(method);
         }
     }
 }

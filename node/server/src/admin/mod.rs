@@ -52,10 +52,8 @@ impl Admin for AdminService {
     }
 
     async fn format(&self, request: Request<v1::FormatRequest>) -> RpcResult<v1::FormatResponse> {
-        let identity = request
-            .into_inner()
-            .identity
-            .ok_or_else(|| missing("identity"))?;
+        let identity = request.into_inner().identity;
+        let identity = identity.ok_or_else(|| missing("identity"))?;
         self.member
             .format(&identity)
             .await
@@ -74,8 +72,7 @@ impl Admin for AdminService {
         if voters.is_empty() {
             return Err(missing("voters"));
         }
-        let running = self.running()?;
-        running
+        self.running()?
             .consensus
             .initialize(voters)
             .await
@@ -101,8 +98,8 @@ impl Admin for AdminService {
         let expected = request
             .expected_membership
             .ok_or_else(|| missing("expected_membership"))?;
-        let running = self.running()?;
-        let view = running
+        let view = self
+            .running()?
             .consensus
             .change_membership(
                 change,
@@ -129,8 +126,8 @@ impl Admin for AdminService {
         if !(1..=7).contains(&request.count) {
             return Err(Status::invalid_argument("count must be 1 to 7"));
         }
-        let running = self.running()?;
-        let member_ids = running
+        let member_ids = self
+            .running()?
             .reserve_members(request.operation_id, request.count)
             .await
             .map_err(|error| request_status(error.into()))?;
@@ -203,12 +200,8 @@ impl Admin for AdminService {
         &self,
         _request: Request<v1::SnapshotRequest>,
     ) -> RpcResult<v1::SnapshotResponse> {
-        let running = self.running()?;
-        let snapshot = running
-            .snapshots
-            .take_now()
-            .await
-            .map_err(|error| Status::unavailable(error.to_string()))?;
+        let snapshot = self.running()?.snapshots.take_now().await;
+        let snapshot = snapshot.map_err(|error| Status::unavailable(error.to_string()))?;
         Ok(Response::new(v1::SnapshotResponse {
             log_id: Some(log_id(snapshot.position())),
             bytes: snapshot.bytes,
@@ -217,8 +210,7 @@ impl Admin for AdminService {
     }
 
     async fn backup(&self, request: Request<v1::BackupRequest>) -> RpcResult<Self::BackupStream> {
-        let running = self.running()?;
-        let stream = backup::backup(&self.member, running, request.into_inner())?;
+        let stream = backup::backup(&self.member, self.running()?, request.into_inner())?;
         Ok(Response::new(stream))
     }
 
@@ -234,8 +226,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::ShipLogRequest>,
     ) -> RpcResult<Self::ShipLogStream> {
-        let running = self.running()?;
-        let stream = backup::ship_log(&self.member, running, request.into_inner())?;
+        let stream = backup::ship_log(&self.member, self.running()?, request.into_inner())?;
         Ok(Response::new(stream))
     }
 

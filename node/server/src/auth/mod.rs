@@ -84,6 +84,7 @@ impl TokenCache {
     }
 }
 
+#[derive(Default)]
 pub struct Authenticator {
     /// The mounted Secret, with one file per token.
     tokens_dir: Option<PathBuf>,
@@ -94,19 +95,12 @@ pub struct Authenticator {
     unknown_key: watch::Sender<String>,
 }
 
-impl Default for Authenticator {
-    fn default() -> Authenticator {
-        Authenticator::new(None, watch::Sender::default())
-    }
-}
-
 impl Authenticator {
     pub fn new(tokens_dir: Option<&Path>, unknown_key: watch::Sender<String>) -> Authenticator {
         let authenticator = Authenticator {
             tokens_dir: tokens_dir.map(Path::to_path_buf),
-            static_tokens: RwLock::default(),
-            cache: Mutex::default(),
             unknown_key,
+            ..Authenticator::default()
         };
         authenticator.reload();
         authenticator
@@ -172,21 +166,14 @@ impl Authenticator {
     }
 
     fn identify_token(&self, rules: &Arc<AccessRow>, token: &Token) -> ApiResult<Caller> {
-        let static_tokens = self.static_tokens();
         // `blake3::Hash` compares in constant time.
-        if let Some((_, name)) = static_tokens
-            .iter()
-            .find(|(known, _)| known.hash == token.hash)
-        {
+        let is_same = |(known, _): &&(Token, String)| known.hash == token.hash;
+        if let Some((_, name)) = self.static_tokens().iter().find(is_same) {
             return Ok(Caller::Token(name.clone()));
         }
-        drop(static_tokens);
         let now_ms = now_ms();
-        let found = self
-            .cache()
-            .for_rules(rules)
-            .get(token.hash.as_bytes())
-            .cloned();
+        let hash = *token.hash.as_bytes();
+        let found = self.cache().for_rules(rules).get(&hash).cloned();
         if let Some(known) = found {
             service_account::check_expiry(known.expires_ms, now_ms)?;
             return Ok(known.caller);
@@ -205,7 +192,7 @@ impl Authenticator {
         }
         if cache.len() < TOKENS_KNOWN_MAX {
             let caller = caller.clone();
-            cache.insert(*token.hash.as_bytes(), CachedToken { caller, expires_ms });
+            cache.insert(hash, CachedToken { caller, expires_ms });
         }
         Ok(caller)
     }

@@ -28,7 +28,7 @@ pub enum TokenError {
 
 impl From<TokenError> for Problem {
     fn from(error: TokenError) -> Problem {
-        let why = match error {
+        let cause = match error {
             TokenError::Expired => {
                 return Problem::new(Reason::TokenExpired, "the token has expired");
             }
@@ -42,7 +42,7 @@ impl From<TokenError> for Problem {
             TokenError::NotYetValid => "it is not valid yet",
             TokenError::NotServiceAccount => "its subject is not a ServiceAccount",
         };
-        Problem::new(Reason::TokenInvalid, format!("invalid token: {why}"))
+        Problem::new(Reason::TokenInvalid, format!("invalid token: {cause}"))
     }
 }
 
@@ -128,10 +128,8 @@ pub fn verify(token: &str, rules: &AccessRow, now_ms: u64) -> Result<(Caller, u6
 }
 
 pub fn check_expiry(expires_ms: u64, now_ms: u64) -> Result<(), TokenError> {
-    match expires_ms.saturating_add(TOKEN_CLOCKS_MS_MAX) > now_ms {
-        true => Ok(()),
-        false => Err(TokenError::Expired),
-    }
+    let is_valid = expires_ms.saturating_add(TOKEN_CLOCKS_MS_MAX) > now_ms;
+    is_valid.then_some(()).ok_or(TokenError::Expired)
 }
 
 fn decode_segment<T: DeserializeOwned>(encoded: &str) -> Result<T, TokenError> {

@@ -12,7 +12,6 @@ pub struct Signer {
 }
 
 impl Signer {
-    /// Generates a key with this key id.
     pub fn new(id: &str) -> Signer {
         let (algorithm, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
         let new = EcdsaKeyPair::generate_pkcs8(algorithm, &random);

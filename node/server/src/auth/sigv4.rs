@@ -70,8 +70,8 @@ impl<'a> Signature<'a> {
             head.uri.query().unwrap_or_default()
         );
         for name in self.headers.split(';') {
-            let header_value = header_value(&head.headers, &head.uri, name);
-            let words: Vec<_> = header_value.split_whitespace().collect();
+            let value = header_value(&head.headers, &head.uri, name);
+            let words: Vec<_> = value.split_whitespace().collect();
             text += &format!("{name}:{}\n", words.join(" "));
         }
         text + &format!("\n{}\n{}", self.headers, sha256_hex(body))
@@ -85,12 +85,8 @@ fn parse_header(headers: &HeaderMap) -> Option<Signature<'_>> {
         .ok()?
         .strip_prefix(ALGORITHM)?;
     let part = |name: &str| {
-        let mut parts = given
-            .split(',')
-            .filter_map(|part| part.trim().split_once('='));
-        parts
-            .find(|(known, _)| *known == name)
-            .map(|(_, header_value)| header_value)
+        let mut parts = given.split(',');
+        parts.find_map(|part| part.trim().strip_prefix(name)?.strip_prefix('='))
     };
     let (name, scope) = part("Credential")?.split_once('/')?;
     let signature = part("Signature")?;
@@ -109,7 +105,7 @@ fn parse_header(headers: &HeaderMap) -> Option<Signature<'_>> {
 fn header_value(headers: &HeaderMap, uri: &Uri, name: &str) -> String {
     let values = headers.get_all(name).iter();
     let values: Vec<_> = values
-        .map(|header_value| String::from_utf8_lossy(header_value.as_bytes()))
+        .map(|value| String::from_utf8_lossy(value.as_bytes()))
         .collect();
     match uri.authority() {
         Some(authority) if values.is_empty() && name == HOST => authority.to_string(),

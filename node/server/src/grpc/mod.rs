@@ -52,8 +52,8 @@ fn client_timeout(headers: &HeaderMap) -> ApiResult<Option<Duration>> {
             _ => None,
         }
     };
-    let bound = "must be up to eight digits and one of H, M, S, m, u, n";
-    let invalid = || Problem::field("grpc-timeout", bound);
+    let constraint = "must be up to eight digits and one of H, M, S, m, u, n";
+    let invalid = || Problem::field("grpc-timeout", constraint);
     parse().map(Some).ok_or_else(invalid)
 }
 

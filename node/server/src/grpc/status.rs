@@ -11,11 +11,8 @@ use crate::error::{ACCEPT_ENCODING_KEY, DOMAIN, Problem, Reason};
 impl From<Problem> for Status {
     fn from(problem: Problem) -> Status {
         let mut details = ErrorDetails::new();
-        let metadata: HashMap<String, String> = problem
-            .metadata
-            .iter()
-            .map(|(name, value)| ((*name).to_owned(), value.clone()))
-            .collect();
+        let metadata = problem.metadata.into_iter();
+        let metadata: HashMap<_, _> = metadata.map(|(name, it)| (name.to_owned(), it)).collect();
         if problem.reason == Reason::InvalidField
             && let (Some(field), Some(bound)) = (metadata.get("field"), metadata.get("bound"))
         {
@@ -30,7 +27,7 @@ impl From<Problem> for Status {
         }
         let mut status = Status::with_error_details(problem.reason.code(), problem.detail, details);
         if let Some(accepted) = accepted {
-            // Tells the client which encodings it can retry with.
+            // The encodings that the client can retry with.
             status
                 .metadata_mut()
                 .insert("grpc-accept-encoding", accepted);

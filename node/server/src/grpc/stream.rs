@@ -142,8 +142,8 @@ impl Session {
                     continue;
                 }
                 let Some(slot) = self.connection.begin_call() else {
-                    let bound = format!("limit exceeded: {STREAM_CALLS_MAX} calls in flight");
-                    let problem = Problem::new(Reason::Quota, bound).retry_after_ms(RETRY_MS);
+                    let detail = format!("limit exceeded: {STREAM_CALLS_MAX} calls in flight");
+                    let problem = Problem::new(Reason::Quota, detail).retry_after_ms(RETRY_MS);
                     self.reject(call.number, problem, outbox);
                     continue;
                 };

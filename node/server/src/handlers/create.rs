@@ -29,11 +29,8 @@ pub fn create_batch(
     let tasks = each("tasks", request.tasks, |at, task| {
         new_task(at, task, context)
     })?;
-    REQUEST.fits(
-        "tasks",
-        tasks.iter().map(Creation::bytes).sum(),
-        BATCH_BYTES_MAX,
-    )?;
+    let bytes = tasks.iter().map(Creation::bytes).sum();
+    REQUEST.fits("tasks", bytes, BATCH_BYTES_MAX)?;
     Ok(create_all(namespace, queue, tasks, context))
 }
 
@@ -54,8 +51,8 @@ fn create_all(
 pub fn labels(at: Fields, labels: &[String]) -> ApiResult<()> {
     let is_malformed = |label: &String| label.is_empty() || label.contains(',');
     if labels.iter().any(is_malformed) {
-        let bound = "must not be empty strings or contain commas";
-        return Err(at.invalid("labels", bound).into());
+        let constraint = "must not be empty strings or contain commas";
+        return Err(at.invalid("labels", constraint).into());
     }
     Ok(())
 }
@@ -76,8 +73,8 @@ pub fn new_task(at: Fields, mut task: v1::NewTask, context: RequestContext) -> A
     labels(at, &task.labels)?;
     at.time_ms("start_by_ms", task.start_by_ms, context.now_ms)?;
     if task.start_by_ms != 0 && task.start_by_ms < task.not_before_ms {
-        let bound = "must not be before not_before_ms";
-        return Err(at.invalid("start_by_ms", bound).into());
+        let constraint = "must not be before not_before_ms";
+        return Err(at.invalid("start_by_ms", constraint).into());
     }
     let mut message = message(&task, context.sent.get(at.index()));
     if task.id.is_empty() {

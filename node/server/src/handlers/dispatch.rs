@@ -20,8 +20,7 @@ use service::metrics::Metrics;
 use service::request::{Request, Response};
 use service::{AccessRules, Backend, authorization};
 use state::commands::Outcome;
-use state::model::FEATURE_LEVEL;
-use state::model::{AccessRow, Caller, Carried, Name, Permission, Rejection, Scope};
+use state::model::{AccessRow, Caller, Carried, FEATURE_LEVEL, Name, Permission, Rejection, Scope};
 
 /// A long poll ends this long before the client's deadline.
 const RESPONSE_MARGIN_MS: u64 = 200;
@@ -58,7 +57,7 @@ impl Deadline {
         self.started + self.timeout.map_or(max, |timeout| timeout.min(max))
     }
 
-    /// Shortens a long poll so that the response arrives in time. Tasks claimed for a client that has given up are
+    /// Shortens a long poll so that the response arrives in time. Tasks claimed for a client that has timed out are
     /// released only after a delay.
     fn wait_ms(&self, wait_ms: u64) -> u64 {
         let Some(timeout) = self.timeout else {
@@ -136,9 +135,9 @@ impl Dispatcher {
     }
 
     /// Checks a permission that the requests to the service do not imply.
-    pub fn authorize(&self, right: Permission, scope: Scope) -> ApiResult<()> {
+    pub fn authorize(&self, permission: Permission, scope: Scope) -> ApiResult<()> {
         if let Some((row, caller)) = self.caller()? {
-            let checked = row.access.check(&caller, right, scope);
+            let checked = row.access.check(&caller, permission, scope);
             checked.map_err(Rejection::NotAllowed)?;
         }
         Ok(())
@@ -146,11 +145,8 @@ impl Dispatcher {
 
     /// Returns the access rules and the authenticated caller, or `None` if authorization is disabled.
     fn caller(&self) -> ApiResult<Option<(Arc<AccessRow>, Caller)>> {
-        let Some(row) = self
-            .backend
-            .access_rules()
-            .and_then(|rules| rules.borrow().clone())
-        else {
+        let rules = self.backend.access_rules();
+        let Some(row) = rules.and_then(|rules| rules.borrow().clone()) else {
             return Ok(None);
         };
         let credentials = self.credentials.as_ref();
@@ -171,7 +167,6 @@ impl Dispatcher {
         are_few.then(|| self.backend.leader()).flatten()
     }
 
-    /// Whether the member is shutting down.
     pub fn is_closing(&self) -> bool {
         self.backend.is_closing()
     }
@@ -217,7 +212,7 @@ impl Dispatcher {
             });
         let result = match prepared {
             Ok((request, convert)) => {
-                let dispatched = self.dispatch(Q::RIGHT, deadline, request);
+                let dispatched = self.dispatch(Q::PERMISSION, deadline, request);
                 dispatched.await.and_then(|response| {
                     let carried = response.carried();
                     Ok((convert(response)?, carried))
@@ -235,7 +230,7 @@ impl Dispatcher {
 
     async fn dispatch(
         &self,
-        right: Permission,
+        permission: Permission,
         deadline: Deadline,
         mut request: Request,
     ) -> ApiResult<Response> {
@@ -246,7 +241,7 @@ impl Dispatcher {
         let deadline = deadline.instant(wait_ms);
         match self.backend.access_rules() {
             Some(rules) if self.credentials.is_some() || must_watch_rules(&request, wait_ms) => {
-                let call = self.dispatch_authorized(rules.clone(), right, request, deadline);
+                let call = self.dispatch_authorized(rules.clone(), permission, request, deadline);
                 Box::pin(call).await
             }
             Some(rules) if rules.borrow().is_some() => Err(authorization_just_enabled()),
@@ -259,7 +254,7 @@ impl Dispatcher {
     async fn dispatch_authorized(
         &self,
         mut rules: AccessRules,
-        right: Permission,
+        permission: Permission,
         mut request: Request,
         deadline: Instant,
     ) -> ApiResult<Response> {
@@ -282,7 +277,7 @@ impl Dispatcher {
             let admitted = match &identity {
                 None => request,
                 Some((row, caller)) => {
-                    authorization::authorize(&row.access, caller, right, request)
+                    authorization::authorize(&row.access, caller, permission, request)
                         .map_err(Rejection::NotAllowed)?
                 }
             };

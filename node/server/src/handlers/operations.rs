@@ -35,7 +35,7 @@ use state::validate::{Bounded, REQUEST};
 /// Otherwise the body is the whole request, and GET and DELETE use the query.
 macro_rules! operations {
     ($(
-        $request:ident -> $response:ident, $right:ident,
+        $request:ident -> $response:ident, $permission:ident,
         $($http:ident $path:literal $(with $body:ident)?),+
         => |$input:ident, $context:tt| $prepare:expr;
     )+) => {
@@ -45,7 +45,7 @@ macro_rules! operations {
 
         $(impl Call for v1::$request {
             type Response = v1::$response;
-            const RIGHT: Permission = Permission::$right;
+            const PERMISSION: Permission = Permission::$permission;
 
             fn operation() -> &'static Operation {
                 static OPERATION: LazyLock<Operation> = LazyLock::new(|| {
@@ -205,7 +205,7 @@ pub trait Call: prost::Message + Name + Default + 'static {
     type Response: prost::Message + Name;
     /// The permission required on the queue or record. The service's authorization code lists the parts of a request
     /// that need another one.
-    const RIGHT: Permission;
+    const PERMISSION: Permission;
 
     fn operation() -> &'static Operation;
 

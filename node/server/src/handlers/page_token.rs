@@ -28,8 +28,7 @@ pub fn encode_records(key: &Key, list: &ListRecords) -> String {
 }
 
 pub fn decode_records(token: &str, list: &ListRecords) -> ApiResult<Key> {
-    let position =
-        decode(token, records_scope(list)).and_then(|bytes| String::from_utf8(bytes).ok());
+    let position = decode_text(token, records_scope(list));
     let key = position.and_then(|key| Key::parse(&key).ok());
     key.ok_or_else(|| invalid("prefix and order"))
 }
@@ -40,8 +39,7 @@ pub fn encode_queues(next: &QueueCursor, filter: &QueueFilter) -> String {
 }
 
 pub fn decode_queues(token: &str, filter: &QueueFilter) -> ApiResult<QueueCursor> {
-    let position =
-        decode(token, queues_scope(filter)).and_then(|bytes| String::from_utf8(bytes).ok());
+    let position = decode_text(token, queues_scope(filter));
     let position = position.ok_or_else(|| invalid("namespace and prefix"))?;
     let (namespace, queue) = position.split_once('/').unwrap_or((&position, ""));
     Ok(QueueCursor {
@@ -55,9 +53,7 @@ pub fn encode_schedules(name: &Name, namespace: &Name) -> String {
 }
 
 pub fn decode_schedules(token: &str, namespace: &Name) -> ApiResult<String> {
-    let position = decode(token, schedules_scope(namespace));
-    let name = position.and_then(|bytes| String::from_utf8(bytes).ok());
-    name.ok_or_else(|| invalid("namespace"))
+    decode_text(token, schedules_scope(namespace)).ok_or_else(|| invalid("namespace"))
 }
 
 fn invalid(same: &str) -> Problem {
@@ -80,6 +76,10 @@ fn decode(token: &str, scope: Vec<u8>) -> Option<Vec<u8>> {
     (*version == VERSION && *found == checksum(position, &scope)).then(|| position.to_vec())
 }
 
+fn decode_text(token: &str, scope: Vec<u8>) -> Option<String> {
+    String::from_utf8(decode(token, scope)?).ok()
+}
+
 fn checksum(position: &[u8], scope: &[u8]) -> [u8; CHECKSUM_BYTES] {
     let mut hasher = blake3::Hasher::new();
     hasher.update(position).update(scope);
@@ -96,16 +96,12 @@ fn tasks_scope(list: &List) -> Vec<u8> {
 fn records_scope(list: &ListRecords) -> Vec<u8> {
     let order = if list.descending { "down" } else { "up" };
     let namespace = list.namespace.as_str();
-    ["records\0", namespace, "\0", &list.prefix, "\0", order]
-        .concat()
-        .into()
+    format!("records\0{namespace}\0{}\0{order}", list.prefix).into()
 }
 
 fn queues_scope(filter: &QueueFilter) -> Vec<u8> {
     let namespace = filter.namespace.as_ref().map_or("", |name| name.as_str());
-    ["queues\0", namespace, "\0", &filter.prefix]
-        .concat()
-        .into()
+    format!("queues\0{namespace}\0{}", filter.prefix).into()
 }
 
 fn schedules_scope(namespace: &Name) -> Vec<u8> {

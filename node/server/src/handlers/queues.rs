@@ -47,20 +47,20 @@ fn change(namespace: &str, queue: &str, change: SettingsChange) -> ApiResult<Req
 
 fn check(rules: &v1::QueueRules) -> ApiResult<()> {
     if rules.keep_ms != 0 && rules.keep_ms < FINISHED_AGE_MS_MIN {
-        let bound = format!(
+        let constraint = format!(
             "must be at least {FINISHED_AGE_MS_MIN}, so that a retried request still finds the result, got {}",
             rules.keep_ms
         );
-        return Err(REQUEST.invalid("keep_ms", bound).into());
+        return Err(REQUEST.invalid("keep_ms", constraint).into());
     }
     if rules.starts_per_ms != 0 && rules.starts_max == 0 {
-        let bound = "is required with starts_per_ms";
-        return Err(REQUEST.invalid("starts_max", bound).into());
+        let constraint = "is required with starts_per_ms";
+        return Err(REQUEST.invalid("starts_max", constraint).into());
     }
     let first_ms = rules.retry_ms_first;
     if rules.retry_ms_max != 0 && first_ms > rules.retry_ms_max {
-        let bound = format!("must not exceed retry_ms_max ({})", rules.retry_ms_max);
-        return Err(REQUEST.invalid("retry_ms_first", bound).into());
+        let constraint = format!("must not exceed retry_ms_max ({})", rules.retry_ms_max);
+        return Err(REQUEST.invalid("retry_ms_first", constraint).into());
     }
     Ok(())
 }

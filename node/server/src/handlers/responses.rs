@@ -3,6 +3,7 @@
 use std::fmt;
 
 use taskstore_api::v1;
+use taskstore_api::v1::settle_result::Result as SettleItem;
 
 use super::page_token;
 use crate::error::{ApiResult, Problem};
@@ -28,13 +29,9 @@ pub fn unexpected(response: &impl fmt::Debug) -> Problem {
 }
 
 fn one<T>(results: Vec<T>) -> ApiResult<T> {
-    let mut results = results.into_iter();
-    match (results.next(), results.next()) {
-        (Some(result), None) => Ok(result),
-        _ => Err(Problem::internal(
-            "unexpected number of results from the service",
-        )),
-    }
+    let unexpected = |_| Problem::internal("unexpected number of results from the service");
+    let [result] = <[T; 1]>::try_from(results).map_err(unexpected)?;
+    Ok(result)
 }
 
 fn create_response(created: Created) -> v1::CreateResponse {
@@ -76,30 +73,29 @@ fn settle_response(settled: Settled) -> v1::SettleResponse {
 
 /// The state is unspecified for a record lease.
 pub fn settle(response: Response) -> ApiResult<v1::SettleResponse> {
-    use v1::settle_result::Result as Item;
-    expect_response!(one_change(response)?, Item::Settled(settled) => settled)
+    expect_response!(one_change(response)?, SettleItem::Settled(settled) => settled)
 }
 
 pub fn extend(response: Response) -> ApiResult<v1::ExtendResponse> {
-    use v1::settle_result::Result as Item;
-    expect_response!(one_change(response)?, Item::Extended(extended) => extended)
+    expect_response!(one_change(response)?, SettleItem::Extended(extended) => extended)
 }
 
-fn one_change(response: Response) -> ApiResult<v1::settle_result::Result> {
+fn one_change(response: Response) -> ApiResult<SettleItem> {
     changed(expect_response!(response,
         Response::Outcomes(outcomes) => one(outcomes)?,
         Response::Outcome(outcome) => outcome,
     )?)
 }
 
-fn changed(outcome: Outcome) -> ApiResult<v1::settle_result::Result> {
-    use v1::settle_result::Result as Item;
+fn changed(outcome: Outcome) -> ApiResult<SettleItem> {
     match outcome {
-        Outcome::Settled(results) => Ok(Item::Settled(settle_response(one(results)??))),
-        Outcome::Extended(result) => Ok(Item::Extended(v1::ExtendResponse { lease_ms: result? })),
+        Outcome::Settled(results) => Ok(SettleItem::Settled(settle_response(one(results)??))),
+        Outcome::Extended(result) => Ok(SettleItem::Extended(v1::ExtendResponse {
+            lease_ms: result?,
+        })),
         Outcome::Written(result) => {
             let written = result.map_err(|failed| failed.rejection)?;
-            Ok(Item::Settled(v1::SettleResponse {
+            Ok(SettleItem::Settled(v1::SettleResponse {
                 state: v1::TaskState::Unspecified.into(),
                 revision: written.revision,
             }))
@@ -109,7 +105,6 @@ fn changed(outcome: Outcome) -> ApiResult<v1::settle_result::Result> {
 }
 
 pub fn settle_batch(response: Response) -> ApiResult<v1::SettleBatchResponse> {
-    use v1::settle_result::Result as Item;
     let outcomes: Vec<Outcome> = expect_response!(response,
         Response::Outcomes(outcomes) => outcomes,
         Response::Outcome(Outcome::Settled(results)) => {
@@ -118,7 +113,8 @@ pub fn settle_batch(response: Response) -> ApiResult<v1::SettleBatchResponse> {
         },
     )?;
     let results = outcomes.into_iter().map(|outcome| {
-        let item = changed(outcome).unwrap_or_else(|problem| Item::Error(problem.into_item()));
+        let item =
+            changed(outcome).unwrap_or_else(|problem| SettleItem::Error(problem.into_item()));
         v1::SettleResult { result: Some(item) }
     });
     Ok(v1::SettleBatchResponse {
@@ -167,7 +163,7 @@ pub fn claim(response: Response) -> ApiResult<v1::ClaimResponse> {
 }
 
 pub fn get(response: Response) -> ApiResult<v1::Task> {
-    expect_response!(response, Response::Task(credentials) => credentials.task)
+    expect_response!(response, Response::Task(view) => view.task)
 }
 
 pub fn list(response: Response, list: &List) -> ApiResult<v1::ListResponse> {
@@ -177,11 +173,7 @@ pub fn list(response: Response, list: &List) -> ApiResult<v1::ListResponse> {
         after_seq => page_token::encode_tasks(after_seq, list),
     };
     Ok(v1::ListResponse {
-        tasks: page
-            .tasks
-            .into_iter()
-            .map(|credentials| credentials.task)
-            .collect(),
+        tasks: page.tasks.into_iter().map(|view| view.task).collect(),
         next_page_token,
         revision: page.revision,
     })

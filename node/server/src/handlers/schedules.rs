@@ -3,11 +3,9 @@
 use prost::Message;
 use taskstore_api::v1;
 
-use super::create;
 use super::operations::{MapResponse, Prepared};
-use super::page_token;
 use super::responses::expect_response;
-use super::{RequestContext, or_new_id, page_size};
+use super::{RequestContext, create, or_new_id, page_size, page_token};
 use crate::error::{ApiResult, Problem};
 use limits::*;
 use service::request::{ListSchedules, Request, Response, Schedules};
@@ -25,11 +23,8 @@ pub fn get(request: v1::GetScheduleRequest) -> Prepared<impl MapResponse<v1::Sch
         page_size: 1,
     };
     Ok((Request::ListSchedules(list), move |response| {
-        match page(response)?
-            .schedules
-            .first()
-            .filter(|row| row.name == name)
-        {
+        let page = page(response)?;
+        match page.schedules.first().filter(|row| row.name == name) {
             Some(row) => Ok(to_proto(&request.namespace, row)),
             None => Err(Rejection::ScheduleNotFound { name }.into()),
         }
@@ -123,8 +118,8 @@ fn check_template(task: &v1::NewTask, context: RequestContext) -> ApiResult<()> 
         ("parent", task.parent.is_empty()),
     ] {
         if !is_empty {
-            let bound = "must not be set in a schedule, because it cannot apply to every run";
-            return Err(REQUEST.invalid(field, bound).into());
+            let constraint = "must not be set in a schedule, because it cannot apply to every run";
+            return Err(REQUEST.invalid(field, constraint).into());
         }
     }
     let payload_bytes = task.payload.len();

@@ -3,10 +3,9 @@
 
 use taskstore_api::v1;
 
-use super::create;
-use super::page_token;
-use super::records;
-use super::{local_read, or_default, or_new_id, page_size, queue_name};
+use super::{
+    create, local_read, or_default, or_new_id, page_size, page_token, queue_name, records,
+};
 use crate::error::ApiResult;
 use limits::*;
 use service::request::{List, ListQueues, Request};
@@ -49,8 +48,8 @@ pub fn extend(at: Fields, request: v1::ExtendRequest) -> ApiResult<Command> {
             })
         }
         _ if !request.progress.is_empty() => {
-            let bound = "must be empty for a record lease";
-            Err(at.invalid("progress", bound).into())
+            let constraint = "must be empty for a record lease";
+            Err(at.invalid("progress", constraint).into())
         }
         (namespace, held) => Ok(records::extend(namespace, held, lease_ms)),
     }
@@ -71,8 +70,8 @@ pub fn settle(at: Fields, settle: v1::Settle) -> ApiResult<Settle> {
         Some(Action::Fail(request)) => fail(at, request),
         Some(Action::Release(request)) => release(at, request),
         Some(Action::Extend(_)) | None => {
-            let bound = "must be complete, fail, release or extend";
-            Err(at.invalid("action", bound).into())
+            let constraint = "must be complete, fail, release or extend";
+            Err(at.invalid("action", constraint).into())
         }
     }
 }
@@ -107,7 +106,6 @@ pub fn release(at: Fields, request: v1::ReleaseRequest) -> ApiResult<Settle> {
     })
 }
 
-/// Releases a task lease or a record lease.
 pub fn release_any(at: Fields, request: v1::ReleaseRequest) -> ApiResult<Command> {
     match records::held(at, request.lease.clone())? {
         (namespace, HeldLease::Record { key, token }) => {
@@ -151,14 +149,14 @@ pub fn act(request: v1::ActRequest) -> ApiResult<Request> {
         Ok(v1::Action::Cancel) => Action::Cancel,
         Ok(v1::Action::Delete) => Action::Delete,
         Ok(v1::Action::Unspecified) | Err(_) => {
-            let bound = "must be RUN, CANCEL or DELETE";
-            return Err(REQUEST.invalid("action", bound).into());
+            let constraint = "must be RUN, CANCEL or DELETE";
+            return Err(REQUEST.invalid("action", constraint).into());
         }
     };
     let target = match request.filter {
         Some(_) if !request.ids.is_empty() => {
-            let bound = "cannot be combined with filter";
-            return Err(REQUEST.invalid("ids", bound).into());
+            let constraint = "cannot be combined with filter";
+            return Err(REQUEST.invalid("ids", constraint).into());
         }
         Some(filter) => self::filter(filter, action)?,
         None if request.ids.is_empty() => {
@@ -203,7 +201,6 @@ pub fn one_settle(settle: Settle) -> Request {
     Request::Write(Command::Settle(vec![settle]))
 }
 
-/// Validates a task lease.
 pub fn lease(at: Fields, lease: Option<v1::Lease>) -> ApiResult<Lease> {
     let lease = lease.ok_or_else(|| at.invalid("lease", "is required"))?;
     if !lease.key.is_empty() {
@@ -212,8 +209,8 @@ pub fn lease(at: Fields, lease: Option<v1::Lease>) -> ApiResult<Lease> {
             .into());
     }
     if lease.lease_token == 0 {
-        let bound = "must be the lease token of a claim";
-        return Err(at.invalid("lease_token", bound).into());
+        let constraint = "must be the lease token of a claim";
+        return Err(at.invalid("lease_token", constraint).into());
     }
     Ok(Lease {
         namespace: at.name("namespace", &lease.namespace)?,
@@ -280,8 +277,8 @@ pub fn view(view: i32) -> ApiResult<v1::View> {
         Ok(v1::View::Unspecified) => Ok(v1::View::Basic),
         Ok(view) => Ok(view),
         Err(_) => {
-            let bound = format!("must be BASIC or FULL, got {view}");
-            Err(REQUEST.invalid("view", bound).into())
+            let constraint = format!("must be BASIC or FULL, got {view}");
+            Err(REQUEST.invalid("view", constraint).into())
         }
     }
 }
@@ -289,18 +286,14 @@ pub fn view(view: i32) -> ApiResult<v1::View> {
 fn selection(at: Fields, states: &[i32], labels: Vec<String>) -> ApiResult<Selection> {
     create::labels(at, &labels)?;
     if states.len() > TaskState::ALL.len() {
-        let bound = "must not contain duplicates";
-        return Err(REQUEST.invalid("states", bound).into());
+        let constraint = "must not contain duplicates";
+        return Err(REQUEST.invalid("states", constraint).into());
     }
-    let checked = each("states", states, |at, number| {
+    let states = each("states", states, |at, number| {
         let mut all = TaskState::ALL.into_iter();
         let state = all.find(|state| v1::TaskState::from(*state) as i32 == *number);
-        state.ok_or_else(|| {
-            let bound = format!("must be a task state, got {number}");
-            at.invalid("", bound)
-        })
-    });
-    let states = checked?;
+        state.ok_or_else(|| at.invalid("", format!("must be a task state, got {number}")))
+    })?;
     Ok(Selection { states, labels })
 }
 

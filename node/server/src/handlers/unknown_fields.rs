@@ -76,8 +76,9 @@ fn reject_unknown<'a>(
 ) -> ApiResult<()> {
     for (number, _) in sent {
         if !message.fields.iter().any(|known| known.number == number) {
-            let bound = format!("has unknown field number {number}, which requires a newer store");
-            return Err(Problem::field(name, bound));
+            let constraint =
+                format!("has unknown field number {number}, which requires a newer store");
+            return Err(Problem::field(name, constraint));
         }
     }
     Ok(())

@@ -34,8 +34,8 @@ pub fn append_fields(of: &Message, headers: &HeaderMap, encoded: &mut Vec<u8>) -
     if let (Some(field), Some(key)) = (of.field("request_id"), headers.get(IDEMPOTENCY_KEY)) {
         let key = text(IDEMPOTENCY_KEY, key)?;
         if key.is_empty() || json::has(encoded, field.number) {
-            let bound = "must not be empty or combined with request_id";
-            return Err(Problem::field(IDEMPOTENCY_KEY, bound));
+            let constraint = "must not be empty or combined with request_id";
+            return Err(Problem::field(IDEMPOTENCY_KEY, constraint));
         }
         field.put(Value::Bytes(key.as_bytes()), encoded);
     }
@@ -46,18 +46,18 @@ pub fn append_fields(of: &Message, headers: &HeaderMap, encoded: &mut Vec<u8>) -
     let revision = match (if_match, if_none) {
         (None, None) => return Ok(()),
         (Some(etag), _) => revision(text(IF_MATCH.as_str(), etag)?).ok_or_else(|| {
-            let bound = "must be the ETag of the record, such as \"281474976710663\"";
-            Problem::field(IF_MATCH.as_str(), bound)
+            let constraint = "must be the ETag of the record, such as \"281474976710663\"";
+            Problem::field(IF_MATCH.as_str(), constraint)
         })?,
         (None, Some(etag)) if etag == "*" => 0,
         (None, Some(_)) => {
-            let bound = "must be *, meaning that the record must not exist";
-            return Err(Problem::field(IF_NONE_MATCH.as_str(), bound));
+            let constraint = "must be *, meaning that the record must not exist";
+            return Err(Problem::field(IF_NONE_MATCH.as_str(), constraint));
         }
     };
     if if_match.is_some() && if_none.is_some() || json::has(encoded, field.number) {
-        let bound = "must be set only once, as a header or as a parameter";
-        return Err(Problem::field("if_revision", bound));
+        let constraint = "must be set only once, as a header or as a parameter";
+        return Err(Problem::field("if_revision", constraint));
     }
     field.put(Value::Number(revision), encoded);
     Ok(())

@@ -102,10 +102,7 @@ pub async fn serve(
 pub fn revision_of_record(operation: &Operation, route: &Route) -> Option<&'static Field> {
     let has_record = [Method::GET, Method::PUT].contains(&route.method);
     let is_of_record = has_record && route.path.ends_with("/records/{key}");
-    operation
-        .response
-        .field("revision")
-        .filter(|_| is_of_record)
+    is_of_record.then(|| operation.response.field("revision"))?
 }
 
 /// Whether the route responds to `If-None-Match` with 304.
@@ -118,7 +115,7 @@ pub fn raw(operation: &Operation) -> Option<&'static Field> {
     operation.request.field("raw")
 }
 
-/// Returns 201 if the response says that something was created.
+/// Returns 201 if the request created something.
 fn status(operation: &Operation, encoded: &[u8]) -> StatusCode {
     match operation.response.field("existed") {
         Some(existed) if json::last_number(encoded, existed.number) == 0 => StatusCode::CREATED,

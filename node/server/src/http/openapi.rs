@@ -243,18 +243,16 @@ impl Schemas {
             Kind::Number { max } => json!({"type": "integer", "minimum": 0, "maximum": max}),
             Kind::Signed => json!({"type": "integer", "format": "int64"}),
             Kind::Token => json!({"type": "string", "pattern": "^[0-9]+$"}),
-            Kind::Name(path_param_names) => {
-                json!({"type": "string", "enum": path_param_names.all()})
-            }
+            Kind::Name(names) => json!({"type": "string", "enum": names.all()}),
             Kind::Message(index) => self.message(protocol::at(*index), direction),
         };
         if field.is_list {
             one = json!({"type": "array", "items": one});
         }
-        for &(keyword, bound) in field.bounds {
+        for &(keyword, limit) in field.bounds {
             match keyword {
-                "maxLength" if field.is_list => one["items"][keyword] = bound.into(),
-                _ => one[keyword] = bound.into(),
+                "maxLength" if field.is_list => one["items"][keyword] = limit.into(),
+                _ => one[keyword] = limit.into(),
             }
         }
         describe(&mut one, field.about);
@@ -274,9 +272,9 @@ fn path_parameter(name: &str, request: &Message) -> Value {
     parameter
 }
 
-fn describe(direction: &mut Value, about: &str) {
+fn describe(schema: &mut Value, about: &str) {
     if !about.is_empty() {
-        direction["description"] = about.into();
+        schema["description"] = about.into();
     }
 }
 

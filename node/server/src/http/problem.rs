@@ -4,7 +4,7 @@ use axum::response::{IntoResponse, Response};
 use http::header::{ACCEPT_ENCODING, ALLOW, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{HeaderName, HeaderValue, StatusCode};
 use prost::Message as _;
-use serde_json::{Map, Value};
+use serde_json::json;
 
 use crate::error::{ACCEPT_ENCODING_KEY, DOMAIN, Problem};
 use crate::json::JsonMessage;
@@ -22,28 +22,24 @@ impl IntoResponse for Problem {
             Some((header, HeaderValue::from_str(value).ok()?))
         });
         let in_headers: Vec<_> = in_headers.collect();
-        let mut body = Map::new();
-        body.insert("type".into(), format!("tag:{DOMAIN},2026:{reason}").into());
-        body.insert("title".into(), title.into());
-        body.insert("status".into(), status.into());
-        body.insert("detail".into(), self.detail.into());
-        body.insert("reason".into(), reason.into());
+        let mut body = json!({
+            "type": format!("tag:{DOMAIN},2026:{reason}"),
+            "title": title,
+            "status": status,
+            "detail": self.detail,
+            "reason": reason,
+        });
         for (name, value) in self.metadata {
-            body.insert(name.into(), value.into());
+            body[name] = value.into();
         }
         if let Some(record) = self.record {
             let encoded = record.encode_to_vec();
             let json = JsonMessage::new(protocol::message("Record"), &encoded, true);
-            let json = serde_json::to_value(json).expect("records serialize to JSON");
-            body.insert("record".into(), json);
+            body["record"] = json!(json);
         }
-        let mut response = Response::new(Value::Object(body).to_string().into());
-        *response.status_mut() = self.reason.status();
+        let content_type = [(CONTENT_TYPE, "application/problem+json")];
+        let mut response = (self.reason.status(), content_type, body.to_string()).into_response();
         let headers = response.headers_mut();
-        headers.insert(
-            CONTENT_TYPE,
-            HeaderValue::from_static("application/problem+json"),
-        );
         headers.extend(in_headers);
         if self.reason.status() == StatusCode::UNAUTHORIZED {
             headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));

@@ -39,13 +39,10 @@ pub fn route(method: &Method, path: &str) -> ApiResult<RouteMatch> {
             methods.push(&route.method);
         }
     }
-    match methods.is_empty() {
-        true => Err(Problem::new(
-            Reason::PathNotFound,
-            format!("no route matches {path}"),
-        )),
-        false => Err(not_allowed(method, path, &methods)),
-    }
+    Err(match methods.is_empty() {
+        true => Problem::new(Reason::PathNotFound, format!("no route matches {path}")),
+        false => not_allowed(method, path, &methods),
+    })
 }
 
 /// HEAD matches GET routes.
@@ -100,15 +97,11 @@ fn match_path<'a>(
         {
             Some(name) if found.contains('/') && !matches!(name, "id" | "key") => return None,
             Some(name) => params.push((name, found)),
-            None if is_literal(expected, found) => {}
+            None if found == expected || percent_decode_str(found).eq(expected.bytes()) => {}
             None => return None,
         }
     }
     Some(params)
-}
-
-fn is_literal(expected: &str, found: &str) -> bool {
-    found == expected || percent_decode_str(found).eq(expected.bytes())
 }
 
 /// An empty parameter usually comes from an unset shell variable. It is rejected, because it could act as a wildcard.

@@ -54,11 +54,8 @@ pub fn read_raw(
     query: &[(String, String)],
     body: &[u8],
 ) -> ApiResult<Vec<u8>> {
-    if query.iter().any(|(name, _)| {
-        schema
-            .field(name)
-            .is_some_and(|schema| schema.number == field.number)
-    }) {
+    let mut parameters = query.iter().filter_map(|(name, _)| schema.field(name));
+    if parameters.any(|parameter| parameter.number == field.number) {
         return Err(Problem::field(
             field.name,
             "must be sent as the request body",
@@ -113,11 +110,8 @@ fn put_params(schema: &Message, params: &PathParams, out: &mut Vec<u8>) {
 /// Parses an object, and retries with lone surrogates replaced if that fails.
 fn object(schema: &'static Message, params: &PathParams, json: &[u8]) -> ApiResult<Vec<u8>> {
     parse(schema, params, json).or_else(|problem| {
-        parse(
-            schema,
-            params,
-            &replace_lone_surrogates(json).ok_or(problem)?,
-        )
+        let repaired = replace_lone_surrogates(json).ok_or(problem)?;
+        parse(schema, params, &repaired)
     })
 }
 

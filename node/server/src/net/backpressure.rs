@@ -36,28 +36,6 @@ pub struct ResponsePermit {
 }
 
 impl ResponsePermit {
-    fn is_available(all: &ResponseBudget, connection: &ConnectionState) -> bool {
-        all.0.load(Ordering::Relaxed) < UNREAD_BYTES_MAX
-            && connection.unread_bytes.load(Ordering::Relaxed) < UNREAD_CONNECTION_BYTES_MAX
-    }
-
-    /// Returns `None` if `bytes` would exceed a limit.
-    fn take(
-        bytes: usize,
-        all: &ResponseBudget,
-        connection: &Arc<ConnectionState>,
-    ) -> Option<ResponsePermit> {
-        let total = all.0.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        let per_connection = connection.unread_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        let permit = ResponsePermit {
-            bytes,
-            all: all.clone(),
-            connection: connection.clone(),
-        };
-        let fits = total <= UNREAD_BYTES_MAX && per_connection <= UNREAD_CONNECTION_BYTES_MAX;
-        (fits || bytes <= SMALL_BYTES).then_some(permit)
-    }
-
     /// Merges the permit of another response on the same connection.
     pub fn join(&mut self, mut other: ResponsePermit) {
         self.bytes += std::mem::take(&mut other.bytes);
@@ -147,7 +125,9 @@ impl ResponseBudget {
     /// Rejects a request while the budget is exhausted, unless its response is small. So a client that never reads
     /// cannot keep others from settling tasks.
     pub fn admit(&self, has_small_response: bool, connection: &ConnectionState) -> ApiResult<()> {
-        match has_small_response || ResponsePermit::is_available(self, connection) {
+        let is_available = self.0.load(Ordering::Relaxed) < UNREAD_BYTES_MAX
+            && connection.unread_bytes.load(Ordering::Relaxed) < UNREAD_CONNECTION_BYTES_MAX;
+        match has_small_response || is_available {
             true => Ok(()),
             false => Err(limit_exceeded(Reason::Quota)),
         }
@@ -161,23 +141,29 @@ impl ResponseBudget {
         is_read: bool,
         connection: &Arc<ConnectionState>,
     ) -> ApiResult<ResponsePermit> {
-        let permit = ResponsePermit::take(bytes, self, connection);
+        let total = self.0.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        let per_connection = connection.unread_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        let permit = ResponsePermit {
+            bytes,
+            all: self.clone(),
+            connection: connection.clone(),
+        };
+        let fits = total <= UNREAD_BYTES_MAX && per_connection <= UNREAD_CONNECTION_BYTES_MAX;
+        let permit = (fits || bytes <= SMALL_BYTES).then_some(permit);
         connection.response_queued.notify_one();
-        permit.ok_or_else(|| {
-            limit_exceeded(match is_read {
-                true => Reason::Quota,
-                false => Reason::OutcomeUnknown,
-            })
+        permit.ok_or_else(|| match is_read {
+            true => limit_exceeded(Reason::Quota),
+            false => limit_exceeded(Reason::OutcomeUnknown),
         })
     }
 }
 
 fn limit_exceeded(reason: Reason) -> Problem {
-    let bound = format!(
+    let detail = format!(
         "limit exceeded: {UNREAD_CONNECTION_BYTES_MAX} bytes of unread responses per connection, \
          {UNREAD_BYTES_MAX} in total"
     );
-    Problem::new(reason, bound).retry_after_ms(RETRY_MS)
+    Problem::new(reason, detail).retry_after_ms(RETRY_MS)
 }
 
 #[cfg(test)]
@@ -190,7 +176,7 @@ mod tests {
             ResponseBudget::default(),
             Arc::new(ConnectionState::default()),
         );
-        let permit = ResponsePermit::take(2 * CHUNK_BYTES, &all, &connection).expect("room");
+        let permit = all.take(2 * CHUNK_BYTES, true, &connection).expect("fits");
         let mut response = ResponseBody::new(vec![7; 2 * CHUNK_BYTES].into(), permit, None);
         connection.response_queued.notify_one();
         let mut stalled = Box::pin(connection.stalled(Duration::ZERO));
@@ -214,7 +200,10 @@ mod tests {
     #[test]
     fn the_total_limit_applies_across_connections() {
         let all = ResponseBudget::default();
-        let hold = || ResponsePermit::take(UNREAD_CONNECTION_BYTES_MAX, &all, &Arc::default());
+        let hold = || {
+            all.take(UNREAD_CONNECTION_BYTES_MAX, true, &Arc::default())
+                .ok()
+        };
         let held: Vec<ResponsePermit> = std::iter::from_fn(hold).take(100).collect();
         assert_eq!(held.len(), UNREAD_BYTES_MAX / UNREAD_CONNECTION_BYTES_MAX);
         drop(held);

@@ -40,8 +40,8 @@ impl RequestPermit {
         if !self.is_exhausted.load(Ordering::Relaxed) {
             return Ok(());
         }
-        let bound = format!("limit exceeded: {REQUESTS_BYTES_MAX} bytes of requests in flight");
-        Err(Problem::new(Reason::Quota, bound).retry_after_ms(RETRY_MS))
+        let detail = format!("limit exceeded: {REQUESTS_BYTES_MAX} bytes of requests in flight");
+        Err(Problem::new(Reason::Quota, detail).retry_after_ms(RETRY_MS))
     }
 
     pub fn bytes(&self) -> usize {

@@ -3,7 +3,7 @@
 //! An HTTP/2 connection and its requests run in one task, because a handoff to another task costs about as much as a
 //! request. The output of each poll is sent in one write.
 
-use std::future::{Future, poll_fn};
+use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};

@@ -122,10 +122,8 @@ pub async fn serve(
         while connections.try_join_next().is_some() {}
     }
     drop(listener);
-    if tokio::time::timeout(settings.grace, graceful.shutdown())
-        .await
-        .is_err()
-    {
+    let drained = tokio::time::timeout(settings.grace, graceful.shutdown());
+    if drained.await.is_err() {
         tracing::warn!(
             connections = connections.len(),
             "in-flight requests did not finish within the grace period"
@@ -205,9 +203,7 @@ impl Connection {
             let path = request.uri().path();
             // gRPC calls are cheap enough for the connection's own task. JSON and admin requests could block its other
             // requests.
-            let is_grpc = protocol::all_methods()
-                .iter()
-                .any(|method| method.path == path);
+            let is_grpc = protocol::all_methods().iter().any(|it| it.path == path);
             executor.run_next_locally(is_grpc || path == frames::PATH);
             request.extensions_mut().insert(request_state.clone());
             router.clone().oneshot(request)

@@ -110,10 +110,8 @@ impl ClientTls {
     /// Reloads the files. If one is invalid or half written, its previous content stays in use and the first error is
     /// returned.
     pub fn reload(&self) -> Result<(), TlsError> {
-        let (clients, pair) = (
-            ClientCas::read(self.clients_ca_file.as_deref()),
-            KeyPair::read(&self.dir),
-        );
+        let clients = ClientCas::read(self.clients_ca_file.as_deref());
+        let pair = KeyPair::read(&self.dir);
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
         let clients = clients.and_then(|fresh| current.replace_cas(fresh));
         let pair = pair.and_then(|fresh| current.replace_key_pair(fresh));
@@ -157,13 +155,10 @@ impl KeyPair {
     }
 
     fn configs(&self, clients: &ClientCas) -> Result<[Arc<ServerConfig>; 2], TlsError> {
-        let config = |verifier: &Arc<dyn ClientCertVerifier>| {
-            client_port_tls(&self.certificate, &self.key, verifier.clone()).map(Arc::new)
-        };
-        Ok([
-            config(&clients.verifier)?,
-            config(&clients.optional_verifier)?,
-        ])
+        let config = |verifier| client_port_tls(&self.certificate, &self.key, verifier);
+        let required = config(clients.verifier.clone())?;
+        let optional = config(clients.optional_verifier.clone())?;
+        Ok([required, optional].map(Arc::new))
     }
 }
 

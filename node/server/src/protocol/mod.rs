@@ -142,7 +142,7 @@ mod tests {
 
     /// `limits` and the clients use one constant for all fields with the same name.
     #[test]
-    fn fields_of_one_name_have_the_same_bounds() {
+    fn fields_of_one_name_have_the_same_limits() {
         // A key prefix may be longer than a queue name prefix.
         let limited = fields().filter(|field| !field.bounds.is_empty() && field.name != "prefix");
         for field in limited.clone() {

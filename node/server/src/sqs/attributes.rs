@@ -50,7 +50,6 @@ const UNSUPPORTED: [(&str, &str); 5] = [
 /// Attribute values in canonical form.
 pub type Attributes = BTreeMap<String, String>;
 
-/// A parsed `RedrivePolicy`.
 pub struct Redrive {
     pub target: QueueRef,
     pub receives_max: u32,
@@ -58,11 +57,8 @@ pub struct Redrive {
 
 /// Validates and normalizes attributes. `None` resets one to its default.
 pub fn checked(given: Attributes) -> SqsResult<BTreeMap<String, Option<String>>> {
-    let checked = given.into_iter().map(|(name, value)| {
-        let value = check(&name, value)?;
-        Ok((name, value))
-    });
-    checked.collect()
+    let checked = |(name, value): (String, _)| check(&name, value).map(|value| (name, value));
+    given.into_iter().map(checked).collect()
 }
 
 fn check(name: &str, value: String) -> SqsResult<Option<String>> {
@@ -99,10 +95,8 @@ fn check(name: &str, value: String) -> SqsResult<Option<String>> {
 }
 
 pub fn unknown(name: &str) -> SqsError {
-    SqsError::new(
-        ErrorCode::InvalidAttributeName,
-        format!("Unknown Attribute {name}."),
-    )
+    let message = format!("Unknown Attribute {name}.");
+    SqsError::new(ErrorCode::InvalidAttributeName, message)
 }
 
 #[derive(Deserialize)]
@@ -115,9 +109,9 @@ struct Policy {
 
 /// Validates and normalizes a `RedrivePolicy`.
 fn redrive(policy: &str) -> SqsResult<String> {
-    let invalid = |why: &str| {
+    let invalid = |cause: &str| {
         SqsError::invalid_value(format!(
-            "Value {policy} for parameter {REDRIVE} is invalid. Reason: {why}."
+            "Value {policy} for parameter {REDRIVE} is invalid. Reason: {cause}."
         ))
     };
     let read = serde_json::from_str::<Policy>(policy);
@@ -147,14 +141,9 @@ pub fn redrive_of(attributes: &Attributes) -> Option<Redrive> {
 
 /// Returns a numeric attribute or its default.
 pub fn number(attributes: &Attributes, name: &str) -> u64 {
-    let default = || {
-        NUMBERS
-            .iter()
-            .find(|number| number.0 == name)
-            .map(|number| number.1)
-    };
+    let number = NUMBERS.iter().find(|number| number.0 == name);
     let set = attributes.get(name).and_then(|value| value.parse().ok());
-    set.or_else(default).unwrap_or_default()
+    set.or(number.map(|number| number.1)).unwrap_or_default()
 }
 
 pub fn is_fifo(attributes: &Attributes) -> bool {
@@ -178,13 +167,9 @@ pub fn all(attributes: &Attributes) -> Attributes {
 
 /// Whether the name is that of a valid attribute that may be unset.
 pub fn is_known(name: &str) -> bool {
-    let fifo_only = FIFO_ONLY.iter().map(|one| one.0);
-    let others = UNSUPPORTED.iter().map(|one| one.0);
-    [FIFO, REDRIVE]
-        .into_iter()
-        .chain(fifo_only)
-        .chain(others)
-        .any(|known| known == name)
+    [FIFO, REDRIVE].contains(&name)
+        || FIFO_ONLY.iter().any(|one| one.0 == name)
+        || UNSUPPORTED.iter().any(|one| one.0 == name)
 }
 
 #[cfg(test)]

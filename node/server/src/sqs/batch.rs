@@ -77,11 +77,8 @@ impl<T> Batch<T> {
                 return Err(SqsError::new(ErrorCode::BatchEntryIdsNotDistinct, message));
             }
         }
-        Ok(self
-            .entries
-            .into_iter()
-            .map(|entry| (entry.id, entry.content))
-            .unzip())
+        let entries = self.entries.into_iter();
+        Ok(entries.map(|entry| (entry.id, entry.content)).unzip())
     }
 }
 

@@ -61,10 +61,10 @@ impl<'a> Context<'a> {
         }
     }
 
-    pub fn authorize(&self, right: Permission, location: &QueueRef) -> ApiResult<()> {
+    pub fn authorize(&self, permission: Permission, location: &QueueRef) -> ApiResult<()> {
         let (namespace, queue) = handlers::queue_name(&location.namespace, &location.queue)?;
         self.dispatcher
-            .authorize(right, Scope::Queue(namespace, queue))
+            .authorize(permission, Scope::Queue(namespace, queue))
     }
 
     pub async fn call<Q: Call>(&self, request: Q) -> ApiResult<Q::Response> {
@@ -107,12 +107,8 @@ impl Address {
     }
 
     pub fn url(&self, location: &QueueRef) -> String {
-        format!(
-            "{}/{}/{}",
-            self.origin,
-            account(&location.namespace),
-            location.queue
-        )
+        let account = account(&location.namespace);
+        format!("{}/{account}/{}", self.origin, location.queue)
     }
 
     pub fn arn(&self, location: &QueueRef) -> String {

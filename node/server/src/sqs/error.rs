@@ -57,7 +57,6 @@ pub struct SqsError {
     pub message: String,
 }
 
-/// The error of one batch entry.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct BatchError {

@@ -40,7 +40,6 @@ const TARGET: &str = "x-amz-target";
 const SERVICE: &str = "AmazonSQS.";
 const CONTENT: &str = "application/x-amz-json-1.0";
 
-/// Whether the request is for SQS.
 pub fn matches(headers: &HeaderMap) -> bool {
     action(headers).is_some()
 }
@@ -108,10 +107,8 @@ async fn dispatch(ctx: &Context<'_>, action: &str, body: &[u8]) -> SqsResult<Vec
 
 fn decode<T: DeserializeOwned>(body: &[u8]) -> SqsResult<T> {
     serde_json::from_slice(body).map_err(|error| {
-        SqsError::new(
-            ErrorCode::Serialization,
-            format!("The body is malformed: {error}."),
-        )
+        let message = format!("The body is malformed: {error}.");
+        SqsError::new(ErrorCode::Serialization, message)
     })
 }
 

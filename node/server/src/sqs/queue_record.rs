@@ -64,12 +64,8 @@ pub async fn find(ctx: &Context<'_>, url: &str) -> SqsResult<Queue> {
 
 pub async fn newest(ctx: &Context<'_>, location: &QueueRef) -> SqsResult<Queue> {
     let queue = read(ctx, location, None).await?;
-    queue.ok_or_else(|| {
-        SqsError::new(
-            ErrorCode::QueueDoesNotExist,
-            "The specified queue does not exist.",
-        )
-    })
+    let message = "The specified queue does not exist.";
+    queue.ok_or_else(|| SqsError::new(ErrorCode::QueueDoesNotExist, message))
 }
 
 pub async fn read(

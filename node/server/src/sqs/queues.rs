@@ -82,17 +82,14 @@ pub async fn create(ctx: &Context<'_>, request: CreateQueue) -> SqsResult<QueueU
 }
 
 fn check_name(name: &str, is_fifo: bool) -> SqsResult<()> {
-    let (stem, has_suffix) = match name.strip_suffix(".fifo") {
-        Some(stem) => (stem, true),
-        None => (name, false),
-    };
+    let stem = name.strip_suffix(".fifo").unwrap_or(name);
     let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
     if stem.is_empty() || name.len() > 80 || !stem.bytes().all(allowed) {
         return Err(SqsError::invalid_value(
             "Can only include alphanumeric characters, hyphens, or underscores. 1 to 80 in length",
         ));
     }
-    match has_suffix == is_fifo {
+    match name.ends_with(".fifo") == is_fifo {
         true => Ok(()),
         false => Err(SqsError::invalid_value(
             "A queue name must end in .fifo if and only if the attribute FifoQueue is true.",

@@ -172,13 +172,11 @@ fn to_message(request: &Receive, token: u64, task: &v1::Task, is_fifo: bool) -> 
         deduplication,
     } = Message::of(task);
     attributes.retain(|name, _| {
-        request
-            .message_attribute_names
-            .iter()
-            .any(|requested| match requested.strip_suffix(".*") {
-                Some(prefix) => name.starts_with(prefix),
-                None => requested == "All" || requested == name,
-            })
+        let mut requested = request.message_attribute_names.iter();
+        requested.any(|requested| match requested.strip_suffix(".*") {
+            Some(prefix) => name.starts_with(prefix),
+            None => requested == "All" || requested == name,
+        })
     });
     // The store does not record the first receive, so report the earliest possible time.
     let first_ms = task.created_ms.max(task.not_before_ms);
@@ -210,11 +208,7 @@ fn to_message(request: &Receive, token: u64, task: &v1::Task, is_fifo: bool) -> 
         .attribute_names
         .iter()
         .chain(&request.message_system_attribute_names);
-    let is_requested = |name: &str| {
-        requested
-            .clone()
-            .any(|requested| requested == "All" || requested == name)
-    };
+    let is_requested = |name: &str| requested.clone().any(|it| it == "All" || it == name);
     ReceivedMessage {
         message_id: task.id.clone(),
         receipt_handle: ReceiptHandle::new(token, &task.id).to_string(),

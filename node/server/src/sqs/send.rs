@@ -1,7 +1,7 @@
 //! `SendMessage` is a create. The task id is derived from the SDK's invocation id, which makes retries idempotent.
 
-use ring::digest::{SHA256, digest as sha};
 use serde::{Deserialize, Serialize};
+use taskstore_api::tls::sha256_hex;
 use taskstore_api::v1;
 use uuid::{Builder, Uuid};
 
@@ -11,7 +11,6 @@ use super::context::Context;
 use super::error::{ErrorCode, SqsError, SqsResult};
 use super::message::{self, Attributes, Message, attributes_md5, digest};
 use super::queue_record::{Queue, find};
-use crate::auth::sigv4::hex;
 use crate::error::{Problem, Reason};
 use limits::PAYLOAD_BYTES_MAX;
 use service::clock::now_ms;
@@ -98,18 +97,15 @@ async fn send(
     let tasks: Vec<_> = tasks
         .map(|prepared| std::mem::take(&mut prepared.task))
         .collect();
-    let mut created = match tasks.is_empty() {
-        true => Vec::new(),
-        false => {
-            let create = v1::CreateBatchRequest {
-                namespace: queue.location.namespace.clone(),
-                queue: queue.location.queue.clone(),
-                tasks,
-            };
-            ctx.call(create).await?.results
-        }
-    }
-    .into_iter();
+    let create = v1::CreateBatchRequest {
+        namespace: queue.location.namespace.clone(),
+        queue: queue.location.queue.clone(),
+        tasks,
+    };
+    let mut created = match create.tasks.is_empty() {
+        true => Default::default(),
+        false => ctx.call(create).await?.results.into_iter(),
+    };
     let sent = results.into_iter().map(|prepared| {
         let sent = prepared?.sent;
         let Some(v1::create_result::Result::Error(error)) =
@@ -178,9 +174,8 @@ fn prepare(queue: &Queue, new: SendEntry, id: Uuid) -> SqsResult<PreparedMessage
         )));
     }
     message::check(&new.message_attributes)?;
-    let by_content = || hex(sha(&SHA256, new.message_body.as_bytes()).as_ref());
     let deduplication = match new.message_deduplication_id {
-        None if queue.is_fifo() => Some(by_content()),
+        None if queue.is_fifo() => Some(sha256_hex(new.message_body.as_bytes())),
         named => named,
     };
     let message = Message {

@@ -111,13 +111,11 @@ pub async fn set_attributes(ctx: &Context<'_>, request: SetAttributes) -> SqsRes
                 "FifoQueue can be set only when the queue is created.",
             ));
         }
+        let current = &mut queue.settings.attributes;
         for (name, value) in &given {
             match value {
-                Some(value) => queue
-                    .settings
-                    .attributes
-                    .insert(name.clone(), value.clone()),
-                None => queue.settings.attributes.remove(name),
+                Some(value) => current.insert(name.clone(), value.clone()),
+                None => current.remove(name),
             };
         }
         queue.settings.modified = now_ms() / 1_000;
@@ -175,10 +173,8 @@ pub async fn untag(ctx: &Context<'_>, request: Untag) -> SqsResult<Empty> {
         ));
     }
     change(ctx, &request.queue_url, |queue| {
-        queue
-            .settings
-            .tags
-            .retain(|key, _| !request.tag_keys.contains(key));
+        let tags = &mut queue.settings.tags;
+        tags.retain(|key, _| !request.tag_keys.contains(key));
         Ok(())
     })
     .await

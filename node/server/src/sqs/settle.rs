@@ -67,7 +67,8 @@ pub struct VisibilityEntry {
 pub async fn delete(ctx: &Context<'_>, request: Single<DeleteEntry>) -> SqsResult<Empty> {
     let queue = find_for_worker(ctx, &request.queue_url).await?;
     check(&request.content.receipt_handle)?;
-    single_result(delete_all(ctx, &queue, vec![request.content]).await?)
+    let mut results = delete_all(ctx, &queue, vec![request.content]).await?;
+    results.remove(0)
 }
 
 pub async fn delete_batch(
@@ -85,7 +86,8 @@ pub async fn change_visibility(
 ) -> SqsResult<Empty> {
     let queue = find_for_worker(ctx, &request.queue_url).await?;
     check(&request.content.receipt_handle)?;
-    single_result(set_visibility(ctx, &queue, vec![request.content]).await?)
+    let mut results = set_visibility(ctx, &queue, vec![request.content]).await?;
+    results.remove(0)
 }
 
 pub async fn change_visibility_batch(
@@ -115,10 +117,6 @@ fn check(handle: &str) -> SqsResult<()> {
         Some(_) => Ok(()),
         None => Err(SqsError::new(ErrorCode::ReceiptHandleIsInvalid, message)),
     }
-}
-
-fn single_result(mut results: Vec<SqsResult<Empty>>) -> SqsResult<Empty> {
-    results.pop().expect("each handle has a result")
 }
 
 fn parse_handle(handle: &str) -> SqsResult<ReceiptHandle> {
@@ -228,7 +226,7 @@ pub async fn make_visible(
     settle(ctx, actions.collect()).await.map(drop)
 }
 
-/// Fails the attempt instead of releasing it, so that the receive count rises. Some frameworks give up based on it.
+/// Fails the attempt instead of releasing it, so that the receive count rises. Some frameworks limit retries by it.
 fn requeue(queue: &Queue, handle: &ReceiptHandle) -> Action {
     Action::Fail(v1::FailRequest {
         lease: handle.lease(queue),

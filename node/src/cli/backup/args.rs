@@ -166,10 +166,8 @@ impl BucketArgs {
     }
 
     pub fn credentials(&self) -> Credentials {
-        match &self.credentials_dir {
-            Some(dir) => Credentials::Directory(dir.clone()),
-            None => Credentials::Environment,
-        }
+        let dir = self.credentials_dir.clone();
+        dir.map_or(Credentials::Environment, Credentials::Directory)
     }
 }
 

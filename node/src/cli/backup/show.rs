@@ -125,9 +125,9 @@ pub fn verified(is_json: bool, manifest: &Manifest, log: Option<ReplaySummary>) 
     });
 }
 
-pub fn restore_tested(is_json: bool, drilled: &RestoreTestReport) {
-    print_json_or(is_json, drilled, || {
-        let restorable = &drilled.restorable;
+pub fn restore_tested(is_json: bool, tested: &RestoreTestReport) {
+    print_json_or(is_json, tested, || {
+        let restorable = &tested.restorable;
         let backup = &restorable.backup;
         println!(
             "restored {backup} and its shipped log: {} tasks at index {}, {}, state hash {}",
@@ -136,7 +136,7 @@ pub fn restore_tested(is_json: bool, drilled: &RestoreTestReport) {
             time(restorable.wall_time_ms),
             restorable.state_hash
         );
-        match (&drilled.compared, &drilled.gap) {
+        match (&tested.compared, &tested.gap) {
             (Some(before), _) => {
                 println!("replaying the log over {before} reproduces {backup}")
             }

@@ -1,4 +1,4 @@
-//! Reads the access rules of `taskstore dev --parse_access`.
+//! Reads the access rules of `taskstore dev --access`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -33,17 +33,17 @@ pub fn read(path: &Path) -> anyhow::Result<(Option<AccessRow>, Option<PathBuf>)>
                 caller.namespace = "default".into();
             }
         }
-        let parse_access = parse_access(&v1::Access {
+        let access = parse_access(&v1::Access {
             rules: rules.clone(),
             audiences: file.audiences,
             revoked: file.revoked,
             ..v1::Access::default()
         });
-        let parse_access = parse_access.map_err(|malformed| anyhow!(malformed.0))?;
+        let access = access.map_err(|malformed| anyhow!(malformed.0))?;
         let parent = path.parent().unwrap_or(Path::new(""));
         let tokens = file.tokens_secret_name.map(|name| parent.join(name));
         check_tokens(&rules, tokens.as_deref())?;
-        anyhow::Ok((Some(parse_access), tokens))
+        anyhow::Ok((Some(access), tokens))
     };
     read().with_context(|| path.display().to_string())
 }

@@ -47,12 +47,8 @@ const UNITS: [(u64, &str); 5] = [
     (1, "ms"),
 ];
 
-/// Uses the largest unit that needs no fraction, so that `parse` returns the same value.
 pub fn format(ms: u64) -> String {
-    let mut units = UNITS.into_iter();
-    let unit = units.find(|(size, _)| ms > 0 && ms.is_multiple_of(*size));
-    let (size, unit) = unit.unwrap_or((1, "ms"));
-    format!("{}{unit}", ms / size)
+    super::in_largest_unit(ms, &UNITS, "ms")
 }
 
 #[cfg(test)]

@@ -26,12 +26,8 @@ pub fn parse(text: &str) -> Result<u64, InvalidValue> {
     bytes.ok_or(InvalidValue::Size)
 }
 
-/// Uses the largest unit that needs no fraction, so that `parse` returns the same value.
 pub fn format(bytes: u64) -> String {
-    let mut units = UNITS.into_iter();
-    let unit = units.find(|(size, _)| bytes > 0 && bytes.is_multiple_of(*size));
-    let (size, unit) = unit.unwrap_or((1, ""));
-    format!("{}{unit}", bytes / size)
+    super::in_largest_unit(bytes, &UNITS, "")
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::process::{Command, ExitCode};
 use std::time::Duration;
 
 use rustix::process::{
-    Pid, Signal, WaitOptions, WaitStatus, getpgid, getpid, getppid, set_child_subreaper,
+    Pid, Signal, WaitOptions, getpgid, getpid, getppid, set_child_subreaper,
     set_parent_process_death_signal, wait,
 };
 use tokio::signal::unix::{SignalKind, signal};
@@ -69,15 +69,11 @@ pub fn grace(lease: Duration) -> Duration {
 fn reap(command: Pid) -> io::Result<Option<i32>> {
     while let Some((id, status)) = wait(WaitOptions::NOHANG)? {
         if id == command {
-            return Ok(Some(exit_code(status)));
+            let by_signal = || SIGNAL_BASE + status.terminating_signal().unwrap_or(0);
+            return Ok(Some(status.exit_status().unwrap_or_else(by_signal)));
         }
     }
     Ok(None)
-}
-
-fn exit_code(status: WaitStatus) -> i32 {
-    let by_signal = || SIGNAL_BASE + status.terminating_signal().unwrap_or(0);
-    status.exit_status().unwrap_or_else(by_signal)
 }
 
 fn spawn_failed(program: &Path, error: &io::Error) -> ExitCode {

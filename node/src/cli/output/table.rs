@@ -38,7 +38,6 @@ fn add(of: &'static protocol::Message, values: &Values, lines: &mut Vec<Line>) {
     }
 }
 
-/// Formats one JSON field.
 pub fn line(name: &str, value: &Value) -> Line {
     let text = match value {
         Value::Array(items) => {

@@ -114,10 +114,8 @@ impl Payload {
                 .context("cannot read stdin")?;
             return Ok(bytes.into());
         }
-        let read = std::fs::read(&file);
-        Ok(read
-            .with_context(|| format!("cannot read {}", file.display()))?
-            .into())
+        let read = std::fs::read(&file).map(Bytes::from);
+        read.with_context(|| format!("cannot read {}", file.display()))
     }
 }
 

@@ -72,7 +72,7 @@ impl Call {
         }
     }
 
-    /// The write and its revision, if the client was told that it is done.
+    /// The write and its revision, if it was acknowledged.
     pub fn done(&self) -> Option<(Write, u64)> {
         match self.event {
             Event::Write(write, Outcome::Done { revision, .. }) => Some((write, revision)),

@@ -22,7 +22,7 @@ pub struct Client {
     store: TaskStoreClient,
     history: Arc<History>,
     rng: fastrand::Rng,
-    /// The latest revision that this client was told.
+    /// The latest revision that this client has seen.
     latest: u64,
     /// What this client knows of each record: its revision, and the token of its own lease.
     known: BTreeMap<String, (u64, Option<u64>)>,
@@ -50,7 +50,7 @@ impl Client {
         while !*is_over.borrow_and_update() {
             let key = self.history.key(&mut self.rng);
             match self.rng.u8(..10) {
-                // A read without a response tells nothing.
+                // A read without a response proves nothing.
                 0..2 => _ = self.read(&key).await,
                 2..4 => self.read_by_any(&key).await,
                 _ => self.write(&key).await,
@@ -112,7 +112,7 @@ impl Client {
                 sum: answer.added.first().copied(),
             },
             Ok(mut answer) => {
-                // A write that is sent again may be shown a later state than the one that refused it.
+                // A write that is sent again may be shown a later state than the one that rejected it.
                 if let Some(found) = answer.found.pop() {
                     self.note(key, sent, Event::Read(Some(seen(found))));
                 }
@@ -200,7 +200,7 @@ fn condition(key: &str, write: Write) -> Option<v1::Condition> {
     use v1::condition::Condition as Message;
     let key = key.to_owned();
     let condition = match write.condition {
-        // A release is itself refused without the lease.
+        // A release is itself rejected without the lease.
         Condition::Held(_) if write.effect == Effect::Release => return None,
         Condition::Held(token) => Message::Lease(lease(&key, token)),
         Condition::Revision(revision) => Message::Record(v1::RecordIs { key, revision }),

@@ -24,18 +24,18 @@ pub struct History {
     writes_done: watch::Sender<usize>,
 }
 
-/// What clients were told about one record.
+/// What clients observed of one record.
 #[derive(Default)]
 pub struct Told {
     calls: Vec<Call>,
     by_any: Vec<ReadByAny>,
 }
 
-/// A read that any member could answer once it had applied a revision.
+/// A read that any member could serve once it had applied a revision.
 #[derive(Debug)]
 pub struct ReadByAny {
     pub min_revision: u64,
-    /// The revision of the answering member.
+    /// The revision of the member that served it.
     pub revision: u64,
     pub seen: Option<Seen>,
 }

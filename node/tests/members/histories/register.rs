@@ -5,7 +5,7 @@ use super::call::{Call, Condition, Effect, Event, Outcome, Seen, Write};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Register {
-    /// The latest revision that a client was told.
+    /// The latest revision that a client has seen.
     latest: u64,
     record: Option<Record>,
 }

@@ -83,9 +83,7 @@ impl Records {
     }
 
     fn min_revision(&self) -> Option<u64> {
-        self.observed
-            .as_ref()
-            .map(|observed| observed.load(Ordering::Relaxed))
+        Some(self.observed.as_ref()?.load(Ordering::Relaxed))
     }
 
     pub async fn get<T: DeserializeOwned>(

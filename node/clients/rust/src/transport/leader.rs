@@ -35,7 +35,6 @@ impl LastDial {
 }
 
 impl LeaderConnection {
-    /// Returns the connection if it is established.
     pub fn get(&self) -> Option<Arc<Connection>> {
         locked(&self.0).as_ref()?.established().cloned()
     }

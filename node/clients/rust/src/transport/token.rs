@@ -1,10 +1,9 @@
 //! The bearer token, read from a file that Kubernetes rotates before the token expires.
 
-use std::fmt;
-use std::fs;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use std::{fmt, fs};
 
 use tokio::time::Instant;
 

@@ -7,11 +7,11 @@ use std::borrow::Cow;
 use taskstore_api::v1;
 
 use crate::error::{ApiResult, Problem};
-use crate::handlers::create;
 use crate::handlers::operations::{MapResponse, Prepared};
-use crate::handlers::page_token;
 use crate::handlers::responses::expect_response;
-use crate::handlers::{RequestContext, local_read, or_new_id, page_size, tasks};
+use crate::handlers::{
+    RequestContext, create, local_read, or_new_id, page_size, page_token, tasks,
+};
 use crate::protocol;
 use limits::*;
 use service::request::{ChangesAfter, ListRecords, LocalRequest, Records, Request, Response};
@@ -127,7 +127,7 @@ fn transaction(
     }
 }
 
-/// Hashes a transaction's content, to tell a retry from a reused request id. New tasks are hashed by their typed fields
+/// Hashes a transaction's content, to detect a reused request id. New tasks are hashed by their typed fields
 /// in the level 4 format, because a retry may have another trace or encoding, or arrive after a feature level upgrade.
 fn body_hash(conditions: &[Condition], effects: &[Effect]) -> [u8; 16] {
     let (mut typed, mut details) = (Vec::new(), Vec::new());
@@ -137,12 +137,8 @@ fn body_hash(conditions: &[Condition], effects: &[Effect]) -> [u8; 16] {
             continue;
         };
         typed.push(Cow::Owned(create.clone().at_level(4)));
-        let typed_fields = create
-            .new
-            .options
-            .details
-            .as_deref()
-            .map(Details::encode_typed);
+        let options = &create.new.options;
+        let typed_fields = options.details.as_deref().map(Details::encode_typed);
         if let Some(fields) = typed_fields.filter(|fields| !fields.is_empty()) {
             details.push((index, fields));
         }
@@ -244,8 +240,8 @@ fn in_namespace(at: Fields, lease: &mut Option<v1::Lease>, namespace: &Name) -> 
             Ok(())
         }
         Some(lease) if lease.namespace != namespace.as_str() => {
-            let bound = "must match the namespace of the transaction";
-            Err(at.invalid("namespace", bound).into())
+            let constraint = "must match the namespace of the transaction";
+            Err(at.invalid("namespace", constraint).into())
         }
         _ => Ok(()),
     }
@@ -267,8 +263,7 @@ pub fn held(at: Fields, lease: Option<v1::Lease>) -> ApiResult<(Name, HeldLease)
         return Err(at.invalid("key", "cannot be combined with id").into());
     }
     if on_record.lease_token == 0 {
-        let bound = "is required";
-        return Err(at.invalid("lease_token", bound).into());
+        return Err(at.invalid("lease_token", "is required").into());
     }
     let namespace = at.name("namespace", &on_record.namespace)?;
     let key = at.key("key", &on_record.key)?;
@@ -276,7 +271,6 @@ pub fn held(at: Fields, lease: Option<v1::Lease>) -> ApiResult<(Name, HeldLease)
     Ok((namespace, HeldLease::Record { key, token }))
 }
 
-/// Extends a record lease.
 pub fn extend(namespace: Name, held: HeldLease, lease_ms: u64) -> Command {
     let effect = Effect::Extend(ExtendLease { held, lease_ms });
     let write = transaction(namespace, String::new(), Vec::new(), vec![effect]);

@@ -5,8 +5,7 @@ use taskstore_api::v1;
 use super::{outcome, record, records, transaction};
 use crate::error::{ApiResult, Problem, Reason};
 use crate::handlers::operations::{MapResponse, Prepared};
-use crate::handlers::responses;
-use crate::handlers::{local_read, tasks};
+use crate::handlers::{local_read, responses, tasks};
 use service::request::{Request, Response};
 use state::commands::{Acquire, Condition, Delete, Effect, HeldLease, Put};
 use state::model::{Key, Token};
@@ -18,6 +17,7 @@ struct Target {
     lease_token: u64,
 }
 
+#[derive(Default)]
 struct WriteOptions {
     namespace: String,
     request_id: String,
@@ -52,12 +52,8 @@ impl WriteOptions {
     }
 }
 
-fn key(key: &str) -> ApiResult<Key> {
-    Ok(REQUEST.key("key", key)?)
-}
-
 pub fn get(request: v1::GetRecordRequest) -> Prepared<impl MapResponse<v1::Record>> {
-    let key = key(&request.key)?;
+    let key = REQUEST.key("key", &request.key)?;
     let get = Request::GetRecords {
         namespace: REQUEST.name("namespace", &request.namespace)?,
         keys: vec![key.clone()],
@@ -91,7 +87,7 @@ pub fn put(request: v1::PutRecordRequest) -> Prepared<impl MapResponse<v1::Recor
 }
 
 pub fn delete(request: v1::DeleteRecordRequest) -> Prepared<impl MapResponse<v1::RecordWritten>> {
-    let key = key(&request.key)?;
+    let key = REQUEST.key("key", &request.key)?;
     let effect = Effect::Delete(Delete { key: key.clone() });
     let options = WriteOptions {
         namespace: request.namespace,
@@ -117,9 +113,8 @@ pub fn acquire(
     let options = WriteOptions {
         namespace: request.namespace,
         request_id: request.request_id,
-        lease_token: 0,
-        if_revision: None,
         wait_ms: request.wait_ms,
+        ..WriteOptions::default()
     };
     let (write, target) = options.into_request(acquire.key.clone(), Effect::Acquire(acquire))?;
     Ok((write, move |response: Response| {
@@ -138,7 +133,7 @@ pub fn acquire(
 pub fn release(request: v1::ReleaseRecordRequest) -> Prepared<impl MapResponse<v1::RecordWritten>> {
     let lease = v1::Lease {
         namespace: request.namespace,
-        key: key(&request.key)?.to_string(),
+        key: REQUEST.key("key", &request.key)?.to_string(),
         lease_token: request.lease_token,
         ..Default::default()
     };
