@@ -24,7 +24,7 @@ pub enum Tail {
     Unreadable(End),
 }
 
-/// Finds the end of the log in the bucket. With `skip_unreadable`, the caller has stopped waiting for a missing key, and an
+/// Finds the end of the log in the bucket. With `skip_unreadable`, the caller no longer waits for a key, and an
 /// unreadable segment is not an error. The newest segment probably starts at `near` or later.
 pub async fn tail(archive: &Archive, near: u64, skip_unreadable: bool) -> Result<Tail, Error> {
     match end(archive, near).await {

@@ -88,7 +88,7 @@ pub async fn newest(archive: &Archive, near: u64) -> Result<Option<u64>, Error> 
     Ok(newest)
 }
 
-/// Ships all entries up to `last_index`, in as many segments as needed. Advances `end` and calls `each` after every segment.
+/// Ships all entries up to `last_index`, one segment at a time. Advances `end` and calls `each` after every segment.
 pub async fn round(
     archive: &Archive,
     end: &mut End,
