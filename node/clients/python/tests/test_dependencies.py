@@ -82,7 +82,7 @@ def test_nothing_is_created_without_the_manage_permission(tmp_path: Path) -> Non
     try:
         with Store(rbac_member.endpoint, token_file=rbac_member.token_file("web")) as store:
             with pytest.raises(
-                NotAllowedError, match=r"Manage on queue parts.*children span several requests"
+                NotAllowedError, match=r"Manage permission on queue parts.*children span several"
             ):
                 store.create_many("parts", family("large", 1_000))
             assert store.stats("parts")["created_total"] == 0
