@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 APP = """
-import json, os, time
+import asyncio, ctypes, json, os, time
 from celery import Celery
 from taskstore import Store
 
@@ -47,6 +47,15 @@ def run(name, seconds, gate=None):
         time.sleep(0.1)
     store.add(name + "-ended")
     return started
+
+@app.task
+def sees_event_loop():
+    return asyncio._get_running_loop() is not None
+
+@app.task(acks_late=True)
+def block(fifo):
+    libc = ctypes.CDLL(None)  # Like a C database driver, this does not yield to other greenlets.
+    libc.close(libc.open(fifo.encode(), os.O_RDONLY))
 
 @app.task(bind=True, max_retries=2)
 def third_time(self):

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import base64
 import json
+import os
 import urllib.error
 import urllib.request
+from contextlib import closing
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -60,6 +62,30 @@ def test_workflows_retries_and_remote_control_work(shop: StoreShop) -> None:
     assert retried.get(timeout=TIMEOUT) == retried.id
     (response,) = shop.app.control.ping(timeout=TIMEOUT, limit=1)
     assert list(response.values()) == [{"ok": "pong"}]
+
+
+@pytest.mark.parametrize("pool", ["prefork", "threads", "solo", "gevent", "eventlet"])
+def test_every_pool_runs_workflows_and_renews_leases(tmp_path: Path, member: Member, pool: str) -> None:
+    with closing(StoreShop(tmp_path, f"localhost:{member.port}", f"pool-{pool}")) as shop:
+        worker = shop.worker("--pool", pool)
+        assert shop.send("sees_event_loop").get(timeout=TIMEOUT) is False
+        header = [shop.do("add", number, number) for number in range(3)]
+        assert chord(header, shop.do("total"), app=shop.app).apply_async().get(timeout=TIMEOUT) == 6
+        assert shop.app.control.ping(timeout=TIMEOUT, limit=1)
+
+        fifo = tmp_path / "fifo"
+        os.mkfifo(fifo)
+        blocked = shop.send("block", str(fifo))
+        until(lambda: shop.store.tasks("celery")[-1].state == "RUNNING")
+        # This lease starts later, so it expires only after the worker's would have.
+        shop.store.create("clock", id="clock")
+        shop.store.claim("clock", lease=LEASE + 1)
+        until(lambda: shop.store.get("clock").abandonments)
+        fifo.write_text("")
+        blocked.get(timeout=TIMEOUT)
+        assert shop.store.stats("celery")["abandoned_total"] == 0
+        worker.terminate()
+        assert worker.wait(TIMEOUT) == 0
 
 
 def test_late_retry_state_does_not_overwrite_the_result(shop: StoreShop) -> None:

@@ -10,7 +10,6 @@ import logging
 import os
 import time
 from collections import deque
-from concurrent.futures import TimeoutError as StillRunningError
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from taskstore.client.records import Create, Settle
@@ -21,7 +20,8 @@ from taskstore.v1 import CLAIM_QUEUES_MAX
 from taskstore.worker.prefetch import PrefetchBuffer
 from taskstore.worker.settler import LEASE_LOST_ERRORS, RETRY_SECONDS, Settler
 
-from .runtime import background_loop, background_store
+from .background import background_loop, run_on
+from .runtime import background_store
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Iterable
@@ -83,7 +83,7 @@ class Consumer:
         if self._process != os.getpid():
             work.close()
             return None
-        return asyncio.run_coroutine_threadsafe(work, self._loop).result(seconds)
+        return run_on(self._loop, work, seconds)
 
     def consume(self, queues: Iterable[str]) -> None:
         """Replace the set of queues to claim from."""
@@ -130,7 +130,7 @@ class Consumer:
         """Flush pending outcomes, and release all other tasks."""
         try:
             self._run(self._close(), CLOSE_SECONDS)
-        except (StoreError, StillRunningError) as error:
+        except (StoreError, TimeoutError) as error:
             log.warning(
                 "failed to release tasks; they will be redelivered when their leases expire: %r", error
             )

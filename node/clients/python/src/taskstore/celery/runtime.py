@@ -1,15 +1,9 @@
-"""Per-process clients, the background event loop that renews leases, and record helpers.
-
-A forked process gets its own connections and background thread.
-"""
+"""Shared clients and record helpers."""
 
 from __future__ import annotations
 
-import asyncio
-import os
-import threading
 from contextlib import contextmanager
-from functools import cache, lru_cache
+from functools import cache
 from typing import TYPE_CHECKING
 
 from taskstore.client.batching import batches
@@ -33,18 +27,6 @@ EFFECTS_MAX = 1_000
 def store(address: StoreUrl) -> Store:
     """Return the client shared by all threads."""
     return Store(**dict(address.store), deadline=address.deadline)
-
-
-def background_loop() -> asyncio.AbstractEventLoop:
-    """Return this process's background event loop."""
-    return _background(os.getpid())
-
-
-@lru_cache(maxsize=1)
-def _background(_process: int) -> asyncio.AbstractEventLoop:
-    loop = asyncio.new_event_loop()
-    threading.Thread(target=loop.run_forever, name="taskstore", daemon=True).start()
-    return loop
 
 
 def background_store(address: StoreUrl) -> AsyncStore:

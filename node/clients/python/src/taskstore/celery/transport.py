@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import socket
-import threading
 import time
 from collections import deque
 from contextlib import suppress
@@ -18,8 +16,9 @@ from taskstore.errors import OutcomeUnknownError, StoreError, UnavailableError
 from taskstore.protocol.wire import deadline_after
 
 from . import channel
-from .bindings import EXPIRY_SECONDS_MIN, Binding, bind, expiry
-from .runtime import background_loop, ignore_permission_denied, store
+from .background import Wakeup, background_loop
+from .bindings import EXPIRY_SECONDS_MIN, Binding, expiry
+from .runtime import background_store, ignore_permission_denied, store
 from .url import SCHEME, StoreUrl
 
 if TYPE_CHECKING:
@@ -46,12 +45,12 @@ class Transport(virtual.Transport):
         self.address = StoreUrl.read(client.hostname or f"{SCHEME}://", client.transport_options)
         self.store = store(self.address)
         self._arrived: deque[tuple[channel.Channel, Task]] = deque()
-        self._has_arrived = threading.Event()
-        self._wakeup: tuple[socket.socket, socket.socket] | None = None
+        self._wakeup: Wakeup | None = None
         self._loop: Any = None
         self._process = os.getpid()
         self._expiring: dict[str, tuple[Binding, float]] = {}
-        self._renewal: Any = None
+        self._renewal: asyncio.Task[None] | None = None
+        """Belongs to the background event loop."""
 
     def driver_version(self) -> str:
         """Return the version of the API."""
@@ -77,23 +76,19 @@ class Transport(virtual.Transport):
     def on_tasks(self, receiver: channel.Channel, tasks: list[Task]) -> None:
         """Queue a channel's new tasks for delivery, all at once."""
         self._arrived.extend([(receiver, task) for task in tasks])
-        self._has_arrived.set()
         self._wake()
 
     def _wake(self) -> None:
-        wakeup = self._wakeup
-        if wakeup is not None:
-            with suppress(OSError):  # A full buffer also wakes the loop, and a closed one has no reader.
-                wakeup[1].send(b"\0")
+        if wakeup := self._wakeup:
+            wakeup.set()
 
     def drain_events(self, connection: Any, timeout: float | None = None) -> None:  # noqa: ARG002
         """Deliver pending messages, waiting up to `timeout` for the first."""
         end = deadline_after(timeout)
+        wakeup = self._wakeup = self._wakeup or Wakeup()
         while not self._arrived:
-            left = end - time.monotonic()
-            if not self._has_arrived.wait(None if timeout is None else max(left, 0)):
+            if not wakeup.wait(None if timeout is None else max(end - time.monotonic(), 0)):
                 raise TimeoutError
-            self._has_arrived.clear()
         self._deliver_all()
 
     def _deliver_all(self) -> None:
@@ -103,18 +98,14 @@ class Transport(virtual.Transport):
 
     def register_with_event_loop(self, connection: Any, loop: Any) -> None:  # noqa: ARG002
         """Deliver messages from the Celery worker's event loop."""
-        if self._wakeup is None:
-            self._wakeup = socket.socketpair()
-            for end in self._wakeup:
-                end.settimeout(0)
-            self._loop = loop
-        loop.add_reader(self._wakeup[0].fileno(), self._on_wakeup)
+        self._wakeup = self._wakeup or Wakeup()
+        self._loop = loop
+        loop.add_reader(self._wakeup.fileno, self._on_wakeup)
         self._wake()
 
     def _on_wakeup(self) -> None:
         if self._wakeup is not None:
-            with suppress(BlockingIOError):
-                self._wakeup[0].recv(4_096)
+            self._wakeup.wait(0)
         try:
             self._deliver_all()
         except BaseException:
@@ -126,20 +117,23 @@ class Transport(virtual.Transport):
     def keep_alive(self, binding: Binding, seconds: float) -> None:
         """Renew an expiring queue until the connection is closed."""
         self._expiring[binding.key] = binding, seconds
-        if self._renewal is None:
-            self._renewal = asyncio.run_coroutine_threadsafe(self._renew_bindings(), background_loop())
+        background_loop().call_soon_threadsafe(self._start_renewal)
+
+    def _start_renewal(self) -> None:
+        if self._renewal is None or self._renewal.done():
+            self._renewal = asyncio.create_task(self._renew_bindings())
 
     def let_expire(self, binding: Binding) -> None:
         """Stop renewing a queue."""
         self._expiring.pop(binding.key, None)
 
     async def _renew_bindings(self) -> None:
-        while True:
-            await asyncio.sleep(EXPIRY_SECONDS_MIN / 4)
-            for binding, seconds in list(self._expiring.values()):
-                with suppress(StoreError):
-                    renewed = binding._replace(used_until=expiry(seconds))
-                    await asyncio.to_thread(bind, self.store, renewed)
+        async with background_store(self.address) as client:
+            while self._expiring:
+                await asyncio.sleep(EXPIRY_SECONDS_MIN / 4)
+                for binding, seconds in list(self._expiring.values()):
+                    with suppress(StoreError):
+                        await client.put(binding.key, binding._replace(used_until=expiry(seconds))._asdict())
 
     # Shutdown.
 
@@ -159,12 +153,9 @@ class Transport(virtual.Transport):
     def _clean_up(self) -> None:
         if self._process != os.getpid():
             return  # The event loops belong to the parent process.
-        if self._renewal is not None:
-            self._renewal.cancel()
-            self._renewal = None
+        self._expiring.clear()
         wakeup, self._wakeup = self._wakeup, None
         if wakeup is not None:
             with suppress(Exception):
-                self._loop.remove_reader(wakeup[0].fileno())
-            for end in wakeup:
-                end.close()
+                self._loop.remove_reader(wakeup.fileno)
+            wakeup.close()

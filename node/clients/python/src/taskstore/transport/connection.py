@@ -8,7 +8,6 @@ import ssl
 import threading
 import time
 from contextlib import suppress
-from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
@@ -148,20 +147,22 @@ def _resolve(host: str, port: int, seconds: float) -> list[str]:
     with suppress(socket.gaierror):
         socket.getaddrinfo(host, port, flags=socket.AI_NUMERICHOST)
         return [host]
-    results: SimpleQueue[list[str] | OSError] = SimpleQueue()
+    results: list[list[str] | OSError] = []
 
     def look_up() -> None:
         try:
             found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
-            results.put([str(address[0]) for *_, address in found])
+            results.append([str(address[0]) for *_, address in found])
         except OSError as error:
-            results.put(error)
+            results.append(error)
 
-    threading.Thread(target=look_up, daemon=True).start()
-    try:
-        response = results.get(timeout=max(seconds, 0))
-    except Empty:
-        raise TimeoutError(f"DNS lookup of {host} timed out") from None
+    # Unlike a `SimpleQueue`, `join` always yields to other greenlets under gevent and eventlet.
+    thread = threading.Thread(target=look_up, daemon=True)
+    thread.start()
+    thread.join(max(seconds, 0))
+    if not results:
+        raise TimeoutError(f"DNS lookup of {host} timed out")
+    response = results[0]
     if isinstance(response, OSError):
         raise response
     return response
