@@ -88,6 +88,19 @@ def test_every_pool_runs_workflows_and_renews_leases(tmp_path: Path, member: Mem
         assert worker.wait(TIMEOUT) == 0
 
 
+def test_revoke_applies_to_workers_that_start_later(shop: StoreShop) -> None:
+    sent = [shop.send("run", f"revoked-{number}", 0, countdown=number) for number in range(3)]
+    sent[0].revoke()
+    shop.app.control.revoke([sent[1].id, sent[2].id])
+    kept = shop.send("add", 1, 2)
+    shop.app.control.revoke(kept.id, destination=["another@shop"])
+    shop.worker()
+    until(lambda: all(result.ready() for result in sent))
+    assert [result.state for result in sent] == ["REVOKED"] * 3
+    assert [shop.count(f"revoked-{number}") for number in range(3)] == [0] * 3
+    assert kept.get(timeout=TIMEOUT) == 3
+
+
 def test_late_retry_state_does_not_overwrite_the_result(shop: StoreShop) -> None:
     backend = shop.app.backend
     backend.store_result("a", None, "RETRY")

@@ -18,6 +18,7 @@ from taskstore.v1 import NEW_TASK_KIND_BYTES_MAX
 
 from .bindings import Binding, bind, bindings, expiry
 from .consumer import TASKS_MAX, Consumer, delivery_tag_of
+from .revocations import mark_revoked, save_revokes
 from .runtime import ignore_permission_denied
 
 if TYPE_CHECKING:
@@ -29,6 +30,8 @@ if TYPE_CHECKING:
 
 WAITING = ("AVAILABLE", "SCHEDULED", "RETRYABLE")
 """The states that Celery counts as queued."""
+CONTROL_SUFFIX = ".pidbox"
+"""Ends the name of the exchanges for remote control."""
 CELERY_ID_BYTES_MAX = 90
 """Leaves room in the task id for a unique suffix."""
 
@@ -143,6 +146,12 @@ class Channel(virtual.Channel):
 
     # Publishing.
 
+    def basic_publish(self, message: dict[str, Any], exchange: str, routing_key: str, **kwargs: Any) -> Any:
+        """Publish a message."""
+        if exchange and exchange.endswith(CONTROL_SUFFIX):
+            save_revokes(self._store, message, self._transport.address.revoke_expires)
+        return super().basic_publish(message, exchange, routing_key, **kwargs)
+
     def encode_body(self, body: Any, encoding: str | None = None) -> Any:
         """Keep a text body unencoded, so that it is readable in the web UI and CLI."""
         return (body, "utf-8") if isinstance(body, str) else super().encode_body(body, encoding)
@@ -201,10 +210,13 @@ class Channel(virtual.Channel):
 
     def deliver(self, task: Task) -> None:
         """Pass a task to the callback subscribed to its queue."""
+        revoked = self.consumer.revoked.get(task.id)
         for subscription in self._subscriptions.values():
             if to_queue_name(subscription.queue) == task.queue:
                 message = self._message(task, no_ack=subscription.no_ack)
                 if message is not None:
+                    if revoked:
+                        mark_revoked(revoked)
                     subscription.callback(message)
                 return
         self.consumer.release(delivery_tag_of(task))

@@ -21,6 +21,7 @@ from taskstore.worker.prefetch import PrefetchBuffer
 from taskstore.worker.settler import LEASE_LOST_ERRORS, RETRY_SECONDS, Settler
 
 from .background import background_loop, run_on
+from .revocations import find_revoked
 from .runtime import background_store
 
 if TYPE_CHECKING:
@@ -67,6 +68,8 @@ class Consumer:
         self._queues: deque[str] = deque()
         self._limit = 0
         self._held: dict[str, Task] = {}
+        self.revoked: dict[str, str] = {}
+        """The Celery id of each held task that is revoked, by task id. Any thread may read it."""
         self._buffer: PrefetchBuffer[Task] = PrefetchBuffer()
         """Claimed tasks held back by Celery's prefetch limit."""
         self._releasing: asyncio.Task[None] | None = None
@@ -189,6 +192,7 @@ class Consumer:
             claim, sent = self._open_claim, time.monotonic()
             try:
                 tasks = await self._claim(claim, wait)
+                self.revoked.update(await find_revoked(self._store, tasks))
             except StoreError as error:
                 # The retry reuses the claim id, so it recovers tasks from a lost response.
                 log.warning("failed to claim tasks: %s", error)
@@ -237,6 +241,7 @@ class Consumer:
     def _drop(self, tag: str) -> Task | None:
         task = self._held.pop(tag, None)
         if task is not None:
+            self.revoked.pop(task.id, None)
             self._buffer.ended()
             self._deliver()
         if self._buffer.capacity(self._free()):

@@ -13,8 +13,9 @@ if TYPE_CHECKING:
 SCHEME = "taskstore"
 LEASE_SECONDS = 30.0
 DEADLINE_SECONDS = 30.0
+REVOKE_SECONDS = 30 * 86_400.0
 STORE_OPTIONS = SETTING_NAMES - {"endpoints"}
-DURATION_DEFAULTS = {"lease": LEASE_SECONDS, "deadline": DEADLINE_SECONDS}
+DURATION_DEFAULTS = {"lease": LEASE_SECONDS, "deadline": DEADLINE_SECONDS, "revoke_expires": REVOKE_SECONDS}
 """In seconds."""
 
 
@@ -27,6 +28,8 @@ class StoreUrl(NamedTuple):
     """Lease duration of claimed tasks, in seconds."""
     deadline: float
     """How long a call is retried before Celery sees an error, in seconds."""
+    revoke_expires: float
+    """How long a revoke is stored, in seconds."""
 
     @classmethod
     def read(cls, url: str, options: Mapping[str, Any]) -> StoreUrl:
@@ -58,7 +61,7 @@ class StoreUrl(NamedTuple):
         if parts.path.strip("/"):
             given["namespace"] = unquote(parts.path.strip("/"))
         Settings.find(**given)  # Validate now rather than on first use.
-        return cls(tuple(sorted(given.items())), durations["lease"], durations["deadline"])
+        return cls(tuple(sorted(given.items())), **durations)
 
 
 def _seconds(name: str, value: object) -> float:
