@@ -48,6 +48,11 @@ def run(name, seconds, gate=None):
     store.add(name + "-ended")
     return started
 
+@app.task(acks_late=True, reject_on_worker_lost=True)
+def poison(name):
+    store.add(name)
+    os.kill(os.getpid(), 9)
+
 @app.task
 def sees_event_loop():
     return asyncio._get_running_loop() is not None

@@ -101,6 +101,14 @@ def test_revoke_applies_to_workers_that_start_later(shop: StoreShop) -> None:
     assert kept.get(timeout=TIMEOUT) == 3
 
 
+def test_task_that_kills_its_process_is_dead_lettered(shop: StoreShop) -> None:
+    shop.store.set_queue("celery", attempts_max=2)
+    shop.worker()
+    shop.send("poison", "poison")
+    until(lambda: shop.store.stats("celery")["discarded"] or shop.count("poison") > 2)
+    assert shop.count("poison") == 2
+
+
 def test_late_retry_state_does_not_overwrite_the_result(shop: StoreShop) -> None:
     backend = shop.app.backend
     backend.store_result("a", None, "RETRY")
@@ -217,6 +225,16 @@ def test_requeued_message_is_marked_as_redelivered(connection: Any) -> None:
         assert (again.payload, again.headers["id"]) == ({"apples": 2}, "order-7")
         assert again.delivery_info["redelivered"]
         again.ack()
+
+
+def test_second_requeue_backs_off(connection: Any, store: Store) -> None:
+    store.set_queue("orders", retry_first=3_600)
+    with connection.SimpleQueue("orders") as queue:
+        queue.put({"apples": 2})
+        for _ in range(2):
+            queue.get(timeout=TIMEOUT).requeue()
+        until(lambda: store.tasks("orders")[0].state != "RUNNING")
+    assert [(task.state, task.waits_for) for task in store.tasks("orders")] == [("RETRYABLE", "RETRY")]
 
 
 def test_rejected_message_is_dead_lettered_with_its_payload(connection: Any, store: Store) -> None:

@@ -13,7 +13,7 @@ from kombu.transport.base import to_rabbitmq_queue_arguments
 
 from taskstore.protocol.queue_names import to_queue_name
 from taskstore.protocol.wire import new_id
-from taskstore.task import Complete, NewTask
+from taskstore.task import Complete
 from taskstore.v1 import NEW_TASK_KIND_BYTES_MAX
 
 from .bindings import Binding, bind, bindings, expiry
@@ -231,7 +231,7 @@ class Channel(virtual.Channel):
         try:
             raw = task.payload
             raw["properties"]["delivery_tag"] = tag
-            if task.abandonments:
+            if task.abandonments or task.attempts > 1:
                 raw["properties"]["delivery_info"]["redelivered"] = True
             message = self.Message(raw, channel=self)
         except (TypeError, KeyError, ValueError) as error:
@@ -248,16 +248,11 @@ class Channel(virtual.Channel):
         self.consumer.complete(delivery_tag)
 
     def basic_reject(self, delivery_tag: str, requeue: bool = False) -> None:  # noqa: FBT001, FBT002
-        """Dead-letter a message, or requeue it marked as redelivered."""
-        message = self._unsettled.get(delivery_tag)
-        if not requeue:
-            self.consumer.discard(delivery_tag, "the consumer rejected the message")
-        elif message is None:
-            self.consumer.release(delivery_tag)
+        """Dead-letter a message, or fail its attempt so that it is redelivered."""
+        if requeue:
+            self.consumer.requeue(delivery_tag)
         else:
-            requeued = message._raw
-            requeued["properties"]["delivery_info"]["redelivered"] = True
-            self.consumer.replace(delivery_tag, NewTask(requeued, **self._options(requeued)))
+            self.consumer.discard(delivery_tag, "the consumer rejected the message")
 
     def basic_recover(self, requeue: bool = False) -> None:  # noqa: ARG002, FBT001, FBT002
         """Release all unacknowledged messages."""

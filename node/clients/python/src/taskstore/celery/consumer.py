@@ -10,12 +10,12 @@ import logging
 import os
 import time
 from collections import deque
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
-from taskstore.client.records import Create, Settle
 from taskstore.errors import BatchError, StoreError
 from taskstore.protocol.wire import new_id
-from taskstore.task import Complete, Failure, NewTask, Outcome, Release, Task
+from taskstore.task import Complete, Failure, Outcome, Release, Task
 from taskstore.v1 import CLAIM_QUEUES_MAX
 from taskstore.worker.prefetch import PrefetchBuffer
 from taskstore.worker.settler import LEASE_LOST_ERRORS, RETRY_SECONDS, Settler
@@ -113,9 +113,10 @@ class Consumer:
         """Release a task that was never delivered."""
         self._run(self._release([tag]))
 
-    def replace(self, tag: str, task: NewTask) -> None:
-        """Atomically complete a task and create another in its queue."""
-        self._run(self._replace(tag, task))
+    def requeue(self, tag: str) -> None:
+        """Fail a task's attempt, so that one that always comes back is eventually dead-lettered."""
+        with suppress(TimeoutError):  # The settler keeps trying.
+            self._run(self._requeue(tag), CLOSE_SECONDS)
 
     def release_all(self) -> None:
         """Release all tasks."""
@@ -283,14 +284,12 @@ class Consumer:
         await self._settler.flush()
         await self._store.close()
 
-    async def _replace(self, tag: str, new: NewTask) -> None:
-        task = self._drop(tag)
-        if task is None:
-            return
-        try:
-            await self._store.write(Settle(task, Complete()), Create(task.queue, new))
-        except LEASE_LOST_ERRORS as error:
-            log.warning("task %s was not requeued because its lease was lost: %s", task.id, error)
+    async def _requeue(self, tag: str) -> None:
+        if task := self._held.get(tag):
+            # One requeue is routine, so backoff starts with the second.
+            retry_after = 0 if task.attempts <= 1 else None
+            self._settle(tag, Failure("the consumer requeued the message", retry_after=retry_after))
+            await self._settler.flush()
 
     async def _close(self) -> None:
         await self._consume([])
