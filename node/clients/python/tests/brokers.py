@@ -20,6 +20,8 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 BENCH_SECONDS = 600
+LONG_DEADLINE = "deadline=30"
+"""On a loaded machine, a failover can outlast a producer's default deadline."""
 
 
 class Broker(Protocol):
@@ -52,7 +54,9 @@ class OneMember:
 
     def __init__(self, folder: Path, lease: float) -> None:
         self._member = Member(folder / "store")
-        self.settings = {"broker_url": f"taskstore+http://{self._member.endpoint}/shop?lease={lease}"}
+        self.settings = {
+            "broker_url": f"taskstore+http://{self._member.endpoint}/shop?lease={lease}&{LONG_DEADLINE}"
+        }
         self._store = Store(self._member.endpoint, namespace="shop")
 
     def left(self) -> int:
@@ -124,7 +128,9 @@ class ThreeMembers(Cluster):
         super().__init__(folder)
         endpoints = ",".join(f"{host}:7400" for host in self.hosts)
         trust = f"server_name=localhost&ca_file={self.authority}"
-        self.settings = {"broker_url": f"taskstore+https://{endpoints}/shop?lease={lease}&{trust}"}
+        self.settings = {
+            "broker_url": f"taskstore+https://{endpoints}/shop?lease={lease}&{trust}&{LONG_DEADLINE}"
+        }
         urls = [f"https://{host}:7400" for host in self.hosts]
         self._store = Store(urls, namespace="shop", server_name="localhost", ca_file=self.authority)
 

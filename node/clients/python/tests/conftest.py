@@ -11,10 +11,11 @@ import socket
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import urllib.error
 import urllib.request
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -54,6 +55,28 @@ def until(condition: Callable[[], object], what: str = "a condition") -> None:
     while not condition():
         assert time.monotonic() < deadline, f"timed out after {TIMEOUT} s waiting for {what}"
         time.sleep(0.02)
+
+
+@contextmanager
+def simulated_waits() -> Iterator[list[float]]:
+    """Record this thread's sleeps. Only they advance its clock, so the machine's load does not matter."""
+    waits: list[float] = []
+    thread, monotonic, sleep = threading.get_ident(), time.monotonic, time.sleep
+    start = monotonic()
+
+    def now() -> float:
+        return start + sum(waits) if threading.get_ident() == thread else monotonic()
+
+    def wait(seconds: float) -> None:
+        if threading.get_ident() == thread:
+            waits.append(seconds)
+        else:
+            sleep(seconds)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(time, "monotonic", now)
+        patch.setattr(time, "sleep", wait)
+        yield waits
 
 
 def taskstore_binary() -> str:

@@ -5,15 +5,17 @@ from __future__ import annotations
 import base64
 import json
 import os
+import sys
 import urllib.error
 import urllib.request
 from contextlib import closing
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from celery import chain, chord, group
-from conftest import LEASE, TIMEOUT, free_ports, until
+from celery import Celery, chain, chord, group
+from conftest import LEASE, TIMEOUT, free_ports, simulated_waits, until
 from kombu import Connection, Exchange, Queue
+from kombu.exceptions import OperationalError
 from shop import Shop
 
 from taskstore import Store
@@ -31,7 +33,7 @@ class StoreShop(Shop):
     """An app on a store."""
 
     def __init__(self, folder: Path, endpoint: str, namespace: str, options: str = "") -> None:
-        url = f"taskstore+http://{endpoint}/{namespace}?lease={LEASE}{options}"
+        url = f"taskstore+http://{endpoint}/{namespace}?lease={LEASE}&deadline=30{options}"
         super().__init__(folder, {"broker_url": url, "result_backend": url}, endpoint)
         self.store = Store(endpoint, namespace=namespace)
 
@@ -197,6 +199,20 @@ def test_tasks_survive_an_outage_longer_than_the_deadline(
         assert shop.count("through") == 1
     finally:
         shop.close()
+
+
+def test_publish_waits_for_one_deadline_when_the_store_is_down(own_member: Member) -> None:
+    with Celery(broker=f"taskstore+http://{own_member.endpoint}") as app:
+        app.send_task("shop.add")
+        own_member.kill()
+        with simulated_waits() as waits, pytest.raises(OperationalError):
+            app.send_task("shop.add")
+    assert 7 < sum(waits) < 9
+
+
+def test_workers_keep_the_long_deadline(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "celery.apps.worker", None)
+    assert StoreUrl.read("taskstore://", {}, is_broker=True).deadline == 30
 
 
 @pytest.fixture

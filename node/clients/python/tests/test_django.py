@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import json
 import os
+import socket
 import subprocess
 import sys
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from conftest import TIMEOUT, until
+from conftest import TIMEOUT, simulated_waits, until
 from rbac import RbacMember, rules_from_docs
 
-from taskstore import Store
+from taskstore import Store, UnavailableError
 
 pytest.importorskip("django.tasks", reason="this Python has no Django 6")
 
@@ -189,6 +190,18 @@ def test_highest_priority_comes_first(shop: Path) -> None:  # noqa: ARG001
         )
         priorities[priority] = store.get(sent.id).priority
     assert priorities == {-100: 9, -1: 5, 0: 4, 1: 4, 100: 0}
+
+
+def test_enqueue_fails_within_ten_seconds(shop: Path) -> None:  # noqa: ARG001
+    import shop_tasks  # noqa: PLC0415
+
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        endpoint = f"127.0.0.1:{closed.getsockname()[1]}"
+        backend = type(task_backends["default"])("default", {"OPTIONS": {"endpoints": endpoint}})
+        with simulated_waits() as waits, pytest.raises(UnavailableError):
+            backend.enqueue(shop_tasks.add, [1, 2], {})
+    assert 7 < sum(waits) < 9
 
 
 def test_unknown_option_is_named(shop: Path) -> None:  # noqa: ARG001

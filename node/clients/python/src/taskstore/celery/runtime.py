@@ -2,19 +2,26 @@
 
 from __future__ import annotations
 
+import time
 from contextlib import contextmanager
 from functools import cache
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 from taskstore.client.batching import batches
 from taskstore.client.records import Delete, Position, Put, Record
 from taskstore.client.store import AsyncStore, Store
-from taskstore.errors import StoreError
+from taskstore.errors import OutcomeUnknownError, StoreError, UnavailableError
+from taskstore.transport.retry import Flow, Request, Retrier
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from .url import StoreUrl
+
+T = TypeVar("T")
+
+FAIL_FAST_SECONDS = 1.5
+"""Covers the delays of Celery's default publish retry policy."""
 
 KEYS_MAX = 100
 """Keys per read, so that even large records fit in one response."""
@@ -27,6 +34,37 @@ EFFECTS_MAX = 1_000
 def store(address: StoreUrl) -> Store:
     """Return the client shared by all threads."""
     return Store(**dict(address.store), deadline=address.deadline)
+
+
+class BrokerStore(Store):
+    """A client with a circuit breaker: after a call has used up its deadline, the next ones fail at once.
+
+    Celery retries a failed publish, and each retry would otherwise wait for a full deadline again.
+    """
+
+    _outage: tuple[float, StoreError] | None = None
+
+    def run(self, flow: Flow[T]) -> T:
+        """Run an operation, unless one has just failed."""
+        if self._outage and time.monotonic() < self._outage[0]:
+            raise UnavailableError("UNREACHABLE", self._outage[1].detail)
+        try:
+            return super().run(flow)
+        except (UnavailableError, OutcomeUnknownError) as error:
+            if error.reason != "QUOTA":
+                self._outage = time.monotonic() + FAIL_FAST_SECONDS, error
+            raise
+
+    def ping(self, seconds: float) -> None:
+        """Send a small read, and retry it for `seconds` whatever the client's deadline."""
+        retrier = Retrier(self.settings.urls, seconds, self.settings.token_file)
+        self.run(retrier.send(Request("GET", f"{self._base}/queues", query={"page_size": 1}, mutates=False)))
+
+
+@cache
+def broker_store(address: StoreUrl) -> BrokerStore:
+    """Return the client shared by all broker connections."""
+    return BrokerStore(**dict(address.store), deadline=address.deadline)
 
 
 def background_store(address: StoreUrl) -> AsyncStore:

@@ -11,14 +11,13 @@ from typing import TYPE_CHECKING, Any
 
 from kombu.transport import virtual
 
-from taskstore.client.store import Store
 from taskstore.errors import OutcomeUnknownError, StoreError, UnavailableError
 from taskstore.protocol.wire import deadline_after
 
 from . import channel
 from .background import Wakeup, background_loop
 from .bindings import EXPIRY_SECONDS_MIN, Binding, expiry
-from .runtime import background_store, ignore_permission_denied, store
+from .runtime import background_store, broker_store, ignore_permission_denied
 from .url import SCHEME, StoreUrl
 
 if TYPE_CHECKING:
@@ -26,6 +25,8 @@ if TYPE_CHECKING:
 
 CONNECT_SECONDS = 4.0
 """Default for Celery's connect timeout."""
+CONNECT_FACTOR = 1.75
+"""Kombu starts a second attempt if the first ends within that timeout. One longer attempt fails sooner."""
 
 
 class Transport(virtual.Transport):
@@ -42,8 +43,10 @@ class Transport(virtual.Transport):
 
     def __init__(self, client: Any, **kwargs: Any) -> None:
         super().__init__(client, **kwargs)
-        self.address = StoreUrl.read(client.hostname or f"{SCHEME}://", client.transport_options)
-        self.store = store(self.address)
+        self.address = StoreUrl.read(
+            client.hostname or f"{SCHEME}://", client.transport_options, is_broker=True
+        )
+        self.store = broker_store(self.address)
         self._arrived: deque[tuple[channel.Channel, Task]] = deque()
         self._wakeup: Wakeup | None = None
         self._loop: Any = None
@@ -65,9 +68,9 @@ class Transport(virtual.Transport):
 
         This needs no permission, because a rejection also proves that the store is up.
         """
-        seconds = self.client.connect_timeout or CONNECT_SECONDS
-        with Store(**dict(self.address.store), deadline=seconds) as check, ignore_permission_denied():
-            check.queues(limit=1)
+        seconds = (self.client.connect_timeout or CONNECT_SECONDS) * CONNECT_FACTOR
+        with ignore_permission_denied():
+            self.store.ping(seconds)
         super().establish_connection()
         return self
 

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import sys
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import parse_qsl, unquote, urlsplit
 
+from taskstore.client.store import PRODUCER_DEADLINE_SECONDS
 from taskstore.transport.settings import SETTING_NAMES, Settings
 
 if TYPE_CHECKING:
@@ -32,7 +34,7 @@ class StoreUrl(NamedTuple):
     """How long a revoke is stored, in seconds."""
 
     @classmethod
-    def read(cls, url: str, options: Mapping[str, Any]) -> StoreUrl:
+    def read(cls, url: str, options: Mapping[str, Any], *, is_broker: bool = False) -> StoreUrl:
         """Parse a URL. Query parameters override transport options of the same name.
 
         Unknown transport options are ignored, because they may be left over from another broker.
@@ -51,6 +53,8 @@ class StoreUrl(NamedTuple):
             **{name: options[name] for name in options if name in STORE_OPTIONS | DURATION_DEFAULTS.keys()},
             **query,
         }
+        if is_broker and not _is_worker_or_beat():
+            given.setdefault("deadline", PRODUCER_DEADLINE_SECONDS)
         durations = {
             name: _seconds(name, given.pop(name, default)) for name, default in DURATION_DEFAULTS.items()
         }
@@ -62,6 +66,11 @@ class StoreUrl(NamedTuple):
             given["namespace"] = unquote(parts.path.strip("/"))
         Settings.find(**given)  # Validate now rather than on first use.
         return cls(tuple(sorted(given.items())), **durations)
+
+
+def _is_worker_or_beat() -> bool:
+    """Return whether this process is one in which a failed publish loses work, and no user is waiting."""
+    return "celery.apps.worker" in sys.modules or "celery.apps.beat" in sys.modules
 
 
 def _seconds(name: str, value: object) -> float:

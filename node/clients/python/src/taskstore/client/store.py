@@ -29,6 +29,8 @@ L = TypeVar("L")
 
 DEADLINE_SECONDS = 30.0
 """How long a call is retried, in addition to its long-poll time."""
+PRODUCER_DEADLINE_SECONDS = 8.0
+"""The default for Celery and Django producers: longer than a failover, shorter than a web request."""
 LOCK_SECONDS = 30.0
 
 

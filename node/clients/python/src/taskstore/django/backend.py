@@ -15,7 +15,7 @@ from django.tasks.signals import task_enqueued
 from django.utils.json import normalize_json
 from django.utils.module_loading import import_string
 
-from taskstore.client.store import Store
+from taskstore.client.store import PRODUCER_DEADLINE_SECONDS, Store
 from taskstore.errors import TaskNotFoundError
 from taskstore.protocol.queue_names import to_queue_name
 from taskstore.transport.settings import SETTING_NAMES
@@ -47,6 +47,8 @@ class Backend(BaseTaskBackend):
     supports_async_task = True
     supports_get_result = True
     supports_priority = True
+    default_deadline = PRODUCER_DEADLINE_SECONDS
+    """The worker raises it for its process."""
 
     def __init__(self, alias: str, params: dict[str, Any]) -> None:
         super().__init__(alias, params)
@@ -59,7 +61,8 @@ class Backend(BaseTaskBackend):
     @cached_property
     def store(self) -> Store:
         """The client, shared by all threads."""
-        return Store(**{name: value for name, value in self.options.items() if name in STORE_OPTIONS})
+        given = {name: value for name, value in self.options.items() if name in STORE_OPTIONS}
+        return Store(**{"deadline": self.default_deadline, **given})
 
     def enqueue(self, task: Any, args: Any, kwargs: Any) -> Any:
         """Create a task. It is not read back, so the `Create` permission is enough."""

@@ -9,6 +9,7 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError
 from django.tasks import DEFAULT_TASK_BACKEND_ALIAS, task_backends
 
+from taskstore.client.store import DEADLINE_SECONDS
 from taskstore.django.backend import Backend
 from taskstore.django.runner import run
 from taskstore.protocol.queue_names import to_queue_name
@@ -43,6 +44,7 @@ class Command(BaseCommand):
         if not queues:
             message = f"--queue is required, because TASKS[{backend.alias!r}] does not list its queues"
             raise CommandError(message)
+        Backend.default_deadline = DEADLINE_SECONDS
         name = socket.gethostname()
         worker = Worker(backend.store, concurrency=options["concurrency"], grace=options["grace"], name=name)
         for queue in queues:
