@@ -9,7 +9,10 @@ import sys
 import urllib.error
 import urllib.request
 from contextlib import closing
+from datetime import datetime, timezone
+from decimal import Decimal
 from typing import TYPE_CHECKING, Any
+from uuid import uuid4
 
 import pytest
 from celery import Celery, chain, chord, group
@@ -60,6 +63,7 @@ def test_workflows_retries_and_remote_control_work(shop: StoreShop) -> None:
     one, two, three, end = (shop.do("add", 1, number, immutable=True) for number in range(4))
     nested = chain(one, group([two, chain(one, group([two, three]))]), end)
     assert nested.apply_async().get(timeout=TIMEOUT) == 4
+    assert shop.send("add", 1, 2, task_id=uuid4()).get(timeout=TIMEOUT) == 3
     retried = shop.send("third_time")
     assert retried.get(timeout=TIMEOUT) == retried.id
     (response,) = shop.app.control.ping(timeout=TIMEOUT, limit=1)
@@ -93,6 +97,8 @@ def test_every_pool_runs_workflows_and_renews_leases(tmp_path: Path, member: Mem
 def test_revoke_applies_to_workers_that_start_later(shop: StoreShop) -> None:
     sent = [shop.send("run", f"revoked-{number}", 0, countdown=number) for number in range(3)]
     sent[0].revoke()
+    by_uuid = shop.send("add", 1, 2, task_id=uuid4())
+    by_uuid.revoke()
     shop.app.control.revoke([sent[1].id, sent[2].id])
     kept = shop.send("add", 1, 2)
     shop.app.control.revoke(kept.id, destination=["another@shop"])
@@ -100,6 +106,8 @@ def test_revoke_applies_to_workers_that_start_later(shop: StoreShop) -> None:
     until(lambda: all(result.ready() for result in sent))
     assert [result.state for result in sent] == ["REVOKED"] * 3
     assert [shop.count(f"revoked-{number}") for number in range(3)] == [0] * 3
+    until(by_uuid.ready)
+    assert by_uuid.state == "REVOKED"
     assert kept.get(timeout=TIMEOUT) == 3
 
 
@@ -241,6 +249,17 @@ def test_requeued_message_is_marked_as_redelivered(connection: Any) -> None:
         assert (again.payload, again.headers["id"]) == ({"apples": 2}, "order-7")
         assert again.delivery_info["redelivered"]
         again.ack()
+
+
+def test_headers_keep_their_types(connection: Any) -> None:
+    headers = {
+        "id": uuid4(),
+        "stamps": [{"at": datetime.now(timezone.utc)}, Decimal("1.5")],
+        "file": "ä\udcff",
+    }
+    with connection.SimpleQueue("orders") as queue:
+        queue.put("apples", headers=headers)
+        assert queue.get(timeout=TIMEOUT).headers == headers
 
 
 def test_second_requeue_backs_off(connection: Any, store: Store) -> None:

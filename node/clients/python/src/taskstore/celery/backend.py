@@ -35,7 +35,6 @@ CHUNK_BYTES = 256 << 10
 class Backend(KeyValueStoreBackend):
     """Stores results, groups and chord counters."""
 
-    key_t = staticmethod(bytes_to_str)
     implements_incr = True
     supports_native_join = True
     supports_autoexpire = True
@@ -44,6 +43,11 @@ class Backend(KeyValueStoreBackend):
         super().__init__(app, url=url, **kwargs)
         options = app.conf.get("result_backend_transport_options") or {}
         self._address = StoreUrl.read(url or f"{SCHEME}://", options)
+
+    @staticmethod
+    def key_t(part: object) -> str:
+        """Convert a part of a key to text. A task id may be a UUID."""
+        return str(bytes_to_str(part))
 
     @property
     def client(self) -> Store:

@@ -6,16 +6,18 @@ import socket
 from contextlib import nullcontext
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, NamedTuple
+from uuid import UUID
 from weakref import WeakValueDictionary
 
 from kombu.transport import virtual
 from kombu.transport.base import to_rabbitmq_queue_arguments
 
 from taskstore.protocol.queue_names import to_queue_name
-from taskstore.protocol.wire import new_id
+from taskstore.protocol.wire import JSON_TYPE, new_id
 from taskstore.task import Complete
 from taskstore.v1 import NEW_TASK_KIND_BYTES_MAX
 
+from . import envelope
 from .bindings import Binding, bind, bindings, expiry
 from .consumer import TASKS_MAX, Consumer, delivery_tag_of
 from .revocations import mark_revoked, save_revokes
@@ -162,19 +164,16 @@ class Channel(virtual.Channel):
 
     def _put(self, queue: str, message: dict[str, Any], **_: object) -> None:
         headers = message.get("headers") or {}
-        options: dict[str, Any] = {}
-        start = _not_before(headers.get("eta"))
-        if start is not None:
-            options["start"] = start
-        self._store.create(to_queue_name(queue), message, **self._options(message), **options)
-
-    def _options(self, message: dict[str, Any]) -> dict[str, Any]:
-        headers = message.get("headers") or {}
-        return {
+        options: dict[str, Any] = {
             "id": _task_id(headers.get("id")),
             "kind": _printable(headers.get("task"), NEW_TASK_KIND_BYTES_MAX),
             "priority": self._get_message_priority(message, reverse=self.highest_first),
+            "content_type": JSON_TYPE,
         }
+        start = _not_before(headers.get("eta"))
+        if start is not None:
+            options["start"] = start
+        self._store.create(to_queue_name(queue), envelope.encode(message), **options)
 
     def _put_fanout(self, exchange: str, message: dict[str, Any], routing_key: str, **_: object) -> None:
         for queue in self._lookup(exchange, routing_key):
@@ -229,7 +228,7 @@ class Channel(virtual.Channel):
     def _message(self, task: Task, *, no_ack: bool) -> Any:
         tag = delivery_tag_of(task)
         try:
-            raw = task.payload
+            raw = envelope.decode(task.payload)
             raw["properties"]["delivery_tag"] = tag
             if task.abandonments or task.attempts > 1:
                 raw["properties"]["delivery_info"]["redelivered"] = True
@@ -282,7 +281,7 @@ def _printable(text: object, bytes_max: int) -> str:
 
 def _task_id(celery_id: object) -> str:
     """Return a unique id that starts with Celery's id, which all retries of a task share."""
-    readable = _printable(celery_id, CELERY_ID_BYTES_MAX)
+    readable = _printable(str(celery_id) if isinstance(celery_id, UUID) else celery_id, CELERY_ID_BYTES_MAX)
     return f"{readable}/{new_id()}" if readable else new_id()
 
 

@@ -68,7 +68,7 @@ class Consumer:
         self._queues: deque[str] = deque()
         self._limit = 0
         self._held: dict[str, Task] = {}
-        self.revoked: dict[str, str] = {}
+        self.revoked: dict[str, object] = {}
         """The Celery id of each held task that is revoked, by task id. Any thread may read it."""
         self._buffer: PrefetchBuffer[Task] = PrefetchBuffer()
         """Claimed tasks held back by Celery's prefetch limit."""

@@ -15,6 +15,7 @@ from kombu.serialization import loads
 from taskstore.client.records import Put
 from taskstore.errors import NotAllowedError
 
+from . import envelope
 from .runtime import EFFECTS_MAX, KEYS_MAX, ignore_permission_denied
 
 if TYPE_CHECKING:
@@ -47,7 +48,7 @@ def save_revokes(store: Store, command: dict[str, Any], seconds: float) -> None:
         log.warning("the revoke reaches only the workers that are running now: %s", error)
 
 
-async def find_revoked(store: AsyncStore, tasks: list[Task]) -> dict[str, str]:
+async def find_revoked(store: AsyncStore, tasks: list[Task]) -> dict[str, object]:
     """Return the Celery id of each revoked task, by its id in the store."""
     keys = {task.id: key for task in tasks if (key := _key(_celery_id(task.payload)))}
     wanted = sorted(set(keys.values()))
@@ -57,10 +58,10 @@ async def find_revoked(store: AsyncStore, tasks: list[Task]) -> dict[str, str]:
             body = {"keys": wanted[start : start + KEYS_MAX]}
             response = await store.run(store._post("/records:get", body))
             found.update(record["key"] for record in response["records"])
-    return {task_id: key.removeprefix(PREFIX) for task_id, key in keys.items() if key in found}
+    return {task.id: _celery_id(task.payload) for task in tasks if keys.get(task.id) in found}
 
 
-def mark_revoked(celery_id: str) -> None:
+def mark_revoked(celery_id: object) -> None:
     """Notify this worker, which then skips the task, stores its state and sends the usual signals."""
     from celery.worker import state  # noqa: PLC0415  Producers should not load the worker.
 
@@ -70,8 +71,8 @@ def mark_revoked(celery_id: str) -> None:
 def _celery_id(message: Any) -> object:
     """Return the task id of a message. In message protocol 1 it is not a header."""
     try:
-        return message["headers"].get("id") or message["properties"].get("correlation_id")
-    except (TypeError, KeyError, AttributeError):
+        return envelope.decode(message["headers"].get("id") or message["properties"].get("correlation_id"))
+    except (TypeError, KeyError, AttributeError, ValueError):
         return None
 
 

@@ -1,0 +1,20 @@
+"""Kombu's JSON extensions for values in headers and properties, such as UUIDs and datetimes."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from kombu.utils.json import dumps, object_hook
+
+
+def encode(message: dict[str, Any]) -> bytes:
+    """Return a message as a task's payload."""
+    text: str = dumps(message, separators=(",", ":"), ensure_ascii=False)
+    return text.encode(errors="backslashreplace")  # A lone surrogate becomes its JSON escape.
+
+
+def decode(parsed: Any) -> Any:
+    """Restore the extended types in a payload that was parsed as plain JSON."""
+    if isinstance(parsed, dict):
+        return object_hook({name: decode(value) for name, value in parsed.items()})
+    return [decode(item) for item in parsed] if isinstance(parsed, list) else parsed
