@@ -19,7 +19,7 @@ from celery import Celery, chain, chord, group
 from conftest import LEASE, TIMEOUT, free_ports, simulated_waits, until
 from kombu import Connection, Exchange, Queue
 from kombu.exceptions import OperationalError
-from shop import Shop
+from shop import Shop, kill
 
 from taskstore import Store
 from taskstore.celery import bindings
@@ -117,6 +117,14 @@ def test_task_that_kills_its_process_is_dead_lettered(shop: StoreShop) -> None:
     shop.send("poison", "poison")
     until(lambda: shop.store.stats("celery")["discarded"] or shop.count("poison") > 2)
     assert shop.count("poison") == 2
+
+
+def test_worker_ignores_commands_sent_before_it_started(shop: StoreShop) -> None:
+    kill(shop.worker("-n", "baker@shop"))
+    shop.app.control.add_consumer("stale")
+    shop.worker("-n", "baker@shop")
+    queues = shop.app.control.inspect(timeout=TIMEOUT, limit=1).active_queues()
+    assert [queue["name"] for queue in queues["baker@shop"]] == ["celery"]
 
 
 def test_late_retry_state_does_not_overwrite_the_result(shop: StoreShop) -> None:

@@ -60,6 +60,7 @@ class Channel(virtual.Channel):
         self._store = connection.store
         self._subscriptions: dict[str, Subscription] = {}
         self._expiries: dict[str, float] = {}
+        self._temporary: set[str] = set()
         self._unsettled: WeakValueDictionary[str, Any] = WeakValueDictionary()
         self._consumer: Consumer | None = None
         self._prefetch = 0
@@ -81,12 +82,18 @@ class Channel(virtual.Channel):
         """Translate queue options to RabbitMQ's argument names."""
         return to_rabbitmq_queue_arguments(arguments, **kwargs)
 
-    def _new_queue(self, queue: str, *, arguments: dict[str, Any] | None = None, **_: object) -> None:
+    def _new_queue(
+        self, queue: str, *, auto_delete: bool = False, arguments: dict[str, Any] | None = None, **_: object
+    ) -> None:
+        if auto_delete:
+            self._temporary.add(queue)
         expires_ms = (arguments or {}).get("x-expires")
         if expires_ms:
             self._expiries[queue] = expires_ms / 1_000
 
     def _queue_bind(self, exchange: str, routing_key: str, _pattern: str | None, queue: str) -> None:
+        if queue in self._temporary and exchange.endswith(CONTROL_SUFFIX):
+            self._empty(queue)  # Commands for an earlier worker of the same name, such as a shutdown.
         seconds = self._expiries.get(queue)
         binding = Binding(exchange, routing_key or "", queue, expiry(seconds) if seconds else None)
         # Celery publishes directly to auto-created queues, so producers need no record access.
