@@ -23,6 +23,7 @@ from shop import Shop, kill
 
 from taskstore import Store
 from taskstore.celery import bindings
+from taskstore.celery.consumer import Consumer
 from taskstore.celery.url import StoreUrl
 
 if TYPE_CHECKING:
@@ -268,6 +269,58 @@ def test_headers_keep_their_types(connection: Any) -> None:
     with connection.SimpleQueue("orders") as queue:
         queue.put("apples", headers=headers)
         assert queue.get(timeout=TIMEOUT).headers == headers
+
+
+@pytest.mark.parametrize(
+    ("strategy", "expected"), [("priority", "zzmmaa"), ("sorted", "aammzz"), ("round_robin", "zamazm")]
+)
+def test_queue_order_strategy(member: Member, strategy: str, expected: str) -> None:
+    url = f"taskstore+http://{member.endpoint}/order-{strategy}"
+    # The idle queues put `a` into another claim than `z` and `m`.
+    names = ["z", "m", *(f"idle-{number}" for number in range(20)), "a"]
+    got = []
+    with Connection(url, transport_options={"queue_order_strategy": strategy}) as connection:
+        consumer = connection.Consumer(
+            [Queue(name) for name in names], callbacks=[lambda _, message: got.append(message)]
+        )
+        for name in "amzamz":
+            connection.Producer().publish(name, routing_key=name)
+        connection.default_channel.consumer._buffer.ended = lambda: None  # No adaptive prefetch.
+        consumer.qos(prefetch_count=1)
+        connection.Producer().publish("gate", routing_key="gate")
+        gate = Queue("gate")(connection.default_channel).get()  # Uses up the limit while subscribing.
+        consumer.consume()
+        gate.ack()
+        while len(got) < 6:
+            connection.drain_events(timeout=TIMEOUT)
+            got[-1].ack()
+    order = "".join(message.payload for message in got)
+    assert order == expected
+
+
+def test_idle_consumer_long_polls_all_its_queues(connection: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    polled: list[str] = []
+    claim = Consumer._claim
+
+    async def watched(self: Consumer, request: Any, wait: float) -> Any:
+        queues = [name for name in request.queues if wait and name.startswith("customer-")]
+        polled.extend(queues)
+        try:
+            return await claim(self, request, wait)
+        finally:
+            for queue in queues:
+                polled.remove(queue)
+
+    monkeypatch.setattr(Consumer, "_claim", watched)
+    got = []
+    names = [f"customer-{number}" for number in range(40)]
+    queues = [Queue(name) for name in names]
+    with connection.Consumer(queues, callbacks=[lambda body, _: got.append(body)], no_ack=True):
+        for name in names[::13]:
+            until(lambda: sorted(polled) == sorted(names), "a long poll on every queue")
+            connection.Producer().publish(name, routing_key=name)
+            connection.drain_events(timeout=TIMEOUT)
+    assert got == names[::13]
 
 
 def test_second_requeue_backs_off(connection: Any, store: Store) -> None:

@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 
 WAITING = ("AVAILABLE", "SCHEDULED", "RETRYABLE")
 """The states that Celery counts as queued."""
+QUEUE_ORDERS = ("round_robin", "priority", "sorted")
 CONTROL_SUFFIX = ".pidbox"
 """Ends the name of the exchanges for remote control."""
 CELERY_ID_BYTES_MAX = 90
@@ -52,10 +53,20 @@ class Channel(virtual.Channel):
     supports_fanout = True
     highest_first = False
     """If true, priority 9 is highest, as with RabbitMQ. Otherwise 0 is, as with Redis."""
-    from_transport_options = (*virtual.Channel.from_transport_options, "highest_first")
+    queue_order_strategy = "round_robin"
+    from_transport_options = (
+        *virtual.Channel.from_transport_options,
+        "highest_first",
+        "queue_order_strategy",
+    )
 
     def __init__(self, connection: Transport, **kwargs: Any) -> None:
         super().__init__(connection, **kwargs)
+        if self.queue_order_strategy not in QUEUE_ORDERS:
+            message = (
+                f"queue_order_strategy must be one of {QUEUE_ORDERS}, but is {self.queue_order_strategy!r}"
+            )
+            raise ValueError(message)
         self._transport = connection
         self._store = connection.store
         self._subscriptions: dict[str, Subscription] = {}
@@ -69,7 +80,10 @@ class Channel(virtual.Channel):
     def consumer(self) -> Consumer:
         """The channel's consumer. It is created on first use, because producers need none."""
         if self._consumer is None:
-            self._consumer = Consumer(self._transport.address, socket.gethostname(), self._on_tasks)
+            is_ordered = self.queue_order_strategy != "round_robin"
+            self._consumer = Consumer(
+                self._transport.address, socket.gethostname(), self._on_tasks, is_ordered=is_ordered
+            )
             self._consumer.limit(self._prefetch)
         return self._consumer
 
@@ -212,7 +226,10 @@ class Channel(virtual.Channel):
             self._consume()
 
     def _consume(self) -> None:
-        self.consumer.consume(dict.fromkeys(to_queue_name(one.queue) for one in self._subscriptions.values()))
+        queues = [one.queue for one in self._subscriptions.values()]
+        if self.queue_order_strategy == "sorted":
+            queues.sort()
+        self.consumer.consume(dict.fromkeys(map(to_queue_name, queues)))
 
     def deliver(self, task: Task) -> None:
         """Pass a task to the callback subscribed to its queue."""

@@ -11,6 +11,7 @@ import os
 import time
 from collections import deque
 from contextlib import suppress
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from taskstore.errors import BatchError, StoreError
@@ -35,8 +36,8 @@ log = logging.getLogger("taskstore")
 
 WAIT_SECONDS = 20.0
 """Long-poll time of a claim."""
-ROTATE_SECONDS = 0.5
-"""Long-poll time when there are more queues than one claim can name, so that claims rotate through them."""
+SUBSCRIBE_SECONDS = 0.01
+"""Delay before the first claim. Kombu subscribes to queues one by one, and each change restarts claiming."""
 TASKS_MAX = 100
 """Batch size without a prefetch limit."""
 POLL_SECONDS = 0.25
@@ -55,17 +56,31 @@ class Claim(NamedTuple):
     tasks_max: int
 
 
+@dataclass(eq=False)
+class Shard:
+    """As many of a consumer's queues as one claim can name."""
+
+    position: int
+    queues: deque[str]
+    open_claim: Claim | None = None
+    """The claim in flight. If it is cancelled, the store may still have assigned tasks to it."""
+
+
 class Consumer:
     """The tasks of one channel."""
 
-    def __init__(self, address: StoreUrl, worker: str, on_tasks: Callable[[list[Task]], None]) -> None:
+    def __init__(
+        self, address: StoreUrl, worker: str, on_tasks: Callable[[list[Task]], None], *, is_ordered: bool
+    ) -> None:
+        self._is_ordered = is_ordered
+        """If true, earlier queues are drained first. Otherwise queues are served round-robin."""
         self._lease = address.lease
         self._worker = worker[:64]
         self._on_tasks = on_tasks
         self._process = os.getpid()
         self._loop = background_loop()
         self._store = background_store(address)
-        self._queues: deque[str] = deque()
+        self._shards: list[Shard] = []
         self._limit = 0
         self._held: dict[str, Task] = {}
         self.revoked: dict[str, object] = {}
@@ -76,9 +91,8 @@ class Consumer:
         self._is_used: Callable[[str], bool] | None = None
         self._settler = Settler(self._store)
         self._claiming: asyncio.Task[None] | None = None
-        self._open_claim: Claim | None = None
         self._heartbeat_task: asyncio.Task[None] | None = None
-        self._has_capacity = asyncio.Event()
+        self._may_claim = asyncio.Event()
 
     # Called from other threads. These do nothing in a forked process, as the tasks belong to the parent.
 
@@ -95,7 +109,7 @@ class Consumer:
     def limit(self, count: int) -> None:
         """Limit the number of unacknowledged tasks. 0 means unlimited."""
         self._limit = count
-        self._call_soon(self._has_capacity.set)
+        self._call_soon(self._may_claim.set)
 
     def take(self, queue: str) -> Task | None:
         """Claim one task without waiting."""
@@ -150,15 +164,16 @@ class Consumer:
             self._claiming.cancel()
             await asyncio.wait({self._claiming})
             self._claiming = None
-            await self._release_last_claim()
+            await asyncio.gather(*map(self._release_last_claim, self._shards))
             await self._release([delivery_tag_of(task) for task in self._buffer.overdue(float("inf"))])
-        self._queues = deque(queues)
+        starts = range(0, len(queues), CLAIM_QUEUES_MAX)
+        self._shards = [Shard(start, deque(queues[start : start + CLAIM_QUEUES_MAX])) for start in starts]
         if queues:
             self._claiming = asyncio.create_task(self._claim_all())
 
-    async def _release_last_claim(self) -> None:
+    async def _release_last_claim(self, shard: Shard) -> None:
         """Release any tasks that the store assigned to the cancelled claim."""
-        claim, self._open_claim = self._open_claim, None
+        claim, shard.open_claim = shard.open_claim, None
         if claim is None:
             return
         try:
@@ -178,34 +193,67 @@ class Consumer:
         )
 
     async def _claim_all(self) -> None:
-        """Keep claiming tasks up to the prefetch limit."""
+        """Keep claiming tasks up to the prefetch limit.
+
+        Shards that may have tasks share the free capacity, one at a time. Each idle shard long-polls for a
+        single task, so that all queues are watched and few tasks are claimed beyond the limit.
+        """
+        active = list(self._shards)
+        polls: set[asyncio.Task[None]] = set()
+
+        async def poll(shard: Shard) -> None:
+            await self._claim_from(shard, 1, WAIT_SECONDS, may_prefetch=False)
+            active.append(shard)
+            self._may_claim.set()
+
+        await asyncio.sleep(SUBSCRIBE_SECONDS)
+        try:
+            while True:
+                capacity = min(self._buffer.capacity(self._free()), TASKS_MAX)
+                if not capacity or not active:
+                    self._may_claim.clear()
+                    await self._may_claim.wait()
+                    continue
+                shard = min(active, key=lambda one: one.position) if self._is_ordered else active[0]
+                active.remove(shard)
+                wait = WAIT_SECONDS if len(self._shards) == 1 else 0
+                if await self._claim_from(shard, capacity, wait) or wait:
+                    active.append(shard)
+                else:
+                    polling = asyncio.create_task(poll(shard))
+                    polls.add(polling)
+                    polling.add_done_callback(polls.discard)
+        finally:
+            for polling in polls:
+                polling.cancel()
+            await asyncio.gather(*polls, return_exceptions=True)
+
+    async def _claim_from(
+        self, shard: Shard, tasks_max: int, wait: float, *, may_prefetch: bool = True
+    ) -> bool:
+        """Claim and deliver tasks, and return whether there were any."""
+        claim = shard.open_claim = Claim(new_id(), list(shard.queues), tasks_max)
         while True:
-            capacity = self._buffer.capacity(self._free())
-            if not capacity:
-                self._has_capacity.clear()
-                await self._has_capacity.wait()
-                continue
-            if self._open_claim is None:
-                self._open_claim = Claim(
-                    new_id(), list(self._queues)[:CLAIM_QUEUES_MAX], min(capacity, TASKS_MAX)
-                )
-            wait = WAIT_SECONDS if len(self._queues) <= CLAIM_QUEUES_MAX else ROTATE_SECONDS
-            claim, sent = self._open_claim, time.monotonic()
+            sent = time.monotonic()
             try:
                 tasks = await self._claim(claim, wait)
                 self.revoked.update(await find_revoked(self._store, tasks))
+                break
             except StoreError as error:
                 # The retry reuses the claim id, so it recovers tasks from a lost response.
                 log.warning("failed to claim tasks: %s", error)
                 await asyncio.sleep(RETRY_SECONDS)
-                continue
-            self._open_claim = None
-            # The store serves the first queue that has tasks, so rotate for fairness.
-            self._queues.rotate(-1 if wait == WAIT_SECONDS else -CLAIM_QUEUES_MAX)
-            for task in tasks:
-                self._hold(task)
-            self._buffer.add(tasks, claim.tasks_max, sent, self._lease)
-            self._deliver()
+        shard.open_claim = None
+        if tasks and not self._is_ordered and tasks[-1].queue in shard.queues:
+            # The store serves the first queue that has tasks, so start after it next time.
+            shard.queues.rotate(-1 - shard.queues.index(tasks[-1].queue))
+        for task in tasks:
+            self._hold(task)
+        self._buffer.add(tasks, tasks_max, sent, self._lease)
+        if not may_prefetch:
+            self._buffer.reset()
+        self._deliver()
+        return bool(tasks)
 
     def _free(self) -> int:
         """Return how many more tasks Celery may receive."""
@@ -246,7 +294,7 @@ class Consumer:
             self._buffer.ended()
             self._deliver()
         if self._buffer.capacity(self._free()):
-            self._has_capacity.set()
+            self._may_claim.set()
         return task
 
     async def _heartbeat(self) -> None:
