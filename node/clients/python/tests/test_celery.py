@@ -128,6 +128,20 @@ def test_worker_ignores_commands_sent_before_it_started(shop: StoreShop) -> None
     assert [queue["name"] for queue in queues["baker@shop"]] == ["celery"]
 
 
+def test_on_message_reports_progress(shop: StoreShop) -> None:
+    steps = [({"done": 2}, "PROGRESS"), (7, "SUCCESS")]
+    seen = []
+
+    def on_message(meta: Any) -> None:
+        seen.append((meta["result"], meta["status"]))
+        if steps:
+            shop.app.backend.store_result("a", *steps.pop(0))
+
+    shop.app.backend.store_result("a", {"done": 1}, "PROGRESS")
+    assert shop.app.AsyncResult("a").get(timeout=TIMEOUT, on_message=on_message) == 7
+    assert seen == [({"done": 1}, "PROGRESS"), ({"done": 2}, "PROGRESS"), (7, "SUCCESS")]
+
+
 def test_late_retry_state_does_not_overwrite_the_result(shop: StoreShop) -> None:
     backend = shop.app.backend
     backend.store_result("a", None, "RETRY")

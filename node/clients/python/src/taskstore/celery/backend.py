@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 from celery.backends.base import KeyValueStoreBackend
 from celery.exceptions import BackendStoreError
 from celery.exceptions import TimeoutError as CeleryTimeoutError
-from celery.states import READY_STATES, SUCCESS
+from celery.states import PENDING, READY_STATES, SUCCESS
 from kombu.utils.encoding import bytes_to_str, ensure_bytes
 
 from taskstore.client.records import Put, Unchanged
@@ -167,6 +167,22 @@ class Backend(KeyValueStoreBackend):
         """Return the chord counter. Celery reads it only after the last header task."""
         return 0
 
+    def wait_for_pending(
+        self,
+        result: Any,
+        timeout: float | None = None,
+        *,
+        on_message: Callable[[dict[str, Any]], object] | None = None,
+        on_interval: Callable[[], object] | None = None,
+        callback: Callable[..., object] | None = None,
+        propagate: bool = True,
+        **_: object,
+    ) -> Any:
+        """Return a task's result. Celery's own version rejects `on_message`."""
+        meta = self.wait_for(result.id, timeout, on_interval=on_interval, on_message=on_message)
+        result._maybe_set_cache(meta)
+        return result.maybe_throw(propagate=propagate, callback=callback)
+
     def wait_for(
         self,
         task_id: str,
@@ -174,13 +190,20 @@ class Backend(KeyValueStoreBackend):
         interval: float = 0.5,  # noqa: ARG002
         no_ack: bool = True,  # noqa: ARG002, FBT001, FBT002
         on_interval: Callable[[], object] | None = None,
+        *,
+        on_message: Callable[[dict[str, Any]], object] | None = None,
     ) -> dict[str, Any]:
-        """Wait for a task's result by watching its record."""
+        """Wait for a task's result by watching its record. `on_message` receives each new state."""
         self._ensure_not_eager()
         end = float("inf") if timeout is None else time.monotonic() + timeout
         after = self.client.position(self.get_key_for_task(task_id))
+        reported = None
         while True:
             meta: dict[str, Any] = self.get_task_meta(task_id)
+            # Exceptions compare by identity, so compare their text.
+            if on_message and meta["status"] != PENDING and (state := repr(meta)) != reported:
+                reported = state
+                on_message(meta)
             if on_interval and meta["status"] != SUCCESS:
                 on_interval()  # Raises the error of a failed parent task.
             if meta["status"] in READY_STATES:
