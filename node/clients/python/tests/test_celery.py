@@ -411,6 +411,14 @@ def test_invalid_url_is_explained(url: str, error: str) -> None:
         StoreUrl.read(url, {})
 
 
+def test_unknown_transport_option_gets_one_warning(caplog: pytest.LogCaptureFixture) -> None:
+    for _ in range(2):
+        StoreUrl.read("taskstore://", {"fanout_prefix": True, "lease": 9, "max_retries": 1})
+    assert [message for message in caplog.messages if "transport option" in message] == [
+        "ignoring the transport option 'fanout_prefix', which TaskStore does not support"
+    ]
+
+
 def test_url_accepts_all_client_settings() -> None:
     options = {"namespace": "shop", "server_name": "demo", "token_file": "/none"}
     query = "&".join(f"{name}={value}" for name, value in options.items())

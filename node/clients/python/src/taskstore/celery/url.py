@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import logging
 import sys
+from functools import cache
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import parse_qsl, unquote, urlsplit
 
@@ -12,6 +14,8 @@ from taskstore.transport.settings import SETTING_NAMES, Settings
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+log = logging.getLogger("taskstore")
+
 SCHEME = "taskstore"
 LEASE_SECONDS = 30.0
 DEADLINE_SECONDS = 30.0
@@ -19,6 +23,20 @@ REVOKE_SECONDS = 30 * 86_400.0
 STORE_OPTIONS = SETTING_NAMES - {"endpoints"}
 DURATION_DEFAULTS = {"lease": LEASE_SECONDS, "deadline": DEADLINE_SECONDS, "revoke_expires": REVOKE_SECONDS}
 """In seconds."""
+OTHER_OPTIONS = frozenset(
+    {"highest_first", "queue_order_strategy"}
+    | {"body_encoding", "deadletter_queue", "global_keyprefix"}
+    | {
+        "callback",
+        "connect_retries_timeout",
+        "errback",
+        "interval_max",
+        "interval_start",
+        "interval_step",
+        "max_retries",
+    }
+)
+"""Transport options that the channel, Kombu or Celery reads."""
 
 
 class StoreUrl(NamedTuple):
@@ -37,7 +55,7 @@ class StoreUrl(NamedTuple):
     def read(cls, url: str, options: Mapping[str, Any], *, is_broker: bool = False) -> StoreUrl:
         """Parse a URL. Query parameters override transport options of the same name.
 
-        Unknown transport options are ignored, because they may be left over from another broker.
+        Unknown transport options only get a warning, because they may be left over from another broker.
         """
         parts = urlsplit(url.removeprefix(f"{SCHEME}+"))
         if parts.username or parts.password:
@@ -49,6 +67,8 @@ class StoreUrl(NamedTuple):
             known = ", ".join(sorted(STORE_OPTIONS | DURATION_DEFAULTS.keys()))
             message = f"the URL has an unknown option {min(unknown)!r}; valid options are {known}"
             raise ValueError(message)
+        for name in options.keys() - STORE_OPTIONS - DURATION_DEFAULTS.keys() - OTHER_OPTIONS:
+            _warn_once(name)
         given = {
             **{name: options[name] for name in options if name in STORE_OPTIONS | DURATION_DEFAULTS.keys()},
             **query,
@@ -66,6 +86,11 @@ class StoreUrl(NamedTuple):
             given["namespace"] = unquote(parts.path.strip("/"))
         Settings.find(**given)  # Validate now rather than on first use.
         return cls(tuple(sorted(given.items())), **durations)
+
+
+@cache
+def _warn_once(option: str) -> None:
+    log.warning("ignoring the transport option %r, which TaskStore does not support", option)
 
 
 def _is_worker_or_beat() -> bool:
