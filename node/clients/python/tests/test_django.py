@@ -21,6 +21,7 @@ pytest.importorskip("django.tasks", reason="this Python has no Django 6")
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.tasks import task_backends
+from django.tasks.exceptions import TaskResultDoesNotExist
 from django.utils import timezone
 
 if TYPE_CHECKING:
@@ -50,7 +51,22 @@ TASKS = {
 }
 """
 TASKS = """
+import os, time
+from pathlib import Path
+from django.dispatch import receiver
 from django.tasks import task
+from django.tasks.signals import task_finished
+
+@receiver(task_finished)
+def track(task_result, **_):
+    Path(f"{task_result.id}.errors").write_text(" ".join(e.exception_class_path for e in task_result.errors))
+
+@task(takes_context=True)
+def fail_once(context, gate):
+    while not os.path.exists(gate):
+        time.sleep(0.02)
+    if context.attempt == 1:
+        raise KeyError("card")
 
 @task
 def add(a, b):
@@ -152,6 +168,30 @@ def test_tasks_give_results_and_errors(worker: subprocess.Popen[bytes]) -> None:
 
     worker.terminate()
     assert worker.wait(TIMEOUT) == 0
+
+
+@pytest.mark.usefixtures("worker")
+def test_results_and_signals_describe_every_attempt(shop: Path, tmp_path: Path) -> None:
+    import shop_tasks  # noqa: PLC0415
+
+    gate, host = tmp_path / "gate", socket.gethostname()
+    result = shop_tasks.fail_once.enqueue(str(gate))
+    until(lambda: result.refresh() or result.started_at, "the start time")
+    started = result.started_at
+    assert (result.status, result.worker_ids) == ("RUNNING", [host])
+    gate.touch()
+    assert (ended(result).status, result.started_at, result.worker_ids) == ("FAILED", started, [host])
+    assert (shop / f"{result.id}.errors").read_text() == "builtins.KeyError"
+
+    retried = ended(shop_tasks.fail_once.using(backend="patient").enqueue(str(gate)))
+    assert (retried.status, retried.worker_ids) == ("SUCCESSFUL", [host, host])
+    assert retried.started_at < retried.last_attempted_at
+
+
+def test_invalid_result_id_does_not_exist(shop: Path) -> None:  # noqa: ARG001
+    for result_id in ("", "x" * 129, "a\nb", "\udcff", "a/b:c", "..", "missing"):
+        with pytest.raises(TaskResultDoesNotExist):
+            task_backends["default"].get_result(result_id)
 
 
 @pytest.mark.usefixtures("worker")

@@ -20,6 +20,8 @@ from taskstore.errors import TaskNotFoundError
 from taskstore.protocol.queue_names import to_queue_name
 from taskstore.transport.settings import SETTING_NAMES
 
+from .history import History
+
 if TYPE_CHECKING:
     from taskstore.task import Task
 
@@ -27,6 +29,7 @@ STORE_OPTIONS = SETTING_NAMES | {"deadline"}
 TASK_OPTIONS = frozenset({"attempts_max", "lease"})
 PRIORITIES = 10
 """The store's priorities run from 0 (highest) to 9."""
+ID_BYTES_MAX = 128
 STATUSES = {
     "RUNNING": TaskResultStatus.RUNNING,
     "COMPLETED": TaskResultStatus.SUCCESSFUL,
@@ -97,6 +100,10 @@ class Backend(BaseTaskBackend):
 
     def get_result(self, result_id: str) -> Any:
         """Return a task with its state and result."""
+        result_id = str(result_id)
+        # An id from a URL can be anything, and the store would reject it as invalid rather than missing.
+        if not result_id.isprintable() or not 0 < len(result_id.encode()) <= ID_BYTES_MAX:
+            raise TaskResultDoesNotExist(result_id)
         try:
             return self.read(self.store.get(result_id))
         except TaskNotFoundError:
@@ -109,20 +116,20 @@ class Backend(BaseTaskBackend):
         description = done or stored.payload
         if not isinstance(description, dict) or "task" not in description:
             raise TaskResultDoesNotExist(stored.id)
-        started = datetime.fromisoformat(done["started"]) if done else None
+        history = History.read(stored)
         result = TaskResult(
             task=self._task(description),
             id=stored.id,
             status=STATUSES.get(stored.state, TaskResultStatus.READY),
             enqueued_at=stored.created,
-            started_at=started,
+            started_at=history.first_started,
             finished_at=stored.finished,
-            last_attempted_at=started or (stored.errors[-1].time if stored.errors else None),
+            last_attempted_at=history.started or (stored.errors[-1].time if stored.errors else None),
             args=description["args"],
             kwargs=description["kwargs"],
             backend=self.alias,
-            errors=[_error(error.message) for error in stored.errors],
-            worker_ids=[(done or {}).get("worker", "")] * stored.attempts,
+            errors=[parse_error(error.message) for error in stored.errors],
+            worker_ids=history.worker_ids(stored.attempts),
         )
         if done:
             object.__setattr__(result, "_return_value", done["value"])
@@ -151,7 +158,7 @@ def _priority(priority: int) -> int:
     return int((TASK_MAX_PRIORITY - priority) * PRIORITIES // (TASK_MAX_PRIORITY - TASK_MIN_PRIORITY + 1))
 
 
-def _error(text: str) -> Any:
+def parse_error(text: str) -> Any:
     """Parse an error written by the worker: the exception's class path, then the traceback."""
     path, _, traceback = text.partition("\n")
     is_path = traceback and all(word.isidentifier() for word in path.split("."))

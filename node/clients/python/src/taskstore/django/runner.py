@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import logging
+from contextlib import suppress
+from dataclasses import replace
 from traceback import format_exception
 from typing import TYPE_CHECKING, Any
 
@@ -13,10 +15,12 @@ from django.tasks.signals import task_finished, task_started
 from django.utils import timezone
 from django.utils.json import normalize_json
 
+from taskstore.errors import StoreError
 from taskstore.task import Failure, Release
 from taskstore.v1 import COMPLETE_RESULT_BYTES_MAX
 
-from .backend import describe_task
+from .backend import describe_task, parse_error
+from .history import History
 
 if TYPE_CHECKING:
     from taskstore.task import Task
@@ -38,10 +42,14 @@ def run(backend: Backend, worker: str, stored: Task) -> dict[str, Any]:
         # Another version of the app may know this task, so dead-letter it for a later retry.
         message = f"this app cannot read the task: {error!r}"
         raise Failure(message, discard=True) from error
-    for name, value in {"status": TaskResultStatus.RUNNING, "started_at": started}.items():
-        object.__setattr__(result, name, value)
+    history = History.read(stored).with_attempt(stored.attempts, started, worker)
+    # Report a copy: a store below feature level 5 rejects progress, which must not break lease renewal.
+    with suppress(StoreError):
+        backend.store.extend(replace(stored, progress=json.dumps(history.fields())))
+    object.__setattr__(result, "status", TaskResultStatus.RUNNING)
+    object.__setattr__(result, "started_at", history.first_started)
     object.__setattr__(result, "last_attempted_at", started)
-    result.worker_ids[-1:] = [worker]
+    result.worker_ids[:] = history.worker_ids(stored.attempts)
     task_started.send(sender=type(backend), task_result=result)
     close_old_connections()
     try:
@@ -50,19 +58,20 @@ def run(backend: Backend, worker: str, stored: Task) -> dict[str, Any]:
     except Release:  # Not a failure: the task runs again later.
         raise
     except BaseException as error:
+        kind = type(error)
+        trace = "".join(format_exception(error))[-TRACEBACK_CHARACTERS_MAX:]
+        message = f"{kind.__module__}.{kind.__qualname__}\n{trace}"
+        result.errors.append(parse_error(message))
         _finish(backend, result, TaskResultStatus.FAILED)
         if isinstance(error, Failure):
             raise
         log.error("task %s failed", stored.id, exc_info=error)
-        kind = type(error)
-        trace = "".join(format_exception(error))[-TRACEBACK_CHARACTERS_MAX:]
-        message = f"{kind.__module__}.{kind.__qualname__}\n{trace}"
         raise Failure(message) from error
     finally:
         close_old_connections()
     object.__setattr__(result, "_return_value", value)
     _finish(backend, result, TaskResultStatus.SUCCESSFUL)
-    kept = {**describe_task(result.task), "value": value, "started": started.isoformat(), "worker": worker}
+    kept = {**describe_task(result.task), **history.fields(), "value": value, "worker": worker}
     arguments = {"args": result.args, "kwargs": result.kwargs}
     # If both do not fit, keep the return value and drop the arguments.
     fits = len(json.dumps({**kept, **arguments}).encode()) < COMPLETE_RESULT_BYTES_MAX
