@@ -224,12 +224,12 @@ def test_highest_priority_comes_first(shop: Path) -> None:  # noqa: ARG001
 
     store = task_backends["default"].store
     priorities = {}
-    for priority in (-100, -1, 0, 1, 100):
+    for priority in (-100, -50, -10, -1, 0, 1, 10, 50, 100):
         sent = shop_tasks.add.using(priority=priority, run_after=timezone.now() + timedelta(days=1)).enqueue(
             1, 2
         )
         priorities[priority] = store.get(sent.id).priority
-    assert priorities == {-100: 9, -1: 5, 0: 4, 1: 4, 100: 0}
+    assert priorities == {-100: 9, -50: 8, -10: 6, -1: 5, 0: 4, 1: 3, 10: 2, 50: 1, 100: 0}
 
 
 def test_enqueue_fails_within_ten_seconds(shop: Path) -> None:  # noqa: ARG001

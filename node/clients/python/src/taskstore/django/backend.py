@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from django.core.exceptions import ImproperlyConfigured
 from django.tasks.backends.base import BaseTaskBackend
-from django.tasks.base import TASK_MAX_PRIORITY, TASK_MIN_PRIORITY, TaskError, TaskResult, TaskResultStatus
+from django.tasks.base import TaskError, TaskResult, TaskResultStatus
 from django.tasks.exceptions import InvalidTask, TaskResultDoesNotExist
 from django.tasks.signals import task_enqueued
 from django.utils.json import normalize_json
@@ -27,8 +27,8 @@ if TYPE_CHECKING:
 
 STORE_OPTIONS = SETTING_NAMES | {"deadline"}
 TASK_OPTIONS = frozenset({"attempts_max", "lease"})
-PRIORITIES = 10
-"""The store's priorities run from 0 (highest) to 9."""
+PRIORITY_FLOORS = (100, 50, 10, 1, 0, -9, -24, -49, -99)
+"""The lowest Django priority of each store level from 0 (highest) to 8. The default has a level to itself."""
 ID_BYTES_MAX = 128
 STATUSES = {
     "RUNNING": TaskResultStatus.RUNNING,
@@ -155,7 +155,7 @@ def describe_task(task: Any) -> dict[str, Any]:
 
 def _priority(priority: int) -> int:
     """Map Django's wider range, where larger is more urgent, to the store's priorities."""
-    return int((TASK_MAX_PRIORITY - priority) * PRIORITIES // (TASK_MAX_PRIORITY - TASK_MIN_PRIORITY + 1))
+    return sum(priority < floor for floor in PRIORITY_FLOORS)
 
 
 def parse_error(text: str) -> Any:
