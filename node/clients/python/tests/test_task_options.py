@@ -155,6 +155,27 @@ def test_trace_propagates_to_the_worker(store: Store, spans: InMemorySpanExporte
     assert process.parent.span_id == order.get_span_context().span_id
 
 
+def test_failed_span_has_the_required_attributes(store: Store, spans: InMemorySpanExporter) -> None:
+    worker = Worker(store, wait=1)
+
+    @worker.handler("bills")
+    def charge(_: Task) -> None:
+        worker.stop()
+        raise KeyError
+
+    store.create("bills", id="bill-7")
+    worker.run()
+    process = next(span for span in spans.get_finished_spans() if span.name == "process bills")
+    assert dict(process.attributes or {}) == {
+        "messaging.system": "taskstore",
+        "messaging.operation.name": "process",
+        "messaging.operation.type": "process",
+        "messaging.destination.name": "bills",
+        "messaging.message.id": "bill-7",
+        "error.type": "KeyError",
+    }
+
+
 @pytest.mark.usefixtures("spans")
 @pytest.mark.parametrize(
     ("status", "reason", "detail"),

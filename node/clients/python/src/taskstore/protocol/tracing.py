@@ -58,11 +58,19 @@ def attempt_span(task: Task) -> Iterator[None]:
     context = PROPAGATOR.extract(fields)
     attributes = {
         "messaging.system": "taskstore",
+        "messaging.operation.name": "process",
         "messaging.operation.type": "process",
         "messaging.destination.name": task.queue,
         "messaging.message.id": task.id,
     }
     with trace.get_tracer("taskstore").start_as_current_span(
         f"process {task.queue}", context=context, kind=SpanKind.CONSUMER, attributes=attributes
-    ):
-        yield
+    ) as span:
+        try:
+            yield
+        except Exception as error:
+            kind = type(error)
+            span.set_attribute(
+                "error.type", f"{kind.__module__}.{kind.__qualname__}".removeprefix("builtins.")
+            )
+            raise
