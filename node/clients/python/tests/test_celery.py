@@ -4,18 +4,26 @@ from __future__ import annotations
 
 import base64
 import json
+import os
+import sys
 import urllib.error
 import urllib.request
+from contextlib import closing
+from datetime import datetime, timezone
+from decimal import Decimal
 from typing import TYPE_CHECKING, Any
+from uuid import uuid4
 
 import pytest
-from celery import chain, chord, group
-from conftest import LEASE, TIMEOUT, free_ports, until
+from celery import Celery, chain, chord, group
+from conftest import LEASE, TIMEOUT, free_ports, simulated_waits, until
 from kombu import Connection, Exchange, Queue
-from shop import Shop
+from kombu.exceptions import OperationalError
+from shop import Shop, kill
 
 from taskstore import Store
 from taskstore.celery import bindings
+from taskstore.celery.consumer import Consumer
 from taskstore.celery.url import StoreUrl
 
 if TYPE_CHECKING:
@@ -29,7 +37,7 @@ class StoreShop(Shop):
     """An app on a store."""
 
     def __init__(self, folder: Path, endpoint: str, namespace: str, options: str = "") -> None:
-        url = f"taskstore+http://{endpoint}/{namespace}?lease={LEASE}{options}"
+        url = f"taskstore+http://{endpoint}/{namespace}?lease={LEASE}&deadline=30{options}"
         super().__init__(folder, {"broker_url": url, "result_backend": url}, endpoint)
         self.store = Store(endpoint, namespace=namespace)
 
@@ -56,10 +64,82 @@ def test_workflows_retries_and_remote_control_work(shop: StoreShop) -> None:
     one, two, three, end = (shop.do("add", 1, number, immutable=True) for number in range(4))
     nested = chain(one, group([two, chain(one, group([two, three]))]), end)
     assert nested.apply_async().get(timeout=TIMEOUT) == 4
+    assert shop.send("add", 1, 2, task_id=uuid4()).get(timeout=TIMEOUT) == 3
     retried = shop.send("third_time")
     assert retried.get(timeout=TIMEOUT) == retried.id
     (response,) = shop.app.control.ping(timeout=TIMEOUT, limit=1)
     assert list(response.values()) == [{"ok": "pong"}]
+
+
+@pytest.mark.parametrize("pool", ["prefork", "threads", "solo", "gevent", "eventlet"])
+def test_every_pool_runs_workflows_and_renews_leases(tmp_path: Path, member: Member, pool: str) -> None:
+    with closing(StoreShop(tmp_path, f"localhost:{member.port}", f"pool-{pool}")) as shop:
+        worker = shop.worker("--pool", pool)
+        assert shop.send("sees_event_loop").get(timeout=TIMEOUT) is False
+        header = [shop.do("add", number, number) for number in range(3)]
+        assert chord(header, shop.do("total"), app=shop.app).apply_async().get(timeout=TIMEOUT) == 6
+        assert shop.app.control.ping(timeout=TIMEOUT, limit=1)
+
+        fifo = tmp_path / "fifo"
+        os.mkfifo(fifo)
+        blocked = shop.send("block", str(fifo))
+        until(lambda: shop.store.tasks("celery")[-1].state == "RUNNING")
+        # This lease starts later, so it expires only after the worker's would have.
+        shop.store.create("clock", id="clock")
+        shop.store.claim("clock", lease=LEASE + 1)
+        until(lambda: shop.store.get("clock").abandonments)
+        fifo.write_text("")
+        blocked.get(timeout=TIMEOUT)
+        assert shop.store.stats("celery")["abandoned_total"] == 0
+        worker.terminate()
+        assert worker.wait(TIMEOUT) == 0
+
+
+def test_revoke_applies_to_workers_that_start_later(shop: StoreShop) -> None:
+    sent = [shop.send("run", f"revoked-{number}", 0, countdown=number) for number in range(3)]
+    sent[0].revoke()
+    by_uuid = shop.send("add", 1, 2, task_id=uuid4())
+    by_uuid.revoke()
+    shop.app.control.revoke([sent[1].id, sent[2].id])
+    kept = shop.send("add", 1, 2)
+    shop.app.control.revoke(kept.id, destination=["another@shop"])
+    shop.worker()
+    until(lambda: all(result.ready() for result in sent))
+    assert [result.state for result in sent] == ["REVOKED"] * 3
+    assert [shop.count(f"revoked-{number}") for number in range(3)] == [0] * 3
+    until(by_uuid.ready)
+    assert by_uuid.state == "REVOKED"
+    assert kept.get(timeout=TIMEOUT) == 3
+
+
+def test_task_that_kills_its_process_is_dead_lettered(shop: StoreShop) -> None:
+    shop.store.set_queue("celery", attempts_max=2)
+    shop.worker()
+    shop.send("poison", "poison")
+    until(lambda: shop.store.stats("celery")["discarded"] or shop.count("poison") > 2)
+    assert shop.count("poison") == 2
+
+
+def test_worker_ignores_commands_sent_before_it_started(shop: StoreShop) -> None:
+    kill(shop.worker("-n", "baker@shop"))
+    shop.app.control.add_consumer("stale")
+    shop.worker("-n", "baker@shop")
+    queues = shop.app.control.inspect(timeout=TIMEOUT, limit=1).active_queues()
+    assert [queue["name"] for queue in queues["baker@shop"]] == ["celery"]
+
+
+def test_on_message_reports_progress(shop: StoreShop) -> None:
+    steps = [({"done": 2}, "PROGRESS"), (7, "SUCCESS")]
+    seen = []
+
+    def on_message(meta: Any) -> None:
+        seen.append((meta["result"], meta["status"]))
+        if steps:
+            shop.app.backend.store_result("a", *steps.pop(0))
+
+    shop.app.backend.store_result("a", {"done": 1}, "PROGRESS")
+    assert shop.app.AsyncResult("a").get(timeout=TIMEOUT, on_message=on_message) == 7
+    assert seen == [({"done": 1}, "PROGRESS"), ({"done": 2}, "PROGRESS"), (7, "SUCCESS")]
 
 
 def test_late_retry_state_does_not_overwrite_the_result(shop: StoreShop) -> None:
@@ -152,6 +232,20 @@ def test_tasks_survive_an_outage_longer_than_the_deadline(
         shop.close()
 
 
+def test_publish_waits_for_one_deadline_when_the_store_is_down(own_member: Member) -> None:
+    with Celery(broker=f"taskstore+http://{own_member.endpoint}") as app:
+        app.send_task("shop.add")
+        own_member.kill()
+        with simulated_waits() as waits, pytest.raises(OperationalError):
+            app.send_task("shop.add")
+    assert 7 < sum(waits) < 9
+
+
+def test_workers_keep_the_long_deadline(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "celery.apps.worker", None)
+    assert StoreUrl.read("taskstore://", {}, is_broker=True).deadline == 30
+
+
 @pytest.fixture
 def connection(member: Member, namespace: str) -> Iterator[Any]:
     with Connection(f"taskstore+http://{member.endpoint}/{namespace}") as connection:
@@ -178,6 +272,79 @@ def test_requeued_message_is_marked_as_redelivered(connection: Any) -> None:
         assert (again.payload, again.headers["id"]) == ({"apples": 2}, "order-7")
         assert again.delivery_info["redelivered"]
         again.ack()
+
+
+def test_headers_keep_their_types(connection: Any) -> None:
+    headers = {
+        "id": uuid4(),
+        "stamps": [{"at": datetime.now(timezone.utc)}, Decimal("1.5")],
+        "file": "ä\udcff",
+    }
+    with connection.SimpleQueue("orders") as queue:
+        queue.put("apples", headers=headers)
+        assert queue.get(timeout=TIMEOUT).headers == headers
+
+
+@pytest.mark.parametrize(
+    ("strategy", "expected"), [("priority", "zzmmaa"), ("sorted", "aammzz"), ("round_robin", "zamazm")]
+)
+def test_queue_order_strategy(member: Member, strategy: str, expected: str) -> None:
+    url = f"taskstore+http://{member.endpoint}/order-{strategy}"
+    # The idle queues put `a` into another claim than `z` and `m`.
+    names = ["z", "m", *(f"idle-{number}" for number in range(20)), "a"]
+    got = []
+    with Connection(url, transport_options={"queue_order_strategy": strategy}) as connection:
+        consumer = connection.Consumer(
+            [Queue(name) for name in names], callbacks=[lambda _, message: got.append(message)]
+        )
+        for name in "amzamz":
+            connection.Producer().publish(name, routing_key=name)
+        connection.default_channel.consumer._buffer.ended = lambda: None  # No adaptive prefetch.
+        consumer.qos(prefetch_count=1)
+        connection.Producer().publish("gate", routing_key="gate")
+        gate = Queue("gate")(connection.default_channel).get()  # Uses up the limit while subscribing.
+        consumer.consume()
+        gate.ack()
+        while len(got) < 6:
+            connection.drain_events(timeout=TIMEOUT)
+            got[-1].ack()
+    order = "".join(message.payload for message in got)
+    assert order == expected
+
+
+def test_idle_consumer_long_polls_all_its_queues(connection: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    polled: list[str] = []
+    claim = Consumer._claim
+
+    async def watched(self: Consumer, request: Any, wait: float) -> Any:
+        queues = [name for name in request.queues if wait and name.startswith("customer-")]
+        polled.extend(queues)
+        try:
+            return await claim(self, request, wait)
+        finally:
+            for queue in queues:
+                polled.remove(queue)
+
+    monkeypatch.setattr(Consumer, "_claim", watched)
+    got = []
+    names = [f"customer-{number}" for number in range(40)]
+    queues = [Queue(name) for name in names]
+    with connection.Consumer(queues, callbacks=[lambda body, _: got.append(body)], no_ack=True):
+        for name in names[::13]:
+            until(lambda: sorted(polled) == sorted(names), "a long poll on every queue")
+            connection.Producer().publish(name, routing_key=name)
+            connection.drain_events(timeout=TIMEOUT)
+    assert got == names[::13]
+
+
+def test_second_requeue_backs_off(connection: Any, store: Store) -> None:
+    store.set_queue("orders", retry_first=3_600)
+    with connection.SimpleQueue("orders") as queue:
+        queue.put({"apples": 2})
+        for _ in range(2):
+            queue.get(timeout=TIMEOUT).requeue()
+        until(lambda: store.tasks("orders")[0].state != "RUNNING")
+    assert [(task.state, task.waits_for) for task in store.tasks("orders")] == [("RETRYABLE", "RETRY")]
 
 
 def test_rejected_message_is_dead_lettered_with_its_payload(connection: Any, store: Store) -> None:
@@ -242,6 +409,14 @@ def test_foreign_payload_is_dead_lettered_with_a_reason(connection: Any, store: 
 def test_invalid_url_is_explained(url: str, error: str) -> None:
     with pytest.raises(ValueError, match=error):
         StoreUrl.read(url, {})
+
+
+def test_unknown_transport_option_gets_one_warning(caplog: pytest.LogCaptureFixture) -> None:
+    for _ in range(2):
+        StoreUrl.read("taskstore://", {"fanout_prefix": True, "lease": 9, "max_retries": 1})
+    assert [message for message in caplog.messages if "transport option" in message] == [
+        "ignoring the transport option 'fanout_prefix', which TaskStore does not support"
+    ]
 
 
 def test_url_accepts_all_client_settings() -> None:

@@ -4,22 +4,24 @@ from __future__ import annotations
 
 import json
 import os
+import socket
 import subprocess
 import sys
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from conftest import TIMEOUT, until
+from conftest import TIMEOUT, simulated_waits, until
 from rbac import RbacMember, rules_from_docs
 
-from taskstore import Store
+from taskstore import Store, UnavailableError
 
 pytest.importorskip("django.tasks", reason="this Python has no Django 6")
 
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.tasks import task_backends
+from django.tasks.exceptions import TaskResultDoesNotExist
 from django.utils import timezone
 
 if TYPE_CHECKING:
@@ -49,7 +51,22 @@ TASKS = {
 }
 """
 TASKS = """
+import os, time
+from pathlib import Path
+from django.dispatch import receiver
 from django.tasks import task
+from django.tasks.signals import task_finished
+
+@receiver(task_finished)
+def track(task_result, **_):
+    Path(f"{task_result.id}.errors").write_text(" ".join(e.exception_class_path for e in task_result.errors))
+
+@task(takes_context=True)
+def fail_once(context, gate):
+    while not os.path.exists(gate):
+        time.sleep(0.02)
+    if context.attempt == 1:
+        raise KeyError("card")
 
 @task
 def add(a, b):
@@ -154,6 +171,30 @@ def test_tasks_give_results_and_errors(worker: subprocess.Popen[bytes]) -> None:
 
 
 @pytest.mark.usefixtures("worker")
+def test_results_and_signals_describe_every_attempt(shop: Path, tmp_path: Path) -> None:
+    import shop_tasks  # noqa: PLC0415
+
+    gate, host = tmp_path / "gate", socket.gethostname()
+    result = shop_tasks.fail_once.enqueue(str(gate))
+    until(lambda: result.refresh() or result.started_at, "the start time")
+    started = result.started_at
+    assert (result.status, result.worker_ids) == ("RUNNING", [host])
+    gate.touch()
+    assert (ended(result).status, result.started_at, result.worker_ids) == ("FAILED", started, [host])
+    assert (shop / f"{result.id}.errors").read_text() == "builtins.KeyError"
+
+    retried = ended(shop_tasks.fail_once.using(backend="patient").enqueue(str(gate)))
+    assert (retried.status, retried.worker_ids) == ("SUCCESSFUL", [host, host])
+    assert retried.started_at < retried.last_attempted_at
+
+
+def test_invalid_result_id_does_not_exist(shop: Path) -> None:  # noqa: ARG001
+    for result_id in ("", "x" * 129, "a\nb", "\udcff", "a/b:c", "..", "missing"):
+        with pytest.raises(TaskResultDoesNotExist):
+            task_backends["default"].get_result(result_id)
+
+
+@pytest.mark.usefixtures("worker")
 def test_result_has_its_task_as_it_was_enqueued() -> None:
     import shop_tasks  # noqa: PLC0415
 
@@ -183,12 +224,24 @@ def test_highest_priority_comes_first(shop: Path) -> None:  # noqa: ARG001
 
     store = task_backends["default"].store
     priorities = {}
-    for priority in (-100, -1, 0, 1, 100):
+    for priority in (-100, -50, -10, -1, 0, 1, 10, 50, 100):
         sent = shop_tasks.add.using(priority=priority, run_after=timezone.now() + timedelta(days=1)).enqueue(
             1, 2
         )
         priorities[priority] = store.get(sent.id).priority
-    assert priorities == {-100: 9, -1: 5, 0: 4, 1: 4, 100: 0}
+    assert priorities == {-100: 9, -50: 8, -10: 6, -1: 5, 0: 4, 1: 3, 10: 2, 50: 1, 100: 0}
+
+
+def test_enqueue_fails_within_ten_seconds(shop: Path) -> None:  # noqa: ARG001
+    import shop_tasks  # noqa: PLC0415
+
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        endpoint = f"127.0.0.1:{closed.getsockname()[1]}"
+        backend = type(task_backends["default"])("default", {"OPTIONS": {"endpoints": endpoint}})
+        with simulated_waits() as waits, pytest.raises(UnavailableError):
+            backend.enqueue(shop_tasks.add, [1, 2], {})
+    assert 7 < sum(waits) < 9
 
 
 def test_unknown_option_is_named(shop: Path) -> None:  # noqa: ARG001

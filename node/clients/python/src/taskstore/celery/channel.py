@@ -6,18 +6,21 @@ import socket
 from contextlib import nullcontext
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, NamedTuple
+from uuid import UUID
 from weakref import WeakValueDictionary
 
 from kombu.transport import virtual
 from kombu.transport.base import to_rabbitmq_queue_arguments
 
 from taskstore.protocol.queue_names import to_queue_name
-from taskstore.protocol.wire import new_id
-from taskstore.task import Complete, NewTask
+from taskstore.protocol.wire import JSON_TYPE, new_id
+from taskstore.task import Complete
 from taskstore.v1 import NEW_TASK_KIND_BYTES_MAX
 
+from . import envelope
 from .bindings import Binding, bind, bindings, expiry
 from .consumer import TASKS_MAX, Consumer, delivery_tag_of
+from .revocations import mark_revoked, save_revokes
 from .runtime import ignore_permission_denied
 
 if TYPE_CHECKING:
@@ -29,6 +32,9 @@ if TYPE_CHECKING:
 
 WAITING = ("AVAILABLE", "SCHEDULED", "RETRYABLE")
 """The states that Celery counts as queued."""
+QUEUE_ORDERS = ("round_robin", "priority", "sorted")
+CONTROL_SUFFIX = ".pidbox"
+"""Ends the name of the exchanges for remote control."""
 CELERY_ID_BYTES_MAX = 90
 """Leaves room in the task id for a unique suffix."""
 
@@ -47,14 +53,25 @@ class Channel(virtual.Channel):
     supports_fanout = True
     highest_first = False
     """If true, priority 9 is highest, as with RabbitMQ. Otherwise 0 is, as with Redis."""
-    from_transport_options = (*virtual.Channel.from_transport_options, "highest_first")
+    queue_order_strategy = "round_robin"
+    from_transport_options = (
+        *virtual.Channel.from_transport_options,
+        "highest_first",
+        "queue_order_strategy",
+    )
 
     def __init__(self, connection: Transport, **kwargs: Any) -> None:
         super().__init__(connection, **kwargs)
+        if self.queue_order_strategy not in QUEUE_ORDERS:
+            message = (
+                f"queue_order_strategy must be one of {QUEUE_ORDERS}, but is {self.queue_order_strategy!r}"
+            )
+            raise ValueError(message)
         self._transport = connection
         self._store = connection.store
         self._subscriptions: dict[str, Subscription] = {}
         self._expiries: dict[str, float] = {}
+        self._temporary: set[str] = set()
         self._unsettled: WeakValueDictionary[str, Any] = WeakValueDictionary()
         self._consumer: Consumer | None = None
         self._prefetch = 0
@@ -63,7 +80,10 @@ class Channel(virtual.Channel):
     def consumer(self) -> Consumer:
         """The channel's consumer. It is created on first use, because producers need none."""
         if self._consumer is None:
-            self._consumer = Consumer(self._transport.address, socket.gethostname(), self._on_tasks)
+            is_ordered = self.queue_order_strategy != "round_robin"
+            self._consumer = Consumer(
+                self._transport.address, socket.gethostname(), self._on_tasks, is_ordered=is_ordered
+            )
             self._consumer.limit(self._prefetch)
         return self._consumer
 
@@ -76,12 +96,18 @@ class Channel(virtual.Channel):
         """Translate queue options to RabbitMQ's argument names."""
         return to_rabbitmq_queue_arguments(arguments, **kwargs)
 
-    def _new_queue(self, queue: str, *, arguments: dict[str, Any] | None = None, **_: object) -> None:
+    def _new_queue(
+        self, queue: str, *, auto_delete: bool = False, arguments: dict[str, Any] | None = None, **_: object
+    ) -> None:
+        if auto_delete:
+            self._temporary.add(queue)
         expires_ms = (arguments or {}).get("x-expires")
         if expires_ms:
             self._expiries[queue] = expires_ms / 1_000
 
     def _queue_bind(self, exchange: str, routing_key: str, _pattern: str | None, queue: str) -> None:
+        if queue in self._temporary and exchange.endswith(CONTROL_SUFFIX):
+            self._empty(queue)  # Commands for an earlier worker of the same name, such as a shutdown.
         seconds = self._expiries.get(queue)
         binding = Binding(exchange, routing_key or "", queue, expiry(seconds) if seconds else None)
         # Celery publishes directly to auto-created queues, so producers need no record access.
@@ -143,6 +169,12 @@ class Channel(virtual.Channel):
 
     # Publishing.
 
+    def basic_publish(self, message: dict[str, Any], exchange: str, routing_key: str, **kwargs: Any) -> Any:
+        """Publish a message."""
+        if exchange and exchange.endswith(CONTROL_SUFFIX):
+            save_revokes(self._store, message, self._transport.address.revoke_expires)
+        return super().basic_publish(message, exchange, routing_key, **kwargs)
+
     def encode_body(self, body: Any, encoding: str | None = None) -> Any:
         """Keep a text body unencoded, so that it is readable in the web UI and CLI."""
         return (body, "utf-8") if isinstance(body, str) else super().encode_body(body, encoding)
@@ -153,19 +185,16 @@ class Channel(virtual.Channel):
 
     def _put(self, queue: str, message: dict[str, Any], **_: object) -> None:
         headers = message.get("headers") or {}
-        options: dict[str, Any] = {}
-        start = _not_before(headers.get("eta"))
-        if start is not None:
-            options["start"] = start
-        self._store.create(to_queue_name(queue), message, **self._options(message), **options)
-
-    def _options(self, message: dict[str, Any]) -> dict[str, Any]:
-        headers = message.get("headers") or {}
-        return {
+        options: dict[str, Any] = {
             "id": _task_id(headers.get("id")),
             "kind": _printable(headers.get("task"), NEW_TASK_KIND_BYTES_MAX),
             "priority": self._get_message_priority(message, reverse=self.highest_first),
+            "content_type": JSON_TYPE,
         }
+        start = _not_before(headers.get("eta"))
+        if start is not None:
+            options["start"] = start
+        self._store.create(to_queue_name(queue), envelope.encode(message), **options)
 
     def _put_fanout(self, exchange: str, message: dict[str, Any], routing_key: str, **_: object) -> None:
         for queue in self._lookup(exchange, routing_key):
@@ -197,14 +226,20 @@ class Channel(virtual.Channel):
             self._consume()
 
     def _consume(self) -> None:
-        self.consumer.consume(dict.fromkeys(to_queue_name(one.queue) for one in self._subscriptions.values()))
+        queues = [one.queue for one in self._subscriptions.values()]
+        if self.queue_order_strategy == "sorted":
+            queues.sort()
+        self.consumer.consume(dict.fromkeys(map(to_queue_name, queues)))
 
     def deliver(self, task: Task) -> None:
         """Pass a task to the callback subscribed to its queue."""
+        revoked = self.consumer.revoked.get(task.id)
         for subscription in self._subscriptions.values():
             if to_queue_name(subscription.queue) == task.queue:
                 message = self._message(task, no_ack=subscription.no_ack)
                 if message is not None:
+                    if revoked:
+                        mark_revoked(revoked)
                     subscription.callback(message)
                 return
         self.consumer.release(delivery_tag_of(task))
@@ -217,9 +252,9 @@ class Channel(virtual.Channel):
     def _message(self, task: Task, *, no_ack: bool) -> Any:
         tag = delivery_tag_of(task)
         try:
-            raw = task.payload
+            raw = envelope.decode(task.payload)
             raw["properties"]["delivery_tag"] = tag
-            if task.abandonments:
+            if task.abandonments or task.attempts > 1:
                 raw["properties"]["delivery_info"]["redelivered"] = True
             message = self.Message(raw, channel=self)
         except (TypeError, KeyError, ValueError) as error:
@@ -236,16 +271,11 @@ class Channel(virtual.Channel):
         self.consumer.complete(delivery_tag)
 
     def basic_reject(self, delivery_tag: str, requeue: bool = False) -> None:  # noqa: FBT001, FBT002
-        """Dead-letter a message, or requeue it marked as redelivered."""
-        message = self._unsettled.get(delivery_tag)
-        if not requeue:
-            self.consumer.discard(delivery_tag, "the consumer rejected the message")
-        elif message is None:
-            self.consumer.release(delivery_tag)
+        """Dead-letter a message, or fail its attempt so that it is redelivered."""
+        if requeue:
+            self.consumer.requeue(delivery_tag)
         else:
-            requeued = message._raw
-            requeued["properties"]["delivery_info"]["redelivered"] = True
-            self.consumer.replace(delivery_tag, NewTask(requeued, **self._options(requeued)))
+            self.consumer.discard(delivery_tag, "the consumer rejected the message")
 
     def basic_recover(self, requeue: bool = False) -> None:  # noqa: ARG002, FBT001, FBT002
         """Release all unacknowledged messages."""
@@ -275,7 +305,7 @@ def _printable(text: object, bytes_max: int) -> str:
 
 def _task_id(celery_id: object) -> str:
     """Return a unique id that starts with Celery's id, which all retries of a task share."""
-    readable = _printable(celery_id, CELERY_ID_BYTES_MAX)
+    readable = _printable(str(celery_id) if isinstance(celery_id, UUID) else celery_id, CELERY_ID_BYTES_MAX)
     return f"{readable}/{new_id()}" if readable else new_id()
 
 

@@ -1,26 +1,27 @@
-"""Per-process clients, the background event loop that renews leases, and record helpers.
-
-A forked process gets its own connections and background thread.
-"""
+"""Shared clients and record helpers."""
 
 from __future__ import annotations
 
-import asyncio
-import os
-import threading
+import time
 from contextlib import contextmanager
-from functools import cache, lru_cache
-from typing import TYPE_CHECKING
+from functools import cache
+from typing import TYPE_CHECKING, TypeVar
 
 from taskstore.client.batching import batches
 from taskstore.client.records import Delete, Position, Put, Record
 from taskstore.client.store import AsyncStore, Store
-from taskstore.errors import StoreError
+from taskstore.errors import OutcomeUnknownError, StoreError, UnavailableError
+from taskstore.transport.retry import Flow, Request, Retrier
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from .url import StoreUrl
+
+T = TypeVar("T")
+
+FAIL_FAST_SECONDS = 1.5
+"""Covers the delays of Celery's default publish retry policy."""
 
 KEYS_MAX = 100
 """Keys per read, so that even large records fit in one response."""
@@ -35,16 +36,35 @@ def store(address: StoreUrl) -> Store:
     return Store(**dict(address.store), deadline=address.deadline)
 
 
-def background_loop() -> asyncio.AbstractEventLoop:
-    """Return this process's background event loop."""
-    return _background(os.getpid())
+class BrokerStore(Store):
+    """A client with a circuit breaker: after a call has used up its deadline, the next ones fail at once.
+
+    Celery retries a failed publish, and each retry would otherwise wait for a full deadline again.
+    """
+
+    _outage: tuple[float, StoreError] | None = None
+
+    def run(self, flow: Flow[T]) -> T:
+        """Run an operation, unless one has just failed."""
+        if self._outage and time.monotonic() < self._outage[0]:
+            raise UnavailableError("UNREACHABLE", self._outage[1].detail)
+        try:
+            return super().run(flow)
+        except (UnavailableError, OutcomeUnknownError) as error:
+            if error.reason != "QUOTA":
+                self._outage = time.monotonic() + FAIL_FAST_SECONDS, error
+            raise
+
+    def ping(self, seconds: float) -> None:
+        """Send a small read, and retry it for `seconds` whatever the client's deadline."""
+        retrier = Retrier(self.settings.urls, seconds, self.settings.token_file)
+        self.run(retrier.send(Request("GET", f"{self._base}/queues", query={"page_size": 1}, mutates=False)))
 
 
-@lru_cache(maxsize=1)
-def _background(_process: int) -> asyncio.AbstractEventLoop:
-    loop = asyncio.new_event_loop()
-    threading.Thread(target=loop.run_forever, name="taskstore", daemon=True).start()
-    return loop
+@cache
+def broker_store(address: StoreUrl) -> BrokerStore:
+    """Return the client shared by all broker connections."""
+    return BrokerStore(**dict(address.store), deadline=address.deadline)
 
 
 def background_store(address: StoreUrl) -> AsyncStore:

@@ -9,24 +9,27 @@ from typing import TYPE_CHECKING, Any
 
 from django.core.exceptions import ImproperlyConfigured
 from django.tasks.backends.base import BaseTaskBackend
-from django.tasks.base import TASK_MAX_PRIORITY, TASK_MIN_PRIORITY, TaskError, TaskResult, TaskResultStatus
+from django.tasks.base import TaskError, TaskResult, TaskResultStatus
 from django.tasks.exceptions import InvalidTask, TaskResultDoesNotExist
 from django.tasks.signals import task_enqueued
 from django.utils.json import normalize_json
 from django.utils.module_loading import import_string
 
-from taskstore.client.store import Store
+from taskstore.client.store import PRODUCER_DEADLINE_SECONDS, Store
 from taskstore.errors import TaskNotFoundError
 from taskstore.protocol.queue_names import to_queue_name
 from taskstore.transport.settings import SETTING_NAMES
+
+from .history import History
 
 if TYPE_CHECKING:
     from taskstore.task import Task
 
 STORE_OPTIONS = SETTING_NAMES | {"deadline"}
 TASK_OPTIONS = frozenset({"attempts_max", "lease"})
-PRIORITIES = 10
-"""The store's priorities run from 0 (highest) to 9."""
+PRIORITY_FLOORS = (100, 50, 10, 1, 0, -9, -24, -49, -99)
+"""The lowest Django priority of each store level from 0 (highest) to 8. The default has a level to itself."""
+ID_BYTES_MAX = 128
 STATUSES = {
     "RUNNING": TaskResultStatus.RUNNING,
     "COMPLETED": TaskResultStatus.SUCCESSFUL,
@@ -47,6 +50,8 @@ class Backend(BaseTaskBackend):
     supports_async_task = True
     supports_get_result = True
     supports_priority = True
+    default_deadline = PRODUCER_DEADLINE_SECONDS
+    """The worker raises it for its process."""
 
     def __init__(self, alias: str, params: dict[str, Any]) -> None:
         super().__init__(alias, params)
@@ -59,7 +64,8 @@ class Backend(BaseTaskBackend):
     @cached_property
     def store(self) -> Store:
         """The client, shared by all threads."""
-        return Store(**{name: value for name, value in self.options.items() if name in STORE_OPTIONS})
+        given = {name: value for name, value in self.options.items() if name in STORE_OPTIONS}
+        return Store(**{"deadline": self.default_deadline, **given})
 
     def enqueue(self, task: Any, args: Any, kwargs: Any) -> Any:
         """Create a task. It is not read back, so the `Create` permission is enough."""
@@ -94,6 +100,10 @@ class Backend(BaseTaskBackend):
 
     def get_result(self, result_id: str) -> Any:
         """Return a task with its state and result."""
+        result_id = str(result_id)
+        # An id from a URL can be anything, and the store would reject it as invalid rather than missing.
+        if not result_id.isprintable() or not 0 < len(result_id.encode()) <= ID_BYTES_MAX:
+            raise TaskResultDoesNotExist(result_id)
         try:
             return self.read(self.store.get(result_id))
         except TaskNotFoundError:
@@ -106,20 +116,20 @@ class Backend(BaseTaskBackend):
         description = done or stored.payload
         if not isinstance(description, dict) or "task" not in description:
             raise TaskResultDoesNotExist(stored.id)
-        started = datetime.fromisoformat(done["started"]) if done else None
+        history = History.read(stored)
         result = TaskResult(
             task=self._task(description),
             id=stored.id,
             status=STATUSES.get(stored.state, TaskResultStatus.READY),
             enqueued_at=stored.created,
-            started_at=started,
+            started_at=history.first_started,
             finished_at=stored.finished,
-            last_attempted_at=started or (stored.errors[-1].time if stored.errors else None),
+            last_attempted_at=history.started or (stored.errors[-1].time if stored.errors else None),
             args=description["args"],
             kwargs=description["kwargs"],
             backend=self.alias,
-            errors=[_error(error.message) for error in stored.errors],
-            worker_ids=[(done or {}).get("worker", "")] * stored.attempts,
+            errors=[parse_error(error.message) for error in stored.errors],
+            worker_ids=history.worker_ids(stored.attempts),
         )
         if done:
             object.__setattr__(result, "_return_value", done["value"])
@@ -145,10 +155,10 @@ def describe_task(task: Any) -> dict[str, Any]:
 
 def _priority(priority: int) -> int:
     """Map Django's wider range, where larger is more urgent, to the store's priorities."""
-    return int((TASK_MAX_PRIORITY - priority) * PRIORITIES // (TASK_MAX_PRIORITY - TASK_MIN_PRIORITY + 1))
+    return sum(priority < floor for floor in PRIORITY_FLOORS)
 
 
-def _error(text: str) -> Any:
+def parse_error(text: str) -> Any:
     """Parse an error written by the worker: the exception's class path, then the traceback."""
     path, _, traceback = text.partition("\n")
     is_path = traceback and all(word.isidentifier() for word in path.split("."))
