@@ -4,7 +4,7 @@ use axum::body::Body;
 use http::header::AUTHORIZATION;
 use serde_json::{Value, json};
 use service::request::{Error, LocalRequest, Records, Request, Response, UnavailableCause};
-use state::commands::{Claimed, Command, Condition, Outcome};
+use state::commands::{Claimed, Command, Condition, Outcome, WriteResult};
 use state::model::{Caller, Denial, Permission, Rejection, Scope, TaskId, Token, WriteRejection};
 use state::query::Record;
 use taskstore_api::v1;
@@ -194,6 +194,59 @@ async fn different_groups_never_share_a_deduplication_key() {
     }
     // Records that an older member wrote must still match.
     assert_eq!(keys[0], "sqs/sent/q/1/a/b/c");
+}
+
+#[tokio::test]
+async fn a_member_that_missed_a_purge_does_not_drop_a_message() {
+    let queue_record = |revision, purged: Option<u64>| {
+        let attributes = json!({"FifoQueue": "true"});
+        let settings =
+            json!({"created_ms": 1, "modified": 1, "attributes": attributes, "purged": purged});
+        Record {
+            value: settings.to_string().into(),
+            revision,
+            ..record("sqs/queues/q")
+        }
+    };
+    let records = |record| {
+        Response::Records(Records {
+            records: vec![record],
+            more: false,
+            revision: 2,
+        })
+    };
+    let port = Port::new(move |request| {
+        Ok(match request {
+            Request::Local(LocalRequest::Read { .. }) => records(queue_record(1, None)),
+            Request::GetRecords { .. } => records(queue_record(2, Some(1))),
+            Request::WriteRecords { write, .. } => {
+                let stored = [queue_record(2, Some(1)), record("sqs/sent/q/1/d")];
+                let conflicts = |record: &Record| {
+                    write.conditions.iter().any(|condition| {
+                        matches!(condition, Condition::Record { key, revision }
+                            if *key == record.key && *revision != record.revision)
+                    })
+                };
+                let found: Vec<_> = stored.into_iter().filter(conflicts).collect();
+                Response::Outcome(Outcome::Written(Ok(WriteResult {
+                    done: found.is_empty(),
+                    revision: 3,
+                    added: Vec::new(),
+                    found,
+                })))
+            }
+            other => success(other),
+        })
+    });
+    let entry = json!({"MessageBody": "b", "MessageGroupId": "g", "MessageDeduplicationId": "d"});
+    let (status, body) = call(&port, "SendMessage", entry).await;
+    assert_eq!(status, 200, "{body}");
+    let Some(Request::WriteRecords { write, .. }) = std::iter::from_fn(|| port.seen()).last()
+    else {
+        panic!("a FIFO send ends with a transaction");
+    };
+    let created = write.new_tasks().next().unwrap();
+    assert_eq!(body["MessageId"], created.id.to_string());
 }
 
 #[tokio::test]

@@ -252,3 +252,20 @@ fn a_redrive_policy_needs_permissions_on_both_queues() {
     };
     assert_eq!(moved, "poison");
 }
+
+#[test]
+fn manage_is_enough_to_purge_a_fifo_queue_with_a_redrive_policy() {
+    let store = start(
+        vec![on_queues(&["Manage"], "a.fifo")],
+        &["a.fifo", "dead.fifo"],
+    );
+    let (owner, guest) = (Client(&store, "owner"), Client(&store, "guest"));
+    owner.ok(
+        "SetQueueAttributes",
+        "a.fifo",
+        json!({"Attributes": redrive_to("dead.fifo")}),
+    );
+    owner.ok("SendMessage", "a.fifo", fifo_message());
+    guest.ok("PurgeQueue", "a.fifo", json!({}));
+    assert_eq!(owner.ok("ReceiveMessage", "a.fifo", json!({})), json!({}));
+}

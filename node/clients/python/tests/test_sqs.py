@@ -72,6 +72,22 @@ def client_of(member: Member, path: str = "", pair: tuple[str, str] = ("any", "a
     )
 
 
+def create(client: Any, name: str, **attributes: str) -> str:
+    if name.endswith(".fifo"):
+        attributes = {"FifoQueue": "true", "ContentBasedDeduplication": "true", **attributes}
+    return str(client.create_queue(QueueName=name, Attributes=attributes)["QueueUrl"])
+
+
+def receive(client: Any, url: str, **options: Any) -> list[Any]:
+    response = client.receive_message(QueueUrl=url, AttributeNames=["All"], **options)
+    return list(response.get("Messages", []))
+
+
+@pytest.fixture
+def sqs(member: Member, namespace: str) -> Any:
+    return client_of(member, namespace)
+
+
 def test_messages_are_tasks(member: Member, store: Store, namespace: str) -> None:
     client = client_of(member, namespace)
     url = client.create_queue(QueueName="mail")["QueueUrl"]
@@ -122,6 +138,21 @@ def test_failing_message_moves_to_the_dead_letter_queue(member: Member, namespac
     assert message["Body"] == "good"
     (message,) = client.receive_message(QueueUrl=dead)["Messages"]
     assert message["Body"] == "broken"
+
+
+def test_empty_deduplication_id_is_rejected(sqs: Any) -> None:
+    url = create(sqs, "a.fifo")
+    with pytest.raises(ClientError, match=r"InvalidParameterValue.*MessageDeduplicationId"):
+        sqs.send_message(QueueUrl=url, MessageBody="b", MessageGroupId="g", MessageDeduplicationId="")
+
+
+def test_purge_forgets_deduplication_ids(sqs: Any) -> None:
+    url = create(sqs, "a.fifo")
+    for _ in range(3):
+        first, again = (sqs.send_message(QueueUrl=url, MessageBody="b", MessageGroupId="g") for _ in range(2))
+        assert first["MessageId"] == again["MessageId"]
+        assert [message["MessageId"] for message in receive(sqs, url)] == [first["MessageId"]]
+        sqs.purge_queue(QueueUrl=url)
 
 
 @pytest.fixture

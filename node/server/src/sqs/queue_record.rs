@@ -24,6 +24,9 @@ pub struct Settings {
     pub attributes: Attributes,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tags: BTreeMap<String, String>,
+    /// The record's revision at the last purge of a FIFO queue.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub purged: Option<u64>,
 }
 
 pub struct Queue {
@@ -105,5 +108,20 @@ pub async fn write(ctx: &Context<'_>, queue: &Queue) -> ApiResult<bool> {
         Ok(_) => Ok(true),
         Err(problem) if problem.reason == Reason::RevisionMismatch => Ok(false),
         Err(problem) => Err(problem),
+    }
+}
+
+/// Applies `edit` to the newest record, and repeats it after a concurrent change.
+pub async fn update<T>(
+    ctx: &Context<'_>,
+    location: &QueueRef,
+    edit: impl Fn(&mut Queue) -> SqsResult<T>,
+) -> SqsResult<T> {
+    loop {
+        let mut queue = newest(ctx, location).await?;
+        let result = edit(&mut queue)?;
+        if write(ctx, &queue).await? {
+            return Ok(result);
+        }
     }
 }

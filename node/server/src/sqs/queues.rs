@@ -9,7 +9,7 @@ use super::attributes::{self, Attributes};
 use super::batch::Empty;
 use super::context::{Context, QueueRef};
 use super::error::{ErrorCode, SqsError, SqsResult};
-use super::queue_record::{KEYS, Queue, Settings, find, key, newest, read, write};
+use super::queue_record::{KEYS, Queue, Settings, find, key, newest, read, update, write};
 use crate::error::ApiResult;
 use limits::{ATTEMPTS_MAX, PAGE_SIZE_MAX};
 use service::clock::now_ms;
@@ -72,6 +72,7 @@ pub async fn create(ctx: &Context<'_>, request: CreateQueue) -> SqsResult<QueueU
                 modified: created_ms / 1_000,
                 attributes: set.clone(),
                 tags: request.tags.clone(),
+                ..Settings::default()
             },
             revision: 0,
         };
@@ -227,7 +228,8 @@ pub async fn delete(ctx: &Context<'_>, request: QueueRequest) -> SqsResult<Empty
 }
 
 pub async fn purge(ctx: &Context<'_>, request: QueueRequest) -> SqsResult<Empty> {
-    let location = find(ctx, &request.queue_url).await?.location;
+    let queue = find(ctx, &request.queue_url).await?;
+    let location = &queue.location;
     loop {
         let act = v1::ActRequest {
             namespace: location.namespace.clone(),
@@ -239,7 +241,20 @@ pub async fn purge(ctx: &Context<'_>, request: QueueRequest) -> SqsResult<Empty>
             ..v1::ActRequest::default()
         };
         if !ctx.call(act).await?.more {
-            return Ok(Empty {});
+            break;
         }
     }
+    if queue.is_fifo() {
+        // This comes last, so that no purged message leaves its deduplication id behind.
+        let forget_ids = update(ctx, location, |queue| {
+            queue.settings.purged = Some(queue.revision);
+            Ok(())
+        });
+        match forget_ids.await {
+            // Writing a record with a `RedrivePolicy` takes more than `Manage`, which is enough for a purge.
+            Err(error) if error.code == ErrorCode::AccessDenied => {}
+            result => result?,
+        }
+    }
+    Ok(Empty {})
 }

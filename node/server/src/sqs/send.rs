@@ -10,7 +10,7 @@ use super::batch::{Batch, Results, Single};
 use super::context::Context;
 use super::error::{ErrorCode, SqsError, SqsResult};
 use super::message::{self, Attributes, Message, attributes_md5, digest};
-use super::queue_record::{Queue, find};
+use super::queue_record::{self, Queue, find, newest};
 use crate::error::{Problem, Reason};
 use limits::PAYLOAD_BYTES_MAX;
 use service::clock::now_ms;
@@ -148,6 +148,12 @@ fn check_fifo(queue: &Queue, new: &SendEntry) -> SqsResult<()> {
              explicitly",
         ));
     }
+    if new.message_deduplication_id.as_deref() == Some("") {
+        return Err(SqsError::invalid_value(
+            "Value  for parameter MessageDeduplicationId is invalid. Reason: MessageDeduplicationId can only include \
+             alphanumeric and punctuation characters. 1 to 128 in length.",
+        ));
+    }
     match new.delay_seconds {
         None | Some(0) => Ok(()),
         Some(delay) => Err(SqsError::invalid_value(format!(
@@ -238,43 +244,59 @@ async fn send_deduplicated(
 ) -> SqsResult<SendResult> {
     use v1::{condition::Condition, effect::Effect};
     let PreparedMessage { task, mut sent, .. } = prepared;
-    let scope = match (queue.explicit(SCOPE), &task.group) {
+    let deduplication = prepared.deduplication.unwrap_or_default();
+    let mut reread = None;
+    loop {
+        let queue = reread.as_ref().unwrap_or(queue);
+        let key = deduplication_key(queue, &task.group, &deduplication);
+        // The key depends on the queue record, which may have been read before a purge.
+        let expected = [
+            (key.clone(), 0),
+            (queue_record::key(&queue.location), queue.revision),
+        ];
+        let conditions = expected.map(|(key, revision)| v1::Condition {
+            condition: Some(Condition::Record(v1::RecordIs { key, revision })),
+        });
+        let marker = Effect::Put(v1::Put {
+            key: key.clone(),
+            value: sent.id.clone().into(),
+            ttl_ms: DEDUPLICATION_WINDOW_MS,
+        });
+        let create = Effect::Create(v1::CreateTask {
+            queue: queue.location.queue.clone(),
+            task: Some(task.clone()),
+        });
+        let write = v1::WriteRequest {
+            namespace: queue.location.namespace.clone(),
+            conditions: conditions.into(),
+            effects: [marker, create]
+                .map(|it| v1::Effect { effect: Some(it) })
+                .into(),
+            ..v1::WriteRequest::default()
+        };
+        let written = ctx.call(write).await?;
+        match &written.found[..] {
+            _ if written.done => return Ok(sent),
+            [before] if before.key == key => {
+                sent.id = String::from_utf8_lossy(&before.value).into_owned();
+                sent.sequence = sequence(&sent.id);
+                return Ok(sent);
+            }
+            _ => reread = Some(newest(ctx, &queue.location).await?),
+        }
+    }
+}
+
+fn deduplication_key(queue: &Queue, group: &str, id: &str) -> String {
+    let scope = match queue.explicit(SCOPE) {
         // Without the length, group `a/b` with id `c` would share a key with group `a` and id `b/c`.
-        (Some("messageGroup"), group) if group.contains('/') => format!(":{}/{group}", group.len()),
-        (Some("messageGroup"), group) => format!("/{group}"),
+        Some("messageGroup") if group.contains('/') => format!(":{}/{group}", group.len()),
+        Some("messageGroup") => format!("/{group}"),
         _ => String::new(),
     };
-    let deduplication = prepared.deduplication.unwrap_or_default();
-    // The creation time keeps a recreated queue from seeing the old ids.
+    // A recreated or purged queue must not see the old ids.
     let (name, created_ms) = (&queue.location.queue, queue.settings.created_ms);
-    let key = format!("{DEDUPLICATION_KEYS}{name}/{created_ms}{scope}/{deduplication}");
-    let is_new = Condition::Record(v1::RecordIs {
-        key: key.clone(),
-        revision: 0,
-    });
-    let marker = Effect::Put(v1::Put {
-        key,
-        value: sent.id.clone().into(),
-        ttl_ms: DEDUPLICATION_WINDOW_MS,
-    });
-    let create = Effect::Create(v1::CreateTask {
-        queue: queue.location.queue.clone(),
-        task: Some(task),
-    });
-    let write = v1::WriteRequest {
-        namespace: queue.location.namespace.clone(),
-        conditions: vec![v1::Condition {
-            condition: Some(is_new),
-        }],
-        effects: [marker, create]
-            .map(|it| v1::Effect { effect: Some(it) })
-            .into(),
-        ..v1::WriteRequest::default()
-    };
-    let written = ctx.call(write).await?;
-    if let Some(before) = written.found.first().filter(|_| !written.done) {
-        sent.id = String::from_utf8_lossy(&before.value).into_owned();
-        sent.sequence = sequence(&sent.id);
-    }
-    Ok(sent)
+    let purged = queue.settings.purged;
+    let purged = purged.map_or_else(String::new, |revision| format!("-{revision}"));
+    format!("{DEDUPLICATION_KEYS}{name}/{created_ms}{purged}{scope}/{id}")
 }

@@ -9,7 +9,7 @@ use super::attributes::{self, Attributes};
 use super::batch::Empty;
 use super::context::Context;
 use super::error::{SqsError, SqsResult};
-use super::queue_record::{Queue, newest, write};
+use super::queue_record::{Queue, newest, update};
 use super::queues::{QueueRequest, check_redrive};
 use service::clock::now_ms;
 
@@ -20,13 +20,8 @@ async fn change(
     url: &str,
     change: impl Fn(&mut Queue) -> SqsResult<()>,
 ) -> SqsResult<Empty> {
-    loop {
-        let mut queue = newest(ctx, &ctx.address.parse_url(url)).await?;
-        change(&mut queue)?;
-        if write(ctx, &queue).await? {
-            return Ok(Empty {});
-        }
-    }
+    update(ctx, &ctx.address.parse_url(url), change).await?;
+    Ok(Empty {})
 }
 
 #[derive(Deserialize)]
