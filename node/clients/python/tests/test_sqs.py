@@ -155,6 +155,27 @@ def test_purge_forgets_deduplication_ids(sqs: Any) -> None:
         sqs.purge_queue(QueueUrl=url)
 
 
+def test_late_delete_does_not_unblock_a_fifo_group(sqs: Any) -> None:
+    url = create(sqs, "a.fifo", VisibilityTimeout="600")
+    for body in ("1", "2"):
+        sqs.send_message(QueueUrl=url, MessageBody=body, MessageGroupId="g")
+    (late,) = receive(sqs, url, VisibilityTimeout=0)
+    (current,) = receive(sqs, url, WaitTimeSeconds=20)
+    with pytest.raises(ClientError, match=r"InvalidParameterValue.*The receipt handle has expired"):
+        sqs.delete_message(QueueUrl=url, ReceiptHandle=late["ReceiptHandle"])
+    assert receive(sqs, url) == []
+    for _ in range(2):
+        sqs.delete_message(QueueUrl=url, ReceiptHandle=current["ReceiptHandle"])
+    assert [message["Body"] for message in receive(sqs, url)] == ["2"]
+
+
+def test_zero_delay_does_not_overtake_in_a_fifo_queue(sqs: Any) -> None:
+    fifo, standard = (create(sqs, name, DelaySeconds="900") for name in ("a.fifo", "a"))
+    for url in (fifo, standard):
+        sqs.send_message(QueueUrl=url, MessageBody="b", MessageGroupId="g", DelaySeconds=0)
+    assert (len(receive(sqs, fifo)), len(receive(sqs, standard))) == (0, 1)
+
+
 @pytest.fixture
 def rbac_member(tmp_path: Path) -> Iterator[Member]:
     """A store in which `laravel` may use the queue `mail` alone."""

@@ -173,7 +173,9 @@ fn prepare(queue: &Queue, new: SendEntry, id: Uuid) -> SqsResult<PreparedMessage
     if new.message_body.is_empty() {
         return Err(SqsError::missing("MessageBody"));
     }
-    let delay = new.delay_seconds.unwrap_or(queue.number(DELAY) as i64);
+    // In a FIFO queue, a message with its own delay of 0 would overtake its group.
+    let delay = new.delay_seconds.filter(|_| !queue.is_fifo());
+    let delay = delay.unwrap_or(queue.number(DELAY) as i64);
     if !(0..=900).contains(&delay) {
         return Err(SqsError::invalid_value(format!(
             "Value {delay} for parameter DelaySeconds is invalid. Reason: DelaySeconds must be >= 0 and <= 900."

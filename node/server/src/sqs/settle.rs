@@ -126,7 +126,8 @@ fn parse_handle(handle: &str) -> SqsResult<ReceiptHandle> {
         .ok_or_else(|| SqsError::new(ErrorCode::ReceiptHandleIsInvalid, message()))
 }
 
-/// Completes tasks. A consumer whose lease has expired has still done the work, so its message is deleted too.
+/// Completes tasks. A consumer whose lease has expired has still done the work, so in a standard queue its message is
+/// deleted too.
 async fn delete_all(
     ctx: &Context<'_>,
     queue: &Queue,
@@ -146,12 +147,22 @@ async fn delete_all(
     let stale = stale.filter_map(|(handle, error)| {
         let problem = error.as_mut().ok()?;
         let problem = problem.take_if(|problem| problem.reason == Reason::LeaseLost);
-        problem.and(Some((handle.ok()?.id, error)))
+        problem.and(Some((handle.ok()?, error)))
     });
-    let (ids, stale): (Vec<_>, Vec<_>) = stale.unzip();
-    for (error, problem) in stale.into_iter().zip(delete_by_id(ctx, queue, ids).await) {
-        // This takes `Manage`. Without it the message is delivered again, as AWS documents for a stale handle.
-        *error = Ok(problem.filter(|problem| problem.reason != Reason::NotAllowed));
+    let (handles, stale): (Vec<_>, Vec<_>) = stale.unzip();
+    if queue.is_fifo() {
+        // A delete would release the group's next message while another consumer still works on this one.
+        for (error, handle) in stale.into_iter().zip(handles) {
+            *error = Err(SqsError::invalid_value(format!(
+                "Value {handle} for parameter ReceiptHandle is invalid. Reason: The receipt handle has expired."
+            )));
+        }
+    } else {
+        let ids = handles.into_iter().map(|handle| handle.id).collect();
+        for (error, problem) in stale.into_iter().zip(delete_by_id(ctx, queue, ids).await) {
+            // This takes `Manage`. Without it the message is delivered again, as AWS documents for a stale handle.
+            *error = Ok(problem.filter(|problem| problem.reason != Reason::NotAllowed));
+        }
     }
     let results = errors.into_iter().map(|error| match error? {
         Some(problem) if !is_gone(&problem) => Err(problem.into()),
