@@ -46,6 +46,7 @@ def empty_store():
 MOTO_LEFT_OUT = {
     "test_create_queue_with_different_attributes_fail": "It takes `tru` for true",
     "test_create_queues_in_multiple_region": "A store is one region",
+    "test_message_with_invalid_attributes": "It rejects a non-ASCII attribute name, which SQS accepts",
     "test_get_queue_with_prefix": "It expects port 5000",
     "test_create_queue_kms": "The store encrypts no messages",
     "policy and not redrive": "Rules of the store say who may do what, and no policy of a queue",
@@ -174,6 +175,60 @@ def test_zero_delay_does_not_overtake_in_a_fifo_queue(sqs: Any) -> None:
     for url in (fifo, standard):
         sqs.send_message(QueueUrl=url, MessageBody="b", MessageGroupId="g", DelaySeconds=0)
     assert (len(receive(sqs, fifo)), len(receive(sqs, standard))) == (0, 1)
+
+
+def test_attribute_values_that_amazon_accepts(sqs: Any) -> None:
+    names = ["FifoQueue", "ContentBasedDeduplication", "SqsManagedSseEnabled"]
+    url = create(sqs, "a.fifo", **dict.fromkeys(names, "True"))
+    stored = sqs.get_queue_attributes(QueueUrl=url, AttributeNames=names)["Attributes"]
+    assert stored == dict.fromkeys(names, "true")
+    assert create(sqs, "a", FifoQueue="False") == create(sqs, "a", SqsManagedSseEnabled="true")
+
+
+@pytest.mark.parametrize(
+    ("pattern", "names"),
+    [("*", ["a.b", "größe"]), (".*", ["a.b", "größe"]), ("a.*", ["a.b"]), ("a", [])],
+)
+def test_message_attribute_filters(sqs: Any, pattern: str, names: list[str]) -> None:
+    url = create(sqs, "a")
+    attributes = {name: {"DataType": "String", "StringValue": "v"} for name in ("a.b", "größe")}
+    sqs.send_message(QueueUrl=url, MessageBody="b", MessageAttributes=attributes)
+    (message,) = receive(sqs, url, MessageAttributeNames=[pattern])
+    sqs.delete_message(QueueUrl=url, ReceiptHandle=message["ReceiptHandle"])
+    assert sorted(message.get("MessageAttributes", [])) == names
+
+
+@pytest.mark.parametrize("header", ["amz-sdk-invocation-id", "aws-sdk-invocation-id"])
+def test_retried_send_creates_one_message(sqs: Any, header: str) -> None:
+    def set_header(request: Any, **_: Any) -> None:
+        del request.headers["amz-sdk-invocation-id"]
+        request.headers[header] = header
+
+    url = create(sqs, header)
+    sqs.meta.events.register("before-send.sqs.SendMessage", set_header)
+    for _ in range(2):
+        sqs.send_message(QueueUrl=url, MessageBody="b")
+    assert len(receive(sqs, url, MaxNumberOfMessages=10)) == 1
+
+
+def test_receive_attempt_id_repeats_a_fifo_receive(sqs: Any) -> None:
+    url, other = (create(sqs, name, VisibilityTimeout="600") for name in ("a.fifo", "b.fifo"))
+    sqs.send_message(QueueUrl=url, MessageBody="b", MessageGroupId="g")
+    attempt = {"ReceiveRequestAttemptId": "x" * 128}
+    (first,) = receive(sqs, url, **attempt)
+    assert receive(sqs, url, ReceiveRequestAttemptId="x" * 127 + "y") == []
+    assert receive(sqs, other, **attempt) == []
+    assert receive(sqs, url, **attempt) == [first]
+    # A repeat restarts the visibility timeout.
+    assert receive(sqs, url, VisibilityTimeout=1, **attempt) == [first]
+    (again,) = receive(sqs, url, WaitTimeSeconds=20)
+    assert again["Attributes"]["ApproximateReceiveCount"] == "2"
+
+
+def test_queue_owner_names_a_namespace(member: Member, sqs: Any, namespace: str) -> None:
+    url = create(sqs, "a")
+    for client, owner in ((client_of(member), namespace), (sqs, "123456789012")):
+        assert client.get_queue_url(QueueName="a", QueueOwnerAWSAccountId=owner)["QueueUrl"] == url
 
 
 @pytest.fixture

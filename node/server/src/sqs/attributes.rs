@@ -18,6 +18,8 @@ pub const FIFO: &str = "FifoQueue";
 pub const BY_CONTENT: &str = "ContentBasedDeduplication";
 pub const SCOPE: &str = "DeduplicationScope";
 pub const REDRIVE: &str = "RedrivePolicy";
+/// Stored and reported, but without effect: encryption at rest is up to the volume.
+pub const SSE: &str = "SqsManagedSseEnabled";
 
 /// Name, default, minimum and maximum.
 const NUMBERS: [(&str, u64, u64, u64); 5] = [
@@ -38,13 +40,12 @@ const FIFO_ONLY: [(&str, [&str; 2]); 3] = [
     (SCOPE, ["queue", "messageGroup"]),
     ("FifoThroughputLimit", ["perQueue", "perMessageGroupId"]),
 ];
-/// Unsupported attributes, each with the only value that is accepted.
-const UNSUPPORTED: [(&str, &str); 5] = [
-    ("Policy", ""),
-    ("RedriveAllowPolicy", ""),
-    ("KmsMasterKeyId", ""),
-    ("KmsDataKeyReusePeriodSeconds", ""),
-    ("SqsManagedSseEnabled", "false"),
+/// These are accepted only if they are empty.
+const UNSUPPORTED: [&str; 4] = [
+    "Policy",
+    "RedriveAllowPolicy",
+    "KmsMasterKeyId",
+    "KmsDataKeyReusePeriodSeconds",
 ];
 
 /// Attribute values in canonical form.
@@ -61,7 +62,10 @@ pub fn checked(given: Attributes) -> SqsResult<BTreeMap<String, Option<String>>>
     given.into_iter().map(checked).collect()
 }
 
-fn check(name: &str, value: String) -> SqsResult<Option<String>> {
+fn check(name: &str, mut value: String) -> SqsResult<Option<String>> {
+    if [FIFO, BY_CONTENT, SSE].contains(&name) {
+        value.make_ascii_lowercase();
+    }
     let invalid = || {
         let message = format!("Invalid value for the parameter {name}.");
         Err(SqsError::new(ErrorCode::InvalidAttributeValue, message))
@@ -78,17 +82,17 @@ fn check(name: &str, value: String) -> SqsResult<Option<String>> {
             false => invalid(),
         };
     }
-    if let Some((_, absent)) = UNSUPPORTED.iter().find(|one| one.0 == name) {
+    if UNSUPPORTED.contains(&name) {
         let message = format!("The attribute {name} is not supported.");
-        return match value.is_empty() || value == *absent {
+        return match value.is_empty() {
             true => Ok(None),
             false => Err(SqsError::new(ErrorCode::UnsupportedOperation, message)),
         };
     }
     match (name, &*value) {
-        (FIFO, "true") => Ok(Some(value)),
-        (FIFO, "false") | (REDRIVE, "" | "{}") => Ok(None),
-        (FIFO, _) => invalid(),
+        (FIFO | SSE, "true") => Ok(Some(value)),
+        (FIFO, "false") | (SSE, "" | "false") | (REDRIVE, "" | "{}") => Ok(None),
+        (FIFO | SSE, _) => invalid(),
         (REDRIVE, policy) => Ok(Some(redrive(policy)?)),
         _ => Err(unknown(name)),
     }
@@ -167,9 +171,9 @@ pub fn all(attributes: &Attributes) -> Attributes {
 
 /// Whether the name is that of a valid attribute that may be unset.
 pub fn is_known(name: &str) -> bool {
-    [FIFO, REDRIVE].contains(&name)
+    [FIFO, REDRIVE, SSE].contains(&name)
         || FIFO_ONLY.iter().any(|one| one.0 == name)
-        || UNSUPPORTED.iter().any(|one| one.0 == name)
+        || UNSUPPORTED.contains(&name)
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ const NAMESPACE: &str = "default";
 pub const ACCOUNT: &str = "123456789012";
 const REGION: &str = "us-east-1";
 const INVOCATION: HeaderName = HeaderName::from_static("amz-sdk-invocation-id");
+const PHP_INVOCATION: HeaderName = HeaderName::from_static("aws-sdk-invocation-id");
 
 pub struct Context<'a> {
     dispatcher: &'a Dispatcher,
@@ -56,7 +57,10 @@ impl<'a> Context<'a> {
             dispatcher,
             deadline: Deadline::new(None),
             address: Address::new(is_https, head),
-            invocation: id(text(&head.headers, INVOCATION)),
+            invocation: id(match text(&head.headers, INVOCATION) {
+                "" => text(&head.headers, PHP_INVOCATION),
+                invocation => invocation,
+            }),
             worker: id(product.unwrap_or_default()),
         }
     }
@@ -147,8 +151,13 @@ fn region(authorization: &str) -> Option<&str> {
     credential.split('/').nth(2)
 }
 
+/// Whether the account is numeric or empty, and so names no namespace.
+pub fn is_account_id(account: &str) -> bool {
+    account.bytes().all(|byte| byte.is_ascii_digit())
+}
+
 fn namespace(account: &str) -> &str {
-    match account.bytes().all(|byte| byte.is_ascii_digit()) {
+    match is_account_id(account) {
         true => NAMESPACE,
         false => account,
     }

@@ -111,8 +111,8 @@ pub fn check(attributes: &Attributes) -> SqsResult<()> {
         )));
     }
     for (name, attribute) in attributes {
-        let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.".contains(&byte);
-        if name.is_empty() || !name.bytes().all(allowed) {
+        let allowed = |char: char| char.is_alphanumeric() || "_-.".contains(char);
+        if name.is_empty() || !name.chars().all(allowed) {
             return Err(SqsError::invalid_value(format!(
                 "The message attribute name '{name}' is invalid. Attribute name can contain A-Z, a-z, 0-9, \
                  underscore (_), hyphen (-), and period (.) characters."

@@ -7,7 +7,7 @@ use taskstore_api::v1;
 
 use super::attributes::{self, Attributes};
 use super::batch::Empty;
-use super::context::{Context, QueueRef};
+use super::context::{Context, QueueRef, is_account_id};
 use super::error::{ErrorCode, SqsError, SqsResult};
 use super::queue_record::{KEYS, Queue, Settings, find, key, newest, read, update, write};
 use crate::error::ApiResult;
@@ -53,7 +53,8 @@ pub async fn create(ctx: &Context<'_>, request: CreateQueue) -> SqsResult<QueueU
         if let Some(known) = read(ctx, &location, None).await? {
             let current = attributes::all(&known.settings.attributes);
             let differs = |(name, value): (&String, &Option<String>)| {
-                value.is_some() && current.get(name) != value.as_ref()
+                // On AWS it is on by default, so naming it is no conflict.
+                name != attributes::SSE && value.is_some() && current.get(name) != value.as_ref()
             };
             return match given.iter().any(differs) {
                 true => Err(SqsError::new(
@@ -152,10 +153,15 @@ async fn apply_sqs_defaults(
 #[serde(rename_all = "PascalCase")]
 pub struct GetQueueUrl {
     queue_name: String,
+    #[serde(default, rename = "QueueOwnerAWSAccountId")]
+    owner: String,
 }
 
 pub async fn url(ctx: &Context<'_>, request: GetQueueUrl) -> SqsResult<QueueUrl> {
-    let location = ctx.address.named(&request.queue_name);
+    let mut location = ctx.address.named(&request.queue_name);
+    if !is_account_id(&request.owner) {
+        location.namespace = request.owner;
+    }
     newest(ctx, &location).await?;
     Ok(QueueUrl {
         queue_url: ctx.address.url(&location),

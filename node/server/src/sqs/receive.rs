@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
+use taskstore_api::tls::sha256_hex;
 use taskstore_api::v1;
 
 use super::attributes::{VISIBILITY, WAIT};
@@ -13,7 +14,7 @@ use super::error::{SqsError, SqsResult};
 use super::message::{Attributes, Message, attributes_md5, digest};
 use super::queue_record::find;
 use super::send::sequence;
-use super::settle::{ReceiptHandle, make_visible};
+use super::settle::{ReceiptHandle, restart_timeouts};
 
 /// The lease for a visibility timeout of 0, until the message is requeued.
 const SHORT_LEASE_MS: u64 = 10_000;
@@ -32,6 +33,8 @@ pub struct Receive {
     max_number_of_messages: Option<i64>,
     visibility_timeout: Option<i64>,
     wait_time_seconds: Option<i64>,
+    #[serde(default)]
+    receive_request_attempt_id: String,
 }
 
 #[derive(Serialize)]
@@ -90,7 +93,13 @@ pub async fn receive(ctx: &Context<'_>, request: Receive) -> SqsResult<Received>
     )?;
     let until = Instant::now() + Duration::from_secs(wait);
     let redrive = queue.redrive();
-    let mut round = 0;
+    let attempt = &request.receive_request_attempt_id;
+    let has_attempt_id = queue.is_fifo() && !attempt.is_empty();
+    let claim_id = match has_attempt_id {
+        // Claim ids are shorter, and are shared by a whole namespace.
+        true => sha256_hex(format!("{} {attempt}", queue.location.queue).as_bytes()),
+        false => ctx.invocation.clone(),
+    };
     let tasks = loop {
         let wait = until.saturating_duration_since(Instant::now());
         let claim = v1::ClaimRequest {
@@ -102,10 +111,7 @@ pub async fn receive(ctx: &Context<'_>, request: Receive) -> SqsResult<Received>
                 0 => SHORT_LEASE_MS,
                 seconds => seconds * 1_000,
             },
-            claim_id: match ctx.invocation.as_str() {
-                "" => String::new(),
-                invocation => format!("{invocation} {round}"),
-            },
+            claim_id: claim_id.clone(),
             worker: ctx.worker.clone(),
             ..v1::ClaimRequest::default()
         };
@@ -134,21 +140,25 @@ pub async fn receive(ctx: &Context<'_>, request: Receive) -> SqsResult<Received>
         if none_is_dead || !alive.is_empty() {
             break alive;
         }
-        round += 1;
     };
+    // A repeated claim returns what is left of its leases, but a repeated receive restarts the timeout.
+    let is_repeat = has_attempt_id
+        && tasks
+            .iter()
+            .any(|claimed| claimed.lease_ms != visibility * 1_000);
     let tasks = tasks
         .into_iter()
         .filter_map(|claimed| Some((claimed.lease_token, claimed.task?)));
     let tasks: Vec<(u64, v1::Task)> = tasks.collect();
-    if visibility == 0 && !tasks.is_empty() {
+    if visibility == 0 || is_repeat {
         let handles = tasks
             .iter()
             .map(|(token, task)| ReceiptHandle::new(*token, &task.id));
-        if let Err(error) = make_visible(ctx, &queue, handles.collect()).await {
-            // Their short lease expires soon.
+        if let Err(error) = restart_timeouts(ctx, &queue, handles.collect(), visibility).await {
+            // The leases of the claim still apply.
             tracing::debug!(
                 error = error.message,
-                "failed to make messages visible again"
+                "failed to set the visibility timeout"
             );
         }
     }
@@ -175,7 +185,7 @@ fn to_message(request: &Receive, token: u64, task: &v1::Task, is_fifo: bool) -> 
         let mut requested = request.message_attribute_names.iter();
         requested.any(|requested| match requested.strip_suffix(".*") {
             Some(prefix) => name.starts_with(prefix),
-            None => requested == "All" || requested == name,
+            None => ["All", "*", name.as_str()].contains(&requested.as_str()),
         })
     });
     // The store does not record the first receive, so report the earliest possible time.

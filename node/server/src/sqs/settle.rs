@@ -201,14 +201,7 @@ async fn set_visibility(
     let actions = entries.iter().map(|entry| {
         let handle = parse_handle(&entry.receipt_handle)?;
         let seconds = in_range("VisibilityTimeout", entry.visibility_timeout, 0, 43_200)?;
-        Ok(match seconds {
-            0 => requeue(queue, &handle),
-            seconds => Action::Extend(v1::ExtendRequest {
-                lease: handle.lease(queue),
-                lease_ms: seconds * 1_000,
-                ..v1::ExtendRequest::default()
-            }),
-        })
+        Ok(hide_for(queue, &handle, seconds))
     });
     let errors = settle(ctx, actions.collect()).await?;
     let results = errors.into_iter().zip(&entries).map(|(error, entry)| match error? {
@@ -228,22 +221,33 @@ fn is_gone(problem: &Problem) -> bool {
     matches!(problem.reason, Reason::LeaseLost | Reason::TaskNotFound)
 }
 
-pub async fn make_visible(
+pub async fn restart_timeouts(
     ctx: &Context<'_>,
     queue: &Queue,
     handles: Vec<ReceiptHandle>,
+    seconds: u64,
 ) -> SqsResult<()> {
-    let actions = handles.iter().map(|handle| Ok(requeue(queue, handle)));
+    let actions = handles
+        .iter()
+        .map(|handle| Ok(hide_for(queue, handle, seconds)));
     settle(ctx, actions.collect()).await.map(drop)
 }
 
-/// Fails the attempt instead of releasing it, so that the receive count rises. Some frameworks limit retries by it.
-fn requeue(queue: &Queue, handle: &ReceiptHandle) -> Action {
-    Action::Fail(v1::FailRequest {
-        lease: handle.lease(queue),
-        retry_after_ms: Some(0),
-        ..v1::FailRequest::default()
-    })
+fn hide_for(queue: &Queue, handle: &ReceiptHandle, seconds: u64) -> Action {
+    let lease = handle.lease(queue);
+    match seconds {
+        // Unlike a release, this raises the receive count. Some frameworks limit retries by it.
+        0 => Action::Fail(v1::FailRequest {
+            lease,
+            retry_after_ms: Some(0),
+            ..v1::FailRequest::default()
+        }),
+        _ => Action::Extend(v1::ExtendRequest {
+            lease,
+            lease_ms: seconds * 1_000,
+            ..v1::ExtendRequest::default()
+        }),
+    }
 }
 
 /// Sends the valid actions as one batch. An entry is `Err` if it was invalid, and `Ok(Some(_))` if the store rejected
