@@ -283,6 +283,17 @@ async fn claimed_messages_are_delivered_when_a_later_write_fails() {
 }
 
 #[tokio::test]
+async fn a_missing_parameter_is_named() {
+    let (status, body) = call(&queue(json!({}), |_| None), "DeleteMessage", json!({})).await;
+    assert_eq!(status, 400, "{body}");
+    assert_eq!(body["__type"], "com.amazonaws.sqs#MissingParameter");
+    assert_eq!(
+        body["message"],
+        "The request must contain the parameter ReceiptHandle."
+    );
+}
+
+#[tokio::test]
 async fn errors_do_not_echo_long_input() {
     let port = queue(json!({}), |_| None);
     let long = "x".repeat(100_000);

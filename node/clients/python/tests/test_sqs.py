@@ -231,6 +231,20 @@ def test_queue_owner_names_a_namespace(member: Member, sqs: Any, namespace: str)
         assert client.get_queue_url(QueueName="a", QueueOwnerAWSAccountId=owner)["QueueUrl"] == url
 
 
+def test_errors_use_amazons_codes_and_name_the_cause(sqs: Any) -> None:
+    fifo, standard = create(sqs, "a.fifo"), create(sqs, "a")
+    with pytest.raises(ClientError, match=r"InvalidAttributeValue.*Modifying queue type"):
+        sqs.set_queue_attributes(QueueUrl=fifo, Attributes={"FifoQueue": "false"})
+    with pytest.raises(ClientError, match=r"InvalidAttributeName.*Unknown Attribute FifoQueue"):
+        sqs.set_queue_attributes(QueueUrl=standard, Attributes={"FifoQueue": "true"})
+    with pytest.raises(ClientError, match=r"QueueAlreadyExists.*for attribute DelaySeconds"):
+        create(sqs, "a", DelaySeconds="1")
+    with pytest.raises(ClientError, match=r"InvalidParameterValue.*Invalid value for deadLetterTargetArn"):
+        create(sqs, "b", RedrivePolicy=json.dumps({"deadLetterTargetArn": "a", "maxReceiveCount": 1}))
+    with pytest.raises(ClientError, match=r"InvalidParameterValue.*encoded as JSON"):
+        sqs.send_message(QueueUrl=fifo, MessageBody='"' * 600_000, MessageGroupId="g")
+
+
 @pytest.fixture
 def rbac_member(tmp_path: Path) -> Iterator[Member]:
     """A store in which `laravel` may use the queue `mail` alone."""

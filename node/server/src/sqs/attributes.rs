@@ -120,6 +120,9 @@ fn redrive(policy: &str) -> SqsResult<String> {
     };
     let read = serde_json::from_str::<Policy>(policy);
     let read = read.map_err(|error| invalid(&error.to_string()))?;
+    if QueueRef::from_arn(&read.dead_letter_target_arn).is_none() {
+        return Err(invalid("Invalid value for deadLetterTargetArn"));
+    }
     let count = match &read.max_receive_count {
         Value::String(text) => text.parse().ok(),
         count => count.as_u64(),

@@ -107,8 +107,15 @@ async fn dispatch(ctx: &Context<'_>, action: &str, body: &[u8]) -> SqsResult<Vec
 
 fn decode<T: DeserializeOwned>(body: &[u8]) -> SqsResult<T> {
     serde_json::from_slice(body).map_err(|error| {
-        let message = format!("The body is malformed: {error}.");
-        SqsError::new(ErrorCode::Serialization, message)
+        let error = error.to_string();
+        let missing = error.strip_prefix("missing field `");
+        match missing.and_then(|rest| rest.split_once('`')) {
+            Some((parameter, _)) => SqsError::missing(parameter),
+            None => SqsError::new(
+                ErrorCode::Serialization,
+                format!("The body is malformed: {error}."),
+            ),
+        }
     })
 }
 

@@ -52,16 +52,18 @@ pub async fn create(ctx: &Context<'_>, request: CreateQueue) -> SqsResult<QueueU
     loop {
         if let Some(known) = read(ctx, &location, None).await? {
             let current = attributes::all(&known.settings.attributes);
-            let differs = |(name, value): (&String, &Option<String>)| {
+            let differs = |&(name, value): &(&String, &Option<String>)| {
                 // On AWS it is on by default, so naming it is no conflict.
                 name != attributes::SSE && value.is_some() && current.get(name) != value.as_ref()
             };
-            return match given.iter().any(differs) {
-                true => Err(SqsError::new(
+            return match given.iter().find(differs) {
+                Some((name, _)) => Err(SqsError::new(
                     ErrorCode::QueueNameExists,
-                    "A queue already exists with the same name and a different value for an attribute.",
+                    format!(
+                        "A queue already exists with the same name and a different value for attribute {name}"
+                    ),
                 )),
-                false => Ok(url),
+                None => Ok(url),
             };
         }
         apply_sqs_defaults(ctx, &location, attributes::is_fifo(&set)).await?;

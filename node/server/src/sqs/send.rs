@@ -193,13 +193,10 @@ fn prepare(queue: &Queue, new: SendEntry, id: Uuid) -> SqsResult<PreparedMessage
         deduplication: deduplication.clone(),
     };
     let max = queue.number(SIZE);
-    let too_long = || {
-        SqsError::invalid_value(format!(
-            "One or more parameters are invalid. Reason: Message must be shorter than {max} bytes."
-        ))
-    };
     if message.size() as u64 > max {
-        return Err(too_long());
+        return Err(SqsError::invalid_value(format!(
+            "One or more parameters are invalid. Reason: Message must be shorter than {max} bytes."
+        )));
     }
     let id = id.to_string();
     let sent = SendResult {
@@ -211,7 +208,11 @@ fn prepare(queue: &Queue, new: SendEntry, id: Uuid) -> SqsResult<PreparedMessage
     };
     let (payload, content_type) = message.pack();
     if payload.len() > PAYLOAD_BYTES_MAX {
-        return Err(too_long());
+        return Err(SqsError::invalid_value(format!(
+            "One or more parameters are invalid. Reason: Message must be shorter than {PAYLOAD_BYTES_MAX} bytes \
+             when encoded as JSON with its attributes, but has {}.",
+            payload.len()
+        )));
     }
     let now_ms = now_ms();
     let after = |seconds: u64| match seconds {

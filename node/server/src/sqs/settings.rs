@@ -8,7 +8,7 @@ use taskstore_api::v1;
 use super::attributes::{self, Attributes};
 use super::batch::Empty;
 use super::context::Context;
-use super::error::{SqsError, SqsResult};
+use super::error::{ErrorCode, SqsError, SqsResult};
 use super::queue_record::{Queue, newest, update};
 use super::queues::{QueueRequest, check_redrive};
 use service::clock::now_ms;
@@ -102,9 +102,13 @@ pub async fn set_attributes(ctx: &Context<'_>, request: SetAttributes) -> SqsRes
     change(ctx, &request.queue_url, |queue| {
         let fifo = given.get(attributes::FIFO);
         if fifo.is_some_and(|fifo| fifo.is_some() != queue.is_fifo()) {
-            return Err(SqsError::invalid_value(
-                "FifoQueue can be set only when the queue is created.",
-            ));
+            return Err(match queue.is_fifo() {
+                true => SqsError::new(
+                    ErrorCode::InvalidAttributeValue,
+                    "Invalid value for the parameter FifoQueue. Reason: Modifying queue type is not supported.",
+                ),
+                false => attributes::unknown(attributes::FIFO),
+            });
         }
         let current = &mut queue.settings.attributes;
         for (name, value) in &given {
