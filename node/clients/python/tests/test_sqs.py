@@ -11,6 +11,7 @@ import boto3
 import pytest
 import suites
 from botocore.exceptions import ClientError
+from botocore.parsers import create_parser
 from conftest import Member
 
 from taskstore import Store
@@ -243,6 +244,26 @@ def test_errors_use_amazons_codes_and_name_the_cause(sqs: Any) -> None:
         create(sqs, "b", RedrivePolicy=json.dumps({"deadLetterTargetArn": "a", "maxReceiveCount": 1}))
     with pytest.raises(ClientError, match=r"InvalidParameterValue.*encoded as JSON"):
         sqs.send_message(QueueUrl=fifo, MessageBody='"' * 600_000, MessageGroupId="g")
+
+
+def test_query_protocol_error_says_what_to_upgrade(member: Member) -> None:
+    def use_query(request: Any, **_: Any) -> None:
+        del request.headers["X-Amz-Target"]
+        request.headers.replace_header("Content-Type", "application/x-www-form-urlencoded; charset=utf-8")
+        request.data = b"Action=ListQueues&Version=2012-11-05"
+
+    def parse_xml(response_dict: Any, **_: Any) -> None:
+        errors.append(create_parser("query").parse(response_dict, None)["Error"])
+
+    errors: list[Any] = []
+    client = client_of(member)
+    client.meta.events.register("before-sign.sqs", use_query)
+    client.meta.events.register("before-parse.sqs", parse_xml)
+    with pytest.raises(ClientError):
+        client.list_queues()
+    (error,) = errors
+    assert error["Code"] == "AWS.SimpleQueueService.UnsupportedOperation"
+    assert "boto3 1.34.90" in error["Message"]
 
 
 @pytest.fixture

@@ -13,6 +13,7 @@ mod context;
 mod dead_letters;
 mod error;
 mod message;
+mod query;
 mod queue_record;
 mod queues;
 mod receive;
@@ -41,7 +42,7 @@ const SERVICE: &str = "AmazonSQS.";
 const CONTENT: &str = "application/x-amz-json-1.0";
 
 pub fn matches(headers: &HeaderMap) -> bool {
-    action(headers).is_some()
+    action(headers).is_some() || query::is_signed_for_sqs(headers)
 }
 
 fn action(headers: &HeaderMap) -> Option<&str> {
@@ -55,10 +56,12 @@ pub async fn serve(
 ) -> ApiResult<Response> {
     let (head, body) = request.into_parts();
     let body = read_body("body", REQUEST_BYTES_MAX, body).await;
+    let Some(action) = action(&head.headers) else {
+        return Ok(query::unsupported());
+    };
     let dispatcher = dispatcher.authenticate_signed(&head, &body)?;
     let body = body?;
     let ctx = Context::new(&dispatcher, is_https, &head);
-    let action = action(&head.headers).unwrap_or_default();
     Ok(match Box::pin(dispatch(&ctx, action, &body)).await {
         Ok(response) => respond(response),
         Err(error) => error.into_response(),
