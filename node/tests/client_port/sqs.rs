@@ -283,6 +283,31 @@ async fn claimed_messages_are_delivered_when_a_later_write_fails() {
 }
 
 #[tokio::test]
+async fn a_message_is_moved_before_the_store_would_discard_it() {
+    let policy = json!({"deadLetterTargetArn": "arn:aws:sqs:r:n:dead", "maxReceiveCount": 1000});
+    let port = queue(json!({"RedrivePolicy": policy.to_string()}), |request| {
+        let claimed = [999, 1000].map(|attempts| {
+            let mut task = task_view(&format!("received-{attempts}"));
+            (task.task.attempts, task.task.abandonments) = (attempts, 0);
+            Claimed {
+                task,
+                token: Token(5),
+                lease_ms: 30_000,
+            }
+        });
+        matches!(request, Request::Claim { .. }).then(|| Ok(Response::Claimed(claimed.into())))
+    });
+    let (_, body) = call(&port, "ReceiveMessage", json!({"MaxNumberOfMessages": 10})).await;
+    assert_eq!(body["Messages"].as_array().unwrap().len(), 1, "{body}");
+    assert_eq!(body["Messages"][0]["MessageId"], "received-999");
+    let last = std::iter::from_fn(|| port.seen()).last();
+    assert!(
+        matches!(last, Some(Request::WriteRecords { .. })),
+        "{last:?}"
+    );
+}
+
+#[tokio::test]
 async fn a_missing_parameter_is_named() {
     let (status, body) = call(&queue(json!({}), |_| None), "DeleteMessage", json!({})).await;
     assert_eq!(status, 400, "{body}");

@@ -85,6 +85,24 @@ def receive(client: Any, url: str, **options: Any) -> list[Any]:
     return list(response.get("Messages", []))
 
 
+def arn_of(client: Any, url: str) -> str:
+    response = client.get_queue_attributes(QueueUrl=url, AttributeNames=["QueueArn"])
+    return str(response["Attributes"]["QueueArn"])
+
+
+def create_source(client: Any, name: str, dead: str) -> str:
+    policy = {"deadLetterTargetArn": arn_of(client, dead), "maxReceiveCount": 1}
+    return create(client, name, RedrivePolicy=json.dumps(policy))
+
+
+def dead_letter(client: Any, url: str, body: str) -> Any:
+    """Send a message to a queue from `create_source`, and fail it. Return it as it was received."""
+    client.send_message(QueueUrl=url, MessageBody=body, MessageGroupId="g")
+    (message,) = receive(client, url, VisibilityTimeout=0)
+    assert receive(client, url) == []
+    return message
+
+
 @pytest.fixture
 def sqs(member: Member, namespace: str) -> Any:
     return client_of(member, namespace)
@@ -264,6 +282,20 @@ def test_query_protocol_error_says_what_to_upgrade(member: Member) -> None:
     (error,) = errors
     assert error["Code"] == "AWS.SimpleQueueService.UnsupportedOperation"
     assert "boto3 1.34.90" in error["Message"]
+
+
+@pytest.mark.parametrize("suffix", ["", ".fifo"])
+def test_dead_letter_keeps_its_identity(sqs: Any, suffix: str) -> None:
+    dead = create(sqs, "dead" + suffix)
+    source = create_source(sqs, "mail" + suffix, dead)
+    before = dead_letter(sqs, source, "broken")
+    (after,) = receive(sqs, dead)
+    assert (after["MessageId"], after["Body"]) == (before["MessageId"], "broken")
+    assert after["Attributes"]["ApproximateReceiveCount"] == "2"
+    assert after["Attributes"]["SentTimestamp"] == before["Attributes"]["SentTimestamp"]
+    assert after["Attributes"]["DeadLetterQueueSourceArn"] == arn_of(sqs, source)
+    assert "DeadLetterQueueSourceArn" not in before["Attributes"]
+    sqs.delete_message(QueueUrl=dead, ReceiptHandle=after["ReceiptHandle"])
 
 
 @pytest.fixture

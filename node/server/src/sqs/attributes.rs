@@ -140,9 +140,11 @@ fn redrive(policy: &str) -> SqsResult<String> {
 
 pub fn redrive_of(attributes: &Attributes) -> Option<Redrive> {
     let policy = serde_json::from_str::<Policy>(attributes.get(REDRIVE)?).ok()?;
+    let receives_max: u32 = policy.max_receive_count.as_u64()?.try_into().ok()?;
     Some(Redrive {
         target: QueueRef::from_arn(&policy.dead_letter_target_arn)?,
-        receives_max: policy.max_receive_count.as_u64()?.try_into().ok()?,
+        // The move takes one more attempt, and the store discards a task that has none left.
+        receives_max: receives_max.min(ATTEMPTS_MAX - 1),
     })
 }
 

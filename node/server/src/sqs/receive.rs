@@ -8,11 +8,11 @@ use taskstore_api::tls::sha256_hex;
 use taskstore_api::v1;
 
 use super::attributes::{VISIBILITY, WAIT};
-use super::context::{ACCOUNT, Context};
-use super::dead_letters;
+use super::context::{ACCOUNT, Context, QueueRef};
+use super::dead_letters::{self, History, leased_task, receive_count};
 use super::error::{SqsError, SqsResult};
 use super::message::{Attributes, Message, attributes_md5, digest};
-use super::queue_record::find;
+use super::queue_record::{Queue, find};
 use super::send::sequence;
 use super::settle::{ReceiptHandle, restart_timeouts};
 
@@ -146,14 +146,11 @@ pub async fn receive(ctx: &Context<'_>, request: Receive) -> SqsResult<Received>
         && tasks
             .iter()
             .any(|claimed| claimed.lease_ms != visibility * 1_000);
-    let tasks = tasks
-        .into_iter()
-        .filter_map(|claimed| Some((claimed.lease_token, claimed.task?)));
-    let tasks: Vec<(u64, v1::Task)> = tasks.collect();
+    let tasks: Vec<_> = tasks.into_iter().filter_map(leased_task).collect();
     if visibility == 0 || is_repeat {
         let handles = tasks
             .iter()
-            .map(|(token, task)| ReceiptHandle::new(*token, &task.id));
+            .map(|task| ReceiptHandle::new(task.lease_token, &task.id));
         if let Err(error) = restart_timeouts(ctx, &queue, handles.collect(), visibility).await {
             // The leases of the claim still apply.
             tracing::debug!(
@@ -164,17 +161,18 @@ pub async fn receive(ctx: &Context<'_>, request: Receive) -> SqsResult<Received>
     }
     let messages = tasks
         .iter()
-        .map(|(token, task)| to_message(&request, *token, task, queue.is_fifo()));
+        .map(|task| to_message(ctx, &request, &queue, task));
     Ok(Received {
         messages: messages.collect(),
     })
 }
 
-fn receive_count(task: &v1::Task) -> u32 {
-    task.attempts + task.abandonments
-}
-
-fn to_message(request: &Receive, token: u64, task: &v1::Task, is_fifo: bool) -> ReceivedMessage {
+fn to_message(
+    ctx: &Context<'_>,
+    request: &Receive,
+    queue: &Queue,
+    task: &v1::Task,
+) -> ReceivedMessage {
     let Message {
         body,
         mut attributes,
@@ -190,12 +188,20 @@ fn to_message(request: &Receive, token: u64, task: &v1::Task, is_fifo: bool) -> 
     });
     // The store does not record the first receive, so report the earliest possible time.
     let first_ms = task.created_ms.max(task.not_before_ms);
+    let history = History::of(task);
+    let source_arn = history.source.map(|source| {
+        ctx.address.arn(&QueueRef {
+            namespace: queue.location.namespace.clone(),
+            queue: source.to_owned(),
+        })
+    });
     let computed = [
+        ("DeadLetterQueueSourceArn", source_arn),
         ("SenderId", Some(ACCOUNT.to_owned())),
-        ("SentTimestamp", Some(task.created_ms.to_string())),
+        ("SentTimestamp", Some(history.sent_ms.to_string())),
         (
             "ApproximateReceiveCount",
-            Some(receive_count(task).to_string()),
+            Some(history.receives.to_string()),
         ),
         (
             "ApproximateFirstReceiveTimestamp",
@@ -206,7 +212,10 @@ fn to_message(request: &Receive, token: u64, task: &v1::Task, is_fifo: bool) -> 
             Some(task.group.clone()).filter(|group| !group.is_empty()),
         ),
         ("MessageDeduplicationId", deduplication),
-        ("SequenceNumber", sequence(&task.id).filter(|_| is_fifo)),
+        (
+            "SequenceNumber",
+            sequence(&task.id).filter(|_| queue.is_fifo()),
+        ),
     ];
     let computed = computed
         .into_iter()
@@ -220,8 +229,8 @@ fn to_message(request: &Receive, token: u64, task: &v1::Task, is_fifo: bool) -> 
         .chain(&request.message_system_attribute_names);
     let is_requested = |name: &str| requested.clone().any(|it| it == "All" || it == name);
     ReceivedMessage {
-        message_id: task.id.clone(),
-        receipt_handle: ReceiptHandle::new(token, &task.id).to_string(),
+        message_id: history.id.to_owned(),
+        receipt_handle: ReceiptHandle::new(task.lease_token, &task.id).to_string(),
         digest: digest(&body),
         body,
         attributes: computed
