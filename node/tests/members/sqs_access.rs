@@ -269,3 +269,64 @@ fn manage_is_enough_to_purge_a_fifo_queue_with_a_redrive_policy() {
     guest.ok("PurgeQueue", "a.fifo", json!({}));
     assert_eq!(owner.ok("ReceiveMessage", "a.fifo", json!({})), json!({}));
 }
+
+#[test]
+fn a_move_task_runs_with_the_queue_permissions_of_its_caller() {
+    let rules = vec![
+        on_queues(&["Read", "Work", "Manage"], "dead"),
+        on_queues(&["Create"], "open"),
+        on_queues(&["Read"], "readable"),
+    ];
+    let store = start(rules, &["dead", "open", "readable", "hidden"]);
+    let (owner, guest) = (Client(&store, "owner"), Client(&store, "guest"));
+    let arn = |queue: &str| format!("arn:aws:sqs:us-east-1:n:{queue}");
+    let between = |from, to| json!({"SourceArn": arn(from), "DestinationArn": arn(to)});
+    for source in ["open", "readable", "hidden"] {
+        owner.ok(
+            "SetQueueAttributes",
+            source,
+            json!({"Attributes": redrive_to("dead")}),
+        );
+    }
+    let sources = guest.ok("ListDeadLetterSourceQueues", "dead", json!({}));
+    assert_eq!(
+        sources["queueUrls"],
+        json!(["http://s/n/open", "http://s/n/readable"])
+    );
+    for (from, to, missing) in [
+        ("dead", "readable", "Create permission on queue readable"),
+        ("readable", "open", "Work permission on queue readable"),
+        ("hidden", "open", "on queue hidden"),
+    ] {
+        guest.denied("StartMessageMoveTask", "", between(from, to), missing);
+    }
+    guest.denied(
+        "ListMessageMoveTasks",
+        "",
+        json!({"SourceArn": arn("hidden")}),
+        "on queue hidden",
+    );
+
+    let redrive_from = |source| {
+        owner.ok("SendMessage", source, json!({"MessageBody": "poison"}));
+        for _ in 0..2 {
+            owner.ok("ReceiveMessage", source, json!({"VisibilityTimeout": 0}));
+        }
+        let dead = json!({"SourceArn": arn("dead")});
+        guest.ok("StartMessageMoveTask", "", dead.clone());
+        loop {
+            let task = guest.ok("ListMessageMoveTasks", "", dead.clone())["Results"][0].take();
+            if task["Status"] != "RUNNING" {
+                break task;
+            }
+            std::thread::sleep(std::time::Duration::from_millis(20));
+        }
+    };
+    assert_eq!(redrive_from("open")["ApproximateNumberOfMessagesMoved"], 1);
+    assert_eq!(
+        redrive_from("readable")["FailureReason"],
+        "AccessDeniedException"
+    );
+    let kept = owner.ok("ReceiveMessage", "dead", json!({}));
+    assert_eq!(kept["Messages"][0]["Body"], "poison");
+}

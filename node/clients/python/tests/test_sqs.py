@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import time
 from contextlib import nullcontext
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any
@@ -12,7 +13,7 @@ import pytest
 import suites
 from botocore.exceptions import ClientError
 from botocore.parsers import create_parser
-from conftest import Member
+from conftest import Member, until
 
 from taskstore import Store
 
@@ -296,6 +297,96 @@ def test_dead_letter_keeps_its_identity(sqs: Any, suffix: str) -> None:
     assert after["Attributes"]["DeadLetterQueueSourceArn"] == arn_of(sqs, source)
     assert "DeadLetterQueueSourceArn" not in before["Attributes"]
     sqs.delete_message(QueueUrl=dead, ReceiptHandle=after["ReceiptHandle"])
+
+
+def finished_move(client: Any, arn: str) -> Any:
+    def latest() -> Any:
+        (task,) = client.list_message_move_tasks(SourceArn=arn)["Results"]
+        return task
+
+    until(lambda: latest()["Status"] not in {"RUNNING", "CANCELLING"}, "the end of the move task")
+    return latest()
+
+
+def drain(client: Any, url: str) -> list[Any]:
+    messages = []
+    while received := receive(client, url):
+        messages += received
+        client.delete_message(QueueUrl=url, ReceiptHandle=received[0]["ReceiptHandle"])
+    return messages
+
+
+def test_dead_letter_source_queues_are_listed(sqs: Any) -> None:
+    dead, other = create(sqs, "dead"), create(sqs, "other")
+    sources = [create_source(sqs, name, dead) for name in "abc"]
+    assert sqs.list_dead_letter_source_queues(QueueUrl=other)["queueUrls"] == []
+    paginator = sqs.get_paginator("list_dead_letter_source_queues")
+    pages = paginator.paginate(QueueUrl=dead, PaginationConfig={"PageSize": 2})
+    assert [page["queueUrls"] for page in pages] == [sources[:2], sources[2:]]
+
+
+@pytest.mark.parametrize("suffix", ["", ".fifo"])
+def test_redrive_returns_messages_to_their_sources(sqs: Any, suffix: str) -> None:
+    dead = create(sqs, "dead" + suffix)
+    a, b = (create_source(sqs, name + suffix, dead) for name in "ab")
+    for url, body in ((a, "1"), (b, "2"), (a, "3")):
+        dead_letter(sqs, url, body)
+    arn = arn_of(sqs, dead)
+    sqs.start_message_move_task(SourceArn=arn)
+    task = finished_move(sqs, arn)
+    assert (task["Status"], task["SourceArn"]) == ("COMPLETED", arn)
+    assert task["ApproximateNumberOfMessagesMoved"] == task["ApproximateNumberOfMessagesToMove"] == 3
+    queues = [drain(sqs, url) for url in (a, b, dead)]
+    bodies = [[message["Body"] for message in messages] for messages in queues]
+    assert (bodies[0] if suffix else sorted(bodies[0]), *bodies[1:]) == (["1", "3"], ["2"], [])
+    assert queues[1][0]["Attributes"]["ApproximateReceiveCount"] == "1"
+
+
+def test_redrive_without_a_source_needs_a_destination(sqs: Any) -> None:
+    dead = create(sqs, "dead")
+    arn = arn_of(sqs, dead)
+    with pytest.raises(ClientError, match="must be configured as a Dead Letter Queue"):
+        sqs.start_message_move_task(SourceArn=arn)
+    source = create_source(sqs, "a", dead)
+    sqs.send_message(QueueUrl=dead, MessageBody="sent directly")
+    sqs.start_message_move_task(SourceArn=arn)
+    task = finished_move(sqs, arn)
+    assert (task["Status"], task["FailureReason"]) == ("FAILED", "CouldNotDetermineMessageSource")
+    for destination, code in (
+        (arn + "-missing", "ResourceNotFoundException"),
+        (arn, "InvalidParameterValue"),
+        (arn_of(sqs, create(sqs, "a.fifo")), "InvalidParameterValue"),
+    ):
+        with pytest.raises(ClientError, match=code):
+            sqs.start_message_move_task(SourceArn=arn, DestinationArn=destination)
+    sqs.start_message_move_task(SourceArn=arn, DestinationArn=arn_of(sqs, source))
+    assert finished_move(sqs, arn)["DestinationArn"] == arn_of(sqs, source)
+    assert [message["Body"] for message in drain(sqs, source)] == ["sent directly"]
+    tasks = sqs.list_message_move_tasks(SourceArn=arn, MaxResults=10)["Results"]
+    assert [task["Status"] for task in tasks] == ["COMPLETED", "FAILED"]
+
+
+def test_redrive_is_rate_limited_and_can_be_cancelled(sqs: Any, store: Store) -> None:
+    dead, target = (arn_of(sqs, create(sqs, name)) for name in ("dead", "target"))
+    for _ in range(30):
+        sqs.send_message_batch(
+            QueueUrl="dead", Entries=[{"Id": str(number), "MessageBody": "b"} for number in range(10)]
+        )
+    request = {"SourceArn": dead, "DestinationArn": target, "MaxNumberOfMessagesPerSecond": 1}
+    started = time.monotonic()
+    handle = sqs.start_message_move_task(**request)["TaskHandle"]
+    with pytest.raises(ClientError, match="already a task running"):
+        sqs.start_message_move_task(**request)
+    until(lambda: store.stats("target")["available"] >= 2, "two moves")
+    assert sqs.list_message_move_tasks(SourceArn=dead)["Results"][0]["TaskHandle"] == handle
+    sqs.cancel_message_move_task(TaskHandle=handle)
+    task = finished_move(sqs, dead)
+    moved = task["ApproximateNumberOfMessagesMoved"]
+    assert task["Status"] == "CANCELLED"
+    assert moved <= time.monotonic() - started + 1
+    assert (store.stats("target")["available"], store.stats("dead")["available"]) == (moved, 300 - moved)
+    with pytest.raises(ClientError, match="ResourceNotFoundException"):
+        sqs.cancel_message_move_task(TaskHandle=handle + "0")
 
 
 @pytest.fixture

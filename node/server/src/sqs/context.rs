@@ -30,7 +30,14 @@ pub struct Context<'a> {
     pub worker: String,
 }
 
+/// A caller's credentials, for work that outlives its request.
+pub struct Detached {
+    dispatcher: Dispatcher,
+    address: Address,
+}
+
 /// How the client addressed the store. URLs and ARNs in responses are built from it.
+#[derive(Clone)]
 pub struct Address {
     /// Scheme and host.
     origin: String,
@@ -73,6 +80,30 @@ impl<'a> Context<'a> {
 
     pub async fn call<Q: Call>(&self, request: Q) -> ApiResult<Q::Response> {
         Ok(self.dispatcher.call(request, &[], self.deadline).await?.0)
+    }
+}
+
+impl Detached {
+    pub fn new(ctx: &Context<'_>) -> Detached {
+        Detached {
+            dispatcher: ctx.dispatcher.clone(),
+            address: ctx.address.clone(),
+        }
+    }
+
+    /// Returns a context with a new deadline.
+    pub fn context(&self) -> Context<'_> {
+        Context {
+            dispatcher: &self.dispatcher,
+            deadline: Deadline::new(None),
+            address: self.address.clone(),
+            invocation: String::new(),
+            worker: String::new(),
+        }
+    }
+
+    pub fn is_closing(&self) -> bool {
+        self.dispatcher.is_closing()
     }
 }
 
@@ -122,6 +153,14 @@ impl Address {
 }
 
 impl QueueRef {
+    /// Returns another queue in the same namespace.
+    pub fn sibling(&self, queue: &str) -> QueueRef {
+        QueueRef {
+            namespace: self.namespace.clone(),
+            queue: queue.to_owned(),
+        }
+    }
+
     pub fn from_arn(arn: &str) -> Option<QueueRef> {
         let (rest, queue) = arn.strip_prefix("arn:")?.rsplit_once(':')?;
         let (_, account) = rest.rsplit_once(':')?;

@@ -30,6 +30,7 @@ macro_rules! error_codes {
 error_codes! {
     QueueDoesNotExist: "QueueDoesNotExist", "AWS.SimpleQueueService.NonExistentQueue", 400;
     QueueNameExists: "QueueNameExists", "QueueAlreadyExists", 400;
+    ResourceNotFound: "ResourceNotFoundException", "ResourceNotFoundException", 404;
     ReceiptHandleIsInvalid: "ReceiptHandleIsInvalid", "ReceiptHandleIsInvalid", 400;
     EmptyBatchRequest: "EmptyBatchRequest", "AWS.SimpleQueueService.EmptyBatchRequest", 400;
     TooManyEntriesInBatchRequest: "TooManyEntriesInBatchRequest", "AWS.SimpleQueueService.TooManyEntriesInBatchRequest", 400;
@@ -83,6 +84,10 @@ impl SqsError {
         SqsError::new(ErrorCode::MissingParameter, message)
     }
 
+    pub fn legacy_code(&self) -> &'static str {
+        self.code.row().1
+    }
+
     fn is_sender_fault(&self) -> bool {
         self.code.row().2 < 500
     }
@@ -91,7 +96,7 @@ impl SqsError {
         BatchError {
             id,
             sender_fault: self.is_sender_fault(),
-            code: self.code.row().1,
+            code: self.legacy_code(),
             message: self.message,
         }
     }

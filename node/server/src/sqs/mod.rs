@@ -5,6 +5,7 @@
 //! queues, settings        ─▶ queue_record   one record per queue, plus its queue settings
 //! send, receive, settle   ─▶ message        tasks whose payload is a message
 //!       └─▶ dead_letters                    moves messages past maxReceiveCount
+//! move_tasks              ─▶ mover          moves them back, in the background
 //! ```
 
 mod attributes;
@@ -13,6 +14,8 @@ mod context;
 mod dead_letters;
 mod error;
 mod message;
+mod move_tasks;
+mod mover;
 mod query;
 mod queue_record;
 mod queues;
@@ -105,6 +108,10 @@ async fn dispatch(ctx: &Context<'_>, action: &str, body: &[u8]) -> SqsResult<Vec
         "DeleteMessageBatch" => settle::delete_batch,
         "ChangeMessageVisibility" => settle::change_visibility,
         "ChangeMessageVisibilityBatch" => settle::change_visibility_batch,
+        "ListDeadLetterSourceQueues" => queues::list_sources,
+        "StartMessageMoveTask" => move_tasks::start,
+        "ListMessageMoveTasks" => move_tasks::list,
+        "CancelMessageMoveTask" => move_tasks::cancel,
     }
 }
 

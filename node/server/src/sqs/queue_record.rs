@@ -10,7 +10,9 @@ use taskstore_api::v1;
 use super::attributes::{self, Attributes};
 use super::context::{Context, QueueRef};
 use super::error::{ErrorCode, SqsError, SqsResult};
+use super::move_tasks::MoveTask;
 use crate::error::{ApiResult, Reason};
+use limits::PAGE_SIZE_MAX;
 
 /// The key prefix of queue records.
 pub const KEYS: &str = "sqs/queues/";
@@ -27,6 +29,9 @@ pub struct Settings {
     /// The record's revision at the last purge of a FIFO queue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub purged: Option<u64>,
+    /// The latest move tasks out of this queue, newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub move_tasks: Vec<MoveTask>,
 }
 
 pub struct Queue {
@@ -37,6 +42,15 @@ pub struct Queue {
 }
 
 impl Queue {
+    fn parse(location: QueueRef, record: &v1::Record) -> Queue {
+        Queue {
+            location,
+            // Another client may have overwritten the record. Then the defaults apply.
+            settings: serde_json::from_slice(&record.value).unwrap_or_default(),
+            revision: record.revision,
+        }
+    }
+
     pub fn number(&self, name: &str) -> u64 {
         attributes::number(&self.settings.attributes, name)
     }
@@ -82,12 +96,30 @@ pub async fn read(
         min_revision,
     };
     let found = ctx.call(request).await?.records.pop();
-    Ok(found.map(|record| Queue {
-        location: location.clone(),
-        // Another client may have overwritten the record. Then the defaults apply.
-        settings: serde_json::from_slice(&record.value).unwrap_or_default(),
-        revision: record.revision,
-    }))
+    Ok(found.map(|record| Queue::parse(location.clone(), &record)))
+}
+
+/// Returns the queues that dead-letter to `target` and on which the caller has a permission, sorted by name.
+pub async fn sources(ctx: &Context<'_>, target: &QueueRef) -> ApiResult<Vec<Queue>> {
+    let (mut sources, mut page_token) = (Vec::new(), String::new());
+    loop {
+        let list = v1::ListRecordsRequest {
+            namespace: target.namespace.clone(),
+            prefix: KEYS.into(),
+            page_size: PAGE_SIZE_MAX as u32,
+            page_token,
+            ..v1::ListRecordsRequest::default()
+        };
+        let page = ctx.call(list).await?;
+        sources.extend(page.records.iter().filter_map(|record| {
+            let queue = Queue::parse(target.sibling(record.key.strip_prefix(KEYS)?), record);
+            (queue.redrive()?.target == *target).then_some(queue)
+        }));
+        page_token = page.next_page_token;
+        if page_token.is_empty() {
+            return Ok(sources);
+        }
+    }
 }
 
 pub fn key(location: &QueueRef) -> String {

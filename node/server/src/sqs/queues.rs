@@ -1,4 +1,4 @@
-//! `CreateQueue`, `GetQueueUrl`, `ListQueues`, `DeleteQueue` and `PurgeQueue`.
+//! `CreateQueue`, `GetQueueUrl`, `ListQueues`, `ListDeadLetterSourceQueues`, `DeleteQueue` and `PurgeQueue`.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use super::attributes::{self, Attributes};
 use super::batch::Empty;
 use super::context::{Context, QueueRef, is_account_id};
 use super::error::{ErrorCode, SqsError, SqsResult};
-use super::queue_record::{KEYS, Queue, Settings, find, key, newest, read, update, write};
+use super::queue_record::{KEYS, Queue, Settings, find, key, newest, read, sources, update, write};
 use crate::error::ApiResult;
 use limits::{ATTEMPTS_MAX, PAGE_SIZE_MAX};
 use service::clock::now_ms;
@@ -208,6 +208,36 @@ pub async fn list(ctx: &Context<'_>, request: ListQueues) -> SqsResult<QueueList
     Ok(QueueList {
         queue_urls: urls.collect(),
         next_token: has_more.then_some(page.next_page_token),
+    })
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct ListSources {
+    queue_url: String,
+    /// The name of the last queue on the previous page.
+    #[serde(default)]
+    next_token: String,
+    max_results: Option<usize>,
+}
+
+#[derive(Serialize)]
+pub struct SourceList {
+    #[serde(rename = "queueUrls")]
+    queue_urls: Vec<String>,
+    #[serde(rename = "NextToken", skip_serializing_if = "Option::is_none")]
+    next_token: Option<String>,
+}
+
+pub async fn list_sources(ctx: &Context<'_>, request: ListSources) -> SqsResult<SourceList> {
+    let target = find(ctx, &request.queue_url).await?.location;
+    let mut all = sources(ctx, &target).await?;
+    all.retain(|source| source.location.queue > request.next_token);
+    let max = request.max_results.unwrap_or(usize::MAX).max(1);
+    let urls = all.iter().map(|source| ctx.address.url(&source.location));
+    Ok(SourceList {
+        queue_urls: urls.take(max).collect(),
+        next_token: (all.len() > max).then(|| all[max - 1].location.queue.clone()),
     })
 }
 

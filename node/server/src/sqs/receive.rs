@@ -8,7 +8,7 @@ use taskstore_api::tls::sha256_hex;
 use taskstore_api::v1;
 
 use super::attributes::{VISIBILITY, WAIT};
-use super::context::{ACCOUNT, Context, QueueRef};
+use super::context::{ACCOUNT, Context};
 use super::dead_letters::{self, History, leased_task, receive_count};
 use super::error::{SqsError, SqsResult};
 use super::message::{Attributes, Message, attributes_md5, digest};
@@ -189,12 +189,8 @@ fn to_message(
     // The store does not record the first receive, so report the earliest possible time.
     let first_ms = task.created_ms.max(task.not_before_ms);
     let history = History::of(task);
-    let source_arn = history.source.map(|source| {
-        ctx.address.arn(&QueueRef {
-            namespace: queue.location.namespace.clone(),
-            queue: source.to_owned(),
-        })
-    });
+    let source = history.source.map(|name| queue.location.sibling(name));
+    let source_arn = source.map(|source| ctx.address.arn(&source));
     let computed = [
         ("DeadLetterQueueSourceArn", source_arn),
         ("SenderId", Some(ACCOUNT.to_owned())),

@@ -91,7 +91,7 @@ async fn send(
     }
     let new = new.into_iter().enumerate();
     let mut results: Vec<_> = new
-        .map(|(index, new)| prepare(queue, new, id(&ctx.invocation, index)))
+        .map(|(index, new)| prepare(queue, new, request_id(&ctx.invocation, index)))
         .collect();
     let tasks = results.iter_mut().flatten();
     let tasks: Vec<_> = tasks
@@ -123,7 +123,8 @@ async fn send(
     Ok(sent.collect())
 }
 
-fn id(invocation: &str, index: usize) -> Uuid {
+/// Returns an id that is the same for each retry of a request.
+pub fn request_id(invocation: &str, index: usize) -> Uuid {
     if invocation.is_empty() {
         return Uuid::now_v7();
     }
@@ -214,28 +215,35 @@ fn prepare(queue: &Queue, new: SendEntry, id: Uuid) -> SqsResult<PreparedMessage
             payload.len()
         )));
     }
+    let task = v1::NewTask {
+        id,
+        payload,
+        content_type: content_type.into(),
+        group: new.message_group_id.unwrap_or_default(),
+        ..v1::NewTask::default()
+    };
+    Ok(PreparedMessage {
+        task: scheduled(queue, task, delay as u64),
+        sent,
+        deduplication,
+    })
+}
+
+/// Applies a delay and the queue's retention period to a task that enters the queue now.
+pub fn scheduled(queue: &Queue, task: v1::NewTask, delay_seconds: u64) -> v1::NewTask {
     let now_ms = now_ms();
     let after = |seconds: u64| match seconds {
         0 => 0,
         _ => now_ms + seconds * 1_000,
     };
-    let task = v1::NewTask {
-        id,
-        payload,
-        content_type: content_type.into(),
-        not_before_ms: after(delay as u64),
-        group: new.message_group_id.unwrap_or_default(),
+    v1::NewTask {
+        not_before_ms: after(delay_seconds),
         // Messages expire only if `MessageRetentionPeriod` was set explicitly.
         start_by_ms: queue
             .explicit(RETENTION)
             .map_or(0, |_| after(queue.number(RETENTION))),
-        ..v1::NewTask::default()
-    };
-    Ok(PreparedMessage {
-        task,
-        sent,
-        deduplication,
-    })
+        ..task
+    }
 }
 
 /// Creates the task unless its deduplication id was used within the window. A record with a TTL, written in the same
