@@ -25,6 +25,7 @@ VARIABLES = {
     "AWS_ACCESS_KEY_ID": "any",
     "AWS_SECRET_ACCESS_KEY": "any",
     "AWS_DEFAULT_REGION": "us-east-1",
+    "AWS_EC2_METADATA_DISABLED": "true",
 }
 MOTO = """
 import boto3
@@ -438,6 +439,7 @@ def test_moto_suite(tmp_path: Path, own_member: Member) -> None:
         **VARIABLES,
         "TEST_SERVER_MODE": "true",
         "TEST_SERVER_MODE_ENDPOINT": f"http://{own_member.endpoint}",
+        "AWS_ENDPOINT_URL": f"http://{own_member.endpoint}",  # For any client that moto does not patch.
         "MOTO_CALL_RESET_API": "false",
     }
     files = [f"tests/test_sqs/{name}.py" for name in ("test_sqs", "test_sqs_message_attributes")]

@@ -1,6 +1,7 @@
 """Smoke tests of SQS clients in four languages and Celery, and boto3 during a failover.
 
-The programs in `sqs_clients` have no settings. They find the store in the variables that all SDKs read.
+The programs in `sqs_clients` take the endpoint as an argument, because an SDK that ignored
+`AWS_ENDPOINT_URL_SQS` would call Amazon.
 """
 
 from __future__ import annotations
@@ -62,8 +63,8 @@ def test_sdk_sends_receives_and_deletes(
         if not shutil.which(program):
             pytest.skip(f"{program} is not installed")
     folder = shutil.copytree(Path(__file__).parent / "sqs_clients" / language, tmp_path / language)
-    endpoint = f"http://{member.endpoint}/{namespace}"
-    variables = {**os.environ, **VARIABLES, "AWS_ENDPOINT_URL_SQS": endpoint}
+    commands[-1].append(f"http://{member.endpoint}/{namespace}")
+    variables = {**os.environ, **VARIABLES}
     for command in commands:
         done = subprocess.run(
             command, cwd=folder, env=variables, capture_output=True, text=True, check=False, timeout=600

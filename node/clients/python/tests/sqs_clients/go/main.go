@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"os"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/config"
@@ -14,7 +15,9 @@ import (
 
 func main() {
 	ctx := context.Background()
-	client := sqs.NewFromConfig(must(config.LoadDefaultConfig(ctx)))
+	client := sqs.NewFromConfig(must(config.LoadDefaultConfig(ctx)), func(o *sqs.Options) {
+		o.BaseEndpoint = aws.String(os.Args[1])
+	})
 	queue := must(client.CreateQueue(ctx, &sqs.CreateQueueInput{QueueName: aws.String("go")})).QueueUrl
 	ann := types.MessageAttributeValue{DataType: aws.String("String"), StringValue: aws.String("ann")}
 	must(client.SendMessage(ctx, &sqs.SendMessageInput{

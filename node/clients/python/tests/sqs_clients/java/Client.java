@@ -1,3 +1,4 @@
+import java.net.URI;
 import java.util.Map;
 import software.amazon.awssdk.services.sqs.SqsClient;
 import software.amazon.awssdk.services.sqs.model.Message;
@@ -6,7 +7,7 @@ import software.amazon.awssdk.services.sqs.model.MessageAttributeValue;
 /** Sends a message with the SDK for Java, receives it, and deletes it. */
 public class Client {
     public static void main(String[] arguments) {
-        try (SqsClient sqs = SqsClient.create()) {
+        try (SqsClient sqs = SqsClient.builder().endpointOverride(URI.create(arguments[0])).build()) {
             String queue = sqs.createQueue(request -> request.queueName("java")).queueUrl();
             MessageAttributeValue ann = MessageAttributeValue.builder().dataType("String").stringValue("ann").build();
             sqs.sendMessage(request -> request

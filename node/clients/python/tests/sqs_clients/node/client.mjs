@@ -3,7 +3,7 @@
 import { CreateQueueCommand, SendMessageCommand, SQSClient } from "@aws-sdk/client-sqs";
 import { Consumer } from "sqs-consumer";
 
-const sqs = new SQSClient();
+const sqs = new SQSClient({ endpoint: new URL(process.argv[2]).href });
 const { QueueUrl } = await sqs.send(new CreateQueueCommand({ QueueName: "node" }));
 const MessageAttributes = { from: { DataType: "String", StringValue: "ann" } };
 await sqs.send(new SendMessageCommand({ QueueUrl, MessageBody: "grüße", MessageAttributes }));
