@@ -1,12 +1,15 @@
-//! Parses an issuer's JSON Web Key Set, and verifies signatures with ring.
+//! Parses an issuer's JSON Web Key Set, and verifies signatures with ring, or with `p521` for the curve that ring
+//! lacks.
 //!
 //! `jsonwebtoken` has no ring backend, so it would add a second crypto library. `biscuit` uses ring, but turns on
 //! serde_json's `preserve_order` for the whole workspace.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use p521::ecdsa::signature::Verifier;
 use ring::signature::{
-    ECDSA_P256_SHA256_FIXED, RSA_PKCS1_2048_8192_SHA256, RsaPublicKeyComponents, UnparsedPublicKey,
+    ECDSA_P256_SHA256_FIXED, ECDSA_P384_SHA384_FIXED, RSA_PKCS1_2048_8192_SHA256,
+    RsaPublicKeyComponents, UnparsedPublicKey,
 };
 use serde::{Deserialize, Deserializer, de};
 
@@ -16,6 +19,8 @@ use serde::{Deserialize, Deserializer, de};
 pub enum Algorithm {
     Rs256,
     Es256,
+    Es384,
+    Es512,
 }
 
 #[derive(Deserialize)]
@@ -38,10 +43,20 @@ enum KeyParams {
     Rsa { n: Base64Url, e: Base64Url },
     #[serde(rename = "EC")]
     Ec {
-        crv: String,
+        crv: Curve,
         x: Base64Url,
         y: Base64Url,
     },
+}
+
+#[derive(Deserialize)]
+enum Curve {
+    #[serde(rename = "P-256")]
+    P256,
+    #[serde(rename = "P-384")]
+    P384,
+    #[serde(rename = "P-521")]
+    P521,
 }
 
 struct Base64Url(Vec<u8>);
@@ -64,25 +79,39 @@ pub fn read(set: &str) -> Vec<Key> {
 
 impl Key {
     pub fn matches(&self, algorithm: Algorithm, id: &str) -> bool {
-        let fits_algorithm = match &self.params {
-            KeyParams::Rsa { .. } => algorithm == Algorithm::Rs256,
-            KeyParams::Ec { crv, .. } => algorithm == Algorithm::Es256 && crv == "P-256",
+        let own = match &self.params {
+            KeyParams::Rsa { .. } => Algorithm::Rs256,
+            KeyParams::Ec { crv, .. } => match crv {
+                Curve::P256 => Algorithm::Es256,
+                Curve::P384 => Algorithm::Es384,
+                Curve::P521 => Algorithm::Es512,
+            },
         };
-        fits_algorithm && self.kid == id
+        own == algorithm && self.kid == id
     }
 
     pub fn verify(&self, message: &[u8], signature: &[u8]) -> bool {
-        let verified = match &self.params {
+        match &self.params {
             KeyParams::Rsa { n, e } => {
                 let key = RsaPublicKeyComponents { n: &n.0, e: &e.0 };
                 key.verify(&RSA_PKCS1_2048_8192_SHA256, message, signature)
+                    .is_ok()
             }
-            KeyParams::Ec { x, y, .. } => {
+            KeyParams::Ec { crv, x, y } => {
                 let point = [&[4][..], &x.0, &y.0].concat();
-                let key = UnparsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, point);
-                key.verify(message, signature)
+                let algorithm = match crv {
+                    Curve::P256 => &ECDSA_P256_SHA256_FIXED,
+                    Curve::P384 => &ECDSA_P384_SHA384_FIXED,
+                    Curve::P521 => return verify_p521(&point, message, signature).is_ok(),
+                };
+                let key = UnparsedPublicKey::new(algorithm, point);
+                key.verify(message, signature).is_ok()
             }
-        };
-        verified.is_ok()
+        }
     }
+}
+
+fn verify_p521(point: &[u8], message: &[u8], signature: &[u8]) -> Result<(), p521::ecdsa::Error> {
+    let key = p521::ecdsa::VerifyingKey::from_sec1_bytes(point)?;
+    key.verify(message, &p521::ecdsa::Signature::from_slice(signature)?)
 }

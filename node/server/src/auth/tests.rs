@@ -189,6 +189,53 @@ fn a_token_may_be_signed_with_rsa() {
     assert_eq!(rejected(&other), TokenError::BadSignature);
 }
 
+/// The keys and tokens were made with OpenSSL.
+#[test]
+fn a_token_may_be_signed_with_p384_or_p521() {
+    for (curve, x, y, token) in [
+        (
+            "P-384",
+            "CYtSW_PtNYyBgMQXMYRZh_BFVMsmuEW99Lpc69Ar-vFwv4bvzVYbn9q8zojNTSFn",
+            "_wERBDiRzaYOLkLbXaLWf54e8tMnnJrYULDJRBNxgKDJ1ryGCab35IdDnNwzmAmZ",
+            "eyJhbGciOiJFUzM4NCJ9.eyJpc3MiOiJqb2UifQ.1vWIAEVtxqR0vRps9rHAop8c_ERzP9RyuCT9E9fnW3Cm6yt2M0VqxUytK-jAmQITisuqVrHxSESP3Kha9xQCpYsX8oPRMDRYncqm9NV7WzNTjxWUocfNR51oHR1nNYUQ",
+        ),
+        (
+            "P-521",
+            "APjHs65e9-P7Rtad2n2CHiNMP3AoJMHKwA4YRAYx-_eSDYeOz9enyYJMqoYKAgNNuKZpfqJ-tPHZFC5WgxuwwBII",
+            "AXb9CIiVFwIRmI_6zMTJtIJ-5sj_qUK6vSfi5vaTyWQsPnqUEMPGQs4ZAIVldxPwnQQSNC-wZj854mlRH8Rb1pyL",
+            "eyJhbGciOiJFUzUxMiJ9.eyJpc3MiOiJqb2UifQ.AbacJlEA4W6hT1DdgQJYpM3n8wW3eSYwZgvLRd8umTRdOmfHDK3Vy7QNeNkUNTw2HmSW04GOV_5zCZzRAyjREWVfAdCNLKafI9l1NUGYZLPhz9ByTwLVG390L_8_KGl43beSRJ9Jq-ioSL07ht5Vj5yFu-VbCcqqcxB0Cgvg6cYv9ICR",
+        ),
+    ] {
+        let rejected = |curve: &str, token: &str| {
+            let keys = json!({"keys": [{"kty": "EC", "crv": curve, "x": x, "y": y}]});
+            let row = AccessRow {
+                issuer: Some(Issuer {
+                    url: "joe".into(),
+                    keys: keys.to_string(),
+                }),
+                ..AccessRow::default()
+            };
+            verify(token, &row, 0).unwrap_err()
+        };
+        // The signature is checked before the audience, so this error proves that it verified.
+        assert_eq!(rejected(curve, token), TokenError::WrongAudience);
+        let claims = token.split('.').nth(1).unwrap();
+        let forged = token.replace(
+            claims,
+            &URL_SAFE_NO_PAD.encode(r#"{"iss":"joe","sub":"x"}"#),
+        );
+        assert_eq!(rejected(curve, &forged), TokenError::BadSignature);
+        assert_eq!(
+            rejected(curve, &token[..token.len() - 4]),
+            TokenError::BadSignature
+        );
+        assert_eq!(
+            rejected("P-256", token),
+            TokenError::UnknownKey(String::new())
+        );
+    }
+}
+
 /// The kubelet writes each version of a Secret to a new directory, then swaps a symlink.
 #[test]
 fn tokens_follow_a_mounted_secret() {
