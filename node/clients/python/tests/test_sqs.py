@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import time
 from contextlib import nullcontext
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any
@@ -11,7 +12,8 @@ import boto3
 import pytest
 import suites
 from botocore.exceptions import ClientError
-from conftest import Member
+from botocore.parsers import create_parser
+from conftest import Member, until
 
 from taskstore import Store
 
@@ -23,6 +25,7 @@ VARIABLES = {
     "AWS_ACCESS_KEY_ID": "any",
     "AWS_SECRET_ACCESS_KEY": "any",
     "AWS_DEFAULT_REGION": "us-east-1",
+    "AWS_EC2_METADATA_DISABLED": "true",
 }
 MOTO = """
 import boto3
@@ -46,6 +49,7 @@ def empty_store():
 MOTO_LEFT_OUT = {
     "test_create_queue_with_different_attributes_fail": "It takes `tru` for true",
     "test_create_queues_in_multiple_region": "A store is one region",
+    "test_message_with_invalid_attributes": "It rejects a non-ASCII attribute name, which SQS accepts",
     "test_get_queue_with_prefix": "It expects port 5000",
     "test_create_queue_kms": "The store encrypts no messages",
     "policy and not redrive": "Rules of the store say who may do what, and no policy of a queue",
@@ -70,6 +74,40 @@ def client_of(member: Member, path: str = "", pair: tuple[str, str] = ("any", "a
         aws_access_key_id=pair[0],
         aws_secret_access_key=pair[1],
     )
+
+
+def create(client: Any, name: str, **attributes: str) -> str:
+    if name.endswith(".fifo"):
+        attributes = {"FifoQueue": "true", "ContentBasedDeduplication": "true", **attributes}
+    return str(client.create_queue(QueueName=name, Attributes=attributes)["QueueUrl"])
+
+
+def receive(client: Any, url: str, **options: Any) -> list[Any]:
+    response = client.receive_message(QueueUrl=url, AttributeNames=["All"], **options)
+    return list(response.get("Messages", []))
+
+
+def arn_of(client: Any, url: str) -> str:
+    response = client.get_queue_attributes(QueueUrl=url, AttributeNames=["QueueArn"])
+    return str(response["Attributes"]["QueueArn"])
+
+
+def create_source(client: Any, name: str, dead: str) -> str:
+    policy = {"deadLetterTargetArn": arn_of(client, dead), "maxReceiveCount": 1}
+    return create(client, name, RedrivePolicy=json.dumps(policy))
+
+
+def dead_letter(client: Any, url: str, body: str) -> Any:
+    """Send a message to a queue from `create_source`, and fail it. Return it as it was received."""
+    client.send_message(QueueUrl=url, MessageBody=body, MessageGroupId="g")
+    (message,) = receive(client, url, VisibilityTimeout=0)
+    assert receive(client, url) == []
+    return message
+
+
+@pytest.fixture
+def sqs(member: Member, namespace: str) -> Any:
+    return client_of(member, namespace)
 
 
 def test_messages_are_tasks(member: Member, store: Store, namespace: str) -> None:
@@ -124,6 +162,234 @@ def test_failing_message_moves_to_the_dead_letter_queue(member: Member, namespac
     assert message["Body"] == "broken"
 
 
+def test_empty_deduplication_id_is_rejected(sqs: Any) -> None:
+    url = create(sqs, "a.fifo")
+    with pytest.raises(ClientError, match=r"InvalidParameterValue.*MessageDeduplicationId"):
+        sqs.send_message(QueueUrl=url, MessageBody="b", MessageGroupId="g", MessageDeduplicationId="")
+
+
+def test_purge_forgets_deduplication_ids(sqs: Any) -> None:
+    url = create(sqs, "a.fifo")
+    for _ in range(3):
+        first, again = (sqs.send_message(QueueUrl=url, MessageBody="b", MessageGroupId="g") for _ in range(2))
+        assert first["MessageId"] == again["MessageId"]
+        assert [message["MessageId"] for message in receive(sqs, url)] == [first["MessageId"]]
+        sqs.purge_queue(QueueUrl=url)
+
+
+def test_late_delete_does_not_unblock_a_fifo_group(sqs: Any) -> None:
+    url = create(sqs, "a.fifo", VisibilityTimeout="600")
+    for body in ("1", "2"):
+        sqs.send_message(QueueUrl=url, MessageBody=body, MessageGroupId="g")
+    (late,) = receive(sqs, url, VisibilityTimeout=0)
+    (current,) = receive(sqs, url, WaitTimeSeconds=20)
+    with pytest.raises(ClientError, match=r"InvalidParameterValue.*The receipt handle has expired"):
+        sqs.delete_message(QueueUrl=url, ReceiptHandle=late["ReceiptHandle"])
+    assert receive(sqs, url) == []
+    for _ in range(2):
+        sqs.delete_message(QueueUrl=url, ReceiptHandle=current["ReceiptHandle"])
+    assert [message["Body"] for message in receive(sqs, url)] == ["2"]
+
+
+def test_zero_delay_does_not_overtake_in_a_fifo_queue(sqs: Any) -> None:
+    fifo, standard = (create(sqs, name, DelaySeconds="900") for name in ("a.fifo", "a"))
+    for url in (fifo, standard):
+        sqs.send_message(QueueUrl=url, MessageBody="b", MessageGroupId="g", DelaySeconds=0)
+    assert (len(receive(sqs, fifo)), len(receive(sqs, standard))) == (0, 1)
+
+
+def test_attribute_values_that_amazon_accepts(sqs: Any) -> None:
+    names = ["FifoQueue", "ContentBasedDeduplication", "SqsManagedSseEnabled"]
+    url = create(sqs, "a.fifo", **dict.fromkeys(names, "True"))
+    stored = sqs.get_queue_attributes(QueueUrl=url, AttributeNames=names)["Attributes"]
+    assert stored == dict.fromkeys(names, "true")
+    assert create(sqs, "a", FifoQueue="False") == create(sqs, "a", SqsManagedSseEnabled="true")
+
+
+@pytest.mark.parametrize(
+    ("pattern", "names"),
+    [("*", ["a.b", "größe"]), (".*", ["a.b", "größe"]), ("a.*", ["a.b"]), ("a", [])],
+)
+def test_message_attribute_filters(sqs: Any, pattern: str, names: list[str]) -> None:
+    url = create(sqs, "a")
+    attributes = {name: {"DataType": "String", "StringValue": "v"} for name in ("a.b", "größe")}
+    sqs.send_message(QueueUrl=url, MessageBody="b", MessageAttributes=attributes)
+    (message,) = receive(sqs, url, MessageAttributeNames=[pattern])
+    sqs.delete_message(QueueUrl=url, ReceiptHandle=message["ReceiptHandle"])
+    assert sorted(message.get("MessageAttributes", [])) == names
+
+
+@pytest.mark.parametrize("header", ["amz-sdk-invocation-id", "aws-sdk-invocation-id"])
+def test_retried_send_creates_one_message(sqs: Any, header: str) -> None:
+    def set_header(request: Any, **_: Any) -> None:
+        del request.headers["amz-sdk-invocation-id"]
+        request.headers[header] = header
+
+    url = create(sqs, header)
+    sqs.meta.events.register("before-send.sqs.SendMessage", set_header)
+    for _ in range(2):
+        sqs.send_message(QueueUrl=url, MessageBody="b")
+    assert len(receive(sqs, url, MaxNumberOfMessages=10)) == 1
+
+
+def test_receive_attempt_id_repeats_a_fifo_receive(sqs: Any) -> None:
+    url, other = (create(sqs, name, VisibilityTimeout="600") for name in ("a.fifo", "b.fifo"))
+    sqs.send_message(QueueUrl=url, MessageBody="b", MessageGroupId="g")
+    attempt = {"ReceiveRequestAttemptId": "x" * 128}
+    (first,) = receive(sqs, url, **attempt)
+    assert receive(sqs, url, ReceiveRequestAttemptId="x" * 127 + "y") == []
+    assert receive(sqs, other, **attempt) == []
+    assert receive(sqs, url, **attempt) == [first]
+    # A repeat restarts the visibility timeout.
+    assert receive(sqs, url, VisibilityTimeout=1, **attempt) == [first]
+    (again,) = receive(sqs, url, WaitTimeSeconds=20)
+    assert again["Attributes"]["ApproximateReceiveCount"] == "2"
+
+
+def test_queue_owner_names_a_namespace(member: Member, sqs: Any, namespace: str) -> None:
+    url = create(sqs, "a")
+    for client, owner in ((client_of(member), namespace), (sqs, "123456789012")):
+        assert client.get_queue_url(QueueName="a", QueueOwnerAWSAccountId=owner)["QueueUrl"] == url
+
+
+def test_errors_use_amazons_codes_and_name_the_cause(sqs: Any) -> None:
+    fifo, standard = create(sqs, "a.fifo"), create(sqs, "a")
+    with pytest.raises(ClientError, match=r"InvalidAttributeValue.*Modifying queue type"):
+        sqs.set_queue_attributes(QueueUrl=fifo, Attributes={"FifoQueue": "false"})
+    with pytest.raises(ClientError, match=r"InvalidAttributeName.*Unknown Attribute FifoQueue"):
+        sqs.set_queue_attributes(QueueUrl=standard, Attributes={"FifoQueue": "true"})
+    with pytest.raises(ClientError, match=r"QueueAlreadyExists.*for attribute DelaySeconds"):
+        create(sqs, "a", DelaySeconds="1")
+    with pytest.raises(ClientError, match=r"InvalidParameterValue.*Invalid value for deadLetterTargetArn"):
+        create(sqs, "b", RedrivePolicy=json.dumps({"deadLetterTargetArn": "a", "maxReceiveCount": 1}))
+    with pytest.raises(ClientError, match=r"InvalidParameterValue.*encoded as JSON"):
+        sqs.send_message(QueueUrl=fifo, MessageBody='"' * 600_000, MessageGroupId="g")
+
+
+def test_query_protocol_error_says_what_to_upgrade(member: Member) -> None:
+    def use_query(request: Any, **_: Any) -> None:
+        del request.headers["X-Amz-Target"]
+        request.headers.replace_header("Content-Type", "application/x-www-form-urlencoded; charset=utf-8")
+        request.data = b"Action=ListQueues&Version=2012-11-05"
+
+    def parse_xml(response_dict: Any, **_: Any) -> None:
+        errors.append(create_parser("query").parse(response_dict, None)["Error"])
+
+    errors: list[Any] = []
+    client = client_of(member)
+    client.meta.events.register("before-sign.sqs", use_query)
+    client.meta.events.register("before-parse.sqs", parse_xml)
+    with pytest.raises(ClientError):
+        client.list_queues()
+    (error,) = errors
+    assert error["Code"] == "AWS.SimpleQueueService.UnsupportedOperation"
+    assert "boto3 1.34.90" in error["Message"]
+
+
+@pytest.mark.parametrize("suffix", ["", ".fifo"])
+def test_dead_letter_keeps_its_identity(sqs: Any, suffix: str) -> None:
+    dead = create(sqs, "dead" + suffix)
+    source = create_source(sqs, "mail" + suffix, dead)
+    before = dead_letter(sqs, source, "broken")
+    (after,) = receive(sqs, dead)
+    assert (after["MessageId"], after["Body"]) == (before["MessageId"], "broken")
+    assert after["Attributes"]["ApproximateReceiveCount"] == "2"
+    assert after["Attributes"]["SentTimestamp"] == before["Attributes"]["SentTimestamp"]
+    assert after["Attributes"]["DeadLetterQueueSourceArn"] == arn_of(sqs, source)
+    assert "DeadLetterQueueSourceArn" not in before["Attributes"]
+    sqs.delete_message(QueueUrl=dead, ReceiptHandle=after["ReceiptHandle"])
+
+
+def finished_move(client: Any, arn: str) -> Any:
+    def latest() -> Any:
+        (task,) = client.list_message_move_tasks(SourceArn=arn)["Results"]
+        return task
+
+    until(lambda: latest()["Status"] not in {"RUNNING", "CANCELLING"}, "the end of the move task")
+    return latest()
+
+
+def drain(client: Any, url: str) -> list[Any]:
+    messages = []
+    while received := receive(client, url):
+        messages += received
+        client.delete_message(QueueUrl=url, ReceiptHandle=received[0]["ReceiptHandle"])
+    return messages
+
+
+def test_dead_letter_source_queues_are_listed(sqs: Any) -> None:
+    dead, other = create(sqs, "dead"), create(sqs, "other")
+    sources = [create_source(sqs, name, dead) for name in "abc"]
+    assert sqs.list_dead_letter_source_queues(QueueUrl=other)["queueUrls"] == []
+    paginator = sqs.get_paginator("list_dead_letter_source_queues")
+    pages = paginator.paginate(QueueUrl=dead, PaginationConfig={"PageSize": 2})
+    assert [page["queueUrls"] for page in pages] == [sources[:2], sources[2:]]
+
+
+@pytest.mark.parametrize("suffix", ["", ".fifo"])
+def test_redrive_returns_messages_to_their_sources(sqs: Any, suffix: str) -> None:
+    dead = create(sqs, "dead" + suffix)
+    a, b = (create_source(sqs, name + suffix, dead) for name in "ab")
+    for url, body in ((a, "1"), (b, "2"), (a, "3")):
+        dead_letter(sqs, url, body)
+    arn = arn_of(sqs, dead)
+    sqs.start_message_move_task(SourceArn=arn)
+    task = finished_move(sqs, arn)
+    assert (task["Status"], task["SourceArn"]) == ("COMPLETED", arn)
+    assert task["ApproximateNumberOfMessagesMoved"] == task["ApproximateNumberOfMessagesToMove"] == 3
+    queues = [drain(sqs, url) for url in (a, b, dead)]
+    bodies = [[message["Body"] for message in messages] for messages in queues]
+    assert (bodies[0] if suffix else sorted(bodies[0]), *bodies[1:]) == (["1", "3"], ["2"], [])
+    assert queues[1][0]["Attributes"]["ApproximateReceiveCount"] == "1"
+
+
+def test_redrive_without_a_source_needs_a_destination(sqs: Any) -> None:
+    dead = create(sqs, "dead")
+    arn = arn_of(sqs, dead)
+    with pytest.raises(ClientError, match="must be configured as a Dead Letter Queue"):
+        sqs.start_message_move_task(SourceArn=arn)
+    source = create_source(sqs, "a", dead)
+    sqs.send_message(QueueUrl=dead, MessageBody="sent directly")
+    sqs.start_message_move_task(SourceArn=arn)
+    task = finished_move(sqs, arn)
+    assert (task["Status"], task["FailureReason"]) == ("FAILED", "CouldNotDetermineMessageSource")
+    for destination, code in (
+        (arn + "-missing", "ResourceNotFoundException"),
+        (arn, "InvalidParameterValue"),
+        (arn_of(sqs, create(sqs, "a.fifo")), "InvalidParameterValue"),
+    ):
+        with pytest.raises(ClientError, match=code):
+            sqs.start_message_move_task(SourceArn=arn, DestinationArn=destination)
+    sqs.start_message_move_task(SourceArn=arn, DestinationArn=arn_of(sqs, source))
+    assert finished_move(sqs, arn)["DestinationArn"] == arn_of(sqs, source)
+    assert [message["Body"] for message in drain(sqs, source)] == ["sent directly"]
+    tasks = sqs.list_message_move_tasks(SourceArn=arn, MaxResults=10)["Results"]
+    assert [task["Status"] for task in tasks] == ["COMPLETED", "FAILED"]
+
+
+def test_redrive_is_rate_limited_and_can_be_cancelled(sqs: Any, store: Store) -> None:
+    dead, target = (arn_of(sqs, create(sqs, name)) for name in ("dead", "target"))
+    for _ in range(30):
+        sqs.send_message_batch(
+            QueueUrl="dead", Entries=[{"Id": str(number), "MessageBody": "b"} for number in range(10)]
+        )
+    request = {"SourceArn": dead, "DestinationArn": target, "MaxNumberOfMessagesPerSecond": 1}
+    started = time.monotonic()
+    handle = sqs.start_message_move_task(**request)["TaskHandle"]
+    with pytest.raises(ClientError, match="already a task running"):
+        sqs.start_message_move_task(**request)
+    until(lambda: store.stats("target")["available"] >= 2, "two moves")
+    assert sqs.list_message_move_tasks(SourceArn=dead)["Results"][0]["TaskHandle"] == handle
+    sqs.cancel_message_move_task(TaskHandle=handle)
+    task = finished_move(sqs, dead)
+    moved = task["ApproximateNumberOfMessagesMoved"]
+    assert task["Status"] == "CANCELLED"
+    assert moved <= time.monotonic() - started + 1
+    assert (store.stats("target")["available"], store.stats("dead")["available"]) == (moved, 300 - moved)
+    with pytest.raises(ClientError, match="ResourceNotFoundException"):
+        sqs.cancel_message_move_task(TaskHandle=handle + "0")
+
+
 @pytest.fixture
 def rbac_member(tmp_path: Path) -> Iterator[Member]:
     """A store in which `laravel` may use the queue `mail` alone."""
@@ -173,6 +439,7 @@ def test_moto_suite(tmp_path: Path, own_member: Member) -> None:
         **VARIABLES,
         "TEST_SERVER_MODE": "true",
         "TEST_SERVER_MODE_ENDPOINT": f"http://{own_member.endpoint}",
+        "AWS_ENDPOINT_URL": f"http://{own_member.endpoint}",  # For any client that moto does not patch.
         "MOTO_CALL_RESET_API": "false",
     }
     files = [f"tests/test_sqs/{name}.py" for name in ("test_sqs", "test_sqs_message_attributes")]

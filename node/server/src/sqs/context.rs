@@ -18,6 +18,7 @@ const NAMESPACE: &str = "default";
 pub const ACCOUNT: &str = "123456789012";
 const REGION: &str = "us-east-1";
 const INVOCATION: HeaderName = HeaderName::from_static("amz-sdk-invocation-id");
+const PHP_INVOCATION: HeaderName = HeaderName::from_static("aws-sdk-invocation-id");
 
 pub struct Context<'a> {
     dispatcher: &'a Dispatcher,
@@ -29,7 +30,14 @@ pub struct Context<'a> {
     pub worker: String,
 }
 
+/// A caller's credentials, for work that outlives its request.
+pub struct Detached {
+    dispatcher: Dispatcher,
+    address: Address,
+}
+
 /// How the client addressed the store. URLs and ARNs in responses are built from it.
+#[derive(Clone)]
 pub struct Address {
     /// Scheme and host.
     origin: String,
@@ -56,7 +64,10 @@ impl<'a> Context<'a> {
             dispatcher,
             deadline: Deadline::new(None),
             address: Address::new(is_https, head),
-            invocation: id(text(&head.headers, INVOCATION)),
+            invocation: id(match text(&head.headers, INVOCATION) {
+                "" => text(&head.headers, PHP_INVOCATION),
+                invocation => invocation,
+            }),
             worker: id(product.unwrap_or_default()),
         }
     }
@@ -69,6 +80,30 @@ impl<'a> Context<'a> {
 
     pub async fn call<Q: Call>(&self, request: Q) -> ApiResult<Q::Response> {
         Ok(self.dispatcher.call(request, &[], self.deadline).await?.0)
+    }
+}
+
+impl Detached {
+    pub fn new(ctx: &Context<'_>) -> Detached {
+        Detached {
+            dispatcher: ctx.dispatcher.clone(),
+            address: ctx.address.clone(),
+        }
+    }
+
+    /// Returns a context with a new deadline.
+    pub fn context(&self) -> Context<'_> {
+        Context {
+            dispatcher: &self.dispatcher,
+            deadline: Deadline::new(None),
+            address: self.address.clone(),
+            invocation: String::new(),
+            worker: String::new(),
+        }
+    }
+
+    pub fn is_closing(&self) -> bool {
+        self.dispatcher.is_closing()
     }
 }
 
@@ -118,6 +153,14 @@ impl Address {
 }
 
 impl QueueRef {
+    /// Returns another queue in the same namespace.
+    pub fn sibling(&self, queue: &str) -> QueueRef {
+        QueueRef {
+            namespace: self.namespace.clone(),
+            queue: queue.to_owned(),
+        }
+    }
+
     pub fn from_arn(arn: &str) -> Option<QueueRef> {
         let (rest, queue) = arn.strip_prefix("arn:")?.rsplit_once(':')?;
         let (_, account) = rest.rsplit_once(':')?;
@@ -147,8 +190,13 @@ fn region(authorization: &str) -> Option<&str> {
     credential.split('/').nth(2)
 }
 
+/// Whether the account is numeric or empty, and so names no namespace.
+pub fn is_account_id(account: &str) -> bool {
+    account.bytes().all(|byte| byte.is_ascii_digit())
+}
+
 fn namespace(account: &str) -> &str {
-    match account.bytes().all(|byte| byte.is_ascii_digit()) {
+    match is_account_id(account) {
         true => NAMESPACE,
         false => account,
     }

@@ -5,6 +5,7 @@
 //! queues, settings        ─▶ queue_record   one record per queue, plus its queue settings
 //! send, receive, settle   ─▶ message        tasks whose payload is a message
 //!       └─▶ dead_letters                    moves messages past maxReceiveCount
+//! move_tasks              ─▶ mover          moves them back, in the background
 //! ```
 
 mod attributes;
@@ -13,6 +14,9 @@ mod context;
 mod dead_letters;
 mod error;
 mod message;
+mod move_tasks;
+mod mover;
+mod query;
 mod queue_record;
 mod queues;
 mod receive;
@@ -41,7 +45,7 @@ const SERVICE: &str = "AmazonSQS.";
 const CONTENT: &str = "application/x-amz-json-1.0";
 
 pub fn matches(headers: &HeaderMap) -> bool {
-    action(headers).is_some()
+    action(headers).is_some() || query::is_signed_for_sqs(headers)
 }
 
 fn action(headers: &HeaderMap) -> Option<&str> {
@@ -55,10 +59,12 @@ pub async fn serve(
 ) -> ApiResult<Response> {
     let (head, body) = request.into_parts();
     let body = read_body("body", REQUEST_BYTES_MAX, body).await;
+    let Some(action) = action(&head.headers) else {
+        return Ok(query::unsupported());
+    };
     let dispatcher = dispatcher.authenticate_signed(&head, &body)?;
     let body = body?;
     let ctx = Context::new(&dispatcher, is_https, &head);
-    let action = action(&head.headers).unwrap_or_default();
     Ok(match Box::pin(dispatch(&ctx, action, &body)).await {
         Ok(response) => respond(response),
         Err(error) => error.into_response(),
@@ -102,13 +108,24 @@ async fn dispatch(ctx: &Context<'_>, action: &str, body: &[u8]) -> SqsResult<Vec
         "DeleteMessageBatch" => settle::delete_batch,
         "ChangeMessageVisibility" => settle::change_visibility,
         "ChangeMessageVisibilityBatch" => settle::change_visibility_batch,
+        "ListDeadLetterSourceQueues" => queues::list_sources,
+        "StartMessageMoveTask" => move_tasks::start,
+        "ListMessageMoveTasks" => move_tasks::list,
+        "CancelMessageMoveTask" => move_tasks::cancel,
     }
 }
 
 fn decode<T: DeserializeOwned>(body: &[u8]) -> SqsResult<T> {
     serde_json::from_slice(body).map_err(|error| {
-        let message = format!("The body is malformed: {error}.");
-        SqsError::new(ErrorCode::Serialization, message)
+        let error = error.to_string();
+        let missing = error.strip_prefix("missing field `");
+        match missing.and_then(|rest| rest.split_once('`')) {
+            Some((parameter, _)) => SqsError::missing(parameter),
+            None => SqsError::new(
+                ErrorCode::Serialization,
+                format!("The body is malformed: {error}."),
+            ),
+        }
     })
 }
 

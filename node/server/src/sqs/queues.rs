@@ -1,4 +1,4 @@
-//! `CreateQueue`, `GetQueueUrl`, `ListQueues`, `DeleteQueue` and `PurgeQueue`.
+//! `CreateQueue`, `GetQueueUrl`, `ListQueues`, `ListDeadLetterSourceQueues`, `DeleteQueue` and `PurgeQueue`.
 
 use std::collections::BTreeMap;
 
@@ -7,9 +7,9 @@ use taskstore_api::v1;
 
 use super::attributes::{self, Attributes};
 use super::batch::Empty;
-use super::context::{Context, QueueRef};
+use super::context::{Context, QueueRef, is_account_id};
 use super::error::{ErrorCode, SqsError, SqsResult};
-use super::queue_record::{KEYS, Queue, Settings, find, key, newest, read, write};
+use super::queue_record::{KEYS, Queue, Settings, find, key, newest, read, sources, update, write};
 use crate::error::ApiResult;
 use limits::{ATTEMPTS_MAX, PAGE_SIZE_MAX};
 use service::clock::now_ms;
@@ -52,15 +52,18 @@ pub async fn create(ctx: &Context<'_>, request: CreateQueue) -> SqsResult<QueueU
     loop {
         if let Some(known) = read(ctx, &location, None).await? {
             let current = attributes::all(&known.settings.attributes);
-            let differs = |(name, value): (&String, &Option<String>)| {
-                value.is_some() && current.get(name) != value.as_ref()
+            let differs = |&(name, value): &(&String, &Option<String>)| {
+                // On AWS it is on by default, so naming it is no conflict.
+                name != attributes::SSE && value.is_some() && current.get(name) != value.as_ref()
             };
-            return match given.iter().any(differs) {
-                true => Err(SqsError::new(
+            return match given.iter().find(differs) {
+                Some((name, _)) => Err(SqsError::new(
                     ErrorCode::QueueNameExists,
-                    "A queue already exists with the same name and a different value for an attribute.",
+                    format!(
+                        "A queue already exists with the same name and a different value for attribute {name}"
+                    ),
                 )),
-                false => Ok(url),
+                None => Ok(url),
             };
         }
         apply_sqs_defaults(ctx, &location, attributes::is_fifo(&set)).await?;
@@ -72,6 +75,7 @@ pub async fn create(ctx: &Context<'_>, request: CreateQueue) -> SqsResult<QueueU
                 modified: created_ms / 1_000,
                 attributes: set.clone(),
                 tags: request.tags.clone(),
+                ..Settings::default()
             },
             revision: 0,
         };
@@ -151,10 +155,15 @@ async fn apply_sqs_defaults(
 #[serde(rename_all = "PascalCase")]
 pub struct GetQueueUrl {
     queue_name: String,
+    #[serde(default, rename = "QueueOwnerAWSAccountId")]
+    owner: String,
 }
 
 pub async fn url(ctx: &Context<'_>, request: GetQueueUrl) -> SqsResult<QueueUrl> {
-    let location = ctx.address.named(&request.queue_name);
+    let mut location = ctx.address.named(&request.queue_name);
+    if !is_account_id(&request.owner) {
+        location.namespace = request.owner;
+    }
     newest(ctx, &location).await?;
     Ok(QueueUrl {
         queue_url: ctx.address.url(&location),
@@ -202,6 +211,36 @@ pub async fn list(ctx: &Context<'_>, request: ListQueues) -> SqsResult<QueueList
     })
 }
 
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct ListSources {
+    queue_url: String,
+    /// The name of the last queue on the previous page.
+    #[serde(default)]
+    next_token: String,
+    max_results: Option<usize>,
+}
+
+#[derive(Serialize)]
+pub struct SourceList {
+    #[serde(rename = "queueUrls")]
+    queue_urls: Vec<String>,
+    #[serde(rename = "NextToken", skip_serializing_if = "Option::is_none")]
+    next_token: Option<String>,
+}
+
+pub async fn list_sources(ctx: &Context<'_>, request: ListSources) -> SqsResult<SourceList> {
+    let target = find(ctx, &request.queue_url).await?.location;
+    let mut all = sources(ctx, &target).await?;
+    all.retain(|source| source.location.queue > request.next_token);
+    let max = request.max_results.unwrap_or(usize::MAX).max(1);
+    let urls = all.iter().map(|source| ctx.address.url(&source.location));
+    Ok(SourceList {
+        queue_urls: urls.take(max).collect(),
+        next_token: (all.len() > max).then(|| all[max - 1].location.queue.clone()),
+    })
+}
+
 pub async fn delete(ctx: &Context<'_>, request: QueueRequest) -> SqsResult<Empty> {
     let location = newest(ctx, &ctx.address.parse_url(&request.queue_url))
         .await?
@@ -227,7 +266,8 @@ pub async fn delete(ctx: &Context<'_>, request: QueueRequest) -> SqsResult<Empty
 }
 
 pub async fn purge(ctx: &Context<'_>, request: QueueRequest) -> SqsResult<Empty> {
-    let location = find(ctx, &request.queue_url).await?.location;
+    let queue = find(ctx, &request.queue_url).await?;
+    let location = &queue.location;
     loop {
         let act = v1::ActRequest {
             namespace: location.namespace.clone(),
@@ -239,7 +279,20 @@ pub async fn purge(ctx: &Context<'_>, request: QueueRequest) -> SqsResult<Empty>
             ..v1::ActRequest::default()
         };
         if !ctx.call(act).await?.more {
-            return Ok(Empty {});
+            break;
         }
     }
+    if queue.is_fifo() {
+        // This comes last, so that no purged message leaves its deduplication id behind.
+        let forget_ids = update(ctx, location, |queue| {
+            queue.settings.purged = Some(queue.revision);
+            Ok(())
+        });
+        match forget_ids.await {
+            // Writing a record with a `RedrivePolicy` takes more than `Manage`, which is enough for a purge.
+            Err(error) if error.code == ErrorCode::AccessDenied => {}
+            result => result?,
+        }
+    }
+    Ok(Empty {})
 }

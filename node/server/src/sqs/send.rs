@@ -10,7 +10,7 @@ use super::batch::{Batch, Results, Single};
 use super::context::Context;
 use super::error::{ErrorCode, SqsError, SqsResult};
 use super::message::{self, Attributes, Message, attributes_md5, digest};
-use super::queue_record::{Queue, find};
+use super::queue_record::{self, Queue, find, newest};
 use crate::error::{Problem, Reason};
 use limits::PAYLOAD_BYTES_MAX;
 use service::clock::now_ms;
@@ -91,7 +91,7 @@ async fn send(
     }
     let new = new.into_iter().enumerate();
     let mut results: Vec<_> = new
-        .map(|(index, new)| prepare(queue, new, id(&ctx.invocation, index)))
+        .map(|(index, new)| prepare(queue, new, request_id(&ctx.invocation, index)))
         .collect();
     let tasks = results.iter_mut().flatten();
     let tasks: Vec<_> = tasks
@@ -123,7 +123,8 @@ async fn send(
     Ok(sent.collect())
 }
 
-fn id(invocation: &str, index: usize) -> Uuid {
+/// Returns an id that is the same for each retry of a request.
+pub fn request_id(invocation: &str, index: usize) -> Uuid {
     if invocation.is_empty() {
         return Uuid::now_v7();
     }
@@ -148,6 +149,12 @@ fn check_fifo(queue: &Queue, new: &SendEntry) -> SqsResult<()> {
              explicitly",
         ));
     }
+    if new.message_deduplication_id.as_deref() == Some("") {
+        return Err(SqsError::invalid_value(
+            "Value  for parameter MessageDeduplicationId is invalid. Reason: MessageDeduplicationId can only include \
+             alphanumeric and punctuation characters. 1 to 128 in length.",
+        ));
+    }
     match new.delay_seconds {
         None | Some(0) => Ok(()),
         Some(delay) => Err(SqsError::invalid_value(format!(
@@ -167,7 +174,9 @@ fn prepare(queue: &Queue, new: SendEntry, id: Uuid) -> SqsResult<PreparedMessage
     if new.message_body.is_empty() {
         return Err(SqsError::missing("MessageBody"));
     }
-    let delay = new.delay_seconds.unwrap_or(queue.number(DELAY) as i64);
+    // In a FIFO queue, a message with its own delay of 0 would overtake its group.
+    let delay = new.delay_seconds.filter(|_| !queue.is_fifo());
+    let delay = delay.unwrap_or(queue.number(DELAY) as i64);
     if !(0..=900).contains(&delay) {
         return Err(SqsError::invalid_value(format!(
             "Value {delay} for parameter DelaySeconds is invalid. Reason: DelaySeconds must be >= 0 and <= 900."
@@ -185,13 +194,10 @@ fn prepare(queue: &Queue, new: SendEntry, id: Uuid) -> SqsResult<PreparedMessage
         deduplication: deduplication.clone(),
     };
     let max = queue.number(SIZE);
-    let too_long = || {
-        SqsError::invalid_value(format!(
-            "One or more parameters are invalid. Reason: Message must be shorter than {max} bytes."
-        ))
-    };
     if message.size() as u64 > max {
-        return Err(too_long());
+        return Err(SqsError::invalid_value(format!(
+            "One or more parameters are invalid. Reason: Message must be shorter than {max} bytes."
+        )));
     }
     let id = id.to_string();
     let sent = SendResult {
@@ -203,30 +209,41 @@ fn prepare(queue: &Queue, new: SendEntry, id: Uuid) -> SqsResult<PreparedMessage
     };
     let (payload, content_type) = message.pack();
     if payload.len() > PAYLOAD_BYTES_MAX {
-        return Err(too_long());
+        return Err(SqsError::invalid_value(format!(
+            "One or more parameters are invalid. Reason: Message must be shorter than {PAYLOAD_BYTES_MAX} bytes \
+             when encoded as JSON with its attributes, but has {}.",
+            payload.len()
+        )));
     }
+    let task = v1::NewTask {
+        id,
+        payload,
+        content_type: content_type.into(),
+        group: new.message_group_id.unwrap_or_default(),
+        ..v1::NewTask::default()
+    };
+    Ok(PreparedMessage {
+        task: scheduled(queue, task, delay as u64),
+        sent,
+        deduplication,
+    })
+}
+
+/// Applies a delay and the queue's retention period to a task that enters the queue now.
+pub fn scheduled(queue: &Queue, task: v1::NewTask, delay_seconds: u64) -> v1::NewTask {
     let now_ms = now_ms();
     let after = |seconds: u64| match seconds {
         0 => 0,
         _ => now_ms + seconds * 1_000,
     };
-    let task = v1::NewTask {
-        id,
-        payload,
-        content_type: content_type.into(),
-        not_before_ms: after(delay as u64),
-        group: new.message_group_id.unwrap_or_default(),
+    v1::NewTask {
+        not_before_ms: after(delay_seconds),
         // Messages expire only if `MessageRetentionPeriod` was set explicitly.
         start_by_ms: queue
             .explicit(RETENTION)
             .map_or(0, |_| after(queue.number(RETENTION))),
-        ..v1::NewTask::default()
-    };
-    Ok(PreparedMessage {
-        task,
-        sent,
-        deduplication,
-    })
+        ..task
+    }
 }
 
 /// Creates the task unless its deduplication id was used within the window. A record with a TTL, written in the same
@@ -238,43 +255,59 @@ async fn send_deduplicated(
 ) -> SqsResult<SendResult> {
     use v1::{condition::Condition, effect::Effect};
     let PreparedMessage { task, mut sent, .. } = prepared;
-    let scope = match (queue.explicit(SCOPE), &task.group) {
+    let deduplication = prepared.deduplication.unwrap_or_default();
+    let mut reread = None;
+    loop {
+        let queue = reread.as_ref().unwrap_or(queue);
+        let key = deduplication_key(queue, &task.group, &deduplication);
+        // The key depends on the queue record, which may have been read before a purge.
+        let expected = [
+            (key.clone(), 0),
+            (queue_record::key(&queue.location), queue.revision),
+        ];
+        let conditions = expected.map(|(key, revision)| v1::Condition {
+            condition: Some(Condition::Record(v1::RecordIs { key, revision })),
+        });
+        let marker = Effect::Put(v1::Put {
+            key: key.clone(),
+            value: sent.id.clone().into(),
+            ttl_ms: DEDUPLICATION_WINDOW_MS,
+        });
+        let create = Effect::Create(v1::CreateTask {
+            queue: queue.location.queue.clone(),
+            task: Some(task.clone()),
+        });
+        let write = v1::WriteRequest {
+            namespace: queue.location.namespace.clone(),
+            conditions: conditions.into(),
+            effects: [marker, create]
+                .map(|it| v1::Effect { effect: Some(it) })
+                .into(),
+            ..v1::WriteRequest::default()
+        };
+        let written = ctx.call(write).await?;
+        match &written.found[..] {
+            _ if written.done => return Ok(sent),
+            [before] if before.key == key => {
+                sent.id = String::from_utf8_lossy(&before.value).into_owned();
+                sent.sequence = sequence(&sent.id);
+                return Ok(sent);
+            }
+            _ => reread = Some(newest(ctx, &queue.location).await?),
+        }
+    }
+}
+
+fn deduplication_key(queue: &Queue, group: &str, id: &str) -> String {
+    let scope = match queue.explicit(SCOPE) {
         // Without the length, group `a/b` with id `c` would share a key with group `a` and id `b/c`.
-        (Some("messageGroup"), group) if group.contains('/') => format!(":{}/{group}", group.len()),
-        (Some("messageGroup"), group) => format!("/{group}"),
+        Some("messageGroup") if group.contains('/') => format!(":{}/{group}", group.len()),
+        Some("messageGroup") => format!("/{group}"),
         _ => String::new(),
     };
-    let deduplication = prepared.deduplication.unwrap_or_default();
-    // The creation time keeps a recreated queue from seeing the old ids.
+    // A recreated or purged queue must not see the old ids.
     let (name, created_ms) = (&queue.location.queue, queue.settings.created_ms);
-    let key = format!("{DEDUPLICATION_KEYS}{name}/{created_ms}{scope}/{deduplication}");
-    let is_new = Condition::Record(v1::RecordIs {
-        key: key.clone(),
-        revision: 0,
-    });
-    let marker = Effect::Put(v1::Put {
-        key,
-        value: sent.id.clone().into(),
-        ttl_ms: DEDUPLICATION_WINDOW_MS,
-    });
-    let create = Effect::Create(v1::CreateTask {
-        queue: queue.location.queue.clone(),
-        task: Some(task),
-    });
-    let write = v1::WriteRequest {
-        namespace: queue.location.namespace.clone(),
-        conditions: vec![v1::Condition {
-            condition: Some(is_new),
-        }],
-        effects: [marker, create]
-            .map(|it| v1::Effect { effect: Some(it) })
-            .into(),
-        ..v1::WriteRequest::default()
-    };
-    let written = ctx.call(write).await?;
-    if let Some(before) = written.found.first().filter(|_| !written.done) {
-        sent.id = String::from_utf8_lossy(&before.value).into_owned();
-        sent.sequence = sequence(&sent.id);
-    }
-    Ok(sent)
+    let purged = queue.settings.purged;
+    let purged = purged.map_or_else(String::new, |revision| format!("-{revision}"));
+    format!("{DEDUPLICATION_KEYS}{name}/{created_ms}{purged}{scope}/{id}")
 }

@@ -126,7 +126,8 @@ fn parse_handle(handle: &str) -> SqsResult<ReceiptHandle> {
         .ok_or_else(|| SqsError::new(ErrorCode::ReceiptHandleIsInvalid, message()))
 }
 
-/// Completes tasks. A consumer whose lease has expired has still done the work, so its message is deleted too.
+/// Completes tasks. A consumer whose lease has expired has still done the work, so in a standard queue its message is
+/// deleted too.
 async fn delete_all(
     ctx: &Context<'_>,
     queue: &Queue,
@@ -146,12 +147,22 @@ async fn delete_all(
     let stale = stale.filter_map(|(handle, error)| {
         let problem = error.as_mut().ok()?;
         let problem = problem.take_if(|problem| problem.reason == Reason::LeaseLost);
-        problem.and(Some((handle.ok()?.id, error)))
+        problem.and(Some((handle.ok()?, error)))
     });
-    let (ids, stale): (Vec<_>, Vec<_>) = stale.unzip();
-    for (error, problem) in stale.into_iter().zip(delete_by_id(ctx, queue, ids).await) {
-        // This takes `Manage`. Without it the message is delivered again, as AWS documents for a stale handle.
-        *error = Ok(problem.filter(|problem| problem.reason != Reason::NotAllowed));
+    let (handles, stale): (Vec<_>, Vec<_>) = stale.unzip();
+    if queue.is_fifo() {
+        // A delete would release the group's next message while another consumer still works on this one.
+        for (error, handle) in stale.into_iter().zip(handles) {
+            *error = Err(SqsError::invalid_value(format!(
+                "Value {handle} for parameter ReceiptHandle is invalid. Reason: The receipt handle has expired."
+            )));
+        }
+    } else {
+        let ids = handles.into_iter().map(|handle| handle.id).collect();
+        for (error, problem) in stale.into_iter().zip(delete_by_id(ctx, queue, ids).await) {
+            // This takes `Manage`. Without it the message is delivered again, as AWS documents for a stale handle.
+            *error = Ok(problem.filter(|problem| problem.reason != Reason::NotAllowed));
+        }
     }
     let results = errors.into_iter().map(|error| match error? {
         Some(problem) if !is_gone(&problem) => Err(problem.into()),
@@ -190,14 +201,7 @@ async fn set_visibility(
     let actions = entries.iter().map(|entry| {
         let handle = parse_handle(&entry.receipt_handle)?;
         let seconds = in_range("VisibilityTimeout", entry.visibility_timeout, 0, 43_200)?;
-        Ok(match seconds {
-            0 => requeue(queue, &handle),
-            seconds => Action::Extend(v1::ExtendRequest {
-                lease: handle.lease(queue),
-                lease_ms: seconds * 1_000,
-                ..v1::ExtendRequest::default()
-            }),
-        })
+        Ok(hide_for(queue, &handle, seconds))
     });
     let errors = settle(ctx, actions.collect()).await?;
     let results = errors.into_iter().zip(&entries).map(|(error, entry)| match error? {
@@ -217,22 +221,33 @@ fn is_gone(problem: &Problem) -> bool {
     matches!(problem.reason, Reason::LeaseLost | Reason::TaskNotFound)
 }
 
-pub async fn make_visible(
+pub async fn restart_timeouts(
     ctx: &Context<'_>,
     queue: &Queue,
     handles: Vec<ReceiptHandle>,
+    seconds: u64,
 ) -> SqsResult<()> {
-    let actions = handles.iter().map(|handle| Ok(requeue(queue, handle)));
+    let actions = handles
+        .iter()
+        .map(|handle| Ok(hide_for(queue, handle, seconds)));
     settle(ctx, actions.collect()).await.map(drop)
 }
 
-/// Fails the attempt instead of releasing it, so that the receive count rises. Some frameworks limit retries by it.
-fn requeue(queue: &Queue, handle: &ReceiptHandle) -> Action {
-    Action::Fail(v1::FailRequest {
-        lease: handle.lease(queue),
-        retry_after_ms: Some(0),
-        ..v1::FailRequest::default()
-    })
+fn hide_for(queue: &Queue, handle: &ReceiptHandle, seconds: u64) -> Action {
+    let lease = handle.lease(queue);
+    match seconds {
+        // Unlike a release, this raises the receive count. Some frameworks limit retries by it.
+        0 => Action::Fail(v1::FailRequest {
+            lease,
+            retry_after_ms: Some(0),
+            ..v1::FailRequest::default()
+        }),
+        _ => Action::Extend(v1::ExtendRequest {
+            lease,
+            lease_ms: seconds * 1_000,
+            ..v1::ExtendRequest::default()
+        }),
+    }
 }
 
 /// Sends the valid actions as one batch. An entry is `Err` if it was invalid, and `Ok(Some(_))` if the store rejected
