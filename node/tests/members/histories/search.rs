@@ -1,4 +1,4 @@
-//! Decides whether a history is linearizable: whether all calls can have taken effect one after the other, each between
+//! Decides whether a history is linearizable: whether all calls can have taken effect sequentially, each between
 //! its sending and its response.
 //!
 //! The search of Wing and Gong tries all orders, and no point twice that was reached before with
