@@ -105,10 +105,13 @@ class Shop:
 
     def worker(self, *words: str) -> subprocess.Popen[bytes]:
         """Start a worker, and wait until it is ready."""
-        log = self.folder / f"{len(self._started)}.log"
         program = self.celery("worker", "-l", "info", "-c", "2", *words)
-        until(lambda: " ready." in log.read_text(), "the worker's readiness")
+        until(lambda: " ready." in self.log(program), "the worker's readiness")
         return program
+
+    def log(self, program: subprocess.Popen[bytes]) -> str:
+        """Return what a command has printed so far."""
+        return (self.folder / f"{self._started.index(program)}.log").read_text()
 
     def send(self, task: str, *args: object, **options: Any) -> Any:
         """Send a task by name, as a web server without the task's code does."""

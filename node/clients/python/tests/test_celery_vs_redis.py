@@ -1,10 +1,12 @@
 """Failure scenarios on a store and on Redis. docs/celery.md compares the results.
 
-Redis has its defaults, and both give back the tasks of a silent worker after the same time.
+Redis has its defaults, and both give back the tasks of a silent worker after the same time. What happens on
+Redis depends on timing, so those cases run only with `cargo verify --all`.
 """
 
 from __future__ import annotations
 
+import os
 import signal
 from typing import TYPE_CHECKING
 
@@ -22,6 +24,7 @@ if TYPE_CHECKING:
     from conftest import Member
 
 STORE, REDIS = OneMember, OneRedis
+IS_FULL_RUN = os.environ.get("TASKSTORE_TRIALS") == "all"
 
 
 @pytest.fixture
@@ -30,6 +33,8 @@ def play(tmp_path: Path, member: Member) -> Iterator[Callable[[type[Broker]], tu
     opened: list[Shop | Broker] = []
 
     def start(kind: type[Broker]) -> tuple[Shop, Broker]:
+        if kind in {OneRedis, ThreeRedis} and not IS_FULL_RUN:
+            pytest.skip("the Redis cases run with --all")
         broker = kind(tmp_path, LEASE)
         opened.append(broker)
         shop = Shop(tmp_path, broker.settings, member.endpoint)
@@ -72,9 +77,11 @@ def test_killed_worker_loses_nothing(play: Play, kind: type[Broker]) -> None:
     first = shop.worker()
     names = [f"{kind.__name__}-kill-{number}" for number in range(6)]
     for name in names:
-        shop.send("run", name, 0.5)
-    until(lambda: shop.count(names[0]))
+        shop.send("run", name, 0, f"{names[0]}-gate")
+    # Celery loses a task if its worker dies between popping it from Redis and recording it as unacknowledged.
+    until(lambda: shop.count(names[0]) and shop.log(first).count("] received") == len(names))
     kill(first)
+    shop.open(f"{names[0]}-gate")
     shop.worker()
     until(lambda: all(shop.count(f"{name}-ended") for name in names), "the end of all tasks")
 
