@@ -44,6 +44,12 @@ pub struct BackupPolicy {
     #[serde(default = "default_log_shipping")]
     pub log_shipping: bool,
 
+    /// Allows a standby that follows this bucket to seal this store and take over. Requires `logShipping`, and locks
+    /// `destination.url`. After a restart or a leader outage, the store then serves only once it has reached the
+    /// bucket. Defaults to false. Mutable.
+    #[serde(default)]
+    pub allow_takeover: bool,
+
     /// Interval between restore tests (drills), from 1m to 8760h. A test restores the newest backup and the log after
     /// it in a temporary pod with the members' resources, and sets the BackupVerified condition. The pod needs up to
     /// `storage.size` of disk space on its node. The first test runs after the first backup. Defaults to 24h. Mutable.
@@ -74,6 +80,7 @@ impl Default for BackupPolicy {
             suspend: false,
             keep: Keep::default(),
             log_shipping: default_log_shipping(),
+            allow_takeover: false,
             drill_every: default_drill_every(),
             bytes_per_second_max: None,
         }

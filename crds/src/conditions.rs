@@ -37,7 +37,7 @@ macro_rules! string_enum {
 }
 
 string_enum! {
-    /// `True` is the healthy value, except for Progressing, Degraded, Paused, Reconciling and Stalled.
+    /// `True` is the healthy value, except for Progressing, Degraded, Paused, Unprotected, Reconciling and Stalled.
     ConditionType {
         /// The store serves reads and writes. Absent while `spec.paused` or `spec.hibernated` is set. A TaskStoreBackup
         /// is Ready when it can be restored, and a TaskStoreRestore when its cluster is serving.
@@ -60,6 +60,11 @@ string_enum! {
         BackupReady,
         /// A recent restore test passed.
         BackupVerified,
+        /// A standby could take over now. Present only on a standby and its TaskStoreRestore, and on a store that has
+        /// `spec.backup.allowTakeover` or is sealed.
+        TakeoverReady,
+        /// A restored store lacks the access rules or the backups that its source had. Present only while `True`.
+        Unprotected,
         /// The operator is still working towards the spec. Present only while `True`, as kstatus requires.
         Reconciling,
         /// The operator cannot continue without manual intervention. Present only while `True`, as kstatus requires.
@@ -279,6 +284,38 @@ string_enum! {
         KeysUnread,
         /// Containers in sidecar mode have no token yet, so the previous rules stay in effect.
         RulesWaitForPods,
+
+        // TakeoverReady. A standby also uses reasons of Degraded and BackupReady.
+        /// The primary allows a standby to take over.
+        TakeoverAllowed,
+        /// `spec.backup.allowTakeover` is set, but not in effect yet.
+        TakeoverPending,
+        /// A standby is taking over, and the primary waits for its running tasks.
+        Draining,
+        /// A standby has taken over. The store is frozen and rejects all clients.
+        Sealed,
+        /// The store does not serve, because it cannot check in the bucket whether a standby has taken over.
+        SuccessorUnknown,
+        /// The cluster is a standby, which does not serve until it is promoted.
+        Standby,
+        /// The standby is applying the primary's log.
+        Following,
+        /// The standby is being promoted.
+        Promoting,
+        /// The bucket has no backup of the cluster that the standby should follow.
+        PrimaryNotFound,
+        /// The primary has not set `spec.backup.allowTakeover`.
+        TakeoverNotAllowed,
+        /// A switchover is waiting, because the primary has shipped nothing for a minute.
+        PrimarySilent,
+        /// An object in the bucket is missing, corrupt or encrypted with an unknown key.
+        LogUnreadable,
+
+        // Unprotected.
+        /// The source store had access rules, and the spec has none.
+        AccessRulesDropped,
+        /// The spec has no `backup`.
+        BackupsDropped,
     }
 }
 
@@ -354,15 +391,16 @@ pub fn set(
             }
             *known = wanted;
         }
-        None => {
-            // Keep conditions sorted by type, so that equal states serialize identically.
-            let is_later = |known: &Condition| {
-                ConditionType::parse(&known.type_).is_some_and(|known| known > kind)
-            };
-            let at = conditions.iter().position(is_later);
-            conditions.insert(at.unwrap_or(conditions.len()), wanted);
-        }
+        None => insert(conditions, kind, wanted),
     }
+}
+
+/// Adds a condition of a type that is not present. They stay sorted by type, so that equal states serialize identically.
+pub fn insert(conditions: &mut Vec<Condition>, kind: ConditionType, condition: Condition) {
+    let is_later =
+        |known: &Condition| ConditionType::parse(&known.type_).is_some_and(|known| known > kind);
+    let at = conditions.iter().position(is_later);
+    conditions.insert(at.unwrap_or(conditions.len()), condition);
 }
 
 /// Progress as kstatus defines it, which Flux, Helm and Argo CD understand.

@@ -29,6 +29,7 @@ pub mod restore;
 pub mod schedule;
 pub mod schema;
 pub mod service;
+pub mod standby;
 pub mod status;
 pub mod template;
 pub mod validate;

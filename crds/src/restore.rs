@@ -12,12 +12,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::conditions::{Kstatus, Reason, set_phase};
+use crate::conditions::{ConditionType, Kstatus, Reason, remove, set_phase};
 use crate::destination::{Destination, Lineage};
+use crate::standby::{FollowSource, StandbyPosition};
 use crate::status::{Restored, whole_seconds};
 use crate::template::open_object;
 
-/// What to restore, up to which point, and into which cluster. Immutable.
+/// What to restore, up to which point, and into which cluster. Immutable, except for `source.follow.promote`.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "taskstore.dev",
@@ -30,7 +31,7 @@ use crate::template::open_object;
     status = "TaskStoreRestoreStatus",
     derive = "PartialEq",
     annotation("helm.sh/resource-policy", "keep"),
-    doc = "Restores a backup, optionally to a point in time, into a new TaskStoreCluster or in place into an existing one.",
+    doc = "Restores a backup, optionally to a point in time, into a new TaskStoreCluster or in place into an existing one. With source.follow, the new cluster is a standby until it is promoted.",
     printcolumn(
         name = "Cluster",
         type_ = "string",
@@ -42,6 +43,12 @@ use crate::template::open_object;
         type_ = "string",
         description = "Progress of the restore",
         json_path = ".status.phase"
+    ),
+    printcolumn(
+        name = "Lag",
+        type_ = "date",
+        description = "Age of the last log entry that a standby has applied",
+        json_path = ".status.standby.time"
     ),
     printcolumn(
         name = "Restored-To",
@@ -57,7 +64,7 @@ use crate::template::open_object;
 )]
 #[serde(rename_all = "camelCase")]
 pub struct TaskStoreRestoreSpec {
-    /// The backup to restore. Set exactly one of `backup` and `bucket`.
+    /// The data to restore. Set exactly one of `backup`, `bucket` and `follow`.
     pub source: RestoreSource,
 
     /// Target of a point-in-time restore. Set at most one of `index` and `time`. Defaults to the end of the shipped
@@ -78,15 +85,16 @@ impl TaskStoreRestoreSpec {
     pub fn is_satisfied_by(&self, restored: &Restored) -> bool {
         let is_backup =
             |name: &Option<String>| name.as_ref().is_none_or(|name| *name == restored.backup);
-        let is_source = match &self.source.bucket {
-            Some(bucket) => bucket.lineage == restored.parent && is_backup(&bucket.backup),
-            None => is_backup(&self.source.backup),
+        let is_source = match (&self.source.bucket, &self.source.follow) {
+            (Some(bucket), _) => bucket.lineage == restored.parent && is_backup(&bucket.backup),
+            (_, Some(follow)) => follow.cluster_id == restored.parent.cluster_id,
+            (None, None) => is_backup(&self.source.backup),
         };
         is_source && self.upto.recorded() == restored.upto
     }
 }
 
-/// The backup to restore.
+/// The data to restore.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RestoreSource {
@@ -101,6 +109,11 @@ pub struct RestoreSource {
     /// Restores directly from a bucket, for disaster recovery when the original Kubernetes cluster is gone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bucket: Option<BucketSource>,
+
+    /// Makes the new cluster a standby, which follows a primary's bucket until it is promoted. Not allowed with `upto`
+    /// or `cluster.inPlace`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub follow: Option<FollowSource>,
 }
 
 /// The backups of one store in a bucket.
@@ -208,6 +221,7 @@ pub struct TaskStoreRestoreStatus {
 
     /// Pending, Restoring, Starting, Completed or Failed. The last two are terminal. An in-place restore also passes
     /// through BackingUp and Stopping before Starting, and deleting it before Stopping leaves the cluster unchanged.
+    /// A standby passes through Following and Promoting before Starting.
     #[serde(default)]
     pub phase: RestorePhase,
 
@@ -218,6 +232,10 @@ pub struct TaskStoreRestoreStatus {
     /// The bucket and backup that `spec.source` resolved to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<BucketSource>,
+
+    /// The last log entry that a standby has applied. Not set after its promotion.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<StandbyPosition>,
 
     /// UID of the TaskStoreCluster that was created or restored in place.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -237,6 +255,7 @@ pub struct TaskStoreRestoreStatus {
     pub completed_at: Option<Time>,
 
     /// Ready: the cluster is serving the restored data. Reconciling: the restore is in progress. Stalled: it failed.
+    /// TakeoverReady and Unprotected are copied from the cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
@@ -248,6 +267,8 @@ impl TaskStoreRestoreStatus {
         let (reason, text) = match self.phase {
             RestorePhase::Pending => (Reason::Pending, "the restore has not started"),
             RestorePhase::Restoring => (Reason::Restoring, "a member is restoring the backup"),
+            RestorePhase::Following => (Reason::Following, "the standby is following the primary"),
+            RestorePhase::Promoting => (Reason::Promoting, "the standby is being promoted"),
             RestorePhase::BackingUp => {
                 let text = "taking a safety backup before the restore";
                 (Reason::BackingUp, text)
@@ -264,7 +285,7 @@ impl TaskStoreRestoreStatus {
             RestorePhase::Failed => (Reason::Failed, "the restore failed"),
         };
         let kstatus = match self.phase {
-            RestorePhase::Completed => Kstatus::Current,
+            RestorePhase::Following | RestorePhase::Completed => Kstatus::Current,
             RestorePhase::Failed => Kstatus::Stalled,
             _ => Kstatus::InProgress,
         };
@@ -278,6 +299,10 @@ impl TaskStoreRestoreStatus {
             generation,
             &now,
         );
+        if self.phase == RestorePhase::Following {
+            // GitOps tools would wait for the promotion while Ready is present but not True.
+            remove(&mut self.conditions, ConditionType::Ready);
+        }
         self.observed_generation = generation;
         self
     }
@@ -292,6 +317,10 @@ pub enum RestorePhase {
     Pending,
     /// The first member is restoring the backup. A cluster that is restored in place keeps serving.
     Restoring,
+    /// Standby only: it has loaded a backup and applies the primary's log.
+    Following,
+    /// Standby only: it waits for the primary's seal, or for the end of its log.
+    Promoting,
     /// In place only: taking the safety backup.
     BackingUp,
     /// In place only: stopping the old pods. From here on the restore cannot be cancelled.

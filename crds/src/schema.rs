@@ -85,11 +85,9 @@ fn backup_crd() -> Value {
 
 fn restore_crd() -> Value {
     let mut crd = adapted::<TaskStoreRestore>();
-    let once = json!({"rule": IMMUTABLE, "message": "spec is immutable: create a new TaskStoreRestore instead"});
-    let others = restore::RULES.iter();
-    let others = others.map(|rule| json!({"rule": rule.cel, "message": rule.message}));
-    schema_of(&mut crd)["properties"]["spec"]["x-kubernetes-validations"] =
-        [once].into_iter().chain(others).collect();
+    let rules = restore::RULES.iter();
+    let rules = rules.map(|rule| json!({"rule": rule.cel, "message": rule.message}));
+    schema_of(&mut crd)["properties"]["spec"]["x-kubernetes-validations"] = rules.collect();
     crd.sort_all_objects();
     crd
 }

@@ -13,6 +13,7 @@ use crate::destination::Lineage;
 use crate::names::MemberId;
 use crate::operation::{self, StoredOperation};
 use crate::restore::RestoreUpto;
+use crate::standby::StandbyStatus;
 
 pub use crate::job::{OperationKind, Step};
 pub use crate::operation::Operation;
@@ -57,6 +58,13 @@ pub struct TaskStoreClusterStatus {
     /// What the cluster was restored from, if it was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored: Option<Restored>,
+    /// State of a standby, until it is promoted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<StandbyStatus>,
+    /// Cluster ID of the standby that has taken over. Set once the store is sealed, which is final.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 63))]
+    pub successor: Option<String>,
     /// After quorum loss: the surviving members, and the code that confirms recovery. Not set while there is a leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryOffer>,
@@ -258,6 +266,13 @@ pub struct Restored {
     /// and higher lease tokens. False if the bucket is read-only.
     #[serde(default)]
     pub claimed: bool,
+    /// Whether the source store was sealed at that entry, so that no acknowledged write was lost. Only a promoted
+    /// standby sets this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lossless: bool,
+    /// Whether the source store had access rules. They are never restored: `spec.access` replaces them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub had_access_rules: bool,
     /// The `spec.upto` of the TaskStoreRestore, if it had one.
     #[serde(default, skip_serializing_if = "RestoreUpto::is_none")]
     pub upto: RestoreUpto,

@@ -304,6 +304,25 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         scope: Scope::Spec,
+        field: "spec.backup.allowTakeover",
+        cel: "!has(self.backup) || !self.backup.allowTakeover || self.backup.logShipping",
+        message: "backup.allowTakeover requires backup.logShipping: a standby follows the shipped log",
+        is_valid: |new, _| {
+            backup::of(new).is_none_or(|policy| !policy.allow_takeover || policy.log_shipping)
+        },
+    },
+    Rule {
+        scope: Scope::Spec,
+        field: "spec.backup.destination.url",
+        cel: "!has(self.backup) || !has(oldSelf.backup) || !self.backup.allowTakeover || !oldSelf.backup.allowTakeover || self.backup.destination.url == oldSelf.backup.destination.url",
+        message: "backup.destination.url is immutable while backup.allowTakeover is set: a standby could no longer seal this store",
+        is_valid: |new, old| {
+            let urls = backup::takeover_url(new).zip(old.and_then(backup::takeover_url));
+            urls.is_none_or(|(new, old)| new == old)
+        },
+    },
+    Rule {
+        scope: Scope::Spec,
         field: "spec.backup.destination.account",
         cel: "!has(self.backup) || (self.backup.destination.url.startsWith('azure://') ? has(self.backup.destination.account) || has(self.backup.destination.credentials) : !has(self.backup.destination.account))",
         message: "backup.destination.account is required for azure:// unless the credentials Secret provides it, and not allowed otherwise",

@@ -42,9 +42,14 @@ fn restore_rules_match_the_cases() {
     let mut broken = Vec::new();
     for case in restore::cases() {
         let parsed: Result<TaskStoreRestore, _> = serde_json::from_value(case.new);
+        let old = case.old.map(|old| {
+            serde_json::from_value::<TaskStoreRestore>(old)
+                .unwrap()
+                .spec
+        });
         let violations = parsed
             .as_ref()
-            .map(|parsed| restore::violations(&parsed.spec));
+            .map(|parsed| restore::violations(&parsed.spec, old.as_ref()));
         match (case.verdict, violations) {
             (Verdict::Accepted, Ok(none)) => assert_eq!(none, [], "{}", case.name),
             (Verdict::Rejected { field, message }, Ok(all)) => {
@@ -175,7 +180,7 @@ fn examples_are_valid_and_have_no_unknown_fields() {
         let raw: Value = serde_norway::from_str(&text).unwrap();
         let read = if raw["kind"] == "TaskStoreRestore" {
             let object: TaskStoreRestore = serde_json::from_value(raw.clone()).unwrap();
-            assert_eq!(restore::violations(&object.spec), [], "{path:?}");
+            assert_eq!(restore::violations(&object.spec, None), [], "{path:?}");
             serde_json::to_value(&object).unwrap()
         } else {
             let cluster = parse(&raw).unwrap();

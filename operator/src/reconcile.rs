@@ -19,7 +19,7 @@ use crate::first_reports::{must_wait, sync_streams};
 use crate::observe::{Caches, observe};
 use crate::plan::plan;
 use crate::status;
-use crate::world::{Observed, SecretPoll, is_managed, key};
+use crate::world::{Observed, SecretPoll, is_managed, key, recorded};
 
 const RECONCILE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Requeue delay after a conflict. The watch event for the newer version usually arrives first.
@@ -106,6 +106,7 @@ async fn snapshot(ctx: &Context, caches: &Caches, cluster: &TaskStoreCluster) ->
     };
     let observed = observe(&ctx.client, caches, cluster, known).await;
     let mut observed = observed.map_err(kubernetes("observe"))?;
+    observed.infer_sealed_readiness(recorded(cluster));
     observed.backups.requests = ctx.backups.known(key);
     if let Some(access) = &cluster.spec.access {
         // A leaked key was rotated, so the cached keys must be refreshed.

@@ -59,6 +59,14 @@ spec:
             summary: {{ include "taskstore.store" "has never completed a restore test." }}
             description: The BackupVerified condition of the TaskStoreCluster shows what the test is waiting for.
             runbook_url: {{ include "taskstore.page" (list . "backups.md") }}
+        - alert: TaskStoreTakeoverNotReady
+          expr: max by (namespace, taskstore_dev_cluster, reason) (taskstore_operator_cluster_trouble{condition="TakeoverReady"}) > 0
+          for: 15m
+          labels: {severity: warning}
+          annotations:
+            summary: {{ include "taskstore.store" "is not ready for a switchover or failover: {{ $labels.reason }}." }}
+            description: The TakeoverReady condition of the TaskStoreCluster gives the cause.
+            runbook_url: {{ include "taskstore.page" (list . "standby.md#monitor-and-troubleshoot") }}
         - alert: TaskStorePaused
           expr: max by (namespace, taskstore_dev_cluster) (taskstore_operator_cluster_trouble{condition="Paused",status="True"}) > 0
           for: 1h

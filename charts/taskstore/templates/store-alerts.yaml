@@ -60,6 +60,14 @@ spec:
             summary: {{ include "taskstore.store" "is at {{ $value | humanizePercentage }} of its capacity for tasks, payloads or records. A full store rejects new ones." }}
             description: Settle tasks or delete records, or spread them across several clusters.
             runbook_url: {{ include "taskstore.page" (list . "tasks.md#limits") }}
+        - alert: TaskStoreStandbyLagging
+          expr: max by (namespace, taskstore_dev_cluster) (taskstore_standby_lag_seconds) > 120
+          for: 1m
+          labels: {severity: warning}
+          annotations:
+            summary: {{ include "taskstore.store" "is a standby that is {{ $value | humanizeDuration }} behind its primary." }}
+            description: The primary is down or not shipping its log, or the standby cannot read the bucket.
+            runbook_url: {{ include "taskstore.page" (list . "standby.md#monitor-and-troubleshoot") }}
         - alert: TaskStoreMemberBehind
           expr: max by (namespace, taskstore_dev_cluster) (taskstore_raft_last_log_index) - on (namespace, taskstore_dev_cluster) group_right () max by (namespace, taskstore_dev_cluster, pod) (taskstore_raft_applied_index) > 10000
           for: 10m

@@ -11,6 +11,12 @@ pub fn of(cluster: &TaskStoreCluster) -> Option<&BackupPolicy> {
     cluster.spec.backup.as_ref()
 }
 
+/// Returns the destination's URL if takeover is allowed.
+pub fn takeover_url(cluster: &TaskStoreCluster) -> Option<&str> {
+    let policy = of(cluster).filter(|policy| policy.allow_takeover)?;
+    Some(&policy.destination.url)
+}
+
 pub fn schedule_error(cluster: &TaskStoreCluster) -> Option<ScheduleError> {
     of(cluster)?.schedule().err()
 }

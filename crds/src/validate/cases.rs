@@ -872,6 +872,26 @@ fn backups() -> Vec<Case> {
             json!({"drillEvery": "168h"}),
             Accepted,
         ),
+        with(
+            "takeover without log shipping",
+            json!({"allowTakeover": true, "logShipping": false}),
+            rejected("spec.backup.allowTakeover", "requires backup.logShipping"),
+        ),
+        change(
+            "another bucket while takeover is allowed",
+            json!({"backup": {"destination": {"url": "s3://one"}, "allowTakeover": true}}),
+            json!({"backup": {"destination": {"url": "s3://other"}, "allowTakeover": true}}),
+            rejected(
+                "spec.backup.destination.url",
+                "immutable while backup.allowTakeover",
+            ),
+        ),
+        change(
+            "another bucket once takeover is withdrawn",
+            json!({"backup": {"destination": {"url": "s3://one"}, "allowTakeover": true}}),
+            json!({"backup": {"destination": {"url": "s3://other"}}}),
+            Accepted,
+        ),
         with("no backup kept", json!({"keep": {"count": 0}}), count),
         with(
             "retention above the maximum",

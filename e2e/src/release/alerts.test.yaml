@@ -56,6 +56,20 @@ tests:
           - {labels: '{alertname="TaskStorePaused", taskstore_dev_cluster="held"}', value: 1}
           - {labels: '{alertname="TaskStoreBackupNeverVerified", taskstore_dev_cluster="bare"}', value: 1}
 
+  - name: a standby alerts when it lags or cannot take over, but not when its primary is idle
+    interval: 1m
+    input_series:
+      - {series: taskstore_operator_leads, values: 1x30}
+      - {series: 'taskstore_standby_lag_seconds{namespace="shop",taskstore_dev_cluster="late",pod="late-2-1"}', values: 0+60x30}
+      - {series: 'taskstore_standby_lag_seconds{namespace="shop",taskstore_dev_cluster="idle",pod="idle-2-1"}', values: 38x30}
+      - {series: 'taskstore_operator_cluster_trouble{namespace="shop",taskstore_dev_cluster="barred",condition="TakeoverReady",status="False",reason="TakeoverNotAllowed"}', values: 1x30}
+    promql_expr_test:
+      - expr: count by (alertname, taskstore_dev_cluster) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="TaskStoreStandbyLagging", taskstore_dev_cluster="late"}', value: 1}
+          - {labels: '{alertname="TaskStoreTakeoverNotReady", taskstore_dev_cluster="barred"}', value: 1}
+
   - name: backlogs, failing tasks, full disks and lagging members alert
     interval: 1m
     input_series:

@@ -41,6 +41,11 @@ pub async fn backups(test: TestContext) -> Result<()> {
     fs::remove_dir_all(&dir).with_context(|| format!("remove {}", dir.display()))
 }
 
+pub async fn standby(test: TestContext) -> Result<()> {
+    bucket::make().await?;
+    run_page(&test, "docs/standby.md").await
+}
+
 pub async fn recovery(test: TestContext) -> Result<()> {
     run_page(&test, "docs/recovery.md").await
 }

@@ -267,12 +267,23 @@ impl Admin for SimulatedMember {
         Ok(Response::new(v1::SetFencedResponse {}))
     }
 
-    /// These members are of a version without access rules.
+    /// These members are of a version without access rules or takeover.
     async fn set_access(
         &self,
         _: Request<v1::SetAccessRequest>,
     ) -> RpcResult<v1::SetAccessResponse> {
         Err(Status::unimplemented("SetAccess"))
+    }
+
+    async fn set_takeover(
+        &self,
+        _: Request<v1::SetTakeoverRequest>,
+    ) -> RpcResult<v1::SetTakeoverResponse> {
+        Err(Status::unimplemented("SetTakeover"))
+    }
+
+    async fn promote(&self, _: Request<v1::PromoteRequest>) -> RpcResult<v1::PromoteResponse> {
+        Err(Status::unimplemented("Promote"))
     }
 
     async fn raise_feature_level(

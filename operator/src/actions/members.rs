@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crds::MemberId;
+use crds::standby::Promote;
 use crds::status::Survivor;
 
 use super::info::{ActionInfo, Recheck};
@@ -56,6 +57,19 @@ described_enum! {
         RaiseFeatureLevel { leader: MemberId, level: u32 } => ActionInfo::new("RaiseFeatureLevel",
             format!("raise feature level to {level} at {}", short(*leader)),
             "the leader rejects it unless every member supports the level, and the spec was rechecked");
+
+        SetTakeover { leader: MemberId, is_allowed: bool } => {
+            let message = match is_allowed {
+                true => "allow a standby to take over",
+                false => "stop allowing a standby to take over",
+            };
+            let message = format!("{message}, at {}", short(*leader));
+            ActionInfo::new("SetTakeover", message, "it is rejected once a takeover has begun")
+        };
+
+        Promote { member: MemberId, promote: Promote, drain_seconds: u64 } => ActionInfo::new("Promote",
+            format!("promote the standby {} by {promote:?}, with a drain of {drain_seconds} s", short(*member)),
+            "the bucket elects a single successor, and the request is idempotent");
 
         /// Sends the access rules: to each founder before initialization, and to the leader afterwards.
         SetAccess {

@@ -192,7 +192,7 @@ fn bytes_per_second_max(policy: &BackupPolicy) -> u64 {
     limit.and_then(quantity::units).unwrap_or(0)
 }
 
-fn destination(policy: &BackupPolicy) -> v1::BackupDestination {
+pub(super) fn destination(policy: &BackupPolicy) -> v1::BackupDestination {
     let destination = policy.destination.clone();
     let credentials = destination.credentials.map(|_| CREDENTIALS.into());
     let encryption_keys = destination.encryption_keys.map(|_| ENCRYPTION_KEYS.into());

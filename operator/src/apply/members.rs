@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use crds::job::JoinStep;
+use crds::standby::Promote;
 use crds::status::Survivor;
 use crds::{MemberId, names};
 use futures::future::try_join_all;
@@ -72,6 +73,30 @@ pub async fn act(scope: &Scope<'_>, action: &MemberAction) -> Result {
             let request = v1::RaiseFeatureLevelRequest { level: *level };
             let raise = async |to: &mut Client| to.raise_feature_level(request).await;
             call_member(scope, *leader, "raise feature level", raise).await?;
+        }
+        MemberAction::SetTakeover { leader, is_allowed } => {
+            let policy = scope.cluster.spec.backup.as_ref().filter(|_| *is_allowed);
+            let destination = policy.map(super::backups::destination);
+            let request = v1::SetTakeoverRequest { destination };
+            let set = async |to: &mut Client| to.set_takeover(request).await;
+            call_member(scope, *leader, "set takeover permission", set).await?;
+        }
+        MemberAction::Promote {
+            member,
+            promote,
+            drain_seconds,
+        } => {
+            let promotion = match promote {
+                Promote::Never => v1::Promotion::Unspecified,
+                Promote::Switchover => v1::Promotion::Switchover,
+                Promote::Failover => v1::Promotion::Failover,
+            };
+            let request = v1::PromoteRequest {
+                promotion: promotion.into(),
+                drain_ms: drain_seconds * 1_000,
+            };
+            let promote = async |to: &mut Client| to.promote(request).await;
+            call_member(scope, *member, "promote the standby", promote).await?;
         }
         MemberAction::SetAccess { member, rules } => set_access(scope, *member, rules).await?,
     }

@@ -7,4 +7,5 @@ pub mod issuer;
 pub mod members;
 pub mod objects;
 pub mod report;
+mod standby;
 pub mod streams;

@@ -14,6 +14,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use taskstore_api::v1;
 
 use crate::world::backups::{BackupProgress, Shipping};
+use crate::world::standby::{StandbyReport, TakeoverReport};
 use crate::world::{LogPosition, Phase, Raft, Report, RestoreProgress, quorum};
 
 impl Report {
@@ -30,6 +31,11 @@ impl Report {
             raft: reported.map(|reported| raft(reported, status.feature_level_max)),
             stamped: stamped.map(|it| lineage(&it.cluster_id, it.incarnation)),
             restore_progress: status.restore.as_ref().map(filled),
+            takeover: status
+                .takeover
+                .as_ref()
+                .map(TakeoverReport::read)
+                .map(Box::new),
             is_disk_high_water: status.disk_high_water,
             is_fenced: status.fenced,
             bundle: status.bundle_sha256.clone(),
@@ -49,6 +55,9 @@ fn filled(restore: &v1::RestoreStatus) -> RestoreProgress {
             u16::try_from(restore.outlived_by).unwrap_or(u16::MAX),
         ),
         None if restore.refused => RestoreProgress::Rejected(problem),
+        None if let Some(standby) = &restore.standby => {
+            RestoreProgress::Standby(Box::new(StandbyReport::read(standby, problem)))
+        }
         None if !problem.is_empty() => RestoreProgress::Failing(problem),
         None => RestoreProgress::Reading {
             percent: percent(restore.bytes_done, restore.bytes_total.max(1))
@@ -72,6 +81,8 @@ fn restored(facts: &v1::RestoredFacts) -> Restored {
         state_hash: facts.state_hash.clone(),
         tasks: i64::try_from(facts.tasks).unwrap_or(i64::MAX),
         claimed: facts.is_claimed,
+        lossless: facts.lossless,
+        had_access_rules: facts.had_access_rules,
         upto: RestoreUpto::default(),
         restore: None,
     }

@@ -141,12 +141,20 @@ fn condition_keys(cluster: &TaskStoreCluster) -> impl Iterator<Item = ConditionK
 }
 
 fn needs_attention((condition, status, reason): &ConditionKey) -> bool {
-    use ConditionType::{Degraded, Paused, Progressing, Reconciling, Stalled};
+    use ConditionType::{Degraded, Paused, Progressing, Reconciling, Stalled, Unprotected};
     match condition {
-        Degraded | Paused => *status == "True",
+        Degraded | Paused | Unprotected => *status == "True",
         Progressing => *reason == Reason::InvalidSpec,
         Reconciling | Stalled => false,
-        _ => *status != "True" && !matches!(reason, Reason::Hibernated | Reason::PausedBySpec),
+        _ => {
+            let intended = [
+                Reason::Hibernated,
+                Reason::PausedBySpec,
+                Reason::Standby,
+                Reason::Sealed,
+            ];
+            *status != "True" && !intended.contains(reason)
+        }
     }
 }
 

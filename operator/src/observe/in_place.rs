@@ -38,6 +38,7 @@ fn read(restore: &TaskStoreRestore, cluster: &TaskStoreCluster) -> Option<InPlac
         request: source.map(|source| RestoreRequest {
             source,
             upto: restore.spec.upto.clone(),
+            follow: None,
         }),
         status,
     })

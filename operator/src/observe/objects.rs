@@ -20,7 +20,7 @@ use crate::resources::secret::{CA_CERTIFICATE, is_published_for};
 use crate::resources::{self, annotation_of as annotation, label_of as label};
 use crate::world::{
     BackupAccess, Budget, Drift, Lifecycle, Object, Owner, Pod, PodPhase, PodProblem, Restore,
-    RestoreRequest, StartMode, Volume, VolumeState, key, uid,
+    RestoreRequest, StartMode, Volume, VolumeState, key, recorded, uid,
 };
 
 const ZONE_LABELS: [&str; 2] = [
@@ -215,23 +215,32 @@ fn start(arguments: &[String]) -> StartMode {
 pub fn restore(found: Option<&TaskStoreRestore>, cluster: &TaskStoreCluster) -> Restore {
     let maker = cluster.labels().get(label::RESTORE_UID);
     let uid = cluster.metadata.uid.as_ref();
+    let following = |follow| Restore::Resolved(Box::new(RestoreRequest::following(follow)));
     let is_maker = |found: &&TaskStoreRestore| {
         let status = found.status.as_ref();
         let taken = status.and_then(|status| status.cluster_uid.as_ref());
         maker.is_none() || maker == found.metadata.uid.as_ref() || (taken.is_some() && taken == uid)
     };
     let Some(found) = found.filter(is_maker) else {
-        return Restore::Missing;
+        // A standby continues from the copy in its status.
+        let standby = recorded(cluster).standby.as_ref();
+        return standby.map_or(Restore::Missing, |standby| following(&standby.follow));
     };
     let status = found.status.clone().unwrap_or_default();
     let made = status.cluster_uid.as_ref();
     let is_ours = made.is_none() || made == uid;
     match status.source {
         _ if status.phase.is_final() || !is_ours => Restore::Ended,
-        None => Restore::Pending,
+        None => found
+            .spec
+            .source
+            .follow
+            .as_ref()
+            .map_or(Restore::Pending, following),
         Some(source) => Restore::Resolved(Box::new(RestoreRequest {
             source,
             upto: found.spec.upto.clone(),
+            follow: None,
         })),
     }
 }

@@ -119,6 +119,8 @@ fn restored(facts: Facts) -> Restored {
         state_hash: facts.state_hash,
         tasks: facts.tasks,
         claimed: false,
+        lossless: false,
+        had_access_rules: false,
         upto: RestoreUpto::default(),
         restore: None,
     }

@@ -102,4 +102,5 @@ fn phases(draft: &mut Draft<'_>) {
     // Backups come last, so that the store never waits for a bucket.
     in_place::online::prepare(draft);
     backups::plan(draft);
+    backups::takeover::plan(draft);
 }

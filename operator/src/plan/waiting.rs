@@ -274,11 +274,14 @@ described_enum! {
                 Some(RestoreProgress::IncarnationTaken(highest)) =>
                     format!("the bucket already has incarnation {highest}; replacing {member} with a member of a \
                         higher one"),
-                Some(RestoreProgress::Done { .. }) | None => format!("{member} is restoring from the bucket"),
+                Some(RestoreProgress::Done { .. } | RestoreProgress::Standby(_)) | None => format!("{member} is restoring from the bucket"),
             };
             let is_rejected = matches!(filled, Some(RestoreProgress::Rejected(_)));
             wait(if is_rejected { Reason::RestoreRefused } else { Reason::Restoring }, message)
         };
+
+        /// Why a standby is not simply following.
+        Standby(reason: Reason, message: String) => wait(*reason, message);
 
         /// A member is to be fenced, and no other voter could lead.
         Successor(member: MemberId) => wait(Reason::WaitingForSuccessor, format!(

@@ -6,6 +6,7 @@
 //! Pods of revision 1 carry a hash of the rendered result, so `revisions` must undo the change for them.
 
 use crds::cluster::UserIds;
+use crds::job::Job;
 use crds::names::{
     self, CLIENTS_CA_VOLUME, DATA_VOLUME, MEMBER_CONTAINER, TLS_VOLUME, TOKENS_VOLUME, annotation,
     label,
@@ -21,7 +22,7 @@ use super::secret::{CA_CERTIFICATE, CLIENT_CERTIFICATE, CLIENT_KEY, PEER_CERTIFI
 use super::spec_hash::{self, RENDERER_REVISION};
 use super::template::{SHUTDOWN_DELAY_MS, template};
 use super::{add_metadata, member_labels, metadata, restore, sidecar, string_map};
-use crate::world::{BackupAccess, RestoreRequest, StartMode, cluster_name, namespace};
+use crate::world::{BackupAccess, RestoreRequest, StartMode, cluster_name, job, namespace};
 
 const DATA_DIR: &str = "/data";
 const TLS_DIR: &str = "/tls";
@@ -220,9 +221,17 @@ fn arguments(cluster: &TaskStoreCluster, identity: &Identity<'_>, start: StartMo
         StartMode::Rewrite { from } => arguments.push(format!("--rewrite-from={from}")),
         StartMode::RewriteAny => arguments.push("--rewrite-any".to_owned()),
         StartMode::Restore => {
-            if let Some(RestoreRequest { source, upto }) = identity.restore {
+            if let Some(RestoreRequest {
+                source,
+                upto,
+                follow,
+            }) = identity.restore
+            {
                 let (from, lineage) = (&source.destination, &source.lineage);
-                let request = restore::argument(from, lineage, source.backup.as_deref(), upto);
+                let request = match follow {
+                    Some(_) => restore::follow_argument(from, lineage),
+                    None => restore::argument(from, lineage, source.backup.as_deref(), upto),
+                };
                 arguments.push(format!("--restore={request}"));
                 // The access rules are sent once there is a leader. Until then the store denies everything.
                 if cluster.spec.access.is_some() {
@@ -230,6 +239,14 @@ fn arguments(cluster: &TaskStoreCluster, identity: &Identity<'_>, start: StartMo
                 }
             }
         }
+    }
+    // A new incarnation of a store may start from a state that predates the permission.
+    let is_new_incarnation = matches!(start, StartMode::Rewrite { .. } | StartMode::RewriteAny)
+        || (start == StartMode::Restore && matches!(job(cluster), Some(Job::RestoreInPlace(_))));
+    let policy = cluster.spec.backup.as_ref();
+    if let Some(policy) = policy.filter(|policy| policy.allow_takeover && is_new_incarnation) {
+        let bucket = restore::takeover_argument(&policy.destination);
+        arguments.push(format!("--allow-takeover={bucket}"));
     }
     arguments
 }

@@ -2,11 +2,21 @@
 
 use crds::destination::{Destination, Lineage};
 use crds::restore::RestoreUpto;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::backup::{CREDENTIALS, ENCRYPTION_KEYS};
 
-/// Refers to credentials and keys by directory, so it contains no secrets.
+/// The argument of a standby.
+pub fn follow_argument(from: &Destination, lineage: &Lineage) -> String {
+    let fields = json!({"clusterId": lineage.cluster_id, "incarnation": lineage.incarnation, "follow": true});
+    with_bucket(from, fields)
+}
+
+/// The argument that allows a standby to take over from a new incarnation.
+pub fn takeover_argument(bucket: &Destination) -> String {
+    with_bucket(bucket, json!({}))
+}
+
 pub fn argument(
     from: &Destination,
     lineage: &Lineage,
@@ -14,6 +24,18 @@ pub fn argument(
     upto: &RestoreUpto,
 ) -> String {
     let time = upto.time.as_ref();
+    let fields = json!({
+        "clusterId": lineage.cluster_id,
+        "incarnation": lineage.incarnation,
+        "backup": backup,
+        "uptoIndex": upto.index,
+        "uptoTimeMs": time.map(|time| time.0.as_millisecond()),
+    });
+    with_bucket(from, fields)
+}
+
+/// Refers to credentials and keys by directory, so it contains no secrets.
+fn with_bucket(from: &Destination, mut more: Value) -> String {
     let mut fields = json!({
         "url": from.url,
         "endpoint": from.endpoint,
@@ -23,13 +45,9 @@ pub fn argument(
         "caBundle": from.ca_bundle,
         "credentials": from.credentials.as_ref().map(|_| CREDENTIALS),
         "encryptionKeys": from.encryption_keys.as_ref().map(|_| ENCRYPTION_KEYS),
-        "clusterId": lineage.cluster_id,
-        "incarnation": lineage.incarnation,
-        "backup": backup,
-        "uptoIndex": upto.index,
-        "uptoTimeMs": time.map(|time| time.0.as_millisecond()),
     });
-    if let Some(fields) = fields.as_object_mut() {
+    if let Some((fields, more)) = fields.as_object_mut().zip(more.as_object_mut()) {
+        fields.append(more);
         fields.retain(|_, value| !value.is_null());
     }
     fields.to_string()

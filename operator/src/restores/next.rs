@@ -5,15 +5,18 @@
 //!    └──────────────┴─────────────────┴───────────────┴────────────┴──────▶ Failed
 //! ```
 //!
+//! A standby passes through Following and Promoting before Starting.
+//!
 //! An in-place restore creates nothing. Once its source is recorded, the cluster's reconcile takes over.
 //!
 //! The source is recorded before the cluster is created, and the cluster's UID before any progress, so that another
 //! operator can resume after any step.
 
 use crds::backup::BackupPhase;
-use crds::conditions::{get, is_true, truncate_message};
+use crds::conditions::{get, insert, is_true, remove, truncate_message};
 use crds::names::label;
 use crds::restore::{BucketSource, RestorePhase};
+use crds::standby::{Promote, StandbyStatus};
 use crds::status::Restored;
 use crds::validate::restore::violations;
 use crds::{
@@ -21,7 +24,7 @@ use crds::{
     TaskStoreRestoreStatus, Violation,
 };
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::ResourceExt;
 
 use crate::world::recorded;
@@ -76,7 +79,7 @@ enum RestoreError {
 type Outcome = Result<(), RestoreError>;
 
 fn advance(restore: &TaskStoreRestore, found: &Found, now: Timestamp, next: &mut Next) -> Outcome {
-    if let Some(broken) = violations(&restore.spec).into_iter().next() {
+    if let Some(broken) = violations(&restore.spec, None).into_iter().next() {
         return Err(RestoreError::InvalidSpec(broken));
     }
     if restore.spec.cluster.in_place.is_some() {
@@ -84,7 +87,8 @@ fn advance(restore: &TaskStoreRestore, found: &Found, now: Timestamp, next: &mut
     }
     let (name, own) = (&restore.spec.cluster.name, found.cluster.as_ref());
     let own = own.filter(|it| is_made_by(restore, it) || was_requested_earlier(restore, it));
-    match (&next.status.source, &next.status.cluster_uid, own) {
+    let is_resolved = next.status.source.is_some() || restore.spec.source.follow.is_some();
+    match (is_resolved, &next.status.cluster_uid, own) {
         (_, None, None) if found.cluster.is_some() => {
             return Err(RestoreError::ClusterExists(name.clone()));
         }
@@ -98,9 +102,9 @@ fn advance(restore: &TaskStoreRestore, found: &Found, now: Timestamp, next: &mut
             follow(it, now, &mut next.status)?;
             next.status.completed_at = None;
         }
-        (None, None, _) => resolve(restore, found, next)?,
-        (Some(_), None, None) => next.makes_cluster = true,
-        (Some(_), None, Some(cluster)) => {
+        (false, None, _) => resolve(restore, found, next)?,
+        (true, None, None) => next.makes_cluster = true,
+        (true, None, Some(cluster)) => {
             next.status.cluster_uid = cluster.uid();
             next.status.started_at = Some(Time(now));
             next.status.phase = RestorePhase::Restoring;
@@ -153,6 +157,10 @@ fn was_requested_earlier(restore: &TaskStoreRestore, cluster: &TaskStoreCluster)
     cluster.labels().contains_key(label::RESTORE_UID)
         && cluster.spec.restored_by == restore.metadata.name
         && restored(cluster).is_none_or(|restored| restore.spec.is_satisfied_by(restored))
+        && recorded(cluster).standby.as_ref().is_none_or(|standby| {
+            let follow = restore.spec.source.follow.as_ref();
+            follow.is_some_and(|follow| follow.has_same_primary(&standby.follow))
+        })
 }
 
 fn restored(cluster: &TaskStoreCluster) -> Option<&Restored> {
@@ -198,6 +206,20 @@ fn follow(
         return Ok(());
     };
     status.restored.clone_from(&theirs.restored);
+    status.standby = theirs.standby.as_ref().and_then(|it| it.applied.clone());
+    for kind in [ConditionType::TakeoverReady, ConditionType::Unprotected] {
+        // After the promotion, the cluster's TakeoverReady condition is about its own standby.
+        let is_relevant = kind == ConditionType::Unprotected || theirs.standby.is_some();
+        remove(&mut status.conditions, kind);
+        if let Some(condition) = get(&theirs.conditions, kind).filter(|_| is_relevant) {
+            // The generation is the cluster's, and `kubectl wait` would compare it with the restore's.
+            let copy = Condition {
+                observed_generation: None,
+                ..condition.clone()
+            };
+            insert(&mut status.conditions, kind, copy);
+        }
+    }
     let progress = get(&theirs.conditions, ConditionType::Progressing);
     let message = progress.map_or("", |condition| &condition.message);
     let is = |reason: Reason| progress.is_some_and(|condition| condition.reason == reason.as_str());
@@ -208,16 +230,28 @@ fn follow(
         Some(truncate_message(message.to_owned())).filter(|message| !message.is_empty());
     let is_ready = is_true(&theirs.conditions, ConditionType::Ready);
     status.phase = match (&status.restored, is_ready) {
-        (None, false) => RestorePhase::Restoring,
+        (None, false) => theirs
+            .standby
+            .as_ref()
+            .map_or(RestorePhase::Restoring, standby_phase),
         (Some(_), false) => RestorePhase::Starting,
         // `restored` can be missing here, if the cluster's status was lost on the way.
         (_, true) => {
-            status.message = None;
+            let warning = get(&theirs.conditions, ConditionType::Unprotected);
+            status.message = warning.map(|warning| warning.message.clone());
             status.completed_at = Some(Time(now));
             RestorePhase::Completed
         }
     };
     Ok(())
+}
+
+fn standby_phase(standby: &StandbyStatus) -> RestorePhase {
+    match (&standby.applied, standby.follow.promote) {
+        (None, _) => RestorePhase::Restoring,
+        (Some(_), Promote::Never) => RestorePhase::Following,
+        (Some(_), Promote::Switchover | Promote::Failover) => RestorePhase::Promoting,
+    }
 }
 
 /// Failure is final: retrying needs a new TaskStoreRestore.

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::view::{View, hibernated, not_initialized};
-use super::{backups, degraded, gaps};
+use super::{backups, degraded, gaps, protection, standby};
 use crate::error::Error;
 use crate::plan::reports::{AccessState, Condition, no, unknown, yes};
 use crate::plan::{Waiting, outdated};
@@ -63,6 +63,11 @@ pub fn set_all(status: &mut TaskStoreClusterStatus, view: &View<'_>) {
                 .map(|condition| (kind, condition)),
         );
     }
+    standby::adjust(view, status, &mut updates);
+    match protection::unprotected(cluster, status) {
+        Some(condition) => updates.push((ConditionType::Unprotected, condition)),
+        None => remove(&mut status.conditions, ConditionType::Unprotected),
+    }
     if cluster.spec.paused {
         // A paused cluster is not observed, so its conditions would go stale.
         let of_store = updates.iter_mut().filter(|(kind, _)| is_of_store(*kind));
@@ -99,8 +104,11 @@ pub fn write(
 
 /// Whether a condition describes the store itself, and so is Unknown while the store is not observed.
 pub fn is_of_store(kind: ConditionType) -> bool {
-    use ConditionType::{Paused, Progressing, Reconciling, Stalled};
-    !matches!(kind, Progressing | Paused | Reconciling | Stalled)
+    use ConditionType::{Paused, Progressing, Reconciling, Stalled, Unprotected};
+    !matches!(
+        kind,
+        Progressing | Paused | Reconciling | Stalled | Unprotected
+    )
 }
 
 fn not_observed() -> Condition {

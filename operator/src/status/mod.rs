@@ -8,6 +8,8 @@ mod conditions;
 mod degraded;
 mod gaps;
 mod members;
+mod protection;
+mod standby;
 mod view;
 
 use crds::conditions::{get, is_true};

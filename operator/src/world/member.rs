@@ -6,6 +6,8 @@ use crds::MemberId;
 use crds::destination::Lineage;
 use crds::status::{Health, LogId, Membership, Restored};
 
+use super::standby::{StandbyReport, TakeoverReport};
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Link {
     /// The stream is open and has delivered a report.
@@ -57,6 +59,7 @@ pub struct Report {
     /// describes the volume's contents.
     pub stamped: Option<Lineage>,
     pub restore_progress: Option<RestoreProgress>,
+    pub takeover: Option<Box<TakeoverReport>>,
     pub is_disk_high_water: bool,
     /// A fenced member serves no clients and never becomes leader.
     pub is_fenced: bool,
@@ -89,6 +92,7 @@ pub enum RestoreProgress {
     Reading {
         percent: u8,
     },
+    Standby(Box<StandbyReport>),
     /// The last attempt failed and will be retried.
     Failing(String),
     Rejected(String),

@@ -16,6 +16,7 @@ mod pod;
 pub mod quorum;
 mod restore;
 mod secret_poll;
+pub mod standby;
 mod volume;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,6 +38,7 @@ pub use pod::{App, BackupAccess, Pod, PodPhase, PodProblem, StartMode};
 pub use quorum::{Guard, Leader};
 pub use restore::{InPlaceRestore, Restore, RestoreRequest};
 pub use secret_poll::SecretPoll;
+use standby::TakeoverReport;
 pub use volume::{Volume, VolumeState};
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -197,6 +199,23 @@ impl Observed {
             .report
             .as_deref()
             .filter(|_| known.link == Link::Connected)
+    }
+
+    pub fn takeover(&self, member: MemberId) -> Option<&TakeoverReport> {
+        self.report_of(member)?.takeover.as_deref()
+    }
+
+    /// The pods of a sealed store are never Ready, so that its Service has no endpoints. To heal and update it, the
+    /// operator treats those that the leader reports as caught up as Ready.
+    pub fn infer_sealed_readiness(&mut self, status: &TaskStoreClusterStatus) {
+        let Some(leader) = self.leader(status).filter(|_| status.successor.is_some()) else {
+            return;
+        };
+        let mut caught_up = leader.raft.membership.members();
+        caught_up.retain(|member| leader.is_caught_up(*member));
+        for pod in self.pods.values_mut() {
+            pod.ready = pod.runs() && caught_up.contains(&pod.member);
+        }
     }
 
     pub fn phase_of(&self, member: MemberId) -> Option<Phase> {

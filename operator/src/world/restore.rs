@@ -3,6 +3,7 @@
 use crds::TaskStoreRestoreStatus;
 use crds::destination::Lineage;
 use crds::restore::{BucketSource, RestoreUpto, TaskStoreRestoreSpec};
+use crds::standby::FollowSource;
 use jiff::Timestamp;
 
 /// State of the TaskStoreRestore that provides a new cluster's data.
@@ -19,6 +20,27 @@ pub enum Restore {
 pub struct RestoreRequest {
     pub source: BucketSource,
     pub upto: RestoreUpto,
+    /// Set for a standby.
+    pub follow: Option<FollowSource>,
+}
+
+impl RestoreRequest {
+    /// The member finds the primary's incarnation itself, so the request starts at the first.
+    pub fn following(follow: &FollowSource) -> Self {
+        let lineage = Lineage {
+            cluster_id: follow.cluster_id.clone(),
+            incarnation: 1,
+        };
+        Self {
+            source: BucketSource {
+                destination: follow.destination.clone(),
+                lineage,
+                backup: None,
+            },
+            upto: RestoreUpto::default(),
+            follow: Some(follow.clone()),
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]

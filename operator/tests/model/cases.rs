@@ -2,6 +2,7 @@
 
 use crds::MemberId;
 use crds::cluster::{OnDrain, VolumePolicy};
+use crds::standby::Promote;
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::world::{Lifecycle, PodPhase, RestoreProgress, VolumeState};
@@ -34,6 +35,30 @@ fn restore<const SIZE: i32>(world: &mut World) {
 fn restore_outlived(world: &mut World) {
     world.create_restored(1);
     world.restore_response = Some(RestoreProgress::IncarnationTaken(7));
+}
+
+fn follow(world: &mut World) {
+    world.create_standby(Promote::Never);
+}
+
+fn switch_over(world: &mut World) {
+    follow(world);
+    world.run();
+    world.promote(Promote::Switchover);
+}
+
+/// The primary was restored before, so the standby has to change its incarnation.
+fn fail_over(world: &mut World) {
+    world.create_standby(Promote::Failover);
+    world.takeover.is_primary_lost = true;
+    world.restore_response = Some(RestoreProgress::IncarnationTaken(7));
+}
+
+fn lose_pods_when_sealed(world: &mut World) {
+    world.allow_takeover();
+    world.run();
+    world.seal();
+    lose_pods(world);
 }
 
 /// The bucket rejects the restore permanently.
@@ -403,7 +428,7 @@ fn resize_and_back(world: &mut World) {
 }
 
 #[rustfmt::skip]
-pub static CASES: [Case; 70] = [
+pub static CASES: &[Case] = &[
     Case { name: "create 1", from: 0, happens: create::<1> },
     Case { name: "create 3", from: 0, happens: create::<3> },
     Case { name: "create 5", from: 0, happens: create::<5> },
@@ -412,6 +437,11 @@ pub static CASES: [Case; 70] = [
     Case { name: "restore what has lived on", from: 0, happens: restore_outlived },
     Case { name: "restore rejected", from: 0, happens: restore_refused },
     Case { name: "restore beside a retired volume", from: 3, happens: restore_beside },
+    Case { name: "standby follows", from: 0, happens: follow },
+    Case { name: "switchover", from: 0, happens: switch_over },
+    Case { name: "failover", from: 0, happens: fail_over },
+    Case { name: "takeover allowed", from: 3, happens: World::allow_takeover },
+    Case { name: "pods lost when sealed", from: 3, happens: lose_pods_when_sealed },
     Case { name: "gone back in place", from: 3, happens: restore_in_place },
     Case { name: "gone back in place by the log", from: 3, happens: restore_in_place_from_log },
     Case { name: "in-place restore rejected", from: 3, happens: restore_in_place_rejected },

@@ -26,6 +26,7 @@ mod sidecar;
 mod sidecar_effects;
 mod spec_changes;
 mod stale_views;
+mod standby;
 mod streams;
 mod world;
 

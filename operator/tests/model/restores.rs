@@ -77,6 +77,8 @@ fn fill(cluster: &mut TaskStoreCluster) {
         state_hash: "5a".into(),
         tasks: 1,
         claimed: true,
+        lossless: false,
+        had_access_rules: false,
         upto: Default::default(),
         restore: None,
     });

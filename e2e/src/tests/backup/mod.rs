@@ -5,4 +5,5 @@ pub mod in_place;
 pub mod in_place_partition;
 pub mod restore;
 pub mod s3;
+pub mod standby;
 pub mod volume;

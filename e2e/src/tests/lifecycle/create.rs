@@ -121,7 +121,10 @@ async fn send(
     let name = format!("case-{number}");
     for object in [&mut old, &mut new] {
         object["metadata"]["name"] = name.clone().into();
-        object["spec"]["paused"] = true.into();
+        match object["kind"] == "TaskStoreRestore" {
+            true => object["spec"]["cluster"]["spec"]["paused"] = true.into(),
+            false => object["spec"]["paused"] = true.into(),
+        }
     }
     let made = api
         .create(&PostParams::default(), &serde_json::from_value(old)?)

@@ -9,13 +9,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use taskstore_api::{TaskStoreClient, v1};
+use taskstore_api::{Endpoints, TaskStoreClient, v1};
 use tokio::time::timeout;
 
 use crate::cluster::store::Store;
 
 const PRODUCERS: usize = 3;
 const WORKERS: usize = 2;
+/// One more client does the final check.
+const CLIENTS: usize = PRODUCERS + WORKERS + 1;
 /// The load is light, because tests share a small machine: about one task every 10 ms. Workers pause between claims so
 /// that they get batches, instead of costing three writes per task.
 const PACE: Pace = Pace {
@@ -69,11 +71,23 @@ impl Load {
     /// Starts the load and waits for the first acknowledged task. `namespace` is a store namespace, which separates the
     /// loads of one test.
     pub async fn start(store: &Store, namespace: &str) -> Result<Self> {
-        let mut queues = Vec::new();
-        for _ in 0..=PRODUCERS + WORKERS {
-            let client = store.client().await?.with_deadline(CALL_DEADLINE);
-            queues.push(queue(client, namespace));
+        let mut clients = Vec::new();
+        for _ in 0..CLIENTS {
+            clients.push(store.client().await?);
         }
+        Self::run(clients, namespace).await
+    }
+
+    /// Like `start`, for addresses that may belong to several stores.
+    pub async fn start_at(endpoints: &Endpoints, namespace: &str) -> Result<Self> {
+        let clients = (0..CLIENTS).map(|_| TaskStoreClient::connect(endpoints));
+        Self::run(clients.collect::<Result<_, _>>()?, namespace).await
+    }
+
+    async fn run(clients: Vec<TaskStoreClient>, namespace: &str) -> Result<Self> {
+        let clients = clients.into_iter();
+        let queues = clients.map(|client| queue(client.with_deadline(CALL_DEADLINE), namespace));
+        let mut queues: Vec<Queue> = queues.collect();
         let workers = queues.split_off(PRODUCERS + 1);
         let queue = queues.remove(0);
         let work = Work::start(Arc::new(Numbers::default()), PACE, queues, workers);

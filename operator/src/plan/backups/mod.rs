@@ -15,6 +15,7 @@ pub mod schedule;
 pub mod scope;
 mod shipper;
 mod shipping;
+pub mod takeover;
 
 use crds::TaskStoreCluster;
 use crds::job::Job;

@@ -22,6 +22,7 @@ pub fn is_idle(draft: &Draft<'_>, pod: &Pod, role: MemberRole) -> bool {
         _ => false,
     };
     pod.start == StartMode::Inspect
+        || draft.recorded.standby.is_some()
         || never_voted
         || (!pod.runs() && !draft.leader.is_some_and(is_alive))
 }

@@ -12,6 +12,7 @@
 //! TaskStoreRestore is missing waits for it and never starts empty.
 
 pub mod in_place;
+mod standby;
 
 use crds::MemberId;
 use crds::job::{Job, RestoreStep, RestoreTarget};
@@ -88,7 +89,10 @@ pub fn plan(draft: &mut Draft<'_>) -> bool {
     let Some(&Job::Restore(RestoreStep::Fill(first))) = draft.job() else {
         return false;
     };
-    fill(draft, first);
+    standby::record_request(draft);
+    if draft.plan.progress.standby.is_none() || standby::maintain(draft, first) {
+        fill(draft, first);
+    }
     true
 }
 
@@ -124,12 +128,19 @@ fn fill(draft: &mut Draft<'_>, step: RestoreTarget) {
         record_restored(draft, report);
         match volume.state {
             VolumeState::Unformatted => draft.act(VolumeAction::MarkFormatted(volume.seen())),
-            _ => draft.step(Job::Restore(RestoreStep::Start(step))),
+            _ => {
+                draft.step(Job::Restore(RestoreStep::Start(step)));
+                if draft.plan.progress.standby.take().is_some() {
+                    draft.renew_deadline();
+                }
+            }
         }
     } else if observed.restore == Some(Restore::Ended) {
         // Delete the pod, or a restarted container could still complete a restore that was reported as failed.
         draft.delete_pod(first, DeleteReason::Cancelled);
         resolved_request(draft);
+    } else if let Some(RestoreProgress::Standby(progress)) = &report.restore_progress {
+        standby::follow(draft, first, progress);
     } else {
         draft.wait(Waiting::Restore(first, report.restore_progress.clone()));
     }

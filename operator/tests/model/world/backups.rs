@@ -40,6 +40,8 @@ pub struct Bucket {
     pub rot: Option<String>,
     /// Whether a restore's target time is later than everything in the bucket.
     pub is_end: bool,
+    /// Whether the store that is restored had access rules.
+    pub has_access_rules: bool,
     /// Members that ship the log.
     pub shippers: BTreeSet<MemberId>,
     /// How many backups the last request to prune keeps, and which ones it must not delete.
@@ -267,6 +269,8 @@ impl World {
                     state_hash: "5a".into(),
                     tasks: 3,
                     claimed: false,
+                    lossless: false,
+                    had_access_rules: false,
                     upto: Default::default(),
                     restore: None,
                 }),

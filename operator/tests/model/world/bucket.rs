@@ -29,6 +29,7 @@ pub fn order() -> RestoreRequest {
             backup: None,
         },
         upto: RestoreUpto::default(),
+        follow: None,
     }
 }
 
@@ -50,7 +51,7 @@ impl World {
             && operation.is_none_or(|operation| operation.job.kind() != OperationKind::Restore);
         match (has_begun, &self.objects.restore) {
             (true, _) => None,
-            (false, None) => Some(Restore::Missing),
+            (false, None) => Some(operator::observe::objects::restore(None, cluster)),
             (false, known) => known.clone(),
         }
     }
@@ -63,6 +64,7 @@ impl World {
             restoring.map(|pod| pod.member).collect::<Vec<_>>()
         };
         for member in starts_so(&self.objects) {
+            let (is_standby, standby) = (self.is_standby(member), self.standby_report(member));
             let Some(volume) = self.objects.volume_of(member) else {
                 continue;
             };
@@ -78,12 +80,20 @@ impl World {
                 }
                 None => {}
             }
+            let before = match standby {
+                Some(report) => {
+                    disk.restore_progress = Some(RestoreProgress::Standby(Box::new(report)));
+                    continue;
+                }
+                None if is_standby => 1,
+                None => INCARNATION,
+            };
             let requests = self
                 .restores
                 .iter()
                 .filter_map(|known| known.request.as_ref());
-            let before = requests.map(|order| order.source.lineage.incarnation).max();
-            let before = before.unwrap_or(INCARNATION);
+            let in_place = requests.map(|order| order.source.lineage.incarnation).max();
+            let before = in_place.unwrap_or(before);
             assert!(member.incarnation() > before, "tokens only grow");
             let config = Membership {
                 voters: BTreeSet::from([member]),
@@ -102,6 +112,8 @@ impl World {
                     state_hash: "5a".into(),
                     tasks: 3,
                     claimed: true,
+                    lossless: is_standby && !self.takeover.is_primary_lost,
+                    had_access_rules: self.bucket.has_access_rules,
                     upto: Default::default(),
                     restore: None,
                 }),

@@ -252,6 +252,14 @@ impl World {
                 self.raft.feature_level = self.raft.feature_level.max(*level);
                 self.raft.spread(&self.objects, &mut self.disks);
             }
+            Action::Member(MemberAction::SetTakeover { leader, is_allowed }) => {
+                return self.set_takeover(&seen.0, *leader, *is_allowed);
+            }
+            Action::Member(MemberAction::Promote {
+                member, promote, ..
+            }) => {
+                return self.request_promotion(*member, *promote);
+            }
             Action::Member(MemberAction::SetAccess { member, rules }) => {
                 return self.set_access(&seen.0, *member, rules.clone());
             }
@@ -606,7 +614,7 @@ impl World {
         if asks_too_much(&pod) {
             self.too_big.insert(uid.clone());
         }
-        if self.has_affinity {
+        if self.has_affinity || start != StartMode::Serve {
             self.rendered_pods.insert(uid, pod.clone());
         }
         let labels = pod.metadata.labels.as_ref().expect("rendered");

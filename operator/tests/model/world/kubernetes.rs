@@ -285,7 +285,7 @@ impl World {
             .values()
             .map(|pod| pod.member)
             .filter(|member| raft::serves(&self.objects, &self.disks, *member))
-            .filter(|member| !is_fenced(*member))
+            .filter(|member| !is_fenced(*member) && !self.takeover.is_sealed())
             .collect();
         for pod in self.objects.pods.values_mut() {
             let runs = able.contains(&pod.member);

@@ -25,6 +25,7 @@ pub mod runs;
 pub mod server;
 mod services;
 pub mod sidecar;
+mod standby;
 mod triggers;
 mod trust;
 mod volumes;
@@ -72,6 +73,7 @@ pub struct World {
     pub has_fixed_volumes: bool,
     pub trust: trust::Trust,
     pub bucket: backups::Bucket,
+    pub takeover: standby::Takeover,
     /// Until when the apps of terminating pods keep running.
     pub apps_end_at: Option<Timestamp>,
     /// The bucket's response to a restore, instead of the requested data.
@@ -90,7 +92,7 @@ pub struct World {
     replaced_apps: BTreeSet<String>,
     /// UIDs of pods that request more than any node has.
     too_big: BTreeSet<String>,
-    /// The pods as the operator rendered them, by UID.
+    /// The pods as the operator rendered them, by UID. Serving pods are kept only with `has_affinity`.
     pub rendered_pods: BTreeMap<String, k8s_openapi::api::core::v1::Pod>,
     /// Whether the scheduler obeys anti-affinity. Without it, all sizes fit on the few nodes.
     pub has_affinity: bool,
@@ -140,6 +142,7 @@ impl World {
             has_fixed_volumes: false,
             trust: trust::Trust::default(),
             bucket: backups::Bucket::default(),
+            takeover: standby::Takeover::default(),
             apps_end_at: None,
             restore_response: None,
             rendered_budget: None,
@@ -214,7 +217,12 @@ impl World {
             for (member, known) in &mut observed.members {
                 let pod = self.objects.pod_of(*member);
                 let bundle = pod.map(|pod| self.trust.of(pod)).unwrap_or_default();
-                known.report.as_mut().expect("it reports").bundle = bundle;
+                let report = known.report.as_mut().expect("it reports");
+                report.bundle = bundle;
+                report.takeover = self.takeover.row.clone().map(Box::new);
+            }
+            if let Some(status) = self.cluster.as_ref().and_then(|it| it.status.as_ref()) {
+                observed.infer_sealed_readiness(status);
             }
         }
         observed.draining_nodes = self.cordoned.iter().cloned().collect();

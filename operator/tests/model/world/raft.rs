@@ -57,12 +57,13 @@ pub struct Raft {
     pub acknowledged: u64,
 }
 
-/// Returns the highest feature level that the pod's image supports. `next:1` is the next version, and `ruled:1` one
-/// with access rules.
+/// Returns the highest feature level that the pod's image supports. `next:1` is the next version, `ruled:1` one
+/// with access rules, and `sealable:1` one that supports a standby.
 pub fn feature_level_max(pod: &Pod) -> u32 {
     match pod.image.split(':').next() {
         Some("next") => 2,
         Some("ruled") => 5,
+        Some("sealable") => 6,
         _ => 1,
     }
 }
@@ -469,6 +470,7 @@ impl Raft {
                 .restore_progress
                 .clone()
                 .filter(|_| pod.start == StartMode::Restore),
+            takeover: None,
             is_disk_high_water: false,
             is_fenced: disk.is_fenced,
             bundle: Vec::new(),

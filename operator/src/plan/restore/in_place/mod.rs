@@ -112,6 +112,11 @@ fn validate(draft: &Draft<'_>, restore: &InPlaceRestore) -> Option<String> {
              incarnation from status.identity of the TaskStoreCluster"
         ));
     }
+    if let Some(successor) = &draft.recorded.successor {
+        return Some(format!(
+            "cluster {name} is sealed, because cluster {successor} has taken over: restore into a new cluster instead"
+        ));
+    }
     if let Some(message) = missing_target_error(draft, restore) {
         return Some(message);
     }

@@ -1,0 +1,229 @@
+//! A standby in a second namespace, which shares only the bucket with its primary. Clients know both addresses.
+
+use super::restore::{check_until, destination};
+use crate::cluster::bucket;
+use crate::cluster::local::Frozen;
+use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store, has_reason};
+use crate::tests::TestContext;
+use crate::tests::recovery::quorum_loss::create;
+use crate::tests::support::load::Load;
+use anyhow::{Context, Result, ensure};
+use crds::names::{CLIENT_PORT, label};
+use crds::status::Restored;
+use crds::{ConditionType, Reason, TaskStoreCluster};
+use serde_json::{Value, json};
+use std::path::Path;
+use std::time::{Duration, Instant};
+use taskstore_api::{Endpoints, Pem, TaskStoreClient, Trust};
+
+const STORE: &str = "store";
+/// A name in the certificates of both sites.
+const HOST: &str = "tasks.example.com";
+
+pub async fn switchover_and_failover(test: TestContext) -> Result<()> {
+    let west = TestContext {
+        namespace: format!("{}-west", test.namespace),
+        ..test.clone()
+    };
+    let namespace = ["create", "namespace", &west.namespace];
+    test.cluster.kubectl(&namespace).await?;
+    let outcome = run(&test, &west).await;
+    if outcome.is_err() {
+        let describe = ["describe", "taskstorerestores,taskstoreclusters,pods"];
+        eprintln!("{}", west.kubectl(&describe).await.unwrap_or_default());
+        let logs = [
+            "logs",
+            "--selector",
+            label::CLUSTER,
+            "--prefix",
+            "--tail=60",
+        ];
+        eprintln!("{}", west.kubectl(&logs).await.unwrap_or_default());
+    }
+    let delete = ["delete", "namespace", &west.namespace, KUBECTL_TIMEOUT];
+    outcome.and(test.cluster.kubectl(&delete).await.map(drop))
+}
+
+async fn run(test: &TestContext, west: &TestContext) -> Result<()> {
+    bucket::make().await?;
+    let spec = json!({
+        "replicas": 3,
+        "storage": {"size": "1Gi", "logBudget": "256Mi", "whenDeleted": "Delete"},
+        "resources": {"requests": {"cpu": "20m", "memory": "64Mi"}},
+        "tls": {"hostNames": [HOST]},
+        "backup": {"destination": serde_json::from_str::<Value>(&destination(test)?)?, "allowTakeover": true},
+    });
+    let (east, west) = (
+        Site::open(test, &spec).await?,
+        Site::open(west, &spec).await?,
+    );
+    east.apply("TaskStoreCluster", &spec).await?;
+    west.follow(&east).await?;
+
+    let ca_file = tempfile::NamedTempFile::new()?;
+    trust(ca_file.path(), [&east, &west]).await?;
+    let endpoints = Endpoints {
+        addresses: vec![east.address.clone(), west.address.clone()],
+        trust: Trust::Tls {
+            ca: Pem::File(ca_file.path().to_owned()),
+            server_name: Some(HOST.to_owned()),
+            identity: None,
+        },
+    };
+    let load = Load::start_at(&endpoints, "switchover").await?;
+    for (old, new) in [(&east, &west), (&west, &east)] {
+        load.await_creates(100).await?;
+        load.take_gap_ms();
+        let restored = new.promote("Switchover").await?;
+        load.await_creates(100).await?;
+        let gap = load.take_gap_ms();
+        test.measurements.add("switchover_write_gap_ms", gap);
+        ensure!(restored.lossless, "{restored:?}");
+        old.await_sealed().await?;
+        old.delete().await?;
+        old.follow(new).await?;
+        trust(ca_file.path(), [old, new]).await?;
+    }
+    load.finish().await?;
+    fail_over(&east, &west, &endpoints).await
+}
+
+/// Fails over from a frozen primary, which must seal itself when it thaws.
+async fn fail_over(old: &Site, new: &Site, endpoints: &Endpoints) -> Result<()> {
+    let load = Load::start_at(endpoints, "before").await?;
+    load.await_creates(1_000).await?;
+    let stale = old
+        .store
+        .client_of_each(&Pem::Text(old.store.ca_pem().await?))
+        .await?;
+    let pods = old.store.pods().await?;
+    let uids = pods.iter().filter_map(|pod| pod.metadata.uid.as_deref());
+    let frozen = uids.map(Frozen::pod).collect::<Result<Vec<_>>>()?;
+    let ledger = load.stop().await;
+
+    let start = Instant::now();
+    let restored = new.promote("Failover").await?;
+    let seconds = start.elapsed().as_secs_f64();
+    new.test
+        .measurements
+        .add("failover_to_serving_seconds", seconds);
+    let client = TaskStoreClient::connect(endpoints)?.with_deadline(READY_TIMEOUT);
+    check_until(&new.test, "failover", &ledger, &client, &restored).await?;
+
+    let load = Load::start_at(endpoints, "after").await?;
+    drop(frozen);
+    for client in stale {
+        let client = client.with_deadline(Duration::from_secs(3));
+        let created = create(&client, "stale").await;
+        ensure!(created.is_err(), "the old primary accepted a write");
+    }
+    old.await_sealed().await?;
+    load.await_creates(100).await?;
+    load.finish().await.map(drop)
+}
+
+/// Replaces the CA file in one step, as the kubelet does.
+async fn trust(file: &Path, sites: [&Site; 2]) -> Result<()> {
+    let bundle = sites[0].store.ca_pem().await? + &sites[1].store.ca_pem().await?;
+    let next = file.with_extension("next");
+    std::fs::write(&next, bundle)?;
+    Ok(std::fs::rename(next, file)?)
+}
+
+struct Site {
+    test: TestContext,
+    store: Store,
+    spec: Value,
+    /// Of a Service that outlives the site's stores, as a DNS name would.
+    address: String,
+}
+
+impl Site {
+    async fn open(test: &TestContext, spec: &Value) -> Result<Self> {
+        bucket::secret(&test.cluster, &test.namespace).await?;
+        let selector =
+            json!({label::CLUSTER: STORE, label::APP_COMPONENT: label::COMPONENT_MEMBER});
+        let service = json!({
+            "apiVersion": "v1", "kind": "Service", "metadata": {"name": "site"},
+            "spec": {"selector": selector, "ports": [{"port": CLIENT_PORT}]},
+        });
+        test.apply(&service.to_string()).await?;
+        let ip = ["get", "service/site", "--output=jsonpath={.spec.clusterIP}"];
+        Ok(Self {
+            test: test.clone(),
+            store: Store::open(&test.cluster, &test.namespace, STORE).await?,
+            spec: spec.clone(),
+            address: format!("{}:{CLIENT_PORT}", test.kubectl(&ip).await?.trim()),
+        })
+    }
+
+    async fn apply(&self, kind: &str, spec: &Value) -> Result<()> {
+        let object = json!({
+            "apiVersion": "taskstore.dev/v1alpha1", "kind": kind, "metadata": {"name": STORE}, "spec": spec,
+        });
+        self.test.apply(&object.to_string()).await.map(drop)
+    }
+
+    async fn await_reason(&self, kind: ConditionType, reason: Reason) -> Result<TaskStoreCluster> {
+        let what = format!("{} is {reason}", self.test.namespace);
+        let is_met = |cluster: &TaskStoreCluster| has_reason(cluster, kind, reason);
+        self.store.until(&what, READY_TIMEOUT, is_met).await
+    }
+
+    async fn await_sealed(&self) -> Result<()> {
+        let sealed = self.await_reason(ConditionType::Ready, Reason::Sealed);
+        sealed.await.map(drop)
+    }
+
+    /// Makes this site a standby, and waits until it could take over.
+    async fn follow(&self, primary: &Site) -> Result<()> {
+        primary.store.ready(3, READY_TIMEOUT).await?;
+        let allowed = primary.await_reason(ConditionType::TakeoverReady, Reason::TakeoverAllowed);
+        let identity = allowed.await?.status.and_then(|status| status.identity);
+        let follow = json!({
+            "destination": self.spec["backup"]["destination"],
+            "clusterId": identity.context("no identity")?.cluster_id,
+        });
+        let spec =
+            json!({"source": {"follow": follow}, "cluster": {"name": STORE, "spec": self.spec}});
+        self.apply("TaskStoreRestore", &spec).await?;
+        self.wait("--for=condition=TakeoverReady").await
+    }
+
+    async fn promote(&self, how: &str) -> Result<Restored> {
+        let patch = json!({"spec": {"source": {"follow": {"promote": how}}}}).to_string();
+        let patch = [
+            "patch",
+            "taskstorerestore",
+            STORE,
+            "--type=merge",
+            "--patch",
+            &patch,
+        ];
+        self.test.kubectl(&patch).await?;
+        self.wait("--for=jsonpath={.status.phase}=Completed")
+            .await?;
+        let status = self.store.get().await?.status;
+        status
+            .and_then(|status| status.restored)
+            .context("nothing was restored")
+    }
+
+    async fn wait(&self, until: &str) -> Result<()> {
+        let wait = ["wait", "taskstorerestore", STORE, until, KUBECTL_TIMEOUT];
+        self.test.kubectl(&wait).await.map(drop)
+    }
+
+    async fn delete(&self) -> Result<()> {
+        let both = "taskstorerestore,taskstorecluster";
+        let delete = [
+            "delete",
+            both,
+            STORE,
+            "--ignore-not-found",
+            "--cascade=foreground",
+            KUBECTL_TIMEOUT,
+        ];
+        self.test.kubectl(&delete).await.map(drop)
+    }
+}

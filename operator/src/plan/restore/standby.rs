@@ -1,0 +1,144 @@
+//! A standby: a restore whose member follows the bucket, and stays in the step `Fill` until it is promoted.
+//!
+//! The member runs the protocol. The operator only passes the promotion on, and keeps a pod and a volume for it. Nothing
+//! on that volume is irreplaceable, so unlike a voter's it is recreated when it is lost.
+
+use crds::job::RestoreTarget;
+use crds::standby::{FollowSource, Promote, StandbyStatus};
+use crds::{MemberId, Reason, duration};
+
+use crate::actions::{DeleteReason, MemberAction};
+use crate::plan::draft::Draft;
+use crate::plan::loss;
+use crate::plan::reports::{no, yes};
+use crate::plan::waiting::Waiting;
+use crate::world::standby::{Blocker, StandbyReport};
+use crate::world::{Lifecycle, Restore};
+
+/// Copies the request to status. A promotion is never taken back, even if the TaskStoreRestore is recreated without it.
+pub fn record_request(draft: &mut Draft<'_>) {
+    let Some(Restore::Resolved(request)) = &draft.observed.restore else {
+        return;
+    };
+    let Some(follow) = &request.follow else {
+        return;
+    };
+    let standby = draft
+        .plan
+        .progress
+        .standby
+        .get_or_insert_with(|| StandbyStatus {
+            follow: follow.clone(),
+            applied: None,
+        });
+    standby.follow.promote = standby.follow.promote.max(follow.promote);
+}
+
+/// Keeps a standby going. Returns false if its member was replaced, because it lost its volume.
+pub fn maintain(draft: &mut Draft<'_>, step: RestoreTarget) -> bool {
+    // Following never ends by itself, and a switchover waits indefinitely.
+    if let Some(operation) = &mut draft.plan.progress.operation {
+        operation.deadline = None;
+    }
+    if has_lost_volume(draft, step.new) {
+        let next = draft.next_member(step.new.incarnation());
+        super::record(draft, &draft.identity.cluster_id, next, None);
+        return false;
+    }
+    let pods = draft.observed.pods.values().map(|pod| pod.member);
+    for earlier in pods.filter(|member| *member != step.new && Some(*member) != step.before) {
+        draft.delete_certificate(earlier);
+        draft.delete_pod(earlier, DeleteReason::Cancelled);
+    }
+    true
+}
+
+fn has_lost_volume(draft: &Draft<'_>, member: MemberId) -> bool {
+    let recorded = draft.recorded_volume(member);
+    let volume = draft.observed.volume_of(member);
+    volume.is_some_and(|volume| volume.lifecycle == Lifecycle::Deleting)
+        || (recorded.is_some() && loss::volume(draft.observed, member, recorded).is_some())
+}
+
+/// Records the member's progress, and requests the promotion if the member does not know of it.
+pub fn follow(draft: &mut Draft<'_>, member: MemberId, report: &StandbyReport) {
+    let Some(standby) = &mut draft.plan.progress.standby else {
+        return;
+    };
+    if report.applied.is_some() {
+        standby.applied.clone_from(&report.applied);
+    }
+    let FollowSource {
+        promote,
+        drain,
+        cluster_id,
+        ..
+    } = standby.follow.clone();
+    if report.requested < promote {
+        draft.act(MemberAction::Promote {
+            member,
+            promote,
+            drain_seconds: duration::seconds(&drain).unwrap_or_default(),
+        });
+    }
+    let (state, reason, message) = match (&report.blocker, &report.applied) {
+        (Some((blocker, problem)), _) => {
+            let (reason, remedy) = explain(*blocker);
+            no(reason, format!("{problem}; {remedy}"))
+        }
+        (None, None) => no(Reason::Restoring, "loading the primary's newest backup"),
+        (None, Some(_)) if promote == Promote::Never => {
+            yes(Reason::Following, format!("following cluster {cluster_id}"))
+        }
+        (None, Some(_)) => yes(Reason::Promoting, promotion(promote, report.is_elected)),
+    };
+    if reason != Reason::Following {
+        draft.wait(Waiting::Standby(reason, message.clone()));
+    }
+    draft.plan.takeover = Some((state, reason, message));
+}
+
+fn promotion(promote: Promote, is_elected: bool) -> &'static str {
+    match (is_elected, promote) {
+        (false, _) => "catching up with the primary's log before the promotion",
+        (true, Promote::Failover) => "waiting up to 30 seconds for the primary's seal",
+        (true, _) => "waiting for the primary to drain and seal",
+    }
+}
+
+fn explain(blocker: Blocker) -> (Reason, &'static str) {
+    match blocker {
+        Blocker::ClusterNotFound => (
+            Reason::PrimaryNotFound,
+            "source.follow.clusterId must be the primary's status.identity.clusterId",
+        ),
+        Blocker::BucketUnavailable => (
+            Reason::DestinationUnavailable,
+            "check source.follow.destination and its credentials",
+        ),
+        Blocker::Unreadable => (
+            Reason::LogUnreadable,
+            "check the encryption keys, or take a new backup of the primary",
+        ),
+        Blocker::MemberTooOld => (
+            Reason::MemberTooOld,
+            "set spec.image of the standby's TaskStoreCluster to the primary's version or later",
+        ),
+        Blocker::TakeoverNotAllowed => (
+            Reason::TakeoverNotAllowed,
+            "set spec.backup.allowTakeover on the primary",
+        ),
+        Blocker::NoWriteAccess => (
+            Reason::DestinationRefused,
+            "a promotion needs write permission on the primary's bucket",
+        ),
+        Blocker::Volume => (
+            Reason::DiskHighWater,
+            "increase spec.storage.size of the standby's TaskStoreCluster, or delete its PVC to get a new one",
+        ),
+        Blocker::PrimarySilent => (
+            Reason::PrimarySilent,
+            "if the primary is lost, set source.follow.promote to Failover",
+        ),
+    }
+}
