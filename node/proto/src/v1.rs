@@ -56,6 +56,9 @@ pub struct MemberStatus {
     /// Id of a signing key that a recent token used but the issuer's JWKS lacks. Empty if there is none.
     #[prost(string, tag = "16")]
     pub unknown_key: ::prost::alloc::string::String,
+    /// Set only if Raft is running and the store allows takeover, as far as this member has applied the log.
+    #[prost(message, optional, tag = "17")]
+    pub takeover: ::core::option::Option<TakeoverStatus>,
 }
 impl ::prost::Name for MemberStatus {
     const NAME: &'static str = "MemberStatus";
@@ -88,6 +91,9 @@ pub struct RestoreStatus {
     /// Otherwise 0.
     #[prost(uint32, tag = "6")]
     pub outlived_by: u32,
+    /// Set only on a standby, until the restore is complete.
+    #[prost(message, optional, tag = "7")]
+    pub standby: ::core::option::Option<StandbyStatus>,
 }
 impl ::prost::Name for RestoreStatus {
     const NAME: &'static str = "RestoreStatus";
@@ -125,6 +131,9 @@ pub struct RestoredFacts {
     /// The requested point in time is later than everything in the bucket.
     #[prost(bool, tag = "9")]
     pub is_end: bool,
+    /// A standby was promoted from a sealed state, so it has every write that the source store acknowledged.
+    #[prost(bool, tag = "10")]
+    pub lossless: bool,
 }
 impl ::prost::Name for RestoredFacts {
     const NAME: &'static str = "RestoredFacts";
@@ -1013,6 +1022,125 @@ impl ::prost::Name for Issuer {
         "/taskstore.v1.Issuer".into()
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetTakeoverRequest {
+    /// Where the store ships its log and looks for a successor. Absent withdraws the permission.
+    #[prost(message, optional, tag = "1")]
+    pub destination: ::core::option::Option<BackupDestination>,
+}
+impl ::prost::Name for SetTakeoverRequest {
+    const NAME: &'static str = "SetTakeoverRequest";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.SetTakeoverRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.SetTakeoverRequest".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetTakeoverResponse {}
+impl ::prost::Name for SetTakeoverResponse {
+    const NAME: &'static str = "SetTakeoverResponse";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.SetTakeoverResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.SetTakeoverResponse".into()
+    }
+}
+/// The primary's side of a takeover.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TakeoverStatus {
+    #[prost(enumeration = "TakeoverPhase", tag = "1")]
+    pub phase: i32,
+    /// As given to SetTakeover.
+    #[prost(message, optional, tag = "2")]
+    pub destination: ::core::option::Option<BackupDestination>,
+    /// Cluster id of the standby that takes over. Empty in the phase ALLOWED.
+    #[prost(string, tag = "3")]
+    pub successor: ::prost::alloc::string::String,
+    /// The member must confirm that there is no successor. Until then it serves no client as the leader.
+    #[prost(bool, tag = "4")]
+    pub awaits_check: bool,
+    /// Why this member's last request to the bucket failed. Empty if it succeeded.
+    #[prost(string, tag = "5")]
+    pub problem: ::prost::alloc::string::String,
+}
+impl ::prost::Name for TakeoverStatus {
+    const NAME: &'static str = "TakeoverStatus";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.TakeoverStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.TakeoverStatus".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PromoteRequest {
+    #[prost(enumeration = "Promotion", tag = "1")]
+    pub promotion: i32,
+    /// How long a switchover lets the primary's running tasks finish. At most one hour.
+    #[prost(uint64, tag = "2")]
+    pub drain_ms: u64,
+}
+impl ::prost::Name for PromoteRequest {
+    const NAME: &'static str = "PromoteRequest";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.PromoteRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.PromoteRequest".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PromoteResponse {}
+impl ::prost::Name for PromoteResponse {
+    const NAME: &'static str = "PromoteResponse";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.PromoteResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.PromoteResponse".into()
+    }
+}
+/// The standby's side of a takeover. RestoreStatus.problem describes the blocker.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StandbyStatus {
+    #[prost(enumeration = "StandbyPhase", tag = "1")]
+    pub phase: i32,
+    /// Unspecified until Promote is called.
+    #[prost(enumeration = "Promotion", tag = "2")]
+    pub requested: i32,
+    #[prost(enumeration = "StandbyBlocker", tag = "3")]
+    pub blocker: i32,
+    /// Incarnation of the primary that the standby follows; 0 until it has loaded a backup.
+    #[prost(uint32, tag = "4")]
+    pub incarnation: u32,
+    /// Last applied entry. Absent until the standby has loaded a backup.
+    #[prost(message, optional, tag = "5")]
+    pub log_id: ::core::option::Option<LogId>,
+    /// The primary's clock at that entry.
+    #[prost(uint64, tag = "6")]
+    pub wall_time_ms: u64,
+    /// Hash of the state at that entry.
+    #[prost(string, tag = "7")]
+    pub state_hash: ::prost::alloc::string::String,
+}
+impl ::prost::Name for StandbyStatus {
+    const NAME: &'static str = "StandbyStatus";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.StandbyStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.StandbyStatus".into()
+    }
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum MemberPhase {
@@ -1129,6 +1257,165 @@ impl BackupPhase {
             "BACKUP_PHASE_UPLOADING" => Some(Self::Uploading),
             "BACKUP_PHASE_VERIFYING" => Some(Self::Verifying),
             "BACKUP_PHASE_DONE" => Some(Self::Done),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum TakeoverPhase {
+    Unspecified = 0,
+    /// A standby may take over.
+    Allowed = 1,
+    /// A standby is taking over. No task is claimed, and running tasks may finish.
+    Draining = 2,
+    /// The state is frozen for good, and members reject all clients.
+    Sealed = 3,
+}
+impl TakeoverPhase {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "TAKEOVER_PHASE_UNSPECIFIED",
+            Self::Allowed => "TAKEOVER_PHASE_ALLOWED",
+            Self::Draining => "TAKEOVER_PHASE_DRAINING",
+            Self::Sealed => "TAKEOVER_PHASE_SEALED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "TAKEOVER_PHASE_UNSPECIFIED" => Some(Self::Unspecified),
+            "TAKEOVER_PHASE_ALLOWED" => Some(Self::Allowed),
+            "TAKEOVER_PHASE_DRAINING" => Some(Self::Draining),
+            "TAKEOVER_PHASE_SEALED" => Some(Self::Sealed),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Promotion {
+    Unspecified = 0,
+    /// Waits until the primary is sealed, so that no write is lost.
+    Switchover = 1,
+    /// Waits 30 s for the seal, plus any drain already requested, and then takes what the bucket has.
+    Failover = 2,
+}
+impl Promotion {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "PROMOTION_UNSPECIFIED",
+            Self::Switchover => "PROMOTION_SWITCHOVER",
+            Self::Failover => "PROMOTION_FAILOVER",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "PROMOTION_UNSPECIFIED" => Some(Self::Unspecified),
+            "PROMOTION_SWITCHOVER" => Some(Self::Switchover),
+            "PROMOTION_FAILOVER" => Some(Self::Failover),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum StandbyPhase {
+    Unspecified = 0,
+    /// The standby has not changed anything at the primary, even if a promotion is requested.
+    Following = 1,
+    /// The bucket names this standby as the successor, which cannot be undone. It is waiting for the seal.
+    Promoting = 2,
+    /// The standby is writing the final state to its volume.
+    Finishing = 3,
+}
+impl StandbyPhase {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "STANDBY_PHASE_UNSPECIFIED",
+            Self::Following => "STANDBY_PHASE_FOLLOWING",
+            Self::Promoting => "STANDBY_PHASE_PROMOTING",
+            Self::Finishing => "STANDBY_PHASE_FINISHING",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "STANDBY_PHASE_UNSPECIFIED" => Some(Self::Unspecified),
+            "STANDBY_PHASE_FOLLOWING" => Some(Self::Following),
+            "STANDBY_PHASE_PROMOTING" => Some(Self::Promoting),
+            "STANDBY_PHASE_FINISHING" => Some(Self::Finishing),
+            _ => None,
+        }
+    }
+}
+/// Why a standby cannot follow, or could not be promoted now. It keeps trying, except after ANOTHER_SUCCESSOR.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum StandbyBlocker {
+    Unspecified = 0,
+    /// The bucket has no backup of a store with this cluster id.
+    ClusterNotFound = 1,
+    /// The bucket does not respond, or denies read access.
+    BucketUnavailable = 2,
+    /// An object is missing, damaged, or encrypted with an unknown key.
+    Unreadable = 3,
+    /// The primary has a higher feature level than this binary supports.
+    MemberTooOld = 4,
+    TakeoverNotAllowed = 5,
+    NoWriteAccess = 6,
+    /// The volume has failed, or has no room for another snapshot.
+    Volume = 7,
+    /// A switchover is requested, but the last entry is over a minute old.
+    PrimarySilent = 8,
+    /// Another standby was promoted. The restore is rejected.
+    AnotherSuccessor = 9,
+}
+impl StandbyBlocker {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "STANDBY_BLOCKER_UNSPECIFIED",
+            Self::ClusterNotFound => "STANDBY_BLOCKER_CLUSTER_NOT_FOUND",
+            Self::BucketUnavailable => "STANDBY_BLOCKER_BUCKET_UNAVAILABLE",
+            Self::Unreadable => "STANDBY_BLOCKER_UNREADABLE",
+            Self::MemberTooOld => "STANDBY_BLOCKER_MEMBER_TOO_OLD",
+            Self::TakeoverNotAllowed => "STANDBY_BLOCKER_TAKEOVER_NOT_ALLOWED",
+            Self::NoWriteAccess => "STANDBY_BLOCKER_NO_WRITE_ACCESS",
+            Self::Volume => "STANDBY_BLOCKER_VOLUME",
+            Self::PrimarySilent => "STANDBY_BLOCKER_PRIMARY_SILENT",
+            Self::AnotherSuccessor => "STANDBY_BLOCKER_ANOTHER_SUCCESSOR",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "STANDBY_BLOCKER_UNSPECIFIED" => Some(Self::Unspecified),
+            "STANDBY_BLOCKER_CLUSTER_NOT_FOUND" => Some(Self::ClusterNotFound),
+            "STANDBY_BLOCKER_BUCKET_UNAVAILABLE" => Some(Self::BucketUnavailable),
+            "STANDBY_BLOCKER_UNREADABLE" => Some(Self::Unreadable),
+            "STANDBY_BLOCKER_MEMBER_TOO_OLD" => Some(Self::MemberTooOld),
+            "STANDBY_BLOCKER_TAKEOVER_NOT_ALLOWED" => Some(Self::TakeoverNotAllowed),
+            "STANDBY_BLOCKER_NO_WRITE_ACCESS" => Some(Self::NoWriteAccess),
+            "STANDBY_BLOCKER_VOLUME" => Some(Self::Volume),
+            "STANDBY_BLOCKER_PRIMARY_SILENT" => Some(Self::PrimarySilent),
+            "STANDBY_BLOCKER_ANOTHER_SUCCESSOR" => Some(Self::AnotherSuccessor),
             _ => None,
         }
     }

@@ -450,6 +450,58 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("taskstore.v1.Admin", "SetAccess"));
             self.inner.unary(req, path, codec).await
         }
+        /// Allows a standby to take over from this store, or withdraws the permission. Leader only. Requires feature level 6.
+        /// Once a takeover has begun, the permission and its URL are fixed. Idempotent.
+        pub async fn set_takeover(
+            &mut self,
+            request: impl tonic::IntoRequest<crate::v1::SetTakeoverRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::SetTakeoverResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/taskstore.v1.Admin/SetTakeover",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("taskstore.v1.Admin", "SetTakeover"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Requests the promotion of a standby, and responds immediately. The member's status reports the progress. A request
+        /// does not survive a restart, and a switchover never replaces a failover. Idempotent.
+        pub async fn promote(
+            &mut self,
+            request: impl tonic::IntoRequest<crate::v1::PromoteRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::PromoteResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/taskstore.v1.Admin/Promote",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("taskstore.v1.Admin", "Promote"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -595,6 +647,24 @@ pub mod admin_server {
             request: tonic::Request<crate::v1::SetAccessRequest>,
         ) -> std::result::Result<
             tonic::Response<crate::v1::SetAccessResponse>,
+            tonic::Status,
+        >;
+        /// Allows a standby to take over from this store, or withdraws the permission. Leader only. Requires feature level 6.
+        /// Once a takeover has begun, the permission and its URL are fixed. Idempotent.
+        async fn set_takeover(
+            &self,
+            request: tonic::Request<crate::v1::SetTakeoverRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::SetTakeoverResponse>,
+            tonic::Status,
+        >;
+        /// Requests the promotion of a standby, and responds immediately. The member's status reports the progress. A request
+        /// does not survive a restart, and a switchover never replaces a failover. Idempotent.
+        async fn promote(
+            &self,
+            request: tonic::Request<crate::v1::PromoteRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::PromoteResponse>,
             tonic::Status,
         >;
     }
@@ -1291,6 +1361,94 @@ pub mod admin_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetAccessSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/taskstore.v1.Admin/SetTakeover" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetTakeoverSvc<T: Admin>(pub Arc<T>);
+                    impl<
+                        T: Admin,
+                    > tonic::server::UnaryService<crate::v1::SetTakeoverRequest>
+                    for SetTakeoverSvc<T> {
+                        type Response = crate::v1::SetTakeoverResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<crate::v1::SetTakeoverRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::set_takeover(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetTakeoverSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/taskstore.v1.Admin/Promote" => {
+                    #[allow(non_camel_case_types)]
+                    struct PromoteSvc<T: Admin>(pub Arc<T>);
+                    impl<T: Admin> tonic::server::UnaryService<crate::v1::PromoteRequest>
+                    for PromoteSvc<T> {
+                        type Response = crate::v1::PromoteResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<crate::v1::PromoteRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::promote(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PromoteSvc(inner);
                         let codec = crate::codec::BoundedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
