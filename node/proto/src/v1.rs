@@ -134,6 +134,9 @@ pub struct RestoredFacts {
     /// A standby was promoted from a sealed state, so it has every write that the source store acknowledged.
     #[prost(bool, tag = "10")]
     pub lossless: bool,
+    /// The source store had access rules at that entry.
+    #[prost(bool, tag = "11")]
+    pub had_access_rules: bool,
 }
 impl ::prost::Name for RestoredFacts {
     const NAME: &'static str = "RestoredFacts";
