@@ -75,7 +75,7 @@ string_enum! {
         Serving,
         /// The store has not been initialized yet.
         NotInitialized,
-        /// Members are up, but no leader is elected yet.
+        /// There is no leader. The message of `Ready` says what brings the store back.
         NoLeader,
         /// There is a leader, but too few pods are Ready for the Service.
         MembersNotReady,
@@ -149,7 +149,7 @@ string_enum! {
         WaitingForReplacement,
         /// `replacement.maxPerHour` has been reached.
         ReplacementLimit,
-        /// The only voter is lost, so there is nothing to replicate from.
+        /// The only voter is lost, or no voter has a usable volume, so there is nothing to replicate from.
         NothingToReplaceFrom,
         /// Quorum is lost. Recovery needs the code from `status.recovery.nonce`.
         WaitingForAcknowledgement,
@@ -163,6 +163,8 @@ string_enum! {
         OperationOverdue,
         /// Too few intact volumes of the last configuration remain to adopt them safely.
         AdoptionBlocked,
+        /// The PVCs were recreated, for example by Velero, so the members cannot restart. Use `recovery.fromClaims`.
+        VolumesRecreated,
         /// An object with a name that the operator needs has another owner.
         NameTaken,
         /// `spec.fenced` lists an ID that no member has. It is ignored.
@@ -290,6 +292,7 @@ impl Reason {
             Self::InvalidSpec
                 | Self::NameTaken
                 | Self::AdoptionBlocked
+                | Self::VolumesRecreated
                 | Self::RestoreRefused
                 | Self::NothingToReplaceFrom
                 | Self::WaitingForAcknowledgement

@@ -13,6 +13,9 @@ use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyPair, KeyUsagePurpose,
 };
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::CertifiedKey;
 use x509_parser::extensions::GeneralName;
 
 use crate::world::{CA_LIFETIME, cluster_name, namespace};
@@ -53,6 +56,31 @@ pub enum CertificateError {
     Make(#[from] rcgen::Error),
     #[error("failed to parse certificate: {0}")]
     Read(String),
+}
+
+/// Why a member would not start with a certificate and key.
+#[derive(Debug, thiserror::Error)]
+pub enum PairError {
+    #[error("the certificate chain is not valid PEM")]
+    Chain,
+    #[error("the key is not an unencrypted private key in PEM")]
+    Key,
+    #[error("the private key does not match the first certificate")]
+    Mismatch,
+    #[error("the certificate or key is not supported: {0}")]
+    Unsupported(rustls::Error),
+}
+
+/// Loads a certificate chain and its key the way a member does.
+pub fn check_pair(chain_pem: &[u8], key_pem: &[u8]) -> Result<(), PairError> {
+    let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(chain_pem).collect();
+    let chain = chain.map_err(|_| PairError::Chain)?;
+    let key = PrivateKeyDer::from_pem_slice(key_pem).map_err(|_| PairError::Key)?;
+    match CertifiedKey::from_der(chain, key, &rustls::crypto::ring::default_provider()) {
+        Ok(_) => Ok(()),
+        Err(rustls::Error::InconsistentKeys(_)) => Err(PairError::Mismatch),
+        Err(error) => Err(PairError::Unsupported(error)),
+    }
 }
 
 pub fn authority(cluster_id: &str, now: Timestamp) -> Result<CertPair> {

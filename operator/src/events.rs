@@ -1,12 +1,13 @@
-//! Publishes a Kubernetes Event for each action that changes something.
+//! Publishes a Kubernetes Event for each notable action and status change.
 
 use crds::status::{BackupStatus, DrillOutcome};
 use crds::{TaskStoreCluster, TaskStoreClusterStatus};
-use kube::Resource;
 use kube::runtime::events::{Event, EventType, Recorder, Reporter};
+use kube::{Resource, ResourceExt};
 use tracing::debug;
 
 use crate::actions::Action;
+use crate::status::{pod_names, transitions};
 use crate::world::{recorded, rfc3339};
 
 /// The API server rejects Events with longer fields.
@@ -25,11 +26,15 @@ impl Events {
     }
 
     pub fn done(&self, to: &impl Resource<DynamicType = ()>, action: &Action) {
-        self.publish(to, event(action));
+        self.publish(to, event(action, &to.name_any()));
     }
 
     /// Publishes Events for changes in the status. Call it after the status was written.
     pub fn written(&self, cluster: &TaskStoreCluster, status: &TaskStoreClusterStatus) {
+        for it in transitions::between(recorded(cluster), status) {
+            let message = pod_names::in_text(&it.message, &cluster.name_any());
+            self.publish(cluster, build(it.warns, &it.reason, message));
+        }
         for event in status_events(recorded(cluster).backup.as_ref(), status) {
             self.publish(cluster, event);
         }
@@ -46,23 +51,22 @@ impl Events {
     }
 }
 
-/// Events that differ only in their note are deduplicated and keep the first note, so the details go into `action` too.
-fn event(action: &Action) -> Event {
+fn event(action: &Action, cluster: &str) -> Event {
     let info = action.info();
-    let note = format!("{}: {}", info.message, info.safety);
-    let type_ = match info.warns {
-        true => EventType::Warning,
-        false => EventType::Normal,
-    };
-    build(type_, info.kind, info.message, note)
+    let message = pod_names::in_text(&info.note.unwrap_or(info.message), cluster);
+    build(info.warns, info.kind, message)
 }
 
-fn build(type_: EventType, reason: &str, action: String, note: String) -> Event {
+/// Events that differ only in their note are deduplicated and keep the first note, so the message is the `action` too.
+fn build(warns: bool, reason: &str, message: String) -> Event {
     Event {
-        type_,
+        type_: match warns {
+            true => EventType::Warning,
+            false => EventType::Normal,
+        },
         reason: reason.into(),
-        action: truncate(action, ACTION_BYTES_MAX),
-        note: Some(truncate(note, NOTE_BYTES_MAX)),
+        action: truncate(message.clone(), ACTION_BYTES_MAX),
+        note: Some(truncate(message, NOTE_BYTES_MAX)),
         secondary: None,
     }
 }
@@ -72,8 +76,7 @@ fn status_events(before: Option<&BackupStatus>, status: &TaskStoreClusterStatus)
     let Some(backup) = &status.backup else {
         return Vec::new();
     };
-    let warning =
-        |reason: &str, message: String| build(EventType::Warning, reason, message.clone(), message);
+    let warning = |reason: &str, message: String| build(true, reason, message);
     let result = backup.last_drill.as_ref().filter(|result| {
         let last = before.and_then(|before| before.last_drill.as_ref());
         result.outcome == DrillOutcome::Failed && last != Some(*result)
@@ -109,6 +112,11 @@ mod tests {
     fn events_are_distinct_per_object_and_truncated() {
         let retired =
             |number| Action::from(CertificateAction::Delete(crds::MemberId::new(1, number)));
+        let event = |action: &Action| event(action, "demo");
+        assert_eq!(
+            event(&retired(1)).note.unwrap(),
+            "delete certificate of demo-1-1"
+        );
         assert_ne!(event(&retired(1)).action, event(&retired(2)).action);
         let long = event(&Action::from(BackupAction::UpdateStatus {
             name: "b".repeat(253),

@@ -17,6 +17,9 @@ use crate::world::Key;
 
 /// The ConfigMap has no owner, so garbage collection does not delete it. Copies in other namespaces are kept.
 pub async fn delete_ca(client: &Client, caches: &Caches, key: &Key) -> Result {
+    if has_dependents(caches, key) {
+        return Ok(());
+    }
     let name = ca_config_map(&key.1);
     let found = caches.config_maps.read(key, &name);
     let Some(found) = found.filter(|found| is_published_for(&found.metadata, key)) else {
@@ -27,6 +30,15 @@ pub async fn delete_ca(client: &Client, caches: &Caches, key: &Key) -> Result {
     let deleted =
         namespace.delete::<ConfigMap>("delete CA ConfigMap", &name, &uid, version.as_deref());
     deleted.await
+}
+
+/// Whether pods or Services of the cluster remain. After `kubectl delete --cascade=orphan` they do, and clients still
+/// need the CA. Otherwise garbage collection deletes them, which triggers another cleanup.
+fn has_dependents(caches: &Caches, key: &Key) -> bool {
+    let (pods, services) = (caches.pods.read_all(key), caches.services.read_all(key));
+    let pods = pods.iter().map(|pod| &pod.metadata);
+    let mut all = pods.chain(services.iter().map(|service| &service.metadata));
+    all.any(|meta| meta.deletion_timestamp.is_none())
 }
 
 /// Fails the pending backups whose grace period is over. Returns the time until the next one's ends.

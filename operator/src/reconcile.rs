@@ -19,7 +19,7 @@ use crate::first_reports::{must_wait, sync_streams};
 use crate::observe::{Caches, observe};
 use crate::plan::plan;
 use crate::status;
-use crate::world::{Observed, SecretPoll, is_managed, key};
+use crate::world::{Observed, SecretPoll, is_managed, key, recorded};
 
 const RECONCILE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Requeue delay after a conflict. The watch event for the newer version usually arrives first.
@@ -88,9 +88,13 @@ async fn run(stored: &TaskStoreCluster, ctx: &Context, caches: &Caches) -> Resul
         record_secret_poll(scope, done.as_ref().err(), now).await?;
     }
     sync_streams(scope);
-    let next = status::next(cluster, &observed, &plan, done.as_ref().err(), now);
+    let mut next = status::next(cluster, &observed, &plan, done.as_ref().err(), now);
+    let old = recorded(stored);
+    let held_until = scope.memory(|memory| memory.debounce.apply(old, &mut next, &observed, now));
+    status::pod_names::in_conditions(&mut next, scope.name());
     write_status(ctx, stored, next).await?;
-    done.map(|()| requeue(scope, plan.wake_at, now))
+    let wake_at = plan.wake_at.into_iter().chain(held_until).min();
+    done.map(|()| requeue(scope, wake_at, now))
 }
 
 /// Combines the caches with this process's in-memory state.

@@ -39,6 +39,6 @@ described_enum! {
 
         Delete(member: MemberId) => ActionInfo::new("DeleteCertificate",
             format!("delete certificate of {}", short(*member)),
-            "the member's volume is retired, so it will not start again");
+            "the member's volume is retired, so it will not start again").log_only();
     }
 }

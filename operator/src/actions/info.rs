@@ -24,7 +24,11 @@ pub struct ActionInfo {
     /// Why the action can do no harm, even when planned twice, late, or by a second operator.
     pub safety: &'static str,
     pub rechecks: Vec<Recheck>,
+    /// Replaces `message` in the Event, where Raft and planning details do not help.
+    pub note: Option<String>,
     pub emits_event: bool,
+    /// The action is logged even without an Event.
+    pub is_logged: bool,
     pub warns: bool,
     /// The action repairs a member or its objects, so the cluster is not settled while it is planned.
     pub heals: bool,
@@ -54,6 +58,17 @@ impl ActionInfo {
     /// For checks that rarely change anything, and requests whose result a later action reports.
     pub fn no_event(mut self) -> Self {
         self.emits_event = false;
+        self
+    }
+
+    /// For bookkeeping that follows from another action.
+    pub fn log_only(mut self) -> Self {
+        self.is_logged = true;
+        self.no_event()
+    }
+
+    pub fn note(mut self, note: String) -> Self {
+        self.note = Some(note);
         self
     }
 

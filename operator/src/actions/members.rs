@@ -19,6 +19,7 @@ described_enum! {
         ConfirmLoss(survivors: Vec<Survivor>) => {
             let ids = survivors.iter().map(|survivor| &survivor.id);
             ActionInfo::new("ConfirmLoss", format!("confirm that the only survivors are {}", list(ids)), "the check is read-only")
+                .log_only()
         };
 
         Format { member: MemberId, volume_uid: String } => ActionInfo::new("Format", format!("format {}", short(*member)),
@@ -26,21 +27,26 @@ described_enum! {
 
         Initialize { on: MemberId, voters: Vec<MemberId> } => ActionInfo::new("Initialize",
             format!("initialize on {} with {}", short(*on), list(voters)),
-            "every attempt uses the same recorded voters, and only empty formatted disks accept it");
+            "every attempt uses the same recorded voters, and only empty formatted disks accept it")
+            .note(format!("initialize the store with voters {}", list(voters)));
 
         Reserve { leader: MemberId, count: u32 } => ActionInfo::new("ReserveMembers",
-            format!("reserve {count} members at {}", short(*leader)), "the reservation is idempotent per operation");
+            format!("reserve {count} members at {}", short(*leader)), "the reservation is idempotent per operation")
+            .log_only();
 
         AddLearners(guard: Guard, members: Vec<MemberId>) => ActionInfo::new("AddLearners",
-            format!("add learners {} at {}", list(members), at(guard)), LEARNERS_ONLY);
+            format!("add learners {} at {}", list(members), at(guard)), LEARNERS_ONLY)
+            .note(format!("add learners {}", list(members)));
 
         RemoveLearners(guard: Guard, members: Vec<MemberId>) => ActionInfo::new("RemoveLearners",
-            format!("remove learners {} at {}", list(members), at(guard)), LEARNERS_ONLY);
+            format!("remove learners {} at {}", list(members), at(guard)), LEARNERS_ONLY)
+            .note(format!("remove learners {}", list(members)));
 
         SetVoters(guard: Guard, voters: BTreeSet<MemberId>) => ActionInfo::new("SetVoters",
             format!("set voters {} at {}", list(voters), at(guard)),
             "it is one joint consensus change while the PDB blocks evictions, rejected if the membership or term has \
              changed")
+            .note(format!("set voters to {}", list(voters)))
             .recheck_first([Recheck::Voters(voters.clone())]);
 
         TransferLeader(guard: Guard, to: MemberId) => ActionInfo::new("TransferLeader",
@@ -55,7 +61,8 @@ described_enum! {
 
         RaiseFeatureLevel { leader: MemberId, level: u32 } => ActionInfo::new("RaiseFeatureLevel",
             format!("raise feature level to {level} at {}", short(*leader)),
-            "the leader rejects it unless every member supports the level, and the spec was rechecked");
+            "the leader rejects it unless every member supports the level, and the spec was rechecked")
+            .note(format!("raise feature level to {level}"));
 
         /// Sends the access rules: to each founder before initialization, and to the leader afterwards.
         SetAccess {

@@ -38,18 +38,18 @@ described_enum! {
     #[derive(Clone, Debug, PartialEq)]
     ObjectAction, info -> ActionInfo {
         Create(singleton: Singleton) =>
-            ActionInfo::new("CreateFixture", format!("create {singleton:?}"), CREATED).heals().optional();
+            ActionInfo::new("CreateFixture", format!("create {singleton:?}"), CREATED).heals().optional().log_only();
 
         Repair { singleton: Singleton, version: String } =>
             ActionInfo::new("RepairFixture", format!("repair {singleton:?}"), PATCHED).heals().optional();
 
         SetOwner { kind: Owned, name: String, version: String, owner: Owner } => {
             let owner = if *owner == Owner::Ours { "Cluster" } else { "Nobody" };
-            ActionInfo::new("SetOwner", format!("set owner of {name} to {owner}"), PATCHED).optional()
+            ActionInfo::new("SetOwner", format!("set owner of {name} to {owner}"), PATCHED).optional().log_only()
         };
 
         CreateBudget { min_available: u32 } =>
-            ActionInfo::new("CreateBudget", format!("create PDB minAvailable={min_available}"), CREATED);
+            ActionInfo::new("CreateBudget", format!("create PDB minAvailable={min_available}"), CREATED).log_only();
 
         /// Happens with every pod change, so it produces no Event.
         SetBudget { min_available: u32, version: String } =>
@@ -57,6 +57,6 @@ described_enum! {
                 "the update is conditional on the resourceVersion, and no operation has started since it was planned").no_event();
 
         DeleteBudget { uid: String } => ActionInfo::new("DeleteBudget", "delete PDB",
-            "a single voter has no quorum to protect; deleted by UID");
+            "a single voter has no quorum to protect; deleted by UID").log_only();
     }
 }

@@ -24,8 +24,25 @@ described_enum! {
         Rewritten => NOT_SERVING;
         /// Its volume was dropped during bootstrap, or its restore was cancelled.
         Cancelled => NOT_SERVING;
+        /// A backup tool restored the pod.
+        Restored => "spec.recovery.fromClaims was rechecked and the PVC is kept; deleted by UID";
         InPlaceRestore =>
             "an in-place restore was requested, the restored data is ready, and the PVC is kept; deleted by UID";
+    }
+}
+
+impl DeleteReason {
+    fn cause(self) -> &'static str {
+        match self {
+            Self::Ended => "it has terminated",
+            Self::Hibernated => "spec.hibernated is set",
+            Self::Inspected => "its volume was inspected",
+            Self::Retired => "its member was removed",
+            Self::QuorumLost | Self::Restored => "the store is being recovered",
+            Self::Rewritten => "its volume is ready to serve",
+            Self::Cancelled => "it is no longer needed",
+            Self::InPlaceRestore => "the store is being restored",
+        }
     }
 }
 
@@ -62,17 +79,25 @@ described_enum! {
                 StartMode::RewriteAny => Some(*member),
                 StartMode::Serve | StartMode::Inspect | StartMode::Restore => None,
             };
+            let purpose = match start {
+                StartMode::Serve => "",
+                StartMode::Inspect => " to inspect its volume",
+                StartMode::Restore => " to restore a backup",
+                StartMode::Rewrite { .. } | StartMode::RewriteAny => " to recover its volume",
+            };
             ActionInfo::new("CreatePod", format!("create pod of {} ({start:?}, {role})", short(*member)),
                 "its PVC was rechecked: same UID, not retired").heals().optional()
+                .note(format!("create pod {}{purpose}", short(*member)))
                 .recheck_first([Recheck::Volume(*member, volume_uid.clone())])
                 .recheck_first(source.map(|source| Recheck::EarlierPodsGone { source, new: *member }))
         };
 
         MarkVoter(pod: VersionedRef) => ActionInfo::new("MarkVoter", format!("label {} as voter", short(pod.member)),
-            "counting one more pod only makes the PDB stricter");
+            "counting one more pod only makes the PDB stricter").log_only();
 
         Delete(pod: VersionedRef, why: DeleteReason) => ActionInfo::new("DeletePod",
-            format!("delete pod of {} ({why:?})", short(pod.member)), why.safety()).heals();
+            format!("delete pod of {} ({why:?})", short(pod.member)), why.safety()).heals()
+            .note(format!("delete pod {}: {}", short(pod.member), why.cause()));
 
         /// Changes the image in place. Only the member's container restarts.
         SetImage {
@@ -100,6 +125,7 @@ described_enum! {
         /// Deletes an outdated pod, which is then recreated for the same member and volume.
         Renew(pod: VersionedRef, impact: Impact) => ActionInfo::new("RenewPod",
             format!("delete pod of {} (Outdated)", short(pod.member)), impact.safety())
+            .note(format!("delete pod {} to recreate it from the current spec", short(pod.member)))
             .heals().optional().recheck_first(impact.recheck(pod));
     }
 }

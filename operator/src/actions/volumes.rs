@@ -14,7 +14,7 @@ described_enum! {
 
         MarkFormatted(volume: VersionedRef) => ActionInfo::new("MarkFormatted",
             format!("mark PVC of {} formatted", short(volume.member)),
-            "the member reported that it formatted this volume");
+            "the member reported that it formatted this volume").log_only();
 
         /// With `kept_for`, the first member of a new store, the PVC is retained whatever the spec says.
         Retire(volume: VersionedRef, kept_for: Option<MemberId>) => ActionInfo::new("RetireVolume",

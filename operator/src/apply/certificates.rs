@@ -236,8 +236,10 @@ async fn ensure_leaf(scope: &Scope<'_>, leaf: Leaf) -> Result {
     let owner = found.as_ref().map(|found| scope.owner(found)).transpose()?;
     let good = found.as_ref().and_then(|found| leaf.read(found));
     let good = good.filter(|(pair, expires)| {
-        let names = certificates::names_of(pair.certificate_pem.as_bytes());
-        *expires - lifetimes.renew_before > now && needed.is_subset(&names)
+        let (certificate, key) = (pair.certificate_pem.as_bytes(), pair.key_pem.as_bytes());
+        *expires - lifetimes.renew_before > now
+            && needed.is_subset(&certificates::names_of(certificate))
+            && certificates::check_pair(certificate, key).is_ok()
     });
     // A Secret without an owner would outlive the cluster, so it is written again.
     let bundle = found.as_ref().and_then(|it| entry(it, CA_CERTIFICATE));

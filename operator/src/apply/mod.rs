@@ -63,8 +63,10 @@ async fn perform(scope: &Scope<'_>, action: &Action) -> Result {
         Action::Backup(action) => backups::act(scope, action).await,
     };
     scope.ctx.metrics.action(info.kind, outcome.is_ok());
-    if outcome.is_ok() && info.emits_event {
+    if outcome.is_ok() && (info.emits_event || info.is_logged) {
         info!(namespace = scope.namespace.name, cluster = scope.name(), %action, "done");
+    }
+    if outcome.is_ok() && info.emits_event {
         scope.ctx.events.done(scope.cluster, action);
     }
     outcome

@@ -172,6 +172,9 @@ pub fn pod(pod: &core::Pod, cluster_uid: &str) -> Option<Pod> {
         version: meta.resource_version.clone()?,
         cluster_id: label(meta, label::CLUSTER_ID)?.to_owned(),
         member: member(meta)?,
+        volume_uid: flag(arguments, "--volume-uid=")
+            .unwrap_or_default()
+            .to_owned(),
         created: created.map_or(Timestamp::UNIX_EPOCH, |time| time.0),
         phase,
         ready: is_ready && !is_replaced && is_seen,
@@ -195,13 +198,15 @@ pub fn pod(pod: &core::Pod, cluster_uid: &str) -> Option<Pod> {
     })
 }
 
+/// Returns the rest of the argument that starts with `prefix`.
+fn flag<'a>(arguments: &'a [String], prefix: &str) -> Option<&'a str> {
+    let mut arguments = arguments.iter();
+    arguments.find_map(|argument| argument.strip_prefix(prefix))
+}
+
 fn start(arguments: &[String]) -> StartMode {
-    let value = |flag: &str| {
-        let mut arguments = arguments.iter();
-        arguments.find_map(|argument| argument.strip_prefix(flag))
-    };
-    let has = |flag| value(flag).is_some();
-    match value("--rewrite-from=").and_then(MemberId::parse) {
+    let has = |prefix| flag(arguments, prefix).is_some();
+    match flag(arguments, "--rewrite-from=").and_then(MemberId::parse) {
         Some(from) => StartMode::Rewrite { from },
         None if has("--rewrite-any") => StartMode::RewriteAny,
         None if has("--inspect") => StartMode::Inspect,

@@ -1,15 +1,15 @@
 //! Validates the user-provided Secrets in the spec. Secrets are never listed or watched, so each is read by name.
 
 use crds::TaskStoreCluster;
+use crds::job::Job;
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
-use rustls::pki_types::PrivateKeyDer;
-use rustls::pki_types::pem::PemObject;
 use taskstore_api::tls::{ConnectError, client_config};
 
-use crate::certificates::{self, CertificateError};
+use crate::certificates::{self, CertificateError, PairError};
 use crate::clients::objects::Namespace;
 use crate::resources::secret::{CA_CERTIFICATE, CLIENT_CERTIFICATE, CLIENT_KEY};
-use crate::world::{Credentials, SecretState};
+use crate::world::{Credentials, SecretState, job, rfc3339};
 
 /// Members reject shorter tokens.
 const TOKEN_CHARS_MIN: usize = 32;
@@ -20,8 +20,10 @@ enum InvalidSecret {
     MissingKey(&'static str),
     #[error("{CLIENT_CERTIFICATE}: {0}")]
     Certificate(#[from] CertificateError),
-    #[error("{CLIENT_KEY} contains no private key")]
-    PrivateKey,
+    #[error("{CLIENT_CERTIFICATE} and {CLIENT_KEY}: {0}")]
+    Pair(#[from] PairError),
+    #[error("{CLIENT_CERTIFICATE} expired at {0}")]
+    Expired(String),
     #[error("{CA_CERTIFICATE}: {0}")]
     CaBundle(#[from] ConnectError),
     #[error("token {0} is shorter than {TOKEN_CHARS_MIN} characters")]
@@ -30,13 +32,14 @@ enum InvalidSecret {
 
 type Check = fn(&Secret) -> Result<(), InvalidSecret>;
 
-/// A valid Secret is re-read only if `is_due`.
+/// A valid Secret is re-read only if `is_due`, or during a rolling update, because a restarted member depends on it.
 pub async fn validate(
     namespace: Namespace<'_>,
     cluster: &TaskStoreCluster,
     known: &mut Credentials,
     is_due: bool,
 ) -> Result<(), kube::Error> {
+    let is_due = is_due || matches!(job(cluster), Some(Job::Rollout(_)));
     let (tls, access) = (&cluster.spec.tls, cluster.spec.access.as_ref());
     let (port, ca) = (tls.secret_name.as_ref(), tls.client_ca_secret_name.as_ref());
     let callers = access.and_then(|access| access.tokens_secret_name.as_ref());
@@ -64,9 +67,12 @@ pub async fn validate(
 
 fn client_certificate(found: &Secret) -> Result<(), InvalidSecret> {
     let (certificate, key) = (entry(found, CLIENT_CERTIFICATE)?, entry(found, CLIENT_KEY)?);
-    certificates::expires(certificate)?;
-    PrivateKeyDer::from_pem_slice(key).map_err(|_| InvalidSecret::PrivateKey)?;
-    Ok(())
+    let expires = certificates::expires(certificate)?;
+    certificates::check_pair(certificate, key)?;
+    match expires > Timestamp::now() {
+        true => Ok(()),
+        false => Err(InvalidSecret::Expired(rfc3339(expires))),
+    }
 }
 
 fn clients_ca(found: &Secret) -> Result<(), InvalidSecret> {
@@ -93,13 +99,13 @@ fn entry<'a>(found: &'a Secret, key: &'static str) -> Result<&'a [u8], InvalidSe
 #[cfg(test)]
 mod tests {
     use super::*;
-    use jiff::Timestamp;
     use k8s_openapi::ByteString;
 
     #[test]
-    fn tls_secrets_need_a_parsable_certificate_and_key() {
-        let now = Timestamp::from_second(1_795_000_000).unwrap();
-        let pair = certificates::authority("uid", now).unwrap();
+    fn tls_secrets_need_a_valid_certificate_and_its_key() {
+        let [pair, other, expired] = [Timestamp::now(), Timestamp::now(), Timestamp::UNIX_EPOCH]
+            .map(|issued| certificates::authority("uid", issued).unwrap());
+        let torn = format!("{}-----BEGIN CERTIFICATE-----\nMII", pair.certificate_pem);
         let (certificate, key) = (pair.certificate_pem.as_str(), pair.key_pem.as_str());
         let half = format!("{certificate}{}", certificate.replace("MII", "MIX"));
         let (no_key, no_bundle) = (Err("missing key tls.key"), Err("missing key ca.crt"));
@@ -118,7 +124,25 @@ mod tests {
             (
                 client_certificate,
                 vec![("tls.crt", certificate), ("tls.key", "none")],
-                Err("tls.key contains no"),
+                Err("tls.crt and tls.key: the key is not"),
+            ),
+            (
+                client_certificate,
+                vec![("tls.crt", certificate), ("tls.key", &other.key_pem)],
+                Err("tls.crt and tls.key: the private key does not match"),
+            ),
+            (
+                client_certificate,
+                vec![("tls.crt", &torn), ("tls.key", key)],
+                Err("tls.crt and tls.key: the certificate chain is not"),
+            ),
+            (
+                client_certificate,
+                vec![
+                    ("tls.crt", &expired.certificate_pem),
+                    ("tls.key", &expired.key_pem),
+                ],
+                Err("tls.crt expired at 19"),
             ),
             (clients_ca, vec![("ca.crt", certificate)], Ok(())),
             (clients_ca, vec![("tls.crt", certificate)], no_bundle),

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::view::{View, hibernated, not_initialized};
-use super::{backups, degraded, gaps};
+use super::{backups, degraded, gaps, outage};
 use crate::error::Error;
 use crate::plan::reports::{AccessState, Condition, no, unknown, yes};
 use crate::plan::{Waiting, outdated};
@@ -24,7 +24,7 @@ pub fn set_all(status: &mut TaskStoreClusterStatus, view: &View<'_>) {
         (ConditionType::Ready, ready(view, status)),
         (ConditionType::Quorate, quorate(view)),
         (ConditionType::Progressing, progressing(view, status)),
-        (ConditionType::Degraded, degraded::degraded(view, status)),
+        (ConditionType::Degraded, degraded(view, status)),
         (ConditionType::MembershipStable, stable(view)),
         (ConditionType::TLSReady, tls(view, status)),
         (ConditionType::Paused, paused(cluster)),
@@ -116,7 +116,8 @@ fn ready(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
         return not_initialized();
     }
     if view.leader.is_none() {
-        return no(Reason::NoLeader, "no leader is known");
+        let remedy = outage::remedy(view).map_or(String::new(), |it| format!(": {}", it.message));
+        return no(Reason::NoLeader, format!("no leader is known{remedy}"));
     }
     let counts = [status.ready_replicas, status.replicas];
     let [ready, voters] = counts.map(|count| usize::try_from(count).unwrap_or(0));
@@ -127,6 +128,36 @@ fn ready(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
             format!("{ready} of {voters} voter pods are Ready"),
         ),
     }
+}
+
+/// Adds the problems that no single member shows: those that a restart would turn into an outage, and a missing leader.
+fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
+    let of_members = degraded::degraded(view, status);
+    match (stalled(view), unusable_secret(view), of_members.1) {
+        (Some(stalled @ (_, Reason::VolumesRecreated, _)), ..) => stalled,
+        (_, Some((reason, message)), Reason::AllMembersHealthy | Reason::SingleReplica) => {
+            yes(reason, message)
+        }
+        (_, _, Reason::AllMembersHealthy) if view.leader.is_none() => {
+            yes(Reason::NoLeader, "no leader reports on the voters")
+        }
+        _ => of_members,
+    }
+}
+
+/// Returns the Progressing condition of a store that only the user can bring back.
+fn stalled(view: &View<'_>) -> Option<Condition> {
+    let remedy = outage::remedy(view)?;
+    Some(yes(remedy.stalls?, remedy.message))
+}
+
+fn unusable_secret(view: &View<'_>) -> Option<(Reason, String)> {
+    let (name, state) = view.observed.credentials.unusable_secret()?;
+    let reason = match state {
+        SecretState::Missing => Reason::SecretMissing,
+        _ => Reason::SecretInvalid,
+    };
+    Some((reason, Waiting::TlsSecret(name, state).message()))
 }
 
 fn quorate(view: &View<'_>) -> Condition {
@@ -196,6 +227,9 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     let mut waiting = plan.waiting.iter();
     if let Some(rejected) = waiting.find(|wait| wait.reason() == Reason::RestoreRefused) {
         return rejected.info().condition;
+    }
+    if let Some(stalled) = stalled(view) {
+        return stalled;
     }
     let waits: Vec<String> = plan.waiting.iter().map(Waiting::message).collect();
     let operation = plan.progress.operation.as_ref();
@@ -312,12 +346,8 @@ fn stable(view: &View<'_>) -> Condition {
 /// stays True, so that a new operator does not flip it.
 fn tls(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     let (known, named) = (&view.observed.credentials, &view.cluster.spec.tls);
-    if let Some((name, state)) = known.unusable_secret() {
-        let reason = match state {
-            SecretState::Missing => Reason::SecretMissing,
-            _ => Reason::SecretInvalid,
-        };
-        return no(reason, Waiting::TlsSecret(name, state).message());
+    if let Some((reason, message)) = unusable_secret(view) {
+        return no(reason, message);
     }
     let has_client = named.secret_name.is_some() || known.client_expires.is_some();
     // A leaving member's certificate is deleted even if its pod lingers on a lost node.

@@ -41,7 +41,11 @@ fn member(view: &View<'_>, roster: &BTreeMap<MemberId, MemberRole>, id: MemberId
     // The first PVC UID is kept for good, to detect a recreated PVC. Until the identity is recorded, the PVC may belong
     // to another store.
     let volume = progress.identity.as_ref().and(observed.volume_of(id));
-    let known_volume = before.and_then(|known| known.pvc_uid.clone());
+    // A pod that a backup tool restored knows the original PVC better than a status that was rebuilt afterwards.
+    let restored = observed.present_pod(id);
+    let restored = restored.filter(|pod| view.is_initialized() && observed.is_restored(pod));
+    let known_volume = restored.map(|pod| pod.volume_uid.clone());
+    let known_volume = known_volume.or_else(|| before?.pvc_uid.clone());
     // The timer restarts after a failover, an operator restart or a pause.
     let leader = view.leader;
     let leader = leader.filter(|_| role != Role::Leaving && !cluster.spec.paused);

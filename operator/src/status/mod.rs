@@ -5,9 +5,13 @@
 
 mod backups;
 mod conditions;
+mod debounce;
 mod degraded;
 mod gaps;
 mod members;
+mod outage;
+pub mod pod_names;
+pub mod transitions;
 mod view;
 
 use crds::conditions::{get, is_true};
@@ -20,6 +24,8 @@ use crate::plan::Plan;
 use crate::plan::reports::{no, unknown};
 use crate::world::{Observed, StartMode, cluster_name, recorded};
 use view::View;
+
+pub use debounce::Debounce;
 
 pub fn next(
     cluster: &TaskStoreCluster,

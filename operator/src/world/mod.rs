@@ -37,7 +37,7 @@ pub use pod::{App, BackupAccess, Pod, PodPhase, PodProblem, StartMode};
 pub use quorum::{Guard, Leader};
 pub use restore::{InPlaceRestore, Restore, RestoreRequest};
 pub use secret_poll::SecretPoll;
-pub use volume::{Volume, VolumeState};
+pub use volume::{Volume, VolumeState, recreate_from};
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Observed {
@@ -106,6 +106,33 @@ impl Observed {
         };
         let ours = self.volumes.values().filter(is_ours);
         ours.min_by_key(|volume| volume.state == VolumeState::Retired)
+    }
+
+    /// Whether the pod was created for an earlier PVC than the formatted one that it mounts. Only a backup tool does
+    /// that, by restoring both.
+    pub fn is_restored(&self, pod: &Pod) -> bool {
+        self.volume_of(pod.member).is_some_and(|volume| {
+            volume.state == VolumeState::Formatted && volume.uid != pod.volume_uid
+        })
+    }
+
+    /// Whether the member's PVC is not the one that its volume was formatted under, so that it cannot restart.
+    pub fn is_recreated(&self, status: &TaskStoreClusterStatus, member: MemberId) -> bool {
+        let Some(volume) = self.volume_of(member).filter(|volume| volume.is_in_use()) else {
+            return false;
+        };
+        let known = status.members.iter().find(|known| known.id == member);
+        let recorded = known.and_then(|known| known.pvc_uid.as_ref());
+        let (pod, report) = (self.present_pod(member), self.report_of(member));
+        recorded.is_some_and(|uid| *uid != volume.uid)
+            || pod.is_some_and(|pod| self.is_restored(pod))
+            || report.is_some_and(|report| report.stamped.is_some())
+    }
+
+    /// Whether so many PVCs were recreated that the store would not survive a restart of its pods.
+    pub fn is_quorum_recreated(&self, status: &TaskStoreClusterStatus) -> bool {
+        let membership = status.membership.as_ref();
+        membership.is_some_and(|it| !quorum::is_quorum(it, |id| !self.is_recreated(status, id)))
     }
 
     /// Returns the volumes that bootstrap skipped because they contained other data.

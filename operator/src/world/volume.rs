@@ -1,6 +1,6 @@
 //! Member volumes, as observed through their PVCs.
 
-use crds::MemberId;
+use crds::{MemberId, TaskStoreCluster};
 
 use super::object::{Lifecycle, Owner, VersionedRef};
 
@@ -48,4 +48,17 @@ impl Volume {
             version,
         }
     }
+}
+
+/// Describes how to recover from these PVCs if `spec.recovery.fromClaims` cannot be set on the existing object.
+pub fn recreate_from(cluster: &TaskStoreCluster, claims: &[String]) -> String {
+    let without = match cluster.spec.restored_by {
+        Some(_) => " and without spec.restoredBy",
+        None => "",
+    };
+    format!(
+        "make sure that spec.storage.whenDeleted is Retain, delete this TaskStoreCluster, and create it again with \
+         spec.recovery.fromClaims set to [{}]{without}",
+        claims.join(", ")
+    )
 }

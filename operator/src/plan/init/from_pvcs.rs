@@ -45,7 +45,7 @@ pub fn take(draft: &mut Draft<'_>) -> bool {
         draft.wait(Waiting::UnlistedVolumes(names));
         return true;
     }
-    // Pods that inspect the volumes under their old labels still hold the locks.
+    // Pods that inspect the volumes under their old labels, or were restored with them, still hold the locks.
     if !stop_inspections(draft, |_| true) {
         return true;
     }

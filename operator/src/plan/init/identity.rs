@@ -9,7 +9,7 @@ use crds::MemberId;
 use crds::job::{AdoptStep, Job};
 
 use crate::plan::draft::Draft;
-use crate::plan::init::{FIRST_INCARNATION, adoption, bootstrap, from_pvcs};
+use crate::plan::init::{FIRST_INCARNATION, adoption, bootstrap, from_pvcs, restored_pods};
 use crate::plan::maintenance::{healing, objects};
 use crate::plan::restore;
 use crate::plan::waiting::Waiting;
@@ -23,7 +23,8 @@ pub fn plan(draft: &mut Draft<'_>) {
     let mut pods = draft.observed.pods.values();
     let someone_serves =
         pods.any(|pod| pod.start == StartMode::Serve && pod.phase != PodPhase::Ended);
-    if !someone_serves && from_pvcs::take(draft) {
+    let is_restored = restored_pods::are_serving(draft);
+    if (!someone_serves || is_restored) && from_pvcs::take(draft) {
         return;
     }
     let mut volumes: Vec<&Volume> = draft.observed.volumes.values().collect();
@@ -74,6 +75,8 @@ pub fn plan(draft: &mut Draft<'_>) {
             // No volume was ever formatted, so no membership exists and the bootstrap can restart.
             None => bootstrap_from(draft, &cluster_id, first),
         }
+    } else if is_restored {
+        restored_pods::plan(draft, &cluster_id);
     } else if someone_serves {
         rebuild_from_leader(draft, &cluster_id);
     } else if let Some(Job::Adopt(_)) = draft.job() {

@@ -5,6 +5,7 @@ pub mod bootstrap;
 pub mod founders;
 pub mod from_pvcs;
 pub mod identity;
+mod restored_pods;
 
 /// An incarnation is the cluster's epoch. Each restore or recovery starts a higher one.
 pub const FIRST_INCARNATION: u16 = 1;

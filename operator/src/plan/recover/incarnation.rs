@@ -35,7 +35,7 @@ pub fn stop_old_pods(
     is_done
 }
 
-/// Deletes inspection pods. Returns true once all are gone.
+/// Deletes inspection pods, and pods that a backup tool restored. Returns true once all are gone.
 pub fn stop_inspections(draft: &mut Draft<'_>, these: impl Fn(MemberId) -> bool) -> bool {
     let pods = draft.observed.pods.values();
     let pods: Vec<&Pod> = pods.filter(|pod| these(pod.member)).collect();
@@ -44,6 +44,8 @@ pub fn stop_inspections(draft: &mut Draft<'_>, these: impl Fn(MemberId) -> bool)
             draft.wait_for(pod.member, Waiting::PodsGone);
         } else if pod.phase == PodPhase::Ended {
             draft.act(PodAction::Delete(pod.seen(), DeleteReason::Ended));
+        } else if draft.observed.is_restored(pod) {
+            draft.act(PodAction::Delete(pod.seen(), DeleteReason::Restored));
         } else {
             draft.act(PodAction::Delete(pod.seen(), DeleteReason::Inspected));
         }

@@ -2,14 +2,14 @@
 
 use std::cmp::Reverse;
 
-use crds::MemberId;
 use crds::status::{Identity, LogId, RecoveryOffer, Survivor};
+use crds::{MemberId, names};
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::plan::draft::Draft;
 use crate::plan::loss;
-use crate::world::{LogPosition, Observed, Phase, Report, list, quorum, short};
+use crate::world::{LogPosition, Observed, Phase, Report, cluster_name, quorum};
 
 /// Delay before offering a recovery, so that restarting members can come back first.
 pub const OFFER_AFTER: SignedDuration = SignedDuration::from_secs(30);
@@ -71,12 +71,13 @@ pub fn assess(draft: &Draft<'_>) -> Assessment {
     offer.nonce = Some(nonce(identity, &offer));
     offer.source = Some(source);
     let LogId { term, index } = position.last;
+    let pod = |member: &MemberId| names::pod(cluster_name(draft.cluster), *member);
     offer.loss_bound = Some(format!(
         "writes acknowledged after entry {} that are missing from the log of {}, which ends at {term}.{index}; only \
          {} can have them",
         position.committed_index,
-        short(source),
-        list(&offer.missing)
+        pod(&source),
+        Vec::from_iter(offer.missing.iter().map(pod)).join(", ")
     ));
     Assessment::Lost(offer)
 }

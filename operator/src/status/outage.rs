@@ -1,0 +1,137 @@
+//! Names the action that brings back a store that is down, or that its next restart would take down.
+
+use std::collections::BTreeSet;
+
+use crds::job::Job;
+use crds::{MemberId, Reason};
+
+use super::view::View;
+use crate::plan::loss::{self, Loss};
+use crate::world::{Phase, Pod, list, recreate_from};
+
+pub struct Remedy {
+    pub message: String,
+    /// Set if waiting cannot help, and no wait in the plan says so. Progressing and Stalled then have this reason.
+    pub stalls: Option<Reason>,
+}
+
+impl Remedy {
+    fn new(message: impl Into<String>) -> Self {
+        let (message, stalls) = (message.into(), None);
+        Self { message, stalls }
+    }
+
+    fn stalled(reason: Reason, message: String) -> Self {
+        let stalls = Some(reason);
+        Self { message, stalls }
+    }
+}
+
+/// Always returns a remedy for an initialized store without a leader, unless it is hibernated.
+pub fn remedy(view: &View<'_>) -> Option<Remedy> {
+    if !view.is_initialized() || view.is_hibernated() {
+        return None;
+    }
+    let progress = &view.plan.progress;
+    let is_down = view.leader.is_none();
+    let job = progress.operation.as_ref().map(|operation| &operation.job);
+    if job.is_some_and(starts_store) {
+        let message = "the operator is starting the store; see the Progressing condition";
+        return is_down.then(|| Remedy::new(message));
+    }
+    let offer = progress.recovery.as_ref().filter(|_| is_down);
+    if let Some((offer, nonce)) = offer.and_then(|offer| Some((offer, offer.nonce.as_ref()?))) {
+        return Some(Remedy::new(format!(
+            "bring back {}, or force a recovery by setting spec.recovery.acknowledge to {nonce}",
+            list(&offer.missing)
+        )));
+    }
+    let voters = progress.membership.iter();
+    let voters = voters.flat_map(|known| known.voters.union(&known.joint));
+    let voters: BTreeSet<MemberId> = voters.copied().collect();
+    if view.observed.is_quorum_recreated(progress) {
+        return Some(recreated(view, &voters));
+    }
+    is_down.then(|| lost(view, &voters).unwrap_or_else(|| Remedy::new(stopped(view, &voters))))
+}
+
+fn starts_store(job: &Job) -> bool {
+    use Job::{Adopt, Recover, RecoverClaims, Restore, RestoreInPlace};
+    matches!(
+        job,
+        Adopt(_) | Recover(_) | RecoverClaims(_) | Restore(_) | RestoreInPlace(_)
+    )
+}
+
+fn recreated(view: &View<'_>, voters: &BTreeSet<MemberId>) -> Remedy {
+    let is_recreated = |voter: &&MemberId| view.observed.is_recreated(&view.plan.progress, **voter);
+    let message = format!(
+        "the PVCs of {} were recreated, perhaps by a backup tool, so these members cannot restart; to recover from \
+         the volumes, {}",
+        list(voters.iter().filter(is_recreated)),
+        recreate_from(view.cluster, &claims(view, voters))
+    );
+    Remedy::stalled(Reason::VolumesRecreated, message)
+}
+
+/// Covers a store without any volume that a member could start from.
+fn lost(view: &View<'_>, voters: &BTreeSet<MemberId>) -> Option<Remedy> {
+    let observed = view.observed;
+    let is_lost = |voter: &MemberId| {
+        loss::volume(observed, *voter, None) == Some(Loss::VolumeGone)
+            || loss::disk(observed, *voter).is_some()
+    };
+    if voters.is_empty() || !voters.iter().all(is_lost) {
+        return None;
+    }
+    let mut message =
+        "no voter has a usable volume; restore a backup with a TaskStoreRestore".to_owned();
+    // A member reports a copy of its volume as damaged.
+    let mut damaged = voters.clone();
+    damaged.retain(|voter| observed.phase_of(*voter) == Some(Phase::Damaged));
+    if !damaged.is_empty() {
+        let how = recreate_from(view.cluster, &claims(view, &damaged));
+        message += &format!("; if the volumes came from snapshots or a backup tool, instead {how}");
+    }
+    Some(Remedy::stalled(Reason::NothingToReplaceFrom, message))
+}
+
+/// Covers members whose data may be intact.
+fn stopped(view: &View<'_>, voters: &BTreeSet<MemberId>) -> String {
+    let observed = view.observed;
+    let those = |is: &dyn Fn(MemberId) -> bool| {
+        let those = list(voters.iter().filter(|voter| is(**voter)));
+        (!those.is_empty()).then_some(those)
+    };
+    let is_retired = |it| loss::volume(observed, it, None) == Some(Loss::VolumeRetired);
+    let is_too_old = |it| matches!(observed.phase_of(it), Some(Phase::TooOld { .. }));
+    let is_lost =
+        |it| loss::volume(observed, it, None).is_some() || loss::disk(observed, it).is_some();
+    let is_stopped = |it| !is_lost(it) && !observed.pod_of(it).is_some_and(Pod::is_up);
+    let is_silent = |it| !is_lost(it) && observed.report_of(it).is_none();
+    if let Some((name, _)) = observed.credentials.unusable_secret() {
+        format!("fix Secret {name}; see the TLSReady condition")
+    } else if let Some(members) = those(&is_retired) {
+        format!("remove the label taskstore.dev/retired from the PVCs of {members}")
+    } else if let Some(members) = those(&is_too_old) {
+        format!("set spec.image to an image that is new enough for the data of {members}")
+    } else if let Some(members) = those(&is_stopped) {
+        format!("get the pods of {members} running; see the Progressing condition")
+    } else if let Some(members) = those(&is_silent) {
+        format!("bring back the nodes or network of {members}, which the operator cannot reach")
+    } else if let Some(members) = those(&is_lost) {
+        format!(
+            "the volumes of {members} are lost; if the others elect no leader, force a recovery as soon as \
+             status.recovery offers one"
+        )
+    } else if observed.is_any_fenced() {
+        "if none is elected shortly, remove members from spec.fenced".to_owned()
+    } else {
+        "if none is elected shortly, check the network and DNS between the members".to_owned()
+    }
+}
+
+fn claims(view: &View<'_>, members: &BTreeSet<MemberId>) -> Vec<String> {
+    let volumes = members.iter().filter_map(|it| view.observed.volume_of(*it));
+    volumes.map(|volume| volume.name.clone()).collect()
+}

@@ -1,0 +1,125 @@
+//! Describes the status changes that an on-call engineer wants to see as Events: a new leader, the start and end of an
+//! operation, and problems that begin or end.
+
+use crds::conditions::{get, is_true};
+use crds::job::Job;
+use crds::status::{Operation, TaskStoreClusterStatus as Status};
+use crds::{ConditionType, Reason};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
+use crate::world::{list, short};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Transition {
+    /// The Event reason. Users match on it, so it must not change.
+    pub reason: String,
+    pub message: String,
+    pub warns: bool,
+}
+
+fn normal(reason: &str, message: String) -> Transition {
+    Transition {
+        reason: reason.to_owned(),
+        message,
+        warns: false,
+    }
+}
+
+pub fn between(old: &Status, new: &Status) -> Vec<Transition> {
+    use ConditionType::{AccessReady, BackupReady, Degraded, Ready, Stalled, TLSReady};
+    let mut all = operations(old, new);
+    all.extend(leader(old, new));
+    let kinds = [Ready, Stalled, TLSReady, Degraded, AccessReady, BackupReady];
+    for next in kinds.into_iter().filter_map(|it| condition(old, new, it)) {
+        // Several conditions may report one problem.
+        if all.iter().all(|known| known.reason != next.reason) {
+            all.push(next);
+        }
+    }
+    all
+}
+
+fn leader(old: &Status, new: &Status) -> Option<Transition> {
+    let leader = new.leader.as_ref().filter(|_| new.leader != old.leader)?;
+    let message = match &old.leader {
+        Some(previous) => format!("leadership moved from {previous} to {leader}"),
+        None => format!("{leader} is now the leader"),
+    };
+    Some(normal("LeaderChanged", message))
+}
+
+fn operations(old: &Status, new: &Status) -> Vec<Transition> {
+    let (before, now) = (old.operation.as_ref(), new.operation.as_ref());
+    if before.map(|it| &it.id) == now.map(|it| &it.id) {
+        return Vec::new();
+    }
+    // An operation may end by being rolled back, so report the outcome instead of a success.
+    let voters = list(new.membership.iter().flat_map(|known| &known.voters));
+    let ended = before.and_then(name).map(|name| {
+        let message = match voters.is_empty() {
+            true => format!("{name} ended"),
+            false => format!("{name} ended; voters are {voters}"),
+        };
+        normal("OperationEnded", message)
+    });
+    let started = now.and_then(name);
+    let started = started.map(|name| normal("OperationStarted", format!("{name} started")));
+    ended.into_iter().chain(started).collect()
+}
+
+/// `None` for a bootstrap, which the Events `Initialize` and `Serving` report.
+fn name(operation: &Operation) -> Option<String> {
+    Some(match &operation.job {
+        Job::Bootstrap(_) => return None,
+        Job::Adopt(_) => "adoption of existing volumes".into(),
+        Job::ScaleOut(_) => "scale-out".into(),
+        Job::ScaleIn(_) => "scale-in".into(),
+        Job::Replace(old, _) => format!("replacement of {}", short(*old)),
+        Job::Rollout(_) => "rolling update".into(),
+        Job::Recover(_) => "forced recovery".into(),
+        Job::RecoverClaims(_) => "recovery from existing volumes".into(),
+        Job::Restore(_) => "restore".into(),
+        Job::RestoreInPlace(_) => "in-place restore".into(),
+    })
+}
+
+/// Reports a new problem, or that a condition is healthy again. The Event has the condition's reason.
+fn condition(old: &Status, new: &Status, kind: ConditionType) -> Option<Transition> {
+    let (before, now) = (get(&old.conditions, kind), get(&new.conditions, kind)?);
+    let problem = before.filter(|before| is_problem(old, kind, before));
+    let warns = is_problem(new, kind, now);
+    let was_true = is_true(&old.conditions, kind);
+    let is_news = match (kind, warns) {
+        // Ready is also False while a store starts or resumes, which is no outage.
+        (ConditionType::Ready, true) => was_true,
+        (ConditionType::Ready, false) => !was_true && is_healthy(kind, now),
+        (_, true) => problem.is_none_or(|before| before.reason != now.reason),
+        (_, false) => problem.is_some() && is_healthy(kind, now),
+    };
+    let transition = normal(&now.reason, now.message.clone());
+    is_news.then_some(Transition {
+        warns,
+        ..transition
+    })
+}
+
+fn is_healthy(kind: ConditionType, condition: &Condition) -> bool {
+    match kind {
+        ConditionType::Degraded | ConditionType::Stalled => condition.status == "False",
+        _ => condition.status == "True",
+    }
+}
+
+fn is_problem(status: &Status, kind: ConditionType, condition: &Condition) -> bool {
+    use Reason as R;
+    let is_expected = match Reason::parse(&condition.reason) {
+        Some(R::NotInitialized | R::Deleting | R::Hibernated | R::SingleReplica) => true,
+        Some(R::CertificatesPending | R::DestinationUnchecked | R::RulesWaitForPods) => true,
+        // Ready reports this.
+        Some(R::NoLeader) => kind != ConditionType::Ready,
+        // Operations restart and add members.
+        Some(R::MemberDown | R::MemberLagging) => status.operation.is_some(),
+        _ => false,
+    };
+    !is_expected && condition.status != "Unknown" && !is_healthy(kind, condition)
+}
