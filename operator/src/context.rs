@@ -15,6 +15,7 @@ use crate::clients::members::Members;
 use crate::events::Events;
 use crate::leadership::Role;
 use crate::metrics::Metrics;
+use crate::status::Debounce;
 use crate::world::{CertLifetimes, Credentials, Key, Responses, key, uid};
 
 pub struct Context {
@@ -52,6 +53,7 @@ pub struct ClusterMemory {
     pub is_namespace_terminating: bool,
     /// Members have reported or failed to connect since this process became leader.
     pub has_first_reports: bool,
+    pub debounce: Debounce,
     pub failures: u32,
 }
 

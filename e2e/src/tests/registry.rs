@@ -34,6 +34,9 @@ pub fn all() -> Vec<TestCase> {
         Product AnyCluster "external-clients" => lifecycle::service::external_clients;
         Product AnyCluster "delete-and-create" => lifecycle::recreate::delete_and_create;
         Product AnyCluster "recover-from-claims" => recovery::from_claims::rebound_volumes;
+        Product AnyCluster "restored-with-pods" => recovery::velero::with_pods;
+        Product AnyCluster "delete-orphan" => lifecycle::orphan::nothing_deleted;
+        Product AnyCluster "always-ready" => operator::steady::always_ready;
         Product AnyCluster "foreign-volume" => lifecycle::foreign_volume::volume;
         Product AnyCluster "status-lost" => operator::resilience::status_lost;
         Product AnyCluster "docs-readme" => docs::readme;

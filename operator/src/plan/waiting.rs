@@ -71,6 +71,12 @@ described_enum! {
              from the volume with the most recent log, and writes that only other volumes had are lost", claims.join(", "),
         ));
 
+        /// `how` describes the recovery.
+        RestoredPods(how: String) => degraded(Reason::VolumesRecreated, format!(
+            "the pods were restored with new PVCs, perhaps by a backup tool, so they cannot restart and are not \
+             managed or backed up; to restart the store from the volume with the most recent log, {how}",
+        ));
+
         LostStatusWithoutLeader => wait(Reason::AdoptionBlocked,
             "the status was lost and the running members have no leader; waiting for a leader to report the \
              membership; if none can be elected, delete the pods so that the volumes are inspected instead",

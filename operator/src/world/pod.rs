@@ -40,6 +40,8 @@ pub struct Pod {
     pub version: String,
     pub cluster_id: String,
     pub member: MemberId,
+    /// UID of the PVC that the pod was created for.
+    pub volume_uid: String,
     pub created: Timestamp,
     pub phase: PodPhase,
     /// Readiness of the member's container. False for a container that is about to be replaced.

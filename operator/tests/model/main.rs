@@ -12,6 +12,7 @@ mod drains;
 mod first_reports;
 mod from_pvcs;
 mod gitops;
+mod health;
 mod in_place;
 mod placement;
 mod plan;

@@ -368,6 +368,15 @@ async fn deleted_objects_are_recreated_and_an_idle_store_reads_no_secret() {
 }
 
 #[tokio::test]
+async fn conditions_name_members_by_their_pods() {
+    let server = Server::with_store();
+    server.settle(&server.operator().await).await;
+    let conditions = server.cluster().status.unwrap().conditions;
+    let ready = &get(&conditions, ConditionType::Ready).unwrap().message;
+    assert!(ready.contains("demo-1-1, demo-1-2, demo-1-3"), "{ready}");
+}
+
+#[tokio::test]
 async fn after_a_lost_ca_key_certificates_stay_until_all_trust_the_new_ca() {
     let server = Server::with_store();
     server.settle(&server.operator().await).await;
@@ -567,6 +576,14 @@ async fn the_published_ca_is_deleted_with_its_cluster_but_copies_are_kept() {
         .lock()
         .unwrap()
         .insert(elsewhere.into(), copy.clone());
+    // After `kubectl delete --cascade=orphan`, the pods remain, or only the Services of a hibernated cluster.
+    for remaining in ["/pods/", "/services/"] {
+        let gone = ("shop".to_owned(), "demo".to_owned());
+        let deleted = orphans::delete_ca(&operator.client, &server.caches(), &gone).await;
+        deleted.unwrap();
+        assert_ne!(server.get(&path), Value::Null, "{remaining} remain");
+        server.delete(|path| path.contains(remaining));
+    }
     for namespace in ["app", "shop"] {
         let gone = (namespace.to_owned(), "demo".to_owned());
         let deleted = orphans::delete_ca(&operator.client, &server.caches(), &gone).await;

@@ -109,7 +109,8 @@ fn the_best_survivor_is_chosen_by_term_first() {
     let by_term = offer(&world).expect("it is offered");
     assert_eq!(by_term.source, Some(m(4)));
     let bound = by_term.loss_bound.expect("it says what is lost");
-    assert!(bound.contains("ends at 2.40; only m1,m3,m5"), "{bound}");
+    let missing = "ends at 2.40; only demo-1-1, demo-1-3, demo-1-5";
+    assert!(bound.contains(missing), "{bound}");
 
     set_log(&mut world, m(2), 2, 41);
     world.run();

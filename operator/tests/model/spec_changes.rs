@@ -224,6 +224,7 @@ fn pod_line(pod: &Pod) -> String {
     let Pod {
         name: _,
         uid: _,
+        volume_uid: _,
         version: _,
         cluster_id: _,
         member: _,

@@ -6,3 +6,4 @@ pub mod idle;
 pub mod paused;
 pub mod plugin;
 pub mod resilience;
+pub mod steady;

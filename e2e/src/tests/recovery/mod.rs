@@ -4,3 +4,4 @@ pub mod from_claims;
 pub mod partition;
 pub mod quorum_loss;
 pub mod survivors;
+pub mod velero;

@@ -181,6 +181,9 @@ fn blockers(draft: &Draft<'_>, voters: &BTreeSet<MemberId>, pod: &Pod) -> Option
     if leader.raft.membership.is_joint() || secret.is_some() {
         return Some(Vec::new());
     }
+    if observed.is_quorum_recreated(draft.recorded) {
+        return Some(Vec::new());
+    }
     let is_healthy = |member: MemberId| {
         leader.is_caught_up(member)
             && observed.is_ready(member)
