@@ -5,11 +5,15 @@
 
 mod backups;
 mod conditions;
+mod debounce;
 mod degraded;
 mod gaps;
 mod members;
 mod protection;
 mod standby;
+mod outage;
+pub mod pod_names;
+pub mod transitions;
 mod view;
 
 use crds::conditions::{get, is_true};
@@ -22,6 +26,8 @@ use crate::plan::Plan;
 use crate::plan::reports::{no, unknown};
 use crate::world::{Observed, StartMode, cluster_name, recorded};
 use view::View;
+
+pub use debounce::Debounce;
 
 pub fn next(
     cluster: &TaskStoreCluster,
