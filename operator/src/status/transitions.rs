@@ -27,9 +27,10 @@ fn normal(reason: &str, message: String) -> Transition {
 
 pub fn between(old: &Status, new: &Status) -> Vec<Transition> {
     use ConditionType::{AccessReady, BackupReady, Degraded, Ready, Stalled, TLSReady};
+    use ConditionType::{TakeoverReady, Unprotected};
     let mut all = operations(old, new);
     all.extend(leader(old, new));
-    let kinds = [Ready, Stalled, TLSReady, Degraded, AccessReady, BackupReady];
+    let kinds = [Ready, Stalled, TLSReady, Degraded, AccessReady, BackupReady, TakeoverReady, Unprotected];
     for next in kinds.into_iter().filter_map(|it| condition(old, new, it)) {
         // Several conditions may report one problem.
         if all.iter().all(|known| known.reason != next.reason) {
@@ -105,7 +106,7 @@ fn condition(old: &Status, new: &Status, kind: ConditionType) -> Option<Transiti
 
 fn is_healthy(kind: ConditionType, condition: &Condition) -> bool {
     match kind {
-        ConditionType::Degraded | ConditionType::Stalled => condition.status == "False",
+        ConditionType::Degraded | ConditionType::Stalled | ConditionType::Unprotected => condition.status == "False",
         _ => condition.status == "True",
     }
 }
@@ -115,6 +116,7 @@ fn is_problem(status: &Status, kind: ConditionType, condition: &Condition) -> bo
     let is_expected = match Reason::parse(&condition.reason) {
         Some(R::NotInitialized | R::Deleting | R::Hibernated | R::SingleReplica) => true,
         Some(R::CertificatesPending | R::DestinationUnchecked | R::RulesWaitForPods) => true,
+        Some(R::TakeoverPending | R::Restoring) => true,
         // Ready reports this.
         Some(R::NoLeader) => kind != ConditionType::Ready,
         // Operations restart and add members.

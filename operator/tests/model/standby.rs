@@ -7,6 +7,7 @@ use crds::restore::RestorePhase;
 use crds::standby::Promote;
 use crds::{ConditionType, MemberId, TaskStoreClusterStatus, TaskStoreRestore};
 use operator::restores::{Found, next};
+use operator::status::transitions;
 use operator::world::standby::Blocker;
 use operator::world::{Lifecycle, RestoreProgress};
 use serde_json::json;
@@ -254,6 +255,9 @@ fn a_restore_that_drops_access_rules_or_backups_says_so() {
         condition(&world, ConditionType::Unprotected),
         "True AccessRulesDropped"
     );
+    let events = transitions::between(&TaskStoreClusterStatus::default(), &status(&world));
+    let warning = events.iter().find(|event| event.reason == "AccessRulesDropped");
+    assert!(warning.unwrap().warns && warning.unwrap().message.contains("no spec.backup"));
     world.edit(|cluster| cluster.spec.access = Some(serde_json::from_value(json!({})).unwrap()));
     world.run();
     assert_eq!(
