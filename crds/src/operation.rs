@@ -15,6 +15,8 @@ pub struct Operation {
     /// Member numbers are reserved under this ID, which makes a retry idempotent.
     pub id: String,
     pub job: Job,
+    /// Whether a replacement moves its member to another storage class or to other nodes.
+    pub is_migration: bool,
     pub started_at: Time,
     /// When the operation becomes overdue.
     pub deadline: Option<Time>,
@@ -40,6 +42,9 @@ pub(crate) struct StoredOperation {
     /// takes over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     replaces: Option<MemberId>,
+    /// In a Replace, true if the member is being migrated to another storage class or to other nodes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    migration: bool,
     /// In a RestoreInPlace, the UID of the TaskStoreRestore that requested it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 36))]
@@ -60,6 +65,7 @@ impl From<Operation> for StoredOperation {
             step: fields.step,
             members: fields.members,
             replaces: fields.replaces,
+            migration: operation.is_migration,
             restore_uid: fields.restore_uid,
             started_at: operation.started_at,
             deadline: operation.deadline,
@@ -84,6 +90,7 @@ pub(crate) fn read<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Operatio
         Some(Operation {
             id: stored.id,
             job,
+            is_migration: stored.migration,
             started_at: stored.started_at,
             deadline: stored.deadline,
         })
@@ -119,6 +126,11 @@ mod tests {
             ("ScaleIn", "CloseBudget HandOver Remove Retire", &two),
             ("Replace", "Reserve", &json!({"replaces": 2})),
             ("Replace", joins, &target),
+            (
+                "Replace",
+                "Reserve",
+                &json!({"replaces": 2, "migration": true}),
+            ),
             ("Rollout", "CloseBudget HandOver Restart Rejoin", &one),
             ("Recover", "StopMembers Rewrite Start", &target),
             ("RecoverClaims", "Rewrite Start", &target),

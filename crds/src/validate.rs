@@ -195,18 +195,6 @@ pub const RULES: &[Rule] = &[
     },
     Rule {
         scope: Scope::Object,
-        field: "spec.storage.className",
-        cel: once_initialized!(
-            "has(self.spec.storage.className) == has(oldSelf.spec.storage.className) && (!has(self.spec.storage.className) || self.spec.storage.className == oldSelf.spec.storage.className)"
-        ),
-        message: "storage.className is immutable once the store is initialized: to change it, restore a backup into a new cluster",
-        is_valid: |new, old| {
-            let old = old.filter(|old| is_initialized(old));
-            old.is_none_or(|old| new.spec.storage.class_name == old.spec.storage.class_name)
-        },
-    },
-    Rule {
-        scope: Scope::Object,
         field: "spec.storage.accessMode",
         cel: once_initialized!("self.spec.storage.accessMode == oldSelf.spec.storage.accessMode"),
         message: "storage.accessMode is immutable once the store is initialized: to change it, restore a backup into a new cluster",

@@ -384,10 +384,6 @@ fn changes() -> Vec<Case> {
         field: "spec.storage.size",
         message: "cannot be decreased",
     };
-    let class = Rejected {
-        field: "spec.storage.className",
-        message: "is immutable",
-    };
     let mode = Rejected {
         field: "spec.storage.accessMode",
         message: "is immutable",
@@ -470,19 +466,19 @@ fn changes() -> Vec<Case> {
             "another class",
             storage(json!({"className": "a"})),
             storage(json!({"className": "b"})),
-            class,
+            Accepted,
         ),
         change(
             "a class where there was none",
             json!({}),
             storage(json!({"className": "b"})),
-            class,
+            Accepted,
         ),
         change(
             "no class where there was one",
             storage(json!({"className": "a"})),
             json!({}),
-            class,
+            Accepted,
         ),
         change_before_init(
             "another class, size, access mode and log budget before initialization",

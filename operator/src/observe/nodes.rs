@@ -1,17 +1,21 @@
 //! The node cache, used if the operator may watch nodes: which are draining, which could take a member, their zones and
 //! their Kubernetes version.
 
+mod selector;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
-use k8s_openapi::api::core::v1::{
-    Node, NodeSelectorRequirement, NodeSelectorTerm, PodSpec, Taint, Toleration,
-};
+use crds::names::label;
+use crds::{MemberId, TaskStoreCluster};
+use k8s_openapi::api::core::v1::{Node, Pod, PodSpec, Taint, Toleration};
 use kube::Client;
 use kube::runtime::watcher::Event;
 use tokio::sync::OnceCell;
 
 use crate::resources::placement::ZONE;
+use crate::resources::{self, label_of};
+use crate::world::recorded;
 
 /// Prefix of Kubernetes' own taints. They mark a node as unhealthy or closed, so they rule it out even if a
 /// pod tolerates them.
@@ -115,6 +119,24 @@ impl Nodes {
         has_zone.min().unwrap_or(false)
     }
 
+    /// Returns the members whose current or last node the spec does not select. An unknown node counts as excluded if
+    /// the spec demands more than the pod on it did.
+    pub fn excluded_members(&self, cluster: &TaskStoreCluster, pods: &[Pod]) -> BTreeSet<MemberId> {
+        let (wanted, known) = (resources::pod::common(cluster), self.known());
+        let excluded = |pod: &Pod| {
+            let member = label_of(&pod.metadata, label::MEMBER_ID).and_then(MemberId::parse)?;
+            let spec = pod.spec.as_ref()?;
+            let last = recorded(cluster).members.iter().find(|it| it.id == member);
+            let node = spec.node_name.as_ref().or_else(|| last?.node.as_ref())?;
+            let is_selected = match known.nodes.get(node) {
+                Some(info) => selector::matches(&wanted, node, &info.labels),
+                None => selector::implies(spec, &wanted),
+            };
+            (!is_selected).then_some(member)
+        };
+        pods.iter().filter_map(excluded).collect()
+    }
+
     /// If two pods share a node, returns an eligible node that has none. Only the scheduler knows whether it has room.
     /// `used` holds the node of each pod.
     pub fn free(&self, used: &[&str], pod: impl FnOnce() -> PodSpec) -> Option<String> {
@@ -169,44 +191,7 @@ impl NodeInfo {
             taint.key.starts_with(SYSTEM_TAINT_PREFIX)
                 || tolerations().any(|it| tolerates(it, taint))
         };
-        let mut labels = pod.node_selector.iter().flatten();
-        let affinity = pod.affinity.as_ref();
-        let affinity = affinity.and_then(|it| it.node_affinity.clone());
-        let required =
-            affinity.and_then(|it| it.required_during_scheduling_ignored_during_execution);
-        self.taints.iter().all(is_tolerated)
-            && labels.all(|(key, value)| self.labels.get(key) == Some(value))
-            && required.is_none_or(|required| {
-                let mut terms = required.node_selector_terms.iter();
-                terms.any(|term| self.meets(name, term))
-            })
-    }
-
-    fn meets(&self, name: &str, term: &NodeSelectorTerm) -> bool {
-        let of_labels = term.match_expressions.iter().flatten();
-        let of_labels = of_labels.map(|it| (it, self.labels.get(&it.key).map(String::as_str)));
-        // The only supported field is the node's name.
-        let of_fields = term.match_fields.iter().flatten();
-        let of_fields = of_fields.map(|it| (it, Some(name)));
-        let mut all = of_labels.chain(of_fields).peekable();
-        all.peek().is_some() && all.all(|(requirement, value)| is_met(requirement, value))
-    }
-}
-
-fn is_met(requirement: &NodeSelectorRequirement, value: Option<&str>) -> bool {
-    let values = requirement.values.as_deref().unwrap_or_default();
-    let is_one_of = value.is_some_and(|value| values.iter().any(|one| one == value));
-    let number = |text: &str| text.parse::<i64>().ok();
-    let threshold = values.first().and_then(|threshold| number(threshold));
-    let numbers = value.and_then(number).zip(threshold);
-    match requirement.operator.as_str() {
-        "In" => is_one_of,
-        "NotIn" => !is_one_of,
-        "Exists" => value.is_some(),
-        "DoesNotExist" => value.is_none(),
-        "Gt" => numbers.is_some_and(|(value, threshold)| value > threshold),
-        "Lt" => numbers.is_some_and(|(value, threshold)| value < threshold),
-        _ => false,
+        self.taints.iter().all(is_tolerated) && selector::matches(pod, name, &self.labels)
     }
 }
 

@@ -49,7 +49,8 @@ pub fn set_voters(draft: &mut Draft<'_>, leader: &Leader<'_>, voters: BTreeSet<M
     let stays = voters.contains(&leader.id);
     match stays {
         true => draft.act(MemberAction::SetVoters(leader.guard(), voters)),
-        false => transfer_leader(draft, leader, &voters),
+        // A learner cannot lead.
+        false => transfer_leader(draft, leader, &(&voters & leader.voters())),
     }
     stays
 }

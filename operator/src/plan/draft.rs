@@ -265,6 +265,7 @@ impl Draft<'_> {
         self.plan.progress.operation = Some(Operation {
             id,
             job,
+            is_migration: false,
             started_at: Time(self.now),
             deadline: None,
         });

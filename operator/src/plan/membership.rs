@@ -1,6 +1,6 @@
-//! Drives membership changes: scaling, and replacing lost voters. New members join as learners and are promoted in one
-//! joint consensus change. A removed member first leaves the membership, then its PVC is retired, then its pod is
-//! deleted.
+//! Drives membership changes: scaling, and replacing lost or misplaced voters. New members join as learners and are
+//! promoted in one joint consensus change. A removed member first leaves the membership, then its PVC is retired, then
+//! its pod is deleted.
 //!
 //! The leader's committed membership is the only source of truth; pods never change it. An operation can be rolled back
 //! until its joint change is issued. Scaling takes priority over replacement, because a scale-in removes lost members

@@ -13,6 +13,7 @@ pub mod loss;
 mod maintenance;
 mod membership;
 mod pod_diff;
+mod queued;
 mod recover;
 mod replace;
 pub mod reports;
@@ -98,6 +99,8 @@ fn phases(draft: &mut Draft<'_>) {
     fence::plan(draft);
     feature_level::plan(draft);
     access::plan(draft);
+    replace::migration::explain(draft);
+    queued::explain(draft);
 
     // Backups come last, so that the store never waits for a bucket.
     in_place::online::prepare(draft);

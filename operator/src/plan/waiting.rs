@@ -199,6 +199,31 @@ described_enum! {
             "still to be updated, one at a time: {}", list(members),
         ));
 
+        /// `class` is set if some of the members need another storage class.
+        Migration { members: Vec<MemberId>, class: Option<String> } => {
+            let target = match class {
+                Some(class) => format!("storage class {class}"),
+                None => "nodes that match the spec".to_owned(),
+            };
+            wait(Reason::Replacing, format!(
+                "migrating {} to {target}, one at a time; each serves until its replacement has caught up", list(members),
+            ))
+        };
+
+        MigrationBlocked { next: MemberId, by: Vec<MemberId> } => wait(Reason::WaitingForMembers, format!(
+            "{} will be migrated once no voter is lost or fenced; waiting for {}", short(*next), list(by),
+        ));
+
+        /// There is no leader, and these members cannot return to their nodes.
+        Stranded(members: Vec<MemberId>) => degraded(Reason::MemberUnschedulable, format!(
+            "{} last ran on nodes that the spec now excludes, and cannot be migrated without a leader; revert the node \
+             selector or affinity, and change it again once the store is Ready", list(members),
+        ));
+
+        Queued { behind: &'static str, changes: Vec<String> } => wait(Reason::WaitingForMembers, format!(
+            "queued behind this {behind}: {}", changes.join(", "),
+        ));
+
         QuorumForRemoval { alive: usize, needed: usize } => wait(Reason::WaitingForQuorum, format!(
             "only {alive} of the remaining members are reachable, and quorum needs {needed}",
         ));
@@ -316,9 +341,10 @@ described_enum! {
     Remedy, message -> &'static str {
         /// Each member can be rebuilt from the others.
         Successors =>
-            "delete the PVC and pod of one member at a time and wait for its replacement to catch up: replacements \
-             get volumes of the new size";
-        ScaleOut => "scale out to 3 first, because this is the only copy of the data";
+            "migrate to another class with spec.storage.className, or delete the PVC and pod of one member at a time \
+             and wait for its replacement to catch up: replacements get volumes of the new size";
+        ScaleOut => "migrate to another class with spec.storage.className, or scale out to 3 first, because this is \
+             the only copy of the data";
         /// The volume holds nothing that is not in the bucket.
         RestoreAgain => "delete the cluster and restore again with a larger storage.size";
     }

@@ -8,6 +8,7 @@
 //! was done, run `SEED=n cargo test -p taskstore-operator --test model convergence -- --nocapture`; `SEEDS=n` tries
 //! more seeds.
 
+use crate::world::nodes::MISSING_CLASS;
 use crate::world::watches::{self, View};
 use crate::world::{self, World};
 use crds::cluster::VolumePolicy;
@@ -276,7 +277,7 @@ fn random_fault(world: &mut World, random: &mut Random) {
     let pick = |random: &mut Random, from: &[MemberId]| {
         (!from.is_empty()).then(|| from[random.below(from.len())])
     };
-    match random.below(18) {
+    match random.below(20) {
         0 => {
             let size = [1, 3, 5, 7][random.below(4)];
             if world.cluster.is_some() {
@@ -348,6 +349,9 @@ fn random_fault(world: &mut World, random: &mut Random) {
                 _ => world.set_template(image, command),
             }
         }
+        17 => world
+            .set_class([None, Some("fast"), Some("slow"), Some(MISSING_CLASS)][random.below(4)]),
+        18 => world.set_pool([None, Some("blue"), Some("green"), Some("typo")][random.below(4)]),
         _ => {
             world.replace_operator();
         }
@@ -422,7 +426,7 @@ fn evict_fairly(world: &mut World, member: MemberId) {
 
 fn all_are_up(world: &World) -> bool {
     world.raft.config.as_ref().is_some_and(|config| {
-        config.voters.len() > 1
+        config.voters.len() > 2
             && config.voters.iter().all(|voter| {
                 world.objects.pod_of(*voter).is_some_and(|pod| {
                     pod.lifecycle == Lifecycle::Present
@@ -523,6 +527,13 @@ fn random_run(seed: u64) -> (usize, usize) {
         let wanted = cluster.spec.image.clone();
         cluster.spec.image = wanted.filter(|wanted| !wanted.starts_with("bad"));
         set_cpu(cluster, "1");
+        let spec = &mut cluster.spec;
+        spec.storage
+            .class_name
+            .take_if(|class| class == MISSING_CLASS);
+        spec.scheduling
+            .node_selector
+            .retain(|_, pool| pool != "typo");
     });
     world.tick(60);
     world.run();
@@ -532,6 +543,14 @@ fn random_run(seed: u64) -> (usize, usize) {
     for _ in 0..10 {
         world.tick(660);
         world.run();
+        if world
+            .waits()
+            .iter()
+            .any(|wait| wait.contains("revert the node selector"))
+        {
+            world.set_pool(None);
+            world.run();
+        }
         acknowledge(&mut world);
     }
     world.run();
@@ -572,6 +591,7 @@ fn random_run(seed: u64) -> (usize, usize) {
             hash.as_ref(),
             "seed {seed}: {words}"
         );
+        assert!(!world.is_misplaced(pod.member), "seed {seed}: {words}");
         assert_eq!(pod.named_image, seen.0.spec.image, "seed {seed}: {words}");
         let app = sidecar::App::of(&seen.0).map(|app| app.images());
         let named = pod.app.as_ref().map(|app| app.images.clone());

@@ -106,6 +106,7 @@ fn fingerprint_of(world: &World) -> Vec<String> {
         old_nodes: _,
         has_zones: _,
         free_node: _,
+        on_excluded_nodes,
         restore,
         in_place,
         restore_test,
@@ -123,6 +124,7 @@ fn fingerprint_of(world: &World) -> Vec<String> {
             restore_test.is_some()
         ),
         format!("image {default_image}, rules {issuer:?} {applied_rules:?}"),
+        format!("on excluded nodes: {}", on_excluded_nodes.len()),
         format!("{} ship the log", world.bucket.shippers.len()),
         format!("{:?}", credentials.client_secret),
         format!("{:?}", credentials.clients_ca),
@@ -141,6 +143,8 @@ fn fingerprint_of(world: &World) -> Vec<String> {
     // Volumes of removed members depend on the past, not on the spec.
     let in_use = |volume: &&Volume| volume.state != VolumeState::Retired;
     lines.extend(volumes.values().filter(in_use).map(volume_line));
+    let misplaced = pods.values().filter(|pod| world.is_misplaced(pod.member));
+    lines.push(format!("{} misplaced", misplaced.count()));
     lines.extend(pods.values().map(pod_line));
     let config = world.raft.config.as_ref().map(|config| {
         let count = |members: &BTreeSet<_>| members.len();
@@ -214,6 +218,8 @@ fn volume_line(volume: &Volume) -> String {
         capacity_bytes,
         // Repeats the spec, up to the moment when the store begins.
         settings: _,
+        // Volumes keep their class if the spec names none. Otherwise a wrong one counts as misplaced.
+        class: _,
     } = volume;
     format!(
         "volume {state:?} {is_kept} {owner:?} {lifecycle:?} {requested_bytes} {capacity_bytes:?}"

@@ -5,6 +5,7 @@
 //! `spec.replacement.after`, run one at a time, are limited by `spec.replacement.maxPerHour`, and never break the
 //! quorum.
 
+pub mod migration;
 pub mod spread;
 
 use crds::MemberId;
@@ -46,9 +47,10 @@ fn next_victim(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<Result<Memb
     })
 }
 
+/// Starts to replace a lost voter, or else to migrate one.
 pub fn begin(draft: &mut Draft<'_>, leader: &Leader<'_>) {
     let Some(Ok(victim)) = next_victim(draft, leader) else {
-        return;
+        return migration::begin(draft, leader);
     };
     draft.begin(Job::Replace(victim, JoinStep::Reserve));
     let now = draft.now;
@@ -79,6 +81,14 @@ fn may_remove(leader: &Leader<'_>, victim: MemberId) -> bool {
     !leader.is_alive(victim) || leader.voters().iter().all(|voter| leader.is_alive(*voter))
 }
 
+/// Whether scaling or another voter's replacement takes priority.
+fn is_preempted(draft: &mut Draft<'_>, leader: &Leader<'_>, victim: MemberId) -> bool {
+    let voters = leader.voters();
+    let mut others = voters.iter().filter(|voter| **voter != victim);
+    draft.replicas() != voters.len()
+        || others.any(|other| draft.is_due_for_replacement(leader, *other))
+}
+
 /// Returns when the hourly limit allows the next replacement. None if it is not reached.
 fn limited_until(draft: &Draft<'_>) -> Option<Timestamp> {
     let max = usize::try_from(draft.cluster.spec.replacement.max_per_hour).unwrap_or(1);
@@ -99,12 +109,21 @@ pub fn is_over(draft: &mut Draft<'_>, leader: Leader<'_>, old: MemberId, step: &
     is_undone
 }
 
-/// Whether to roll back: the old member has recovered or already left, a scale-in will remove it anyway, or the new
+/// Whether to roll back: the old member can stay or has already left, a scale-in will remove it anyway, or the new
 /// member has failed.
 fn is_cancelled(draft: &mut Draft<'_>, joining: &Joining<'_>, old: MemberId) -> bool {
     let change @ Change { leader, .. } = &joining.change;
+    // The successor of a sole voter is promoted before that voter is removed, and from then on there is no way back.
+    if change.new.iter().any(|new| leader.voters().contains(new)) {
+        return false;
+    }
     let is_due = leader.voters().contains(&old)
-        && (draft.loss(leader, old).is_some() || spread::should_continue(draft, change, old));
+        && match draft.is_migrating() {
+            true => migration::should_continue(draft, change, old),
+            false => {
+                draft.loss(leader, old).is_some() || spread::should_continue(draft, change, old)
+            }
+        };
     !is_due || draft.replicas() < leader.voters().len() || joining.has_failed(draft)
 }
 

@@ -14,6 +14,7 @@ use crds::{MemberId, TaskStoreClusterStatus};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+use super::is_preempted;
 use crate::plan::change::Change;
 use crate::plan::draft::Draft;
 use crate::plan::pod_diff::outdated;
@@ -37,12 +38,12 @@ pub fn plan(draft: &mut Draft<'_>) {
     }
 }
 
-/// Whether the running replacement moves a healthy voter. `status.replacements` lists only those of lost voters.
+/// Whether the running replacement rebalances voters. `status.replacements` lists only those of lost voters.
 fn is_move(draft: &Draft<'_>) -> bool {
     let counted = &draft.plan.progress.replacements;
     draft
         .operation()
-        .is_some_and(|it| !counted.contains(&it.started_at))
+        .is_some_and(|it| !it.is_migration && !counted.contains(&it.started_at))
 }
 
 /// Returns the end of the cooldown after a failed move.
@@ -103,14 +104,6 @@ fn is_better_placed(draft: &Draft<'_>, change: &Change<'_>) -> bool {
         let is_alone = others.all(|other| observed.node_of(*other) != node);
         (node.is_none() || is_alone) && (membership.contains(*new) || !draft.is_overdue())
     })
-}
-
-/// Whether scaling or another voter's replacement takes priority.
-fn is_preempted(draft: &mut Draft<'_>, leader: &Leader<'_>, victim: MemberId) -> bool {
-    let voters = leader.voters();
-    let mut others = voters.iter().filter(|voter| **voter != victim);
-    draft.replicas() != voters.len()
-        || others.any(|other| draft.is_due_for_replacement(leader, *other))
 }
 
 /// Starts the cooldown, unless the move was only preempted.

@@ -8,8 +8,8 @@
 //! serving member goes down only while all other voters are reachable, caught up and Ready, so a bad image stops at the
 //! first one. `pod_update` updates pods that are not running right away.
 //!
-//! Scaling and replacing a lost voter take priority. They start as soon as the current member is back or is itself due
-//! for replacement.
+//! Scaling, replacing a lost voter and migrations take priority. They start as soon as the current member is back or is
+//! itself due for replacement. A running pod on a node that the spec excludes is left to `migration`.
 //!
 //! In sidecar mode, app images are also updated one pod at a time, without restarting the member. The next pod waits
 //! until they are Ready, but only up to the operation's deadline, because the app may be failing for unrelated reasons.
@@ -28,7 +28,7 @@ use crate::plan::pod_diff::{PodChange, outdated};
 use crate::plan::roster::MemberRole;
 use crate::plan::waiting::Waiting;
 use crate::plan::{budget, membership};
-use crate::world::{Lifecycle, Pod, VolumeState, quorum};
+use crate::world::{Lifecycle, Pod, PodProblem, VolumeState, quorum};
 
 pub fn plan(draft: &mut Draft<'_>) {
     if !draft.identity.initialized {
@@ -59,7 +59,7 @@ fn current(draft: &Draft<'_>) -> Option<MemberId> {
 }
 
 fn review(draft: &mut Draft<'_>, member: MemberId) {
-    if is_due_for_replacement(draft, member) {
+    if draft.needs_another_node(member) || is_due_for_replacement(draft, member) {
         return draft.finish();
     }
     let has_rejoined = has_rejoined(draft, member);
@@ -85,17 +85,19 @@ fn review(draft: &mut Draft<'_>, member: MemberId) {
     }
 }
 
-/// Whether the member's pod may be running but the leader has not reached it for too long. A member whose pod cannot
-/// start waits for a fixed spec instead.
+/// Whether the leader has not reached the member for too long, and a new member would help: its pod may be running, or
+/// its volume is on an unavailable node. A pod that cannot start for another reason waits for a fixed spec instead.
 fn is_due_for_replacement(draft: &mut Draft<'_>, member: MemberId) -> bool {
     let pod = draft.observed.pod_of(member);
     let may_run = pod.is_some_and(|pod| pod.runs() || pod.lifecycle == Lifecycle::Deleting);
-    let leader = draft.leader.filter(|_| may_run);
+    let problem = pod.and_then(|pod| pod.problem.as_ref());
+    let is_pinned = problem.is_some_and(PodProblem::is_volume_affinity);
+    let leader = draft.leader.filter(|_| may_run || is_pinned);
     leader.is_some_and(|leader| draft.is_due_for_replacement(&leader, member))
 }
 
-/// Yields to scaling, because new members get the current spec and removed ones need no update, and to the replacement
-/// of a lost voter, which would block the rollout.
+/// Yields to scaling and migrations, because new members get the current spec and removed ones need no update, and to
+/// the replacement of a lost voter, which would block the rollout.
 fn yields(draft: &mut Draft<'_>) -> bool {
     let rollout = draft.plan.progress.operation.take();
     membership::plan(draft);
@@ -142,7 +144,9 @@ fn next_member(draft: &Draft<'_>) -> Next {
     let pods = voters.iter().filter_map(|it| draft.observed.pod_of(*it));
     let mut due: Vec<&Pod> = pods.collect();
     due.retain(|pod| {
-        draft.desired.restart(pod).is_some() && !is_idle(draft, pod, MemberRole::Voter)
+        draft.desired.restart(pod).is_some()
+            && !is_idle(draft, pod, MemberRole::Voter)
+            && !draft.needs_another_node(pod.member)
     });
     // The sort is stable, so the oldest of equal members comes first.
     due.sort_by_key(|pod| {

@@ -62,14 +62,23 @@ impl<'a> Joining<'a> {
             return JoinStep::AddLearners(new);
         }
         let mut behind = new.clone();
-        behind.retain(|member| !leader.is_caught_up(*member));
+        // The successor of a sole voter must also be in the Service before it is the only member.
+        behind.retain(|member| {
+            !leader.is_caught_up(*member)
+                || (leader.voters().contains(member) && !draft.observed.is_ready(*member))
+        });
         if !behind.is_empty() {
             draft.wait(Waiting::CatchUp(behind));
             return JoinStep::CatchUp(new);
         }
         let is_safe =
             are_counted(draft, &new) && budget::is_closed(draft) && self.change.can_commit(draft);
-        match is_safe && !set_voters(draft, leader, self.change.voters()) {
+        let mut voters = self.change.voters();
+        if voters.is_disjoint(leader.voters()) {
+            // A sole voter has nobody to transfer leadership to, so it stays until its successor votes.
+            voters.insert(leader.id);
+        }
+        match is_safe && !set_voters(draft, leader, voters) {
             true => JoinStep::HandOver(new),
             false => JoinStep::Promote(new),
         }
@@ -98,7 +107,7 @@ impl<'a> Joining<'a> {
         let mut is_lost = false;
         for new in new {
             is_lost |= draft.is_due_for_replacement(&leader, *new)
-                || is_outside(new) && is_stuck(draft, *new);
+                || is_outside(new) && (is_stuck(draft, *new) || awaits_old_class(draft, *new));
         }
         is_lost
     }
@@ -116,6 +125,16 @@ fn are_counted(draft: &mut Draft<'_>, new: &[MemberId]) -> bool {
         }
     }
     all
+}
+
+/// Whether a new member's PVC is unbound, and requests a storage class that the spec no longer names.
+fn awaits_old_class(draft: &Draft<'_>, member: MemberId) -> bool {
+    let wanted = draft.cluster.spec.storage.class_name.as_deref();
+    draft.own_volume(member).is_some_and(|volume| {
+        volume.capacity_bytes.is_none()
+            && volume.settings.is_some()
+            && volume.requested_class() != wanted
+    })
 }
 
 /// Whether a new member needs a different volume: the operation is overdue, the member has not reported, and its pod is

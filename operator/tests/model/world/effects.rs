@@ -444,6 +444,9 @@ impl World {
                 return self.set_voters(voters, *guard);
             }
             Action::Member(MemberAction::TransferLeader(guard, to)) => {
+                if let Ok(config) = self.guarded_config(*guard) {
+                    assert!(!config.learners.contains(to), "a learner is to lead");
+                }
                 let is_behind = self.raft.slow.contains(to);
                 if self.raft.term != guard.term
                     || !serves(&self.objects, &self.disks, *to)
@@ -605,6 +608,9 @@ impl World {
         let uid = pod.metadata.uid.clone().expect("stamped");
         if asks_too_much(&pod) {
             self.too_big.insert(uid.clone());
+        }
+        if let Some(selector) = pod.spec.as_ref().and_then(|it| it.node_selector.clone()) {
+            self.node_selectors.insert(uid.clone(), selector);
         }
         if self.has_affinity {
             self.rendered_pods.insert(uid, pod.clone());

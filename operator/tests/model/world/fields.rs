@@ -46,6 +46,7 @@ fn given(path: &str) -> Option<Value> {
             {"podAffinity": {}},
             {"podAntiAffinity": {}},
         ]),
+        "scheduling.nodeSelector" => json!([{"pool": "blue"}, {"pool": "green"}, {"os": "linux"}]),
         "scheduling.tolerations" => json!([
             [{"key": "one", "operator": "Exists"}],
             [{"key": "two", "operator": "Exists"}],

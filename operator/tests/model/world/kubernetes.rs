@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crds::MemberId;
 use operator::world::{Lifecycle, Observed, Owner, Pod, PodPhase, PodProblem};
 
+use super::nodes::selects;
 use super::raft::{self, Raft};
 use super::{NODES, World};
 
@@ -117,8 +118,15 @@ impl World {
                 .and_then(|uid| self.disks.get(uid))
                 .and_then(|disk| disk.node.clone());
             let uid = pod.uid.clone();
-            let is_kept_off = |node: &str| self.is_kept_off(&uid, node);
+            let is_kept_off =
+                |node: &str| self.is_kept_off(&uid, node) || !self.is_selected(pod, node);
+            let is_too_big = self.too_big.contains(&pod.uid);
+            let has_no_volume = self.has_missing_class(pod.member);
+            let is_any_selected = NODES.iter().any(|(node, _)| self.is_selected(pod, node));
             let why = match bound {
+                _ if has_no_volume => "pod has unbound immediate PersistentVolumeClaims",
+                _ if !is_any_selected => "4 node(s) didn't match Pod's node affinity/selector",
+                _ if is_too_big => "4 Insufficient cpu",
                 Some(_) => "1 node(s) didn't match PersistentVolume's node affinity",
                 None if self.has_affinity => "3 node(s) didn't match pod anti-affinity rules",
                 None => "no node is left",
@@ -137,7 +145,7 @@ impl World {
                 free.min_by_key(|(node, _)| load(node))
                     .map(|(node, _)| (*node).to_owned())
             });
-            let is_too_big = self.too_big.contains(&pod.uid);
+            let node = node.filter(|_| !has_no_volume);
             let node =
                 node.filter(|node| self.takes_pods(node) && !is_kept_off(node) && !is_too_big);
             let pod = self.objects.pods.get_mut(&name).expect("it was listed");
@@ -177,7 +185,9 @@ impl World {
         };
         let distinct: BTreeSet<&str> = taken().collect();
         let is_any_shared = distinct.len() < taken().count();
-        let mut open = NODES.iter().map(|(node, _)| *node);
+        let selector = &self.cluster.as_ref()?.spec.scheduling.node_selector;
+        let open = NODES.iter().map(|(node, _)| *node);
+        let mut open = open.filter(|node| selects(selector, node));
         let free = open.find(|node| self.is_open(node) && !distinct.contains(node));
         free.filter(|_| is_any_shared).map(str::to_owned)
     }

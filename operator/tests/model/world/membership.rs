@@ -73,7 +73,7 @@ impl World {
         let mut status = seen.status.clone().unwrap_or_default();
         let is_spread = is_spread(&status);
         let operation = status.operation.as_mut().ok_or(Rejected("no operation"))?;
-        if operation.job.kind() == OperationKind::Replace && !is_spread {
+        if operation.job.kind() == OperationKind::Replace && !is_spread && !operation.is_migration {
             let begun = operation.started_at.0;
             self.replacements.insert(operation.id.clone(), begun);
             let is_near =
@@ -167,7 +167,7 @@ impl World {
 
 impl World {
     /// Checks the members that a change adds and removes. A scale-out only adds and a scale-in only removes. A
-    /// replacement adds one member and removes one, which must be lost or share its node.
+    /// replacement adds one member and removes one, which must be lost, be misplaced or share its node.
     pub(super) fn check_change(&self, added: &[MemberId], removed: &[MemberId]) {
         if added.is_empty() || removed.is_empty() {
             return;
@@ -191,9 +191,11 @@ impl World {
             .iter()
             .filter(|voter| !removed.contains(voter));
         let is_alone = others.all(|other| node(*other) != node(added[0]));
+        // Without node labels, the operator must assume that a new selector excludes the member's node.
+        let is_misplaced = self.is_misplaced(removed[0]) || !self.may_watch_nodes;
         assert!(
-            self.lost.contains(&removed[0]) || (is_spread && is_alone),
-            "{} is replaced and was never lost, nor has the new one a node of its own",
+            self.lost.contains(&removed[0]) || is_misplaced || (is_spread && is_alone),
+            "{} is replaced and was never lost or misplaced, nor has the new one a node of its own",
             removed[0]
         );
     }

@@ -18,6 +18,7 @@ pub mod fields;
 mod in_place;
 mod kubernetes;
 mod membership;
+pub mod nodes;
 pub mod placement;
 mod pvcs;
 mod raft;
@@ -94,6 +95,10 @@ pub struct World {
     pub rendered_pods: BTreeMap<String, k8s_openapi::api::core::v1::Pod>,
     /// Whether the scheduler obeys anti-affinity. Without it, all sizes fit on the few nodes.
     pub has_affinity: bool,
+    /// By pod UID, for the pods that have one.
+    node_selectors: BTreeMap<String, nodes::Labels>,
+    /// Whether the operator sees the nodes' labels.
+    pub may_watch_nodes: bool,
     services: services::Services,
     /// Founders that know the access rules with which their store begins.
     pub told_founders: BTreeSet<MemberId>,
@@ -151,6 +156,8 @@ impl World {
             too_big: BTreeSet::new(),
             rendered_pods: BTreeMap::new(),
             has_affinity: false,
+            node_selectors: BTreeMap::new(),
+            may_watch_nodes: true,
             services: services::Services::new(),
             told_founders: BTreeSet::new(),
             done: Vec::new(),
@@ -220,6 +227,7 @@ impl World {
         observed.draining_nodes = self.cordoned.iter().cloned().collect();
         self.compare_services(&mut observed);
         observed.free_node = self.free_node();
+        observed.on_excluded_nodes = self.on_excluded_nodes();
         observed.restore = self.restore_seen();
         observed.in_place = self.in_place_seen();
         let read = |name: String| {

@@ -6,6 +6,7 @@ use operator::observe::objects;
 use operator::resources;
 use operator::world::{self, VolumeState};
 
+use super::nodes::DEFAULT_CLASS;
 use super::{Disk, World};
 
 use super::effects::{Outcome, Rejected, guarded};
@@ -23,6 +24,8 @@ impl World {
         }
         self.assert_left(member, "a volume is made for it");
         let mut claim = resources::pvc::build(&cluster, &identity.cluster_id, member);
+        let class = &mut claim.spec.as_mut().expect("rendered").storage_class_name;
+        class.get_or_insert_with(|| DEFAULT_CLASS.into());
         self.stamp(&mut claim.metadata);
         let volume = objects::volume(&claim, &self.uid()).expect("what we render can be read");
         self.disks.insert(volume.uid.clone(), Disk::default());

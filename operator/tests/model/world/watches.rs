@@ -26,6 +26,7 @@ pub fn seen(views: &[View], at: [usize; KINDS]) -> View {
     if status.is_some_and(|status| status.identity.is_some()) {
         seen.volumes.clone_from(&volumes.1.volumes);
         seen.pods.clone_from(&pods.1.pods);
+        seen.on_excluded_nodes.clone_from(&pods.1.on_excluded_nodes);
         seen.restore_test.clone_from(&pods.1.restore_test);
     }
     seen.budget.clone_from(&budget.1.budget);
