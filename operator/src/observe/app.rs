@@ -1,7 +1,9 @@
 //! Reads the app containers of a pod in sidecar mode, and separates the member's readiness from theirs.
 
 use crds::names::{MEMBER_CONTAINER, annotation};
-use k8s_openapi::api::core::v1::{ContainerStatus, PodCondition, PodSpec, PodStatus};
+use k8s_openapi::api::core::v1::{
+    ContainerState, ContainerStatus, PodCondition, PodSpec, PodStatus,
+};
 
 use crate::resources::sidecar::{is_sidecar, token_audience};
 use crate::world::App;
@@ -10,6 +12,7 @@ use crate::world::App;
 /// has no reason.
 const OF_CONTAINERS: [&str; 2] = ["ContainersNotReady", "ReadinessGatesNotReady"];
 const STARTING: [&str; 2] = ["ContainerCreating", "PodInitializing"];
+const OUT_OF_MEMORY: &str = "the container ran out of memory; raise its memory limit";
 
 /// Returns the kubelet's status of one container, whether it is an init container or not.
 pub fn status_of<'a>(status: &'a PodStatus, container: &str) -> Option<&'a ContainerStatus> {
@@ -34,11 +37,30 @@ pub fn is_member_ready(member: Option<&ContainerStatus>, pod: Option<&PodConditi
     is_ready && is_node_reachable
 }
 
-/// Returns the kubelet's reason and message for a container that does not start.
+/// Returns why a container does not run, as a reason and a message. A crash loop is reported by its cause, if the
+/// kubelet knows one.
 pub fn waits_for(container: &ContainerStatus) -> Option<(&str, Option<&str>)> {
-    let waiting = container.state.as_ref()?.waiting.as_ref()?;
+    let state = container.state.as_ref()?;
+    let Some(waiting) = &state.waiting else {
+        return cause_of_exit(state);
+    };
     let reason = waiting.reason.as_deref().unwrap_or_default();
+    if reason == "CrashLoopBackOff"
+        && let Some(cause) = container.last_state.as_ref().and_then(cause_of_exit)
+    {
+        return Some(cause);
+    }
     (!STARTING.contains(&reason)).then_some((reason, waiting.message.as_deref()))
+}
+
+/// Returns why a container was killed or never started. `None` if it exited by itself, or has not exited.
+fn cause_of_exit(state: &ContainerState) -> Option<(&str, Option<&str>)> {
+    let exit = state.terminated.as_ref()?;
+    match exit.reason.as_deref()? {
+        reason @ "OOMKilled" => Some((reason, Some(OUT_OF_MEMORY))),
+        reason @ "StartError" => Some((reason, exit.message.as_deref())),
+        _ => None,
+    }
 }
 
 pub fn app(
@@ -91,7 +113,7 @@ fn problem(container: Option<&ContainerStatus>, is_replaced: bool) -> Option<Str
 
 #[cfg(test)]
 mod tests {
-    use crate::observe::objects;
+    use crate::observe::{ClusterObject, objects};
     use crate::world::{Pod, PodPhase, PodProblem};
     use serde_json::{Value, json};
 
@@ -120,7 +142,9 @@ mod tests {
                 "conditions": [ready],
             },
         });
-        objects::pod(&serde_json::from_value(pod).unwrap(), "uid").unwrap()
+        let mut pod: k8s_openapi::api::core::v1::Pod = serde_json::from_value(pod).unwrap();
+        pod.strip();
+        objects::pod(&pod, "uid").unwrap()
     }
 
     fn container(name: &str, is_ready: bool, id: &str, state: Value) -> Value {
@@ -184,6 +208,40 @@ mod tests {
         let starting = container("taskstore", false, "", waiting("PodInitializing"));
         let pod = seen("Pending", starting, app(), unready());
         assert_eq!((pod.phase, pod.problem), (PodPhase::Pending, None));
+    }
+
+    #[test]
+    fn a_crash_loop_is_reported_by_its_cause() {
+        let exit = |reason| json!({"terminated": {"exitCode": 137, "reason": reason, "message": "no such file"}});
+        let (looping, oom) = (waiting("CrashLoopBackOff"), exit("OOMKilled"));
+        let no_memory = "OOMKilled: the container ran out of memory; raise its memory limit";
+        for (state, last, expected) in [
+            (&looping, &oom, Some(no_memory)),
+            (&oom, &Value::Null, Some(no_memory)),
+            (
+                &looping,
+                &exit("StartError"),
+                Some("StartError: no such file"),
+            ),
+            (
+                &looping,
+                &exit("Error"),
+                Some("CrashLoopBackOff: back-off 10s"),
+            ),
+            (
+                &waiting("ErrImagePull"),
+                &oom,
+                Some("ErrImagePull: back-off 10s"),
+            ),
+            (&json!({"running": {}}), &oom, None),
+            (&exit("Completed"), &oom, None),
+        ] {
+            let mut member = container("taskstore", false, "m", state.clone());
+            member["lastState"] = last.clone();
+            let pod = seen("Running", member, running("app", "a"), unready());
+            let problem = pod.problem.as_ref().map(PodProblem::message);
+            assert_eq!(problem, expected, "{state} after {last}");
+        }
     }
 
     #[test]

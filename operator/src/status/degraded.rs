@@ -46,6 +46,12 @@ pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
             return yes(Reason::MemberUnschedulable, message);
         }
     }
+    for pod in voters(status).filter_map(|member| observed.pod_of(member.id)) {
+        if let Some(PodProblem::Container(message)) = &pod.problem {
+            let message = format!("{} is not running: {message}", short(pod.member));
+            return yes(Reason::MemberDown, message);
+        }
+    }
     let missing = plan.progress.recovery.as_ref().map(|offer| &offer.missing);
     if let Some(missing) = missing.filter(|missing| !missing.is_empty()) {
         let message = format!("members are unreachable: {}", list(missing));
@@ -100,6 +106,12 @@ fn drain(view: &View<'_>, status: &TaskStoreClusterStatus) -> Option<String> {
     let observed = view.observed;
     let waiting = voters(status).find(|member| observed.is_unschedulable(member.id))?;
     let node = waiting.node.as_ref()?;
+    // Without permission to watch nodes, only the scheduler's message shows a cordon.
+    let problem = observed.pod_of(waiting.id)?.problem.as_ref()?;
+    if !observed.draining_nodes.contains(node) && !problem.message().contains("were unschedulable")
+    {
+        return None;
+    }
     let mut others = voters(status).filter(|member| member.id != waiting.id);
     let there = others.find(|member| observed.node_of(member.id) == Some(node))?;
     Some(format!(
