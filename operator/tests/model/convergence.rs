@@ -543,11 +543,10 @@ fn random_run(seed: u64) -> (usize, usize) {
     for _ in 0..10 {
         world.tick(660);
         world.run();
-        if world
-            .waits()
-            .iter()
-            .any(|wait| wait.contains("revert the node selector"))
-        {
+        // Members that cannot return to their volumes have no leader to copy from, so the user reverts the selector.
+        let mut pods = world.objects.pods.values();
+        let is_stranded = pods.any(|pod| pod.node.is_none() && world.is_misplaced(pod.member));
+        if is_stranded && world.raft.leader.is_none() {
             world.set_pool(None);
             world.run();
         }
@@ -558,15 +557,11 @@ fn random_run(seed: u64) -> (usize, usize) {
         .cluster
         .as_ref()
         .map_or(0, |cluster| cluster.spec.replicas as usize);
-    let config = world.raft.config.clone().expect("it was initialized");
-    assert_eq!(
-        config.voters.len(),
-        wanted,
-        "seed {seed}: {:#?} {:#?}",
-        world.summary(),
-        world.waits()
-    );
     let words = format!("{:#?} {:#?}", world.summary(), world.waits());
+    let Some(config) = world.raft.config.clone() else {
+        panic!("seed {seed}: never initialized: {words}");
+    };
+    assert_eq!(config.voters.len(), wanted, "seed {seed}: {words}");
     assert!(
         config.learners.is_empty() && config.joint.is_empty(),
         "seed {seed}: {config:?} {words}"

@@ -172,6 +172,18 @@ fn a_migration_can_be_reverted_at_any_point() {
 }
 
 #[test]
+fn the_class_can_change_at_any_point_of_the_bootstrap() {
+    let mut starting = World::new();
+    starting.create(1, VolumePolicy::Retain, VolumePolicy::Retain);
+    while step(&mut starting) {
+        let mut world = starting.clone();
+        world.set_class(Some("fast"));
+        world.run();
+        assert_migrated(&world, 1);
+    }
+}
+
+#[test]
 fn members_that_already_match_are_not_replaced() {
     let mut world = World::settled_with(3);
     for class in [Some(DEFAULT_CLASS), None] {
