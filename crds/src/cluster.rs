@@ -257,7 +257,8 @@ pub struct Storage {
     #[serde(default = "default_size")]
     pub size: Quantity,
 
-    /// Storage class of the volumes. Defaults to the default StorageClass. Immutable once the store is initialized.
+    /// Storage class of the volumes. Defaults to the default StorageClass. Mutable: members on another class are
+    /// replaced one at a time. Unsetting it replaces nobody.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub class_name: Option<String>,

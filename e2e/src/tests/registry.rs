@@ -52,6 +52,8 @@ pub fn all() -> Vec<TestCase> {
         Product LocalCluster "in-place-restore-after-volume-loss" => backup::in_place::volumes_lost;
         Product LocalCluster "disk-full" => failover::disk::full_on_one_member;
         Product LocalCluster "volume-expansion" => lifecycle::volume_expansion::online;
+        Product LocalCluster "migration" => lifecycle::migration::of_three;
+        Product LocalCluster "migration-of-one" => lifecycle::migration::of_one;
         Product LocalCluster "rolling-image-update" => lifecycle::rollout::image_of_three;
         Product LocalCluster "rolling-image-update-of-five" => lifecycle::rollout::image_of_five;
         Product LocalCluster "next-version-and-back" => lifecycle::upgrade::next_and_back;

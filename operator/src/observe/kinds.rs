@@ -6,8 +6,8 @@ use std::sync::Arc;
 use crds::names::{BACKUP_FOLDER_VOLUME, CA_VOLUME, label};
 use crds::{TaskStoreBackup, TaskStoreCluster, TaskStoreRestore};
 use k8s_openapi::api::core::v1::{
-    ConfigMap, Container, ContainerStatus, PersistentVolumeClaim, Pod, PodCondition, PodSpec,
-    PodStatus, Service, ServiceAccount, Volume,
+    Affinity, ConfigMap, Container, ContainerStatus, PersistentVolumeClaim, Pod, PodCondition,
+    PodSpec, PodStatus, Service, ServiceAccount, Volume,
 };
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::Resource;
@@ -67,6 +67,11 @@ impl ClusterObject for Pod {
             containers: all(spec.containers),
             init_containers: spec.init_containers.map(all),
             node_name: spec.node_name,
+            node_selector: spec.node_selector,
+            affinity: spec.affinity.map(|all| Affinity {
+                node_affinity: all.node_affinity,
+                ..Affinity::default()
+            }),
             volumes: Some(volumes.filter(is_read).collect()),
             ..PodSpec::default()
         });
@@ -85,6 +90,7 @@ fn strip_status(status: &mut PodStatus) {
             container_id: known.container_id.take(),
             ready: known.ready,
             state: known.state.take(),
+            last_state: known.last_state.take(),
             ..ContainerStatus::default()
         };
     }

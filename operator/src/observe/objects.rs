@@ -122,6 +122,7 @@ pub fn volume(claim: &core::PersistentVolumeClaim, cluster_uid: &str) -> Option<
         owner: owner(meta, cluster_uid),
         lifecycle: lifecycle(meta),
         settings: annotation(meta, annotation::STORAGE).map(str::to_owned),
+        class: spec.and_then(|spec| spec.storage_class_name.clone()),
         requested_bytes: bytes(resources.and_then(|known| known.requests.as_ref())).unwrap_or(0),
         capacity_bytes: bytes(status.and_then(|known| known.capacity.as_ref())),
     })

@@ -61,6 +61,7 @@ pub async fn observe(
     let test_name = names::drill(name);
     let mut tests = pods.iter().filter(|pod| pod.name_any() == test_name);
     let restore_test = tests.find_map(|pod| super::restore_test::read(pod, uid));
+    let on_excluded_nodes = caches.nodes.excluded_members(cluster, &pods);
     let pods = pods.iter().filter_map(|pod| objects::pod(pod, uid));
     let pods: BTreeMap<String, Pod> = pods.map(|pod| (pod.name.clone(), pod)).collect();
     let published = caches.config_maps.is_synced().then(|| {
@@ -109,6 +110,7 @@ pub async fn observe(
         old_nodes,
         has_zones,
         free_node,
+        on_excluded_nodes,
         backups,
         restore: restore(namespace, cluster).await?,
         in_place: in_place(cluster, &caches.restores.of(&own)),

@@ -70,6 +70,8 @@ pub struct Observed {
     /// An eligible node without a pod of this cluster. Set only while two pods share a node, and only if the operator
     /// may watch nodes.
     pub free_node: Option<String>,
+    /// Members whose current or last node is not known to match the spec's node selector and required node affinity.
+    pub on_excluded_nodes: BTreeSet<MemberId>,
     /// The TaskStoreRestore that provides the cluster's initial data, until that restore has finished.
     pub restore: Option<Restore>,
     /// Unfinished in-place restores, oldest first.

@@ -30,6 +30,8 @@ pub struct Volume {
     /// The immutable storage settings that the PVC was created with; see `pvc::settings`. `None` if an older
     /// operator created it.
     pub settings: Option<String>,
+    /// The PVC's storage class, which is the default one if it requested none.
+    pub class: Option<String>,
     pub requested_bytes: u64,
     /// `None` until the PVC is bound.
     pub capacity_bytes: Option<u64>,
@@ -38,6 +40,12 @@ pub struct Volume {
 impl Volume {
     pub fn is_in_use(&self) -> bool {
         self.lifecycle == Lifecycle::Present && self.state != VolumeState::Retired
+    }
+
+    /// Returns the storage class that the spec named when the PVC was created.
+    pub fn requested_class(&self) -> Option<&str> {
+        let class = self.settings.as_ref()?.split(' ').next();
+        class.filter(|class| !class.is_empty())
     }
 
     pub fn seen(&self) -> VersionedRef {

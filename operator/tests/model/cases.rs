@@ -403,7 +403,7 @@ fn resize_and_back(world: &mut World) {
 }
 
 #[rustfmt::skip]
-pub static CASES: [Case; 70] = [
+pub static CASES: [Case; 72] = [
     Case { name: "create 1", from: 0, happens: create::<1> },
     Case { name: "create 3", from: 0, happens: create::<3> },
     Case { name: "create 5", from: 0, happens: create::<5> },
@@ -441,6 +441,8 @@ pub static CASES: [Case; 70] = [
     Case { name: "node lost", from: 3, happens: lose_node },
     Case { name: "voters moved apart", from: 3, happens: share_node },
     Case { name: "voters not moved apart", from: 3, happens: share_node_beside_full_one },
+    Case { name: "migrated to other nodes", from: 3, happens: |world| world.set_pool(Some("green")) },
+    Case { name: "one migrated to another class", from: 1, happens: |world| world.set_class(Some("fast")) },
     Case { name: "leader fenced", from: 3, happens: fence },
     Case { name: "volumes grown", from: 3, happens: grow },
     Case { name: "node drained", from: 3, happens: drain },

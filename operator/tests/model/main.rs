@@ -13,6 +13,7 @@ mod first_reports;
 mod from_pvcs;
 mod gitops;
 mod in_place;
+mod migration;
 mod placement;
 mod plan;
 mod plugin;

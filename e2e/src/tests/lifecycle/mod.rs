@@ -3,6 +3,7 @@
 pub mod create;
 pub mod foreign_volume;
 pub mod hibernation;
+pub mod migration;
 pub mod recreate;
 pub mod rollout;
 pub mod scale;

@@ -26,7 +26,9 @@ pub fn plan(draft: &mut Draft<'_>) {
         draft.set_identity(&identity.cluster_id, founders.clone(), true);
         return draft.wait(Waiting::Initialized);
     }
-    if format_volumes(draft, founders)
+    // If a founder has just been replaced, these are no longer the members to initialize.
+    if draft.plan.progress.identity.as_ref() == Some(identity)
+        && format_volumes(draft, founders)
         && let Some(first) = founders.first()
     {
         draft.step(Job::Bootstrap(BootstrapStep::Initialize(founders.clone())));

@@ -27,6 +27,10 @@ pub fn plan(draft: &mut Draft<'_>) {
         let Some(volume) = draft.own_volume(member).filter(|it| it.is_in_use()) else {
             continue;
         };
+        if draft.needs_another_class(member) {
+            // Its replacement gets a volume of the new size.
+            continue;
+        }
         match (volume.requested_bytes < bytes, volume.capacity_bytes) {
             (true, Some(_)) => expand(draft, volume, bytes, remedy),
             // A PVC can only expand once it is bound, which triggers a reconcile.
