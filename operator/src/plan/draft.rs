@@ -267,6 +267,7 @@ impl Draft<'_> {
         self.plan.progress.operation = Some(Operation {
             id,
             job,
+            is_migration: false,
             started_at: Time(self.now),
             deadline: None,
         });

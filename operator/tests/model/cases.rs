@@ -471,6 +471,8 @@ pub static CASES: &[Case] = &[
     Case { name: "node lost", from: 3, happens: lose_node },
     Case { name: "voters moved apart", from: 3, happens: share_node },
     Case { name: "voters not moved apart", from: 3, happens: share_node_beside_full_one },
+    Case { name: "migrated to other nodes", from: 3, happens: |world| world.set_pool(Some("green")) },
+    Case { name: "one migrated to another class", from: 1, happens: |world| world.set_class(Some("fast")) },
     Case { name: "leader fenced", from: 3, happens: fence },
     Case { name: "volumes grown", from: 3, happens: grow },
     Case { name: "node drained", from: 3, happens: drain },

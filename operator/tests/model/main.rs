@@ -14,6 +14,7 @@ mod from_pvcs;
 mod gitops;
 mod health;
 mod in_place;
+mod migration;
 mod placement;
 mod plan;
 mod plugin;
