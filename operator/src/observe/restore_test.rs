@@ -1,14 +1,15 @@
-//! Reads the pod of a restore test, and its result.
+//! Reads the pod of a restore test, and its result. Only the test's own container counts: an injected sidecar, such as
+//! the proxy of a service mesh, can keep the pod Pending or Running indefinitely.
 
 use crds::destination::Lineage;
 use crds::names::annotation;
 use crds::restore::RestoreUpto;
 use crds::status::{Drill, DrillOutcome, LogId, Restored, whole_seconds};
-use jiff::Timestamp;
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Deserialize;
 
+use super::app::status_of;
 use super::objects::{lifecycle, owner, problem_of};
 use crate::resources::annotation_of;
 use crate::resources::restore_test::CONTAINER;
@@ -60,30 +61,38 @@ pub fn read(pod: &core::Pod, cluster_uid: &str) -> Option<RestoreTestPod> {
         return None;
     }
     let phase = status.phase.as_deref();
-    let pending =
-        matches!(phase, None | Some("Pending")).then(|| match problem_of(&status, CONTAINER) {
-            Some(problem) => problem.message().to_owned(),
-            None => "no reason reported".to_owned(),
-        });
-    let end = matches!(phase, Some("Succeeded" | "Failed"));
+    let state = status_of(&status, CONTAINER).and_then(|known| known.state.as_ref());
+    let terminated = state.and_then(|state| state.terminated.as_ref());
+    let has_ended = terminated.is_some() || matches!(phase, Some("Succeeded" | "Failed"));
+    let has_started = has_ended || state.is_some_and(|state| state.running.is_some());
+    let pending = (!has_started).then(|| match problem_of(&status, CONTAINER) {
+        Some(problem) => problem.message().to_owned(),
+        None => "no reason reported".to_owned(),
+    });
+    let created = meta.creation_timestamp.as_ref()?;
     Some(RestoreTestPod {
         uid: meta.uid.clone()?,
-        created: meta.creation_timestamp.as_ref()?.0,
+        created: created.0,
         lifecycle: lifecycle(meta),
         location: location.to_owned(),
         shipped_to: shipped_to.and_then(|to| to.parse().ok()),
         pending,
-        end: end.then(|| ended(location, meta.creation_timestamp.as_ref(), &status)),
+        end: has_ended.then(|| ended(location, created, terminated, &status)),
     })
 }
 
-fn ended(location: &str, created: Option<&Time>, status: &core::PodStatus) -> Drill {
-    let mut containers = status.container_statuses.iter().flatten();
-    let ended = containers.find_map(|known| known.state.as_ref()?.terminated.as_ref());
-    let at = ended.and_then(|it| it.finished_at.as_ref()).or(created);
+fn ended(
+    location: &str,
+    created: &Time,
+    ended: Option<&core::ContainerStateTerminated>,
+    status: &core::PodStatus,
+) -> Drill {
+    let at = ended
+        .and_then(|it| it.finished_at.as_ref())
+        .unwrap_or(created);
     let message = ended.and_then(|ended| ended.message.as_deref());
     let report = message.and_then(|message| serde_json::from_str(message).ok());
-    let mut result = interrupted(at.map_or(Timestamp::UNIX_EPOCH, |at| at.0), location, None);
+    let mut result = interrupted(at.0, location, None);
     match report {
         Some(Report::Drilled {
             restorable,
@@ -126,11 +135,14 @@ fn restored(facts: Facts) -> Restored {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 
-    fn end_of(reason: &str, message: Option<&str>) -> Drill {
+    fn seen(phase: &str, states: &[(&str, &Value)]) -> RestoreTestPod {
+        let statuses = states
+            .iter()
+            .map(|(name, state)| json!({"name": name, "state": state}));
         let pod = json!({
             "metadata": {
                 "uid": "u", "creationTimestamp": "2026-01-31T11:00:00Z",
@@ -139,19 +151,49 @@ mod tests {
                     "apiVersion": "", "kind": "", "name": "", "uid": "c-uid", "controller": true,
                 }],
             },
-            "status": {"phase": "Failed", "containerStatuses": [{
-                "name": "drill", "image": "", "imageID": "", "ready": false, "restartCount": 0,
-                "state": {"terminated": {
-                    "exitCode": 1, "reason": reason, "message": message, "finishedAt": "2026-01-31T12:00:00Z",
-                }},
-            }]},
+            "status": {"phase": phase, "containerStatuses": Vec::from_iter(statuses)},
         });
         let pod = serde_json::from_value(pod).expect("a pod");
         assert_eq!(read(&pod, "another"), None, "an earlier cluster's");
-        read(&pod, "c-uid")
-            .expect("a drill")
-            .end
-            .expect("it has ended")
+        read(&pod, "c-uid").expect("a restore test")
+    }
+
+    fn terminated(reason: &str, message: Option<&str>) -> Value {
+        json!({"terminated": {
+            "exitCode": 1, "reason": reason, "message": message, "finishedAt": "2026-01-31T12:00:00Z",
+        }})
+    }
+
+    fn end_of(reason: &str, message: Option<&str>) -> Drill {
+        let pod = seen("Failed", &[(CONTAINER, &terminated(reason, message))]);
+        pod.end.expect("it has ended")
+    }
+
+    #[test]
+    fn an_injected_sidecar_changes_nothing() {
+        let report = r#"{"problem": {"words": "a is damaged", "is_final": true}}"#;
+        let (done, exited) = (
+            terminated("Error", Some(report)),
+            terminated("Completed", None),
+        );
+        let running = json!({"running": {}});
+        let waiting = json!({"waiting": {"reason": "ErrImagePull"}});
+        let result = Some(end_of("Error", Some(report)));
+        for (phase, proxy, own, end, pending) in [
+            ("Running", &running, &done, &result, None),
+            ("Pending", &waiting, &done, &result, None),
+            ("Failed", &exited, &done, &result, None),
+            ("Running", &exited, &running, &None, None),
+            ("Pending", &waiting, &running, &None, None),
+            ("Pending", &running, &waiting, &None, Some("ErrImagePull")),
+        ] {
+            let pod = seen(phase, &[("a-proxy", proxy), (CONTAINER, own)]);
+            assert_eq!(
+                (&pod.end, pod.pending.as_deref()),
+                (end, pending),
+                "{proxy} {own}"
+            );
+        }
     }
 
     #[test]
