@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::access::Access;
 use crate::backup_policy::BackupPolicy;
+use crate::env::EnvVar;
 use crate::names::MemberId;
 use crate::quantity::amounts;
 use crate::restore::TIME_PATTERN;
@@ -157,6 +158,12 @@ pub struct TaskStoreClusterSpec {
     #[serde(default, skip_serializing_if = "TemplateMetadata::is_empty")]
     pub pod_metadata: TemplateMetadata,
 
+    /// Environment variables of the members and restore tests, at most 64, such as `HTTPS_PROXY` and `NO_PROXY` for the
+    /// backup bucket. Your containers in sidecar mode do not get them. Optional. Mutable: triggers a rolling update.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub env: Vec<EnvVar>,
+
     /// User and group IDs of the members. Fixed runs them as 65532:65532. Assigned leaves the IDs to the namespace's
     /// policy, as on OpenShift. Defaults to Fixed. Mutable: triggers a rolling update.
     #[serde(default, skip_serializing_if = "UserIds::is_fixed")]
@@ -201,6 +208,11 @@ pub struct TaskStoreClusterSpec {
     #[schemars(length(min = 1, max = 253))]
     pub service_account_name: Option<String>,
 
+    /// Labels and annotations for `NAME-members`, the ServiceAccount that the operator creates. They do not apply to
+    /// the one in `serviceAccountName`.
+    #[serde(default, skip_serializing_if = "ServiceAccountMetadata::is_empty")]
+    pub service_account_metadata: ServiceAccountMetadata,
+
     /// Backups to object storage. Disabled if unset. Changing the Secrets or the volume of `destination` triggers a
     /// rolling update.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -232,6 +244,7 @@ impl Default for TaskStoreClusterSpec {
             resources: Resources::default(),
             scheduling: Scheduling::default(),
             pod_metadata: TemplateMetadata::default(),
+            env: Vec::new(),
             user_ids: UserIds::default(),
             replacement: Replacement::default(),
             paused: false,
@@ -240,6 +253,7 @@ impl Default for TaskStoreClusterSpec {
             fenced: Vec::new(),
             recovery: Recovery::default(),
             service_account_name: None,
+            service_account_metadata: ServiceAccountMetadata::default(),
             backup: None,
             template: None,
             restored_by: None,
@@ -281,6 +295,16 @@ pub struct Storage {
     /// Mutable.
     #[serde(default)]
     pub when_scaled: VolumePolicy,
+
+    /// Labels for the PVCs, at most 64. The prefix `taskstore.dev/` is reserved. Labels set by others are preserved.
+    /// Optional. Mutable: existing PVCs are updated.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+
+    /// Annotations for the PVCs: at most 64, of up to 1024 characters each. The prefix `taskstore.dev/` is reserved.
+    /// Annotations set by others are preserved. Optional. Mutable: existing PVCs are updated.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub annotations: BTreeMap<String, String>,
 }
 
 impl Default for Storage {
@@ -292,7 +316,30 @@ impl Default for Storage {
             log_budget: default_log_budget(),
             when_deleted: VolumePolicy::default(),
             when_scaled: VolumePolicy::default(),
+            labels: BTreeMap::new(),
+            annotations: BTreeMap::new(),
         }
+    }
+}
+
+/// Labels and annotations for the members' ServiceAccount.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ServiceAccountMetadata {
+    /// Labels, at most 64. The prefix `taskstore.dev/` is reserved. Labels set by others are preserved. Optional.
+    /// Mutable.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+
+    /// Annotations, for example for workload identity: at most 64, of up to 1024 characters each. The prefix
+    /// `taskstore.dev/` is reserved. Annotations set by others are preserved. Optional. Mutable: triggers a rolling
+    /// update, because a pod gets its cloud identity when it is created.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub annotations: BTreeMap<String, String>,
+}
+
+impl ServiceAccountMetadata {
+    fn is_empty(&self) -> bool {
+        *self == Self::default()
     }
 }
 

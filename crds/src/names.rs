@@ -97,8 +97,8 @@ pub mod annotation {
     /// On a pod: lets the cluster autoscaler evict it. Otherwise it never removes a node that runs a pod of an unknown
     /// controller.
     pub const SAFE_TO_EVICT: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict";
-    /// On a Service: the label and annotation keys that came from the spec, as a JSON list, so that they can be removed
-    /// later.
+    /// On a Service, PVC or ServiceAccount: the label and annotation keys that came from the spec, as a JSON list, so
+    /// that they can be removed later.
     pub const FROM_SPEC: &str = "taskstore.dev/from-spec";
     /// On a PVC: the storage class, access mode and log budget that the spec requested.
     pub const STORAGE: &str = "taskstore.dev/storage";
@@ -265,12 +265,23 @@ pub fn is_own_secret(cluster: &str, secret: &str) -> bool {
     let Some(rest) = secret.strip_prefix(cluster) else {
         return false;
     };
-    let member = || {
-        let mut parts = rest.strip_prefix('-')?.strip_suffix("-tls")?.split('-');
-        let numeric = |part: &str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_digit());
-        (numeric(parts.next()?) && numeric(parts.next()?) && parts.next().is_none()).then_some(())
-    };
-    rest == "-ca" || rest == "-client-tls" || member().is_some()
+    rest == "-ca"
+        || rest == "-client-tls"
+        || rest.strip_suffix("-tls").is_some_and(is_member_suffix)
+}
+
+/// Whether a member or the restore test of the cluster can have a pod of this name.
+pub fn is_own_pod(cluster: &str, pod: &str) -> bool {
+    pod == drill(cluster) || pod.strip_prefix(cluster).is_some_and(is_member_suffix)
+}
+
+/// Matches `-INCARNATION-NUMBER`.
+fn is_member_suffix(suffix: &str) -> bool {
+    let is_number = |part: &str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_digit());
+    let numbers = suffix
+        .strip_prefix('-')
+        .and_then(|rest| rest.split_once('-'));
+    numbers.is_some_and(|(incarnation, number)| is_number(incarnation) && is_number(number))
 }
 
 #[cfg(test)]

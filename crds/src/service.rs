@@ -14,6 +14,12 @@ pub struct ClientService {
     #[serde(default, rename = "type")]
     pub kind: ServiceType,
 
+    /// IP family policy of the client Service: SingleStack, PreferDualStack or RequireDualStack. If unset, the Service
+    /// keeps its policy, which for a new one is SingleStack in the Kubernetes cluster's primary family. Optional.
+    /// Mutable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ip_family_policy: Option<IpFamilyPolicy>,
+
     /// Labels for the client Service and the headless Service, at most 64. The prefix `taskstore.dev/` is reserved.
     /// Labels set by others are preserved. Optional. Mutable.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -40,6 +46,23 @@ impl ServiceType {
             Self::ClusterIP => "ClusterIP",
             Self::NodePort => "NodePort",
             Self::LoadBalancer => "LoadBalancer",
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum IpFamilyPolicy {
+    SingleStack,
+    PreferDualStack,
+    RequireDualStack,
+}
+
+impl IpFamilyPolicy {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::SingleStack => "SingleStack",
+            Self::PreferDualStack => "PreferDualStack",
+            Self::RequireDualStack => "RequireDualStack",
         }
     }
 }

@@ -18,6 +18,7 @@ pub mod secret;
 pub mod service;
 pub mod sidecar;
 pub mod spec_hash;
+pub mod spec_metadata;
 mod template;
 
 use std::collections::BTreeMap;
@@ -132,8 +133,14 @@ pub fn add_metadata(metadata: &mut ObjectMeta, more: &TemplateMetadata) {
 
 /// Builds the members' ServiceAccount. It has no permissions, and its token is not mounted.
 pub fn service_account(cluster: &TaskStoreCluster) -> ServiceAccount {
+    let name = crds::names::service_account(cluster_name(cluster));
+    let configured = cluster.spec.service_account_metadata.clone();
+    let from_spec = TemplateMetadata {
+        labels: configured.labels,
+        annotations: configured.annotations,
+    };
     ServiceAccount {
-        metadata: metadata(cluster, crds::names::service_account(cluster_name(cluster))),
+        metadata: spec_metadata::with(metadata(cluster, name), &from_spec),
         automount_service_account_token: Some(false),
         ..ServiceAccount::default()
     }

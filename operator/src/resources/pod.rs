@@ -291,6 +291,25 @@ mod tests {
     }
 
     #[test]
+    fn the_member_gets_the_environment_and_the_app_does_not() {
+        let env = json!([
+            {"name": "HTTPS_PROXY", "valueFrom": {"secretKeyRef": {"name": "proxy", "key": "url"}}},
+            {"name": "NO_PROXY", "value": ".svc"},
+        ]);
+        let app = json!({"spec": {"containers": [{"name": "app", "image": "app:1"}]}});
+        for template in [Value::Null, app] {
+            let cluster = fixtures::cluster(json!({"env": env, "template": template}));
+            for start in [StartMode::Serve, StartMode::Restore] {
+                let spec = spec(&cluster, &Identity::PLACEHOLDER, "", start);
+                assert_eq!(json!(member_container(&spec).unwrap().env), env);
+                assert_eq!(json!(spec).to_string().matches("NO_PROXY").count(), 1);
+            }
+        }
+        let plain = pod(json!({})).spec.unwrap();
+        assert_eq!(member_container(&plain).unwrap().env, None);
+    }
+
+    #[test]
     fn the_tokens_secret_is_optional() {
         let access = json!({"access": {"tokensSecretName": "tokens"}});
         let spec = pod(access).spec.unwrap();

@@ -91,6 +91,7 @@ mod tests {
         let from = json!({"url": "s3://bucket", "credentials": {"name": "keys"}});
         let cluster = fixtures::cluster(json!({
             "scheduling": {"spread": "Required"}, "backup": {"destination": from},
+            "env": [{"name": "NO_PROXY", "value": ".svc"}],
         }));
         let from = &cluster.spec.backup.as_ref().unwrap().destination;
         let lineage = Lineage {
@@ -111,6 +112,7 @@ mod tests {
                 "--backup-credentials-dir=/credentials",
             ]
         );
+        assert_eq!(json!(spec.containers[0].env), json!(cluster.spec.env));
         assert_eq!(spec.affinity, None, "it may run where a member does");
         let labels = pod.metadata.labels.as_ref().unwrap();
         assert!(!labels.contains_key(label::MEMBER_ID) && !labels.contains_key(label::VOTER));

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crds::TaskStoreCluster;
-use crds::names::{self, ADMIN_PORT, CLIENT_PORT, PEER_PORT, annotation};
+use crds::names::{self, ADMIN_PORT, CLIENT_PORT, PEER_PORT};
 use crds::service::ServiceType;
 use crds::template::TemplateMetadata;
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
@@ -12,7 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::{Value, json};
 
-use super::{add_metadata, annotation_of, member_selector, metadata};
+use super::{member_selector, metadata, spec_metadata};
 use crate::world::cluster_name;
 
 /// The client Service exposes only the first.
@@ -23,7 +23,6 @@ const PORTS: [(&str, u16); 3] = [
 ];
 
 type StringMap = BTreeMap<String, String>;
-type Keys = [Vec<String>; 2];
 
 /// Builds the headless Service. It publishes members that are not Ready as well, because they must find each
 /// other to become Ready.
@@ -41,6 +40,9 @@ pub fn clients(cluster: &TaskStoreCluster) -> Service {
     let configured = &cluster.spec.service;
     let mut spec = members(cluster, &PORTS[..1]);
     spec.type_ = Some(configured.kind.as_str().into());
+    spec.ip_family_policy = configured
+        .ip_family_policy
+        .map(|policy| policy.as_str().into());
     with_spec_metadata(cluster, name, configured.annotations.clone(), spec)
 }
 
@@ -59,69 +61,27 @@ fn members(cluster: &TaskStoreCluster, ports: &[(&str, u16)]) -> ServiceSpec {
     }
 }
 
-/// Returns a Service with the user's labels and annotations, and records their keys.
 fn with_spec_metadata(
     cluster: &TaskStoreCluster,
     name: String,
     annotations: StringMap,
     spec: ServiceSpec,
 ) -> Service {
-    let mut metadata = metadata(cluster, name);
-    let labels = cluster.spec.service.labels.clone();
-    let keys: Keys = [&labels, &annotations].map(|string_map| string_map.keys().cloned().collect());
-    let configured = TemplateMetadata {
-        labels,
+    let from_spec = TemplateMetadata {
+        labels: cluster.spec.service.labels.clone(),
         annotations,
     };
-    add_metadata(&mut metadata, &configured);
-    if keys != Keys::default() {
-        let annotations = metadata.annotations.get_or_insert_default();
-        annotations.insert(annotation::FROM_SPEC.into(), json!(keys).to_string());
-    }
     Service {
-        metadata,
+        metadata: spec_metadata::with(metadata(cluster, name), &from_spec),
         spec: Some(spec),
         status: None,
     }
 }
 
-/// Reads the recorded keys: those of labels, then those of annotations.
-fn recorded(metadata: &ObjectMeta) -> Keys {
-    let keys = annotation_of(metadata, annotation::FROM_SPEC).unwrap_or_default();
-    serde_json::from_str(keys).unwrap_or_default()
-}
-
-/// Whether a Service has the labels and annotations in the spec, and none that were removed from it.
-pub fn has_spec_metadata(found: &ObjectMeta, wanted: &ObjectMeta) -> bool {
-    let has = |found: &Option<StringMap>, wanted: &Option<StringMap>| {
-        let mut wanted = wanted.iter().flatten();
-        wanted.all(|(key, value)| found.as_ref().and_then(|found| found.get(key)) == Some(value))
-    };
-    recorded(found) == recorded(wanted)
-        && has(&found.labels, &wanted.labels)
-        && has(&found.annotations, &wanted.annotations)
-}
-
 /// Returns the merge patch that makes a Service match the spec, preserving labels and annotations set by others.
 pub fn repair(found: &ObjectMeta, wanted: &Service) -> Value {
-    let [labels, annotations] = recorded(found);
-    let change = |earlier: Vec<String>, wanted: &Option<StringMap>| -> BTreeMap<String, Value> {
-        let earlier = earlier.into_iter().map(|key| (key, Value::Null));
-        let wanted = wanted.iter().flatten();
-        let wanted = wanted.map(|(key, value)| (key.clone(), json!(value)));
-        earlier.chain(wanted).collect()
-    };
-    let mut annotations = change(annotations, &wanted.metadata.annotations);
-    annotations
-        .entry(annotation::FROM_SPEC.into())
-        .or_insert(Value::Null);
-    let mut patch = json!({
-        "metadata": {
-            "labels": change(labels, &wanted.metadata.labels),
-            "annotations": annotations,
-        },
-        "spec": wanted.spec,
-    });
+    let mut patch = spec_metadata::repair(found, &wanted.metadata);
+    patch["spec"] = json!(wanted.spec);
     let kind = wanted.spec.as_ref().and_then(|spec| spec.type_.as_deref());
     if kind != Some(ServiceType::LoadBalancer.as_str()) {
         // The API server accepts this field only for load balancers, and the Service may have been one.
@@ -154,6 +114,20 @@ mod tests {
     }
 
     #[test]
+    fn the_ip_family_is_left_to_kubernetes_unless_the_spec_sets_a_policy() {
+        let mut found = json!(service(json!({})));
+        assert_eq!(found["spec"].get("ipFamilyPolicy"), None);
+        assert_eq!(found["spec"].get("ipFamilies"), None);
+        for configured in [json!({"ipFamilyPolicy": "PreferDualStack"}), json!({})] {
+            merge(
+                &mut found,
+                repair(&ObjectMeta::default(), &service(configured)),
+            );
+            assert_eq!(found["spec"]["ipFamilyPolicy"], "PreferDualStack");
+        }
+    }
+
+    #[test]
     fn a_service_follows_the_spec_and_keeps_what_others_have_set() {
         let plain = service(json!({}));
         let configured = service(json!({
@@ -170,13 +144,13 @@ mod tests {
         ] {
             let before: Service = serde_json::from_value(found.clone()).expect("a Service");
             assert!(
-                !has_spec_metadata(&before.metadata, &wanted.metadata),
+                !spec_metadata::is_current(&before.metadata, &wanted.metadata),
                 "{kind}"
             );
             merge(&mut found, repair(&before.metadata, wanted));
             let after: Service = serde_json::from_value(found.clone()).expect("a Service");
             assert!(
-                has_spec_metadata(&after.metadata, &wanted.metadata),
+                spec_metadata::is_current(&after.metadata, &wanted.metadata),
                 "{kind}"
             );
             assert_eq!(found["spec"]["type"], kind);

@@ -30,6 +30,7 @@ const WITHOUT_A_NEW_POD: &[&str] = &[
     "/restartedAt",
     "/restoredBy",
     "/service",
+    "/serviceAccountMetadata",
     "/storage",
     "/tls",
     "/tls/hostNames",
@@ -41,6 +42,7 @@ const WITH_A_NEW_POD: &[&str] = &[
     "/backup/destination/credentials",
     "/backup/destination/encryptionKeys",
     "/backup/destination/volumeClaim",
+    "/serviceAccountMetadata/annotations",
 ];
 
 /// Returns the fields by which the pods of two specs differ, images included, like `spec.resources`.
@@ -151,6 +153,8 @@ mod tests {
             backup("s3://backups", json!({"encryptionKeys": named("locks")})),
             backup("file:///backups", json!({"volumeClaim": named("nfs")})),
             json!({"serviceAccountName": "s3"}),
+            json!({"serviceAccountMetadata": {"annotations": {"example.org/role": "backups"}}}),
+            json!({"env": [{"name": "NO_PROXY", "value": ".svc"}]}),
             json!({"storage": {"logBudget": "2Gi"}}),
             json!({"resources": {"limits": {"cpu": 2}}}),
             json!({"tls": {"secretName": "web"}}),
@@ -168,6 +172,8 @@ mod tests {
         }
         for spec in [
             backup("s3://backups", json!({})),
+            json!({"serviceAccountMetadata": {"labels": {"team": "blue"}}, "env": []}),
+            json!({"storage": {"labels": {"team": "blue"}, "annotations": {"note": "a"}}}),
             json!({"replicas": 5, "image": "taskstore:2", "storage": {"size": "20Gi", "logBudget": "1024Mi"}}),
             json!({"access": {"rules": [{"to": [{"token": "a"}], "may": ["Read"]}], "revoked": "leaked"}}),
             json!({"service": {"type": "LoadBalancer"}, "tls": {"hostNames": ["tasks.example.org"]}}),

@@ -72,6 +72,7 @@ fn container(cluster: &TaskStoreCluster) -> Value {
     json!({
         "name": MEMBER_CONTAINER,
         "imagePullPolicy": cluster.spec.image_pull_policy.as_str(),
+        "env": unless_empty(&cluster.spec.env),
         "ports": [
             {"name": "client", "containerPort": CLIENT_PORT},
             {"name": "admin", "containerPort": ADMIN_PORT},
