@@ -52,6 +52,10 @@ serviceAccount:
   # Annotations of the ServiceAccount.
   annotations: {}
 
+# DNS domain of the Kubernetes cluster, for the names in certificates. By default the operator reads it from its pod's
+# DNS search path.
+clusterDomain: ""
+
 # TLS certificates of the members, the client port and the operator. They are renewed without a restart.
 certificates:
   # Certificate lifetime, from 5m to 17520h (units: h, m, s).

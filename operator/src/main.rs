@@ -10,7 +10,7 @@ use kube::{Client, Config};
 use operator::clients::api_server;
 use operator::context::Context;
 use operator::leadership::{self, Role, Settings};
-use operator::world::CertLifetimes;
+use operator::world::{CertLifetimes, ClusterDomain};
 use operator::{controller, server};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, watch};
@@ -42,11 +42,15 @@ struct Run {
     #[arg(long, env = "WATCH_NAMESPACES", value_delimiter = ',')]
     watch_namespaces: Vec<String>,
     /// Listen address for /metrics and the liveness (/live) and readiness (/ready) probes.
-    #[arg(long, env = "METRICS_ADDRESS", default_value = "0.0.0.0:8080")]
+    #[arg(long, env = "METRICS_ADDRESS", default_value = "[::]:8080")]
     metrics_address: SocketAddr,
     /// Member image for clusters that do not set spec.image.
     #[arg(long, env = "DEFAULT_IMAGE")]
     default_image: String,
+    /// DNS domain of the Kubernetes cluster, for the names in certificates. Default: the one in the pod's DNS search
+    /// path, or else cluster.local.
+    #[arg(long, env = "CLUSTER_DOMAIN")]
+    cluster_domain: Option<ClusterDomain>,
     /// Name of the Lease for leader election.
     #[arg(long, env = "LEASE_NAME", default_value = "taskstore-operator")]
     lease_name: String,
@@ -118,6 +122,11 @@ async fn start(run: Run) -> anyhow::Result<()> {
         .await
         .with_context(|| format!("listen on metrics address {}", run.metrics_address))?;
 
+    let cluster_domain = run.cluster_domain.or_else(|| {
+        let resolv_conf = std::fs::read_to_string("/etc/resolv.conf").ok()?;
+        ClusterDomain::detect(&resolv_conf, &run.pod_namespace)
+    });
+
     // A restarted container keeps its pod's name, so a random suffix tells the two processes apart in the Lease.
     let identity = format!("{}-{:08x}", run.pod_name, fastrand::u32(..));
     let (role, role_seen) = watch::channel(Role::Standby);
@@ -132,15 +141,16 @@ async fn start(run: Run) -> anyhow::Result<()> {
 
     let (trigger, triggers) = mpsc::channel(TRIGGER_QUEUE);
     let (name, image) = (run.pod_name, run.default_image);
-    let ctx = Arc::new(Context::new(
-        client, name, role_seen, trigger, image, lifetimes,
-    ));
+    let mut ctx = Context::new(client, name, role_seen, trigger, image, lifetimes);
+    ctx.cluster_domain = cluster_domain.unwrap_or_default();
+    let ctx = Arc::new(ctx);
     let http = tokio::spawn(server::serve(listener, ctx.clone(), leader_stop.clone()));
     let mut namespaces = run.watch_namespaces;
     namespaces.retain(|namespace| !namespace.is_empty());
     info!(
         version = env!("CARGO_PKG_VERSION"),
         ?namespaces,
+        cluster_domain = ctx.cluster_domain.as_str(),
         "operator starting"
     );
     controller::run(ctx, namespaces, triggers, stop).await;

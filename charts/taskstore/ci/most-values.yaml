@@ -14,6 +14,7 @@ serviceAccount:
   name: store-operator
   annotations:
     example.com/role: operator
+clusterDomain: corp.example
 certificates:
   life: 24h
   renewBefore: 8h30m

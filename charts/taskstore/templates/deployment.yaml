@@ -50,6 +50,9 @@ spec:
             # The chart's Role allows only this Lease.
             - --lease-name={{ include "taskstore.name" . }}
             - --default-image={{ include "taskstore.image" (list . .Values.member.image) }}
+            {{- with .Values.clusterDomain }}
+            - --cluster-domain={{ . }}
+            {{- end }}
             - --certificate-life={{ .Values.certificates.life }}
             {{- with .Values.certificates.renewBefore }}
             - --certificate-renew-before={{ . }}

@@ -1,6 +1,7 @@
 //! Builds the operator's `Observed` from one round of reads instead of watches and streams. What exists only in the
-//! operator's memory is missing: its default image (taken from the running pods instead), certificate lifetimes,
-//! running backup requests and rejected PVC expansions. So are nodes, which the caller may not be allowed to read.
+//! operator's memory is missing: its default image (taken from the running pods instead), certificate lifetimes, the
+//! cluster domain, running backup requests and rejected PVC expansions. So are nodes, which the caller may not be
+//! allowed to read.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
