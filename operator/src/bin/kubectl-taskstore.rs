@@ -9,14 +9,14 @@ use jiff::Timestamp;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use operator::clients::api_server;
-use operator::plugin::{Session, plan, restart, status, switchover};
+use operator::plugin::{Session, plan, report, restart, status, switchover};
 
 #[derive(Parser)]
 #[command(
     name = "kubectl-taskstore",
     bin_name = "kubectl taskstore",
     version,
-    about = "Inspect and operate a TaskStoreCluster: status, reconcile plan, switchover and rolling restart"
+    about = "Inspect and operate a TaskStoreCluster: status, reconcile plan, switchover, rolling restart and support bundle"
 )]
 struct Cli {
     #[command(flatten)]
@@ -64,6 +64,20 @@ enum Command {
     ///
     /// Sets `spec.restartedAt` and returns immediately. Needs `get` and `patch` on the cluster.
     Restart { cluster: String },
+    /// Write a support bundle: the cluster's objects, events and logs, without secrets.
+    ///
+    /// Secrets, ConfigMaps and the logs of your own containers are left out. Environment variable values, your
+    /// containers' commands and third-party annotations are redacted. Needs `get` on the cluster. Anything else that
+    /// you may not read is skipped and listed in errors.txt.
+    Report {
+        cluster: String,
+        /// The archive to create. Default: taskstore-report-NAMESPACE-CLUSTER-TIME.tar.gz.
+        #[arg(long, short, value_name = "FILE")]
+        output: Option<PathBuf>,
+        /// Namespace of the operator, whose log lines about this cluster are included.
+        #[arg(long, default_value = "taskstore-system")]
+        operator_namespace: String,
+    },
 }
 
 #[tokio::main]
@@ -95,6 +109,20 @@ async fn run(cli: Cli) -> anyhow::Result<String> {
             switchover::run(&open(cluster).await?, to.as_deref()).await
         }
         Command::Restart { cluster } => restart::run(&open(cluster).await?, Timestamp::now()).await,
+        Command::Report {
+            cluster,
+            output,
+            operator_namespace,
+        } => {
+            let session = open(cluster).await?;
+            report::run(
+                &session,
+                operator_namespace,
+                output.as_deref(),
+                Timestamp::now(),
+            )
+            .await
+        }
     }
 }
 

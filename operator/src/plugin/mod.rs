@@ -6,6 +6,7 @@
 //!  plan ────────▶ snapshot ▶ the operator's own observe and plan
 //!  switchover ──▶ admin ▶ TransferLeader on the leader
 //!  restart ─────▶ spec.restartedAt
+//!  report ──────▶ objects, events, logs, status and plan ▶ redact ▶ archive
 //! ```
 //!
 //! The members' admin port accepts only the operator, so `admin` issues an operator certificate in memory, using the
@@ -14,6 +15,7 @@
 
 pub mod admin;
 pub mod plan;
+pub mod report;
 pub mod restart;
 pub mod snapshot;
 pub mod status;

@@ -1,9 +1,9 @@
-//! `kubectl taskstore` on a running cluster: status, switchover under load, plan, and errors that name a missing
-//! permission.
+//! `kubectl taskstore` on a running cluster: status, switchover under load, plan, report, and errors that name a
+//! missing permission.
 
 use crate::cluster::install::{DEPLOYMENT, NAMESPACE};
 use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store};
-use crate::process::{output, search_path};
+use crate::process::{output, program, search_path};
 use crate::programs::{self, PLUGIN};
 use crate::tests::TestContext;
 use crate::tests::support::fixtures::loaded;
@@ -59,6 +59,8 @@ pub async fn commands(test: TestContext) -> Result<()> {
     );
     store.healed(5, READY_TIMEOUT).await?;
 
+    check_report(&test, &plugin, &store).await?;
+
     let viewer = viewer(&test).await?;
     let file = viewer.path().to_string_lossy();
     let seen = plugin.run(&["status", name, "--kubeconfig", &file]).await?;
@@ -77,6 +79,49 @@ pub async fn commands(test: TestContext) -> Result<()> {
         "a user with the role view gets {refused:#}"
     );
     load.finish().await.map(drop)
+}
+
+/// A report has the objects and logs, and no key or environment variable value.
+async fn check_report(test: &TestContext, plugin: &Plugin, store: &Store) -> Result<()> {
+    const PASSWORD: &str = "correct-horse";
+    // The pause keeps the new variable from restarting the members.
+    let change =
+        serde_json::json!({"paused": true, "env": [{"name": "PASSWORD", "value": PASSWORD}]});
+    store.patch(&change.to_string()).await?;
+    let note = format!("note={PASSWORD}");
+    test.kubectl(&["annotate", "service", &store.name, &note])
+        .await?;
+    let dir = tempfile::tempdir()?;
+    let file = dir.path().join("report.tar.gz");
+    let file = file.to_string_lossy();
+    let report = [
+        "report",
+        &store.name,
+        "--output",
+        &file,
+        "--operator-namespace",
+        NAMESPACE,
+    ];
+    plugin.run(&report).await?;
+    let paths = output(&mut program("tar", ["-tzf", &file])).await?;
+    let log = format!("/logs/{}.log", store.leader().await?);
+    for path in [
+        "/pods.yaml",
+        "/events.yaml",
+        "/logs/taskstore-operator-",
+        &log,
+    ] {
+        ensure!(paths.contains(path), "the report lacks {path}:\n{paths}");
+    }
+    let text = output(&mut program("tar", ["-xzOf", &file])).await?;
+    for part in ["name: PASSWORD", "reconciling object", ", commit index "] {
+        ensure!(text.contains(part), "the report lacks {part}");
+    }
+    for secret in [PASSWORD, "PRIVATE KEY", "kind: Secret"] {
+        ensure!(!text.contains(secret), "the report contains {secret}");
+    }
+    store.patch(r#"{"paused": false, "env": null}"#).await?;
+    store.healed(5, READY_TIMEOUT).await.map(drop)
 }
 
 /// The built plugin, and the test whose kubectl finds it.
