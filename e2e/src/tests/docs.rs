@@ -9,7 +9,7 @@ use crate::docs::{Target, rewritten, script};
 use crate::process::{output, program, search_path};
 use crate::programs::{self, NODE, PLUGIN, workspace};
 use crate::{binaries, host};
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use std::ffi::OsString;
 use std::fs;
 use std::net::TcpListener;
@@ -21,6 +21,12 @@ const SECONDS_MAX: &str = "480";
 const PROGRAMS: &[(&str, &str)] = &[("curl", "curl"), ("jq", "jq"), ("openssl", "openssl")];
 /// The bucket that the page about backups names.
 const BUCKET: &str = "s3://acme-backups/taskstore";
+/// How the disaster recovery recipe starts, and what the test does first. The page must not invite readers to run this.
+const RECIPE: &str = "lineage=$(";
+const DISASTER: &str = "\
+kubectl delete taskstoreclusters,taskstorebackups,taskstorerestores --all
+kubectl delete pod,pvc,secret,configmap --selector taskstore.dev/cluster=demo --ignore-not-found
+";
 
 pub async fn readme(test: TestContext) -> Result<()> {
     run_page(&test, "README.md").await
@@ -37,6 +43,15 @@ pub async fn operating(test: TestContext) -> Result<()> {
 pub async fn backups(test: TestContext) -> Result<()> {
     bucket::make().await?;
     run_page(&test, "docs/backups.md").await?;
+    let store = Store::open(&test.cluster, &test.namespace, STORE).await?;
+    let restored = store.get().await?.spec;
+    let original: crds::TaskStoreCluster = serde_norway::from_str(&small(STORE, 3))?;
+    ensure!(
+        restored.restored_by.is_some()
+            && restored.backup.is_some()
+            && restored.storage == original.spec.storage,
+        "after disaster recovery the spec is {restored:?}"
+    );
     let dir = bucket::dir().join(&test.namespace);
     fs::remove_dir_all(&dir).with_context(|| format!("remove {}", dir.display()))
 }
@@ -104,6 +119,7 @@ fn on_this_machine(test: &TestContext, commands: &str, port: u16) -> Result<Stri
         let (pods, here) = (bucket::endpoint(), bucket::endpoint_here());
         let ca_file = bucket::ca_file();
         words.extend([
+            (RECIPE, format!("{DISASTER}{RECIPE}")),
             (BUCKET, bucket::url(&test.namespace)),
             (
                 "region: eu-central-1",
@@ -150,20 +166,86 @@ fn free_port() -> Result<u16> {
 mod tests {
     use super::*;
 
+    /// Returns the path and text of each page.
+    fn pages() -> Vec<(String, String)> {
+        let listed = fs::read_dir(workspace().join("docs")).expect("there are pages");
+        let names =
+            listed.map(|page| format!("docs/{}", page.expect("listed").file_name().display()));
+        let names = names
+            .filter(|name| name.ends_with(".md"))
+            .chain(["README.md".to_owned()]);
+        let read = |name: String| {
+            let text = fs::read_to_string(workspace().join(&name));
+            (name, text.expect("a page is readable"))
+        };
+        names.map(read).collect()
+    }
+
     #[test]
     fn every_page_with_cluster_examples_has_a_test() {
-        let root = workspace();
-        let listed = fs::read_dir(root.join("docs")).expect("there are pages");
-        let pages = listed
-            .map(|page| page.expect("listed").path())
-            .filter(|path| path.extension().is_some_and(|extension| extension == "md"));
         let own = include_str!("docs.rs");
-        for page in pages.chain([root.join("README.md")]) {
-            let text = fs::read_to_string(&page).expect("a page is readable");
+        for (name, text) in pages() {
             let runs = script(&text, Target::Cluster).expect("every block has its word");
-            let name = page.strip_prefix(root).expect("found below the root");
-            let test = format!("run_page(&test, \"{}\")", name.display());
-            assert_eq!(runs.is_some(), own.contains(&test), "{}", name.display());
+            let test = format!("run_page(&test, \"{name}\")");
+            assert_eq!(runs.is_some(), own.contains(&test), "{name}");
+        }
+    }
+
+    /// Returns the first code block that could overwrite the spec of an existing store. A whole manifest is safe only
+    /// with `kubectl create`, which fails if the store exists.
+    fn overwriting_block(page: &str) -> Option<String> {
+        let page = String::from_iter(page.lines().flat_map(|line| ["\n", line.trim_start()]));
+        let blocks = Vec::from_iter(page.split("\n```").skip(1).step_by(2));
+        let is_store = |text: &str| text.contains("\nkind: TaskStoreCluster\n");
+        let names_store = |word: &str| {
+            let written =
+                |block: &&str| block.starts_with(&format!("yaml file {word}\n")) && is_store(block);
+            let file = word
+                .ends_with(".yaml")
+                .then(|| fs::read_to_string(workspace().join(word)));
+            blocks.iter().any(written) || matches!(file, Some(Ok(text)) if is_store(&text))
+        };
+        let overwrites = |at: &usize| {
+            let (block, next) = (blocks[*at], blocks.get(at + 1).unwrap_or(&""));
+            let is_created = !block.starts_with("yaml apply")
+                && [block, next].concat().contains("kubectl create -f");
+            let mut applies = block.lines().filter(|line| line.contains("kubectl apply"));
+            (is_store(block) && !is_created)
+                || applies.any(|line| is_store(block) || line.split(' ').any(names_store))
+        };
+        (0..blocks.len())
+            .find(overwrites)
+            .map(|at| blocks[at].to_owned())
+    }
+
+    #[test]
+    fn no_example_overwrites_the_spec_of_an_existing_store() {
+        let store = "kind: TaskStoreCluster\nspec: {}";
+        let create = "```sh cluster\nkubectl create -f a.yaml\n```";
+        for (page, is_safe) in [
+            (format!("```yaml file a.yaml\n{store}\n```\n{create}"), true),
+            (format!("```yaml\n{store}\n```"), false),
+            (format!("```yaml apply\n{store}\n```\n{create}"), false),
+            (
+                format!("```sh cluster\nkubectl apply -f - <<END\n{store}\nEND\n```\n{create}"),
+                false,
+            ),
+            (
+                format!(
+                    "```yaml file a.yaml\n{store}\n```\n{create}\n```sh dev\nkubectl apply -f a.yaml\n```"
+                ),
+                false,
+            ),
+            (
+                "```sh cluster\nkubectl apply -f crds/examples/cluster.yaml\n```".into(),
+                false,
+            ),
+        ] {
+            assert_eq!(overwriting_block(&page).is_none(), is_safe, "{page}");
+        }
+        for (name, text) in pages() {
+            let advice = "show only a `spec:` fragment, or use `kubectl create -f`";
+            assert_eq!(overwriting_block(&text), None, "{name}: {advice}");
         }
     }
 }
