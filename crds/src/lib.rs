@@ -20,6 +20,7 @@ pub mod cluster;
 pub mod conditions;
 pub mod destination;
 pub mod duration;
+pub mod env;
 pub mod job;
 pub mod names;
 mod operation;

@@ -19,10 +19,11 @@ A rolling update recreates the pods one at a time, the leader last.
 ";
 
 /// Fields of Kubernetes' own types, which are not expanded.
-const EMBEDDED: [(&str, &str); 3] = [
+const EMBEDDED: [(&str, &str); 4] = [
     ("affinity", "Affinity"),
     ("conditions", "list of Condition"),
     ("tolerations", "list of Toleration"),
+    ("valueFrom", "EnvVarSource"),
 ];
 
 pub fn markdown() -> String {

@@ -11,6 +11,7 @@
 mod backup;
 #[doc(hidden)]
 pub mod cases;
+mod metadata;
 mod resources;
 pub mod restore;
 mod template;
@@ -399,6 +400,7 @@ pub fn validate(new: &TaskStoreCluster, old: Option<&TaskStoreCluster>) -> Vec<V
     let mut violations = broken(RULES.iter(), new, old);
     violations.extend(resources::violations(&new.spec.resources));
     violations.extend(template::violations(new));
+    violations.extend(metadata::violations(&new.spec));
     violations
 }
 

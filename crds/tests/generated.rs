@@ -167,7 +167,7 @@ fn observed_generation_defaults_to_minus_one() {
 
 /// Excludes the fields of embedded Kubernetes types, which have their own descriptions.
 fn is_own(path: &str) -> bool {
-    let embedded = ["affinity.", "tolerations[]", "conditions[]"];
+    let embedded = ["affinity.", "tolerations[]", "conditions[]", "valueFrom."];
     let is_below = path.starts_with(".spec.") || path.starts_with(".status.");
     is_below && !embedded.iter().any(|part| path.contains(part))
 }

@@ -84,6 +84,7 @@ fn checks() -> Vec<Check> {
         "python" "the Python package: lints, types, tests and docs" => |_| python::check();
         "azure" "backups against the Azure Storage emulator" => |_| azure();
         "upgrade" "a rolling update under load, from the older binary in TASKSTORE_EARLIER" => |_| upgrade();
+        "ipv6" "three members on the IPv6 loopback address" => |_| ipv6();
         "workflow" "lints of the release workflow" => |_| workflow();
         "charts" "Helm charts, alerts and charts/install.yaml" => |_| charts();
         "images" "both images contain one file and run as non-root; with --all, their size" => image_contents;
@@ -197,6 +198,14 @@ async fn upgrade() -> Result<()> {
     }
     let mut test = cargo(&["quick-test", "--workspace", "--test", "members"]);
     succeeded(test.args(["--", "--ignored", "upgrade::"])).await
+}
+
+async fn ipv6() -> Result<()> {
+    if std::net::TcpListener::bind("[::1]:0").is_err() {
+        bail!(Skipped("this machine has no IPv6 loopback address"));
+    }
+    let mut test = cargo(&["quick-test", "--workspace", "--test", "members"]);
+    succeeded(test.args(["--", "--ignored", "ipv6::"])).await
 }
 
 async fn workflow() -> Result<()> {

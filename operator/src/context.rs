@@ -15,7 +15,7 @@ use crate::clients::members::Members;
 use crate::events::Events;
 use crate::leadership::Role;
 use crate::metrics::Metrics;
-use crate::world::{CertLifetimes, Credentials, Key, Responses, key, uid};
+use crate::world::{CertLifetimes, ClusterDomain, Credentials, Key, Responses, key, uid};
 
 pub struct Context {
     pub client: kube::Client,
@@ -26,6 +26,7 @@ pub struct Context {
     pub role: watch::Receiver<Role>,
     pub default_image: String,
     pub lifetimes: CertLifetimes,
+    pub cluster_domain: ClusterDomain,
     pub issuer: IssuerClient,
     /// Whether the watch caches have synced.
     pub is_ready: AtomicBool,
@@ -74,6 +75,7 @@ impl Context {
             role,
             default_image,
             lifetimes,
+            cluster_domain: ClusterDomain::default(),
             issuer: IssuerClient::default(),
             is_ready: AtomicBool::new(false),
             memory: ByCluster::new(trigger),

@@ -102,6 +102,7 @@ async fn snapshot(ctx: &Context, caches: &Caches, cluster: &TaskStoreCluster) ->
         members: ctx.members.known(key),
         default_image: ctx.default_image.clone(),
         lifetimes: ctx.lifetimes,
+        cluster_domain: ctx.cluster_domain.clone(),
         ..Observed::default()
     };
     let observed = observe(&ctx.client, caches, cluster, known).await;

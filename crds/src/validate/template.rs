@@ -81,7 +81,7 @@ fn violation(path: impl Display, message: impl Display) -> Violation {
     Violation::new(field.clone(), format!("{field} {message}"))
 }
 
-fn metadata(
+pub(super) fn metadata(
     path: &str,
     labels: &BTreeMap<String, String>,
     annotations: &BTreeMap<String, String>,

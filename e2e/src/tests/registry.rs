@@ -59,6 +59,7 @@ pub fn all() -> Vec<TestCase> {
         Product LocalCluster "broken-while-paused" => operator::paused::broken_while_paused;
         Product LocalCluster "docs-backups" => docs::backups;
         Product LocalCluster "backup-to-s3" => backup::s3::under_load;
+        Product LocalCluster "labels-and-proxy" => operator::environment::labels_and_proxy;
         Product LocalCluster "backup-to-volume" => backup::volume::on_a_volume;
         Product LocalCluster "custom-certificate" => security::custom_certificate::under_load;
 

@@ -34,6 +34,11 @@ described_enum! {
             format!("expand PVC of {} to {size}", short(volume.member)),
             "volumes expand online, and the patch is conditional on the resourceVersion").heals();
 
+        /// Applies `spec.storage.labels` and `spec.storage.annotations`.
+        SetMetadata { claim: String, version: String } => ActionInfo::new("SetVolumeMetadata",
+            format!("update labels and annotations of PVC {claim}"),
+            "only keys from the spec change, and the patch is conditional on the resourceVersion").optional();
+
         /// Labels a PVC from `spec.recovery.fromClaims` as this member's, so that the member can inspect it.
         Take { claim: String, member: MemberId } => ActionInfo::new("TakeVolume",
             format!("adopt PVC {claim} for {}", short(*member)),

@@ -223,10 +223,15 @@ async fn ensure_leaf(scope: &Scope<'_>, leaf: Leaf) -> Result {
     let cas = cas.ok_or(Error::Stale { context: "get CA" })?;
     let (now, lifetimes, cluster) = (Timestamp::now(), scope.ctx.lifetimes, scope.cluster);
     let (names, needed) = match leaf {
-        Leaf::Client => (
-            certificates::client_names(cluster),
-            certificates::needed_names(cluster),
-        ),
+        Leaf::Client => {
+            let extra = scope.observed.cluster_domain.extra_names(cluster);
+            let mut needed = certificates::needed_names(cluster);
+            needed.extend(extra.clone());
+            (
+                [certificates::client_names(cluster), extra].concat(),
+                needed,
+            )
+        }
         Leaf::Member(member) => {
             let name = names::member_tls_name(&scope.cluster_id, member);
             (vec![name], Default::default())

@@ -28,9 +28,13 @@ pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result {
             }
         },
         ObjectAction::Repair { singleton, version } => {
-            // A service account has no fields that could drift.
             let Some(wanted) = service_of(cluster, *singleton) else {
-                return Ok(());
+                let wanted = resources::service_account(cluster);
+                let (context, name) = ("repair ServiceAccount", wanted.name_any());
+                let found = scope.namespace.metadata::<ServiceAccount>(context, &name);
+                let found = found.await?.ok_or(Error::Stale { context })?;
+                let change = resources::spec_metadata::repair(&found, &wanted.metadata);
+                return patch::<ServiceAccount>(scope, context, &name, version, change).await;
             };
             let (context, name) = ("repair Service", wanted.name_any());
             let found = scope.namespace.metadata::<Service>(context, &name).await?;

@@ -37,6 +37,12 @@ pub async fn act(scope: &Scope<'_>, action: &VolumeAction) -> Result {
         VolumeAction::Delete(volume) => remove(scope, volume, None).await,
         VolumeAction::DeleteUnused(volume) => remove(scope, volume, Some(&volume.version)).await,
         VolumeAction::Expand(volume, size) => expand(scope, volume, size).await,
+        VolumeAction::SetMetadata { claim, version } => {
+            let (context, found) = ("update PVC metadata", scope.observed.volumes.get(claim));
+            let found = found.ok_or(Error::Stale { context })?;
+            let change = resources::pvc::relabel(scope.cluster, &found.from_spec);
+            patch::<Pvc>(scope, context, claim, version, change).await
+        }
         VolumeAction::Take { claim, member } => adopt(scope, claim, *member).await,
         // A single patch changes both labels, so that the volume always has exactly one member.
         VolumeAction::Reassign(volume, to) => {

@@ -74,14 +74,14 @@ pub fn object<K: Resource + Serialize>(
     }
 }
 
-/// Compares a Service with what we would render, including the labels and annotations from the spec.
-pub fn service(
-    found: &core::Service,
-    wanted: &core::Service,
+/// Compares a Service or ServiceAccount with what we would render, including the labels and annotations from the spec.
+pub fn singleton<K: Resource + Serialize>(
+    found: &K,
+    wanted: &K,
     cluster: &TaskStoreCluster,
 ) -> Object {
     let mut known = object(found, wanted, cluster);
-    if !resources::service::has_spec_metadata(&found.metadata, &wanted.metadata) {
+    if !resources::spec_metadata::is_current(found.meta(), wanted.meta()) {
         known.drift = Drift::Changed;
     }
     known
@@ -119,6 +119,7 @@ pub fn volume(claim: &core::PersistentVolumeClaim, cluster_uid: &str) -> Option<
         state,
         is_kept: annotation(meta, annotation::KEPT).is_some(),
         is_taken: is_taken(meta),
+        from_spec: resources::spec_metadata::read(meta),
         owner: owner(meta, cluster_uid),
         lifecycle: lifecycle(meta),
         settings: annotation(meta, annotation::STORAGE).map(str::to_owned),

@@ -91,7 +91,7 @@ pub async fn observe(
     backups.is_any_in_use |= !caches.restores_elsewhere.iter().all(Cache::is_synced);
     let service = |wanted: core::Service| {
         let found = caches.services.read(&own, &wanted.name_any())?;
-        Some(objects::service(&found, &wanted, cluster))
+        Some(objects::singleton(&found, &wanted, cluster))
     };
     let wanted = resources::service_account(cluster);
     let account = caches.accounts.read(&own, &wanted.name_any());
@@ -102,7 +102,7 @@ pub async fn observe(
         pods,
         client_service: service(resources::service::clients(cluster)),
         peer_service: service(resources::service::peers(cluster)),
-        account: account.map(|it| objects::object(&it, &wanted, cluster)),
+        account: account.map(|it| objects::singleton(&it, &wanted, cluster)),
         published,
         budget: budget.map(|it| objects::budget(&it, cluster, known.is_any_fenced())),
         draining_nodes,

@@ -8,6 +8,7 @@ pub mod backups;
 mod budget;
 mod cert_lifetimes;
 mod cluster;
+mod cluster_domain;
 mod credentials;
 mod format;
 mod member;
@@ -29,6 +30,7 @@ pub use backups::{Backups, RestoreTestPod};
 pub use budget::Budget;
 pub use cert_lifetimes::{CA_LIFETIME, CertLifetimes, LifetimeError};
 pub use cluster::{Key, cluster_name, identity, is_managed, job, key, namespace, recorded, uid};
+pub use cluster_domain::{ClusterDomain, InvalidDomain};
 pub use credentials::{Authority, Credentials, SecretState};
 pub use format::{digest, list, rfc3339, short};
 pub use member::{Link, LogPosition, Member, Phase, Raft, Report, RestoreProgress};
@@ -77,6 +79,7 @@ pub struct Observed {
     pub restore_test: Option<RestoreTestPod>,
     pub default_image: String,
     pub lifetimes: CertLifetimes,
+    pub cluster_domain: ClusterDomain,
     pub backups: Backups,
 }
 

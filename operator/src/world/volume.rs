@@ -1,6 +1,7 @@
 //! Member volumes, as observed through their PVCs.
 
 use crds::MemberId;
+use crds::template::TemplateMetadata;
 
 use super::object::{Lifecycle, Owner, VersionedRef};
 
@@ -25,6 +26,8 @@ pub struct Volume {
     pub is_kept: bool,
     /// This PVC, by UID, was adopted through `spec.recovery.fromClaims`.
     pub is_taken: bool,
+    /// The labels and annotations that came from `spec.storage`.
+    pub from_spec: TemplateMetadata,
     pub owner: Owner,
     pub lifecycle: Lifecycle,
     /// The immutable storage settings that the PVC was created with; see `pvc::settings`. `None` if an older

@@ -19,6 +19,7 @@ mod plugin;
 mod quota;
 mod reconcile;
 mod recovery;
+mod report;
 mod requeues;
 mod restores;
 mod scenarios;

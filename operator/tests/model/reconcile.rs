@@ -1,5 +1,7 @@
 //! Runs whole reconciles against a mock API server, with unreachable members.
 
+mod environment;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -21,6 +23,7 @@ use operator::{certificates, orphans};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use crate::world::fields::merge;
 use crate::world::{self, World};
 
 const CLUSTER: &str = "/apis/taskstore.dev/v1alpha1/namespaces/shop/taskstoreclusters/demo";
@@ -148,17 +151,6 @@ async fn respond(
             }
             server.put(&mut objects, path, next)
         }
-    }
-}
-
-fn merge(into: &mut Value, change: Value) {
-    match change {
-        Value::Object(fields) => {
-            for (key, value) in fields {
-                merge(&mut into[key], value);
-            }
-        }
-        other => *into = other,
     }
 }
 

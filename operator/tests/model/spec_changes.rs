@@ -111,6 +111,7 @@ fn fingerprint_of(world: &World) -> Vec<String> {
         restore_test,
         default_image,
         lifetimes,
+        cluster_domain: _,
         // Existing backups stay, whatever the spec says now.
         backups: _,
         // The CA differs between any two clusters.
@@ -208,6 +209,7 @@ fn volume_line(volume: &Volume) -> String {
         state,
         is_kept,
         is_taken: _,
+        from_spec,
         owner,
         lifecycle,
         requested_bytes,
@@ -216,7 +218,7 @@ fn volume_line(volume: &Volume) -> String {
         settings: _,
     } = volume;
     format!(
-        "volume {state:?} {is_kept} {owner:?} {lifecycle:?} {requested_bytes} {capacity_bytes:?}"
+        "volume {state:?} {is_kept} {from_spec:?} {owner:?} {lifecycle:?} {requested_bytes} {capacity_bytes:?}"
     )
 }
 

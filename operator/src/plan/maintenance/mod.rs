@@ -11,4 +11,5 @@ pub mod hibernation;
 pub mod leader_transfer;
 pub mod objects;
 pub mod pod_update;
+mod pvc_metadata;
 pub mod retirement;

@@ -16,6 +16,7 @@ pub fn plan(draft: &mut Draft<'_>, cluster_id: &str) {
     singletons(draft);
     authority(draft, cluster_id);
     owners(draft, cluster_id);
+    super::pvc_metadata::plan(draft, cluster_id);
 }
 
 fn singletons(draft: &mut Draft<'_>) {
@@ -83,7 +84,9 @@ fn authority(draft: &mut Draft<'_>, cluster_id: &str) {
     }
     let is_own = draft.cluster.spec.tls.secret_name.is_none();
     // The spec may require a name that the current certificate lacks.
-    let has_names = certificates::needed_names(draft.cluster).is_subset(&credentials.client_names);
+    let mut needed = certificates::needed_names(draft.cluster);
+    needed.extend(draft.observed.cluster_domain.extra_names(draft.cluster));
+    let has_names = needed.is_subset(&credentials.client_names);
     if is_own && (must_issue(draft, credentials.client_expires) || !has_names || is_stale) {
         draft.act(CertificateAction::EnsureClient);
     }

@@ -261,6 +261,13 @@ impl World {
                 },
                 size,
             )) => return self.grow_volume(*member, size, version),
+            Action::Volume(VolumeAction::SetMetadata { claim, version }) => {
+                let fresh = self.fresh("v");
+                let volume = self.objects.volumes.get_mut(claim);
+                let volume = volume.ok_or(Rejected("no volume"))?;
+                guarded(&volume.version, version)?;
+                (volume.version, volume.from_spec) = (fresh, resources::pvc::from_spec(&seen.0));
+            }
             Action::Volume(VolumeAction::Take { claim, member }) => {
                 return self.take_volume(claim, *member);
             }

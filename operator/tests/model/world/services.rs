@@ -58,7 +58,7 @@ impl World {
             let wanted = rendered(singleton, cluster).expect("it is a Service");
             let stored = self.services.get(&name(&wanted)).map(read);
             if let (Some(object), Some(stored)) = (object, stored) {
-                object.drift = objects::service(&stored, &wanted, cluster).drift;
+                object.drift = objects::singleton(&stored, &wanted, cluster).drift;
             }
         }
     }
