@@ -16,7 +16,7 @@ use crate::events::Events;
 use crate::leadership::Role;
 use crate::metrics::Metrics;
 use crate::status::Debounce;
-use crate::world::{CertLifetimes, Credentials, Key, Responses, key, uid};
+use crate::world::{CertLifetimes, ClusterDomain, Credentials, Key, Responses, key, uid};
 
 pub struct Context {
     pub client: kube::Client,
@@ -27,6 +27,7 @@ pub struct Context {
     pub role: watch::Receiver<Role>,
     pub default_image: String,
     pub lifetimes: CertLifetimes,
+    pub cluster_domain: ClusterDomain,
     pub issuer: IssuerClient,
     /// Whether the watch caches have synced.
     pub is_ready: AtomicBool,
@@ -76,6 +77,7 @@ impl Context {
             role,
             default_image,
             lifetimes,
+            cluster_domain: ClusterDomain::default(),
             issuer: IssuerClient::default(),
             is_ready: AtomicBool::new(false),
             memory: ByCluster::new(trigger),

@@ -9,10 +9,10 @@ mod debounce;
 mod degraded;
 mod gaps;
 mod members;
-mod protection;
-mod standby;
 mod outage;
 pub mod pod_names;
+mod protection;
+mod standby;
 pub mod transitions;
 mod view;
 

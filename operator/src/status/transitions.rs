@@ -30,7 +30,16 @@ pub fn between(old: &Status, new: &Status) -> Vec<Transition> {
     use ConditionType::{TakeoverReady, Unprotected};
     let mut all = operations(old, new);
     all.extend(leader(old, new));
-    let kinds = [Ready, Stalled, TLSReady, Degraded, AccessReady, BackupReady, TakeoverReady, Unprotected];
+    let kinds = [
+        Ready,
+        Stalled,
+        TLSReady,
+        Degraded,
+        AccessReady,
+        BackupReady,
+        TakeoverReady,
+        Unprotected,
+    ];
     for next in kinds.into_iter().filter_map(|it| condition(old, new, it)) {
         // Several conditions may report one problem.
         if all.iter().all(|known| known.reason != next.reason) {
@@ -106,7 +115,9 @@ fn condition(old: &Status, new: &Status, kind: ConditionType) -> Option<Transiti
 
 fn is_healthy(kind: ConditionType, condition: &Condition) -> bool {
     match kind {
-        ConditionType::Degraded | ConditionType::Stalled | ConditionType::Unprotected => condition.status == "False",
+        ConditionType::Degraded | ConditionType::Stalled | ConditionType::Unprotected => {
+            condition.status == "False"
+        }
         _ => condition.status == "True",
     }
 }

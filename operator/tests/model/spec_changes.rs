@@ -112,6 +112,7 @@ fn fingerprint_of(world: &World) -> Vec<String> {
         restore_test,
         default_image,
         lifetimes,
+        cluster_domain: _,
         // Existing backups stay, whatever the spec says now.
         backups: _,
         // The CA differs between any two clusters.
@@ -212,6 +213,7 @@ fn volume_line(volume: &Volume) -> String {
         state,
         is_kept,
         is_taken: _,
+        from_spec,
         owner,
         lifecycle,
         requested_bytes,
@@ -222,7 +224,7 @@ fn volume_line(volume: &Volume) -> String {
         class: _,
     } = volume;
     format!(
-        "volume {state:?} {is_kept} {owner:?} {lifecycle:?} {requested_bytes} {capacity_bytes:?}"
+        "volume {state:?} {is_kept} {from_spec:?} {owner:?} {lifecycle:?} {requested_bytes} {capacity_bytes:?}"
     )
 }
 

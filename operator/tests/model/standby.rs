@@ -256,7 +256,9 @@ fn a_restore_that_drops_access_rules_or_backups_says_so() {
         "True AccessRulesDropped"
     );
     let events = transitions::between(&TaskStoreClusterStatus::default(), &status(&world));
-    let warning = events.iter().find(|event| event.reason == "AccessRulesDropped");
+    let warning = events
+        .iter()
+        .find(|event| event.reason == "AccessRulesDropped");
     assert!(warning.unwrap().warns && warning.unwrap().message.contains("no spec.backup"));
     world.edit(|cluster| cluster.spec.access = Some(serde_json::from_value(json!({})).unwrap()));
     world.run();
