@@ -197,6 +197,13 @@ spec:
                   Backups to object storage. Disabled if unset. Changing the Secrets or the volume of `destination` triggers a
                   rolling update.
                 properties:
+                  allowTakeover:
+                    default: false
+                    description: |-
+                      Allows a standby that follows this bucket to seal this store and take over. Requires `logShipping`, and locks
+                      `destination.url`. After a restart or a leader outage, the store then serves only once it has reached the
+                      bucket. Defaults to false. Mutable.
+                    type: boolean
                   bytesPerSecondMax:
                     anyOf:
                     - type: integer
@@ -364,6 +371,105 @@ spec:
                 required:
                 - destination
                 type: object
+              env:
+                description: |-
+                  Environment variables of the members and restore tests, at most 64, such as `HTTPS_PROXY` and `NO_PROXY` for the
+                  backup bucket. Your containers in sidecar mode do not get them. Optional. Mutable: triggers a rolling update.
+                items:
+                  description: An environment variable, as in a pod.
+                  properties:
+                    name:
+                      description: Name of the environment variable. Required.
+                      maxLength: 253
+                      minLength: 1
+                      pattern: ^[A-Za-z_][0-9A-Za-z_]*$
+                      type: string
+                    value:
+                      description: Literal value. Anyone who can read the cluster can read it, so use `valueFrom` for credentials. Optional.
+                      maxLength: 8192
+                      type: string
+                    valueFrom:
+                      description: Source of the value, such as a key of a Secret or ConfigMap. It is read when the container starts. Optional.
+                      properties:
+                        configMapKeyRef:
+                          description: Selects a key of a ConfigMap.
+                          properties:
+                            key:
+                              description: The key to select.
+                              maxLength: 1024
+                              type: string
+                            name:
+                              description: 'Name of the referent. This field is effectively required, but due to backwards compatibility is allowed to be empty. Instances of this type with an empty value here are almost certainly wrong. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/#names'
+                              maxLength: 1024
+                              type: string
+                            optional:
+                              description: Specify whether the ConfigMap or its key must be defined
+                              type: boolean
+                          required:
+                          - key
+                          - name
+                          type: object
+                        fieldRef:
+                          description: 'Selects a field of the pod: supports metadata.name, metadata.namespace, `metadata.labels[''<KEY>'']`, `metadata.annotations[''<KEY>'']`, spec.nodeName, spec.serviceAccountName, status.hostIP, status.podIP, status.podIPs.'
+                          properties:
+                            apiVersion:
+                              description: Version of the schema the FieldPath is written in terms of, defaults to "v1".
+                              maxLength: 1024
+                              type: string
+                            fieldPath:
+                              description: Path of the field to select in the specified API version.
+                              maxLength: 1024
+                              type: string
+                          required:
+                          - fieldPath
+                          type: object
+                        resourceFieldRef:
+                          description: 'Selects a resource of the container: only resources limits and requests (limits.cpu, limits.memory, limits.ephemeral-storage, requests.cpu, requests.memory and requests.ephemeral-storage) are currently supported.'
+                          properties:
+                            containerName:
+                              description: 'Container name: required for volumes, optional for env vars'
+                              maxLength: 1024
+                              type: string
+                            divisor:
+                              anyOf:
+                              - type: integer
+                              - type: string
+                              description: Specifies the output format of the exposed resources, defaults to "1"
+                              maxLength: 64
+                              minimum: 0
+                              pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                              x-kubernetes-int-or-string: true
+                            resource:
+                              description: 'Required: resource to select'
+                              maxLength: 1024
+                              type: string
+                          required:
+                          - resource
+                          type: object
+                        secretKeyRef:
+                          description: Selects a key of a secret in the pod's namespace
+                          properties:
+                            key:
+                              description: The key of the secret to select from.  Must be a valid secret key.
+                              maxLength: 1024
+                              type: string
+                            name:
+                              description: 'Name of the referent. This field is effectively required, but due to backwards compatibility is allowed to be empty. Instances of this type with an empty value here are almost certainly wrong. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/#names'
+                              maxLength: 1024
+                              type: string
+                            optional:
+                              description: Specify whether the Secret or its key must be defined
+                              type: boolean
+                          required:
+                          - key
+                          - name
+                          type: object
+                      type: object
+                  required:
+                  - name
+                  type: object
+                maxItems: 64
+                type: array
               fenced:
                 description: |-
                   IDs of members to fence, at most 6. A fenced member neither serves clients nor leads, but still votes and
@@ -1318,6 +1424,17 @@ spec:
                       Mutable.
                     maxProperties: 64
                     type: object
+                  ipFamilyPolicy:
+                    description: |-
+                      IP family policy of the client Service: SingleStack, PreferDualStack or RequireDualStack. If unset, the Service
+                      keeps its policy, which for a new one is SingleStack in the Kubernetes cluster's primary family. Optional.
+                      Mutable.
+                    enum:
+                    - SingleStack
+                    - PreferDualStack
+                    - RequireDualStack
+                    - null
+                    type: string
                   labels:
                     additionalProperties:
                       maxLength: 1024
@@ -1337,6 +1454,31 @@ spec:
                     - NodePort
                     - LoadBalancer
                     type: string
+                type: object
+              serviceAccountMetadata:
+                description: |-
+                  Labels and annotations for `NAME-members`, the ServiceAccount that the operator creates. They do not apply to
+                  the one in `serviceAccountName`.
+                properties:
+                  annotations:
+                    additionalProperties:
+                      maxLength: 1024
+                      type: string
+                    description: |-
+                      Annotations, for example for workload identity: at most 64, of up to 1024 characters each. The prefix
+                      `taskstore.dev/` is reserved. Annotations set by others are preserved. Optional. Mutable: triggers a rolling
+                      update, because a pod gets its cloud identity when it is created.
+                    maxProperties: 64
+                    type: object
+                  labels:
+                    additionalProperties:
+                      maxLength: 1024
+                      type: string
+                    description: |-
+                      Labels, at most 64. The prefix `taskstore.dev/` is reserved. Labels set by others are preserved. Optional.
+                      Mutable.
+                    maxProperties: 64
+                    type: object
                 type: object
               serviceAccountName:
                 description: |-
@@ -1359,11 +1501,31 @@ spec:
                     - ReadWriteOnce
                     - ReadWriteOncePod
                     type: string
+                  annotations:
+                    additionalProperties:
+                      maxLength: 1024
+                      type: string
+                    description: |-
+                      Annotations for the PVCs: at most 64, of up to 1024 characters each. The prefix `taskstore.dev/` is reserved.
+                      Annotations set by others are preserved. Optional. Mutable: existing PVCs are updated.
+                    maxProperties: 64
+                    type: object
                   className:
-                    description: Storage class of the volumes. Defaults to the default StorageClass. Immutable once the store is initialized.
+                    description: |-
+                      Storage class of the volumes. Defaults to the default StorageClass. Mutable: members on another class are
+                      replaced one at a time. Unsetting it replaces nobody.
                     maxLength: 253
                     minLength: 1
                     type: string
+                  labels:
+                    additionalProperties:
+                      maxLength: 1024
+                      type: string
+                    description: |-
+                      Labels for the PVCs, at most 64. The prefix `taskstore.dev/` is reserved. Labels set by others are preserved.
+                      Optional. Mutable: existing PVCs are updated.
+                    maxProperties: 64
+                    type: object
                   logBudget:
                     anyOf:
                     - type: integer
@@ -1538,6 +1700,12 @@ spec:
             - fieldPath: .backup.destination.url
               message: backup.destination.url must be s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///backups/path
               rule: '!has(self.backup) || self.backup.destination.url.matches(''^((s3|gs|azure)://(.|\n)+|file:///backups(/[0-9A-Za-z_-][0-9A-Za-z._-]*)*)$'')'
+            - fieldPath: .backup.allowTakeover
+              message: 'backup.allowTakeover requires backup.logShipping: a standby follows the shipped log'
+              rule: '!has(self.backup) || !self.backup.allowTakeover || self.backup.logShipping'
+            - fieldPath: .backup.destination.url
+              message: 'backup.destination.url is immutable while backup.allowTakeover is set: a standby could no longer seal this store'
+              rule: '!has(self.backup) || !has(oldSelf.backup) || !self.backup.allowTakeover || !oldSelf.backup.allowTakeover || self.backup.destination.url == oldSelf.backup.destination.url'
             - fieldPath: .backup.destination.account
               message: backup.destination.account is required for azure:// unless the credentials Secret provides it, and not allowed otherwise
               rule: '!has(self.backup) || (self.backup.destination.url.startsWith(''azure://'') ? has(self.backup.destination.account) || has(self.backup.destination.credentials) : !has(self.backup.destination.account))'
@@ -1639,6 +1807,9 @@ spec:
                               Whether this cluster's incarnation is recorded in the bucket, so that later restores get a higher incarnation
                               and higher lease tokens. False if the bucket is read-only.
                             type: boolean
+                          hadAccessRules:
+                            description: 'Whether the source store had access rules. They are never restored: `spec.access` replaces them.'
+                            type: boolean
                           logId:
                             description: The last log entry that was restored.
                             properties:
@@ -1658,6 +1829,11 @@ spec:
                             - index
                             - term
                             type: object
+                          lossless:
+                            description: |-
+                              Whether the source store was sealed at that entry, so that no acknowledged write was lost. Only a promoted
+                              standby sets this.
+                            type: boolean
                           parent:
                             description: Identity of the store that was backed up.
                             properties:
@@ -2019,6 +2195,9 @@ spec:
                       type: integer
                     maxItems: 16
                     type: array
+                  migration:
+                    description: In a Replace, true if the member is being migrated to another storage class or to other nodes.
+                    type: boolean
                   replaces:
                     description: |-
                       In a Replace, the member being replaced. In a Recover or RecoverClaims, the member whose volume the new member
@@ -2170,6 +2349,9 @@ spec:
                       Whether this cluster's incarnation is recorded in the bucket, so that later restores get a higher incarnation
                       and higher lease tokens. False if the bucket is read-only.
                     type: boolean
+                  hadAccessRules:
+                    description: 'Whether the source store had access rules. They are never restored: `spec.access` replaces them.'
+                    type: boolean
                   logId:
                     description: The last log entry that was restored.
                     properties:
@@ -2189,6 +2371,11 @@ spec:
                     - index
                     - term
                     type: object
+                  lossless:
+                    description: |-
+                      Whether the source store was sealed at that entry, so that no acknowledged write was lost. Only a promoted
+                      standby sets this.
+                    type: boolean
                   parent:
                     description: Identity of the store that was backed up.
                     properties:
@@ -2256,6 +2443,157 @@ spec:
               spreadFailedAt:
                 description: When the operator last failed to separate voters that share a node. It retries a day later.
                 format: date-time
+                type: string
+              standby:
+                description: State of a standby, until it is promoted.
+                properties:
+                  applied:
+                    description: The last log entry applied. Not set until the first backup is loaded.
+                    properties:
+                      index:
+                        description: Index of the entry in the primary's log.
+                        format: int64
+                        maximum: 9007199254740991
+                        minimum: 0
+                        type: integer
+                      time:
+                        description: The primary's time at that entry. An idle primary writes an entry every 30 seconds.
+                        format: date-time
+                        type: string
+                    required:
+                    - index
+                    - time
+                    type: object
+                  follow:
+                    description: |-
+                      A copy of the TaskStoreRestore's `spec.source.follow`, so that a promotion completes even if that object is
+                      deleted.
+                    properties:
+                      clusterId:
+                        description: The primary's `status.identity.clusterId`. Required. Immutable.
+                        maxLength: 63
+                        minLength: 1
+                        pattern: ^[0-9A-Za-z-]+$
+                        type: string
+                      destination:
+                        description: The primary's bucket, with the settings of its `spec.backup.destination`. Promotion needs write permission.
+                        properties:
+                          account:
+                            description: |-
+                              Azure storage account. Defaults to the account in the `credentials` Secret, and is required for `azure://`
+                              without that Secret. Mutable.
+                            maxLength: 64
+                            minLength: 1
+                            type: string
+                          caBundle:
+                            description: PEM bundle of CAs to trust in addition to the public ones, at most 64 KiB. Optional. Mutable.
+                            maxLength: 65536
+                            minLength: 1
+                            type: string
+                          credentials:
+                            description: |-
+                              Secret in the same namespace with the provider's environment variables as keys. S3: `AWS_ACCESS_KEY_ID`,
+                              `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN`. Google: `GOOGLE_SERVICE_ACCOUNT_KEY`. Azure:
+                              `AZURE_STORAGE_ACCOUNT_KEY`, `AZURE_STORAGE_SAS_TOKEN`, `AZURE_CLIENT_ID`, `AZURE_CLIENT_SECRET`,
+                              `AZURE_TENANT_ID`. Others work too, such as `AWS_ENDPOINT_URL`, `AWS_REGION` and
+                              `AZURE_STORAGE_CONNECTION_STRING`. Defaults to the pods' workload identity. Mutable.
+                            properties:
+                              name:
+                                description: Name of the Secret. Required. Mutable.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - name
+                            type: object
+                          encryptionKeys:
+                            description: |-
+                              Enables client-side encryption of backups and the shipped log. A Secret in the same namespace, other than
+                              `credentials`, that maps key IDs to 32-byte Base64 keys (`openssl rand -base64 32`). New data is encrypted with
+                              the key whose ID sorts last, such as `2026-01`. Keep old keys while the bucket holds data encrypted with them.
+                              Optional. Mutable.
+                            properties:
+                              name:
+                                description: Name of the Secret. Required. Mutable.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - name
+                            type: object
+                          endpoint:
+                            description: |-
+                              Endpoint of the object store, as `http(s)://host:port`. With `http`, traffic is not encrypted. Defaults to the
+                              endpoint in the `credentials` Secret, then to the provider's. Mutable.
+                            maxLength: 1024
+                            minLength: 1
+                            type: string
+                          pathStyle:
+                            default: false
+                            description: |-
+                              Uses path-style addressing for the bucket (S3) or account (Azure), which most compatible stores require. It is
+                              always used if `endpoint` is an IP address, or if the S3 bucket has no virtual-hosted name. Defaults to false.
+                              Mutable.
+                            type: boolean
+                          region:
+                            description: |-
+                              Region of the S3 bucket. Defaults to the region in the `credentials` Secret, then to the provider's default.
+                              Mutable.
+                            maxLength: 64
+                            minLength: 1
+                            type: string
+                          url:
+                            description: |-
+                              `s3://bucket/prefix`, `gs://bucket/prefix`, `azure://container/prefix`, or a directory at or below
+                              `file:///backups`, where `volumeClaim` is mounted. Must not contain credentials. Required. Mutable.
+                            maxLength: 1024
+                            minLength: 1
+                            type: string
+                          volumeClaim:
+                            description: |-
+                              PVC in the same namespace that stores the backups. All members mount it, so it must be ReadWriteMany and
+                              writable by group 65532. A member cannot start while it cannot be mounted. Required for `file://`. Mutable.
+                            properties:
+                              name:
+                                description: Name of the PVC. Required. Mutable.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - name
+                            type: object
+                        required:
+                        - url
+                        type: object
+                      drain:
+                        default: 30s
+                        description: |-
+                          How long a switchover waits for running tasks before it seals the primary, at most 1h. No task is claimed in
+                          that time, and tasks that outlast it run again. Defaults to 30s. Immutable.
+                        maxLength: 16
+                        minLength: 1
+                        type: string
+                      promote:
+                        default: Never
+                        description: |-
+                          Promotes the standby. Switchover seals the primary first and loses nothing, but waits for it indefinitely.
+                          Failover waits 30 seconds for the seal, then takes what the bucket has. Defaults to Never. Mutable, but only in
+                          the order Never, Switchover, Failover.
+                        enum:
+                        - Never
+                        - Switchover
+                        - Failover
+                        type: string
+                    required:
+                    - clusterId
+                    - destination
+                    type: object
+                required:
+                - follow
+                type: object
+              successor:
+                description: Cluster ID of the standby that has taken over. Set once the store is sealed, which is final.
+                maxLength: 63
                 type: string
               summary:
                 description: Values for the columns of `kubectl get`.
@@ -2334,9 +2672,6 @@ spec:
         - fieldPath: .spec.storage.size
           message: 'storage.size cannot be decreased: to shrink the volumes, restore a backup into a new cluster'
           rule: '!has(oldSelf.status) || !has(oldSelf.status.identity) || !oldSelf.status.identity.initialized || (!isQuantity(string(self.spec.storage.size)) || !isQuantity(string(oldSelf.spec.storage.size)) || quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.spec.storage.size))) >= 0)'
-        - fieldPath: .spec.storage.className
-          message: 'storage.className is immutable once the store is initialized: to change it, restore a backup into a new cluster'
-          rule: '!has(oldSelf.status) || !has(oldSelf.status.identity) || !oldSelf.status.identity.initialized || (has(self.spec.storage.className) == has(oldSelf.spec.storage.className) && (!has(self.spec.storage.className) || self.spec.storage.className == oldSelf.spec.storage.className))'
         - fieldPath: .spec.storage.accessMode
           message: 'storage.accessMode is immutable once the store is initialized: to change it, restore a backup into a new cluster'
           rule: '!has(oldSelf.status) || !has(oldSelf.status.identity) || !oldSelf.status.identity.initialized || (self.spec.storage.accessMode == oldSelf.spec.storage.accessMode)'

@@ -26,6 +26,10 @@ spec:
       jsonPath: .status.phase
       name: Phase
       type: string
+    - description: Age of the last log entry that a standby has applied
+      jsonPath: .status.standby.time
+      name: Lag
+      type: date
     - description: Point in time that was restored
       jsonPath: .status.restored.restoredTo
       name: Restored-To
@@ -36,10 +40,10 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Restores a backup, optionally to a point in time, into a new TaskStoreCluster or in place into an existing one.
+        description: Restores a backup, optionally to a point in time, into a new TaskStoreCluster or in place into an existing one. With source.follow, the new cluster is a standby until it is promoted.
         properties:
           spec:
-            description: What to restore, up to which point, and into which cluster. Immutable.
+            description: What to restore, up to which point, and into which cluster. Immutable, except for `source.follow.promote`.
             properties:
               cluster:
                 description: |-
@@ -97,7 +101,7 @@ spec:
                 - name
                 type: object
               source:
-                description: The backup to restore. Set exactly one of `backup` and `bucket`.
+                description: The data to restore. Set exactly one of `backup`, `bucket` and `follow`.
                 properties:
                   backup:
                     description: Name of a completed TaskStoreBackup in the same namespace. Optional. Immutable.
@@ -230,6 +234,130 @@ spec:
                     - destination
                     - lineage
                     type: object
+                  follow:
+                    description: |-
+                      Makes the new cluster a standby, which follows a primary's bucket until it is promoted. Not allowed with `upto`
+                      or `cluster.inPlace`.
+                    properties:
+                      clusterId:
+                        description: The primary's `status.identity.clusterId`. Required. Immutable.
+                        maxLength: 63
+                        minLength: 1
+                        pattern: ^[0-9A-Za-z-]+$
+                        type: string
+                      destination:
+                        description: The primary's bucket, with the settings of its `spec.backup.destination`. Promotion needs write permission.
+                        properties:
+                          account:
+                            description: |-
+                              Azure storage account. Defaults to the account in the `credentials` Secret, and is required for `azure://`
+                              without that Secret. Mutable.
+                            maxLength: 64
+                            minLength: 1
+                            type: string
+                          caBundle:
+                            description: PEM bundle of CAs to trust in addition to the public ones, at most 64 KiB. Optional. Mutable.
+                            maxLength: 65536
+                            minLength: 1
+                            type: string
+                          credentials:
+                            description: |-
+                              Secret in the same namespace with the provider's environment variables as keys. S3: `AWS_ACCESS_KEY_ID`,
+                              `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN`. Google: `GOOGLE_SERVICE_ACCOUNT_KEY`. Azure:
+                              `AZURE_STORAGE_ACCOUNT_KEY`, `AZURE_STORAGE_SAS_TOKEN`, `AZURE_CLIENT_ID`, `AZURE_CLIENT_SECRET`,
+                              `AZURE_TENANT_ID`. Others work too, such as `AWS_ENDPOINT_URL`, `AWS_REGION` and
+                              `AZURE_STORAGE_CONNECTION_STRING`. Defaults to the pods' workload identity. Mutable.
+                            properties:
+                              name:
+                                description: Name of the Secret. Required. Mutable.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - name
+                            type: object
+                          encryptionKeys:
+                            description: |-
+                              Enables client-side encryption of backups and the shipped log. A Secret in the same namespace, other than
+                              `credentials`, that maps key IDs to 32-byte Base64 keys (`openssl rand -base64 32`). New data is encrypted with
+                              the key whose ID sorts last, such as `2026-01`. Keep old keys while the bucket holds data encrypted with them.
+                              Optional. Mutable.
+                            properties:
+                              name:
+                                description: Name of the Secret. Required. Mutable.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - name
+                            type: object
+                          endpoint:
+                            description: |-
+                              Endpoint of the object store, as `http(s)://host:port`. With `http`, traffic is not encrypted. Defaults to the
+                              endpoint in the `credentials` Secret, then to the provider's. Mutable.
+                            maxLength: 1024
+                            minLength: 1
+                            type: string
+                          pathStyle:
+                            default: false
+                            description: |-
+                              Uses path-style addressing for the bucket (S3) or account (Azure), which most compatible stores require. It is
+                              always used if `endpoint` is an IP address, or if the S3 bucket has no virtual-hosted name. Defaults to false.
+                              Mutable.
+                            type: boolean
+                          region:
+                            description: |-
+                              Region of the S3 bucket. Defaults to the region in the `credentials` Secret, then to the provider's default.
+                              Mutable.
+                            maxLength: 64
+                            minLength: 1
+                            type: string
+                          url:
+                            description: |-
+                              `s3://bucket/prefix`, `gs://bucket/prefix`, `azure://container/prefix`, or a directory at or below
+                              `file:///backups`, where `volumeClaim` is mounted. Must not contain credentials. Required. Mutable.
+                            maxLength: 1024
+                            minLength: 1
+                            type: string
+                          volumeClaim:
+                            description: |-
+                              PVC in the same namespace that stores the backups. All members mount it, so it must be ReadWriteMany and
+                              writable by group 65532. A member cannot start while it cannot be mounted. Required for `file://`. Mutable.
+                            properties:
+                              name:
+                                description: Name of the PVC. Required. Mutable.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - name
+                            type: object
+                        required:
+                        - url
+                        type: object
+                      drain:
+                        default: 30s
+                        description: |-
+                          How long a switchover waits for running tasks before it seals the primary, at most 1h. No task is claimed in
+                          that time, and tasks that outlast it run again. Defaults to 30s. Immutable.
+                        maxLength: 16
+                        minLength: 1
+                        type: string
+                      promote:
+                        default: Never
+                        description: |-
+                          Promotes the standby. Switchover seals the primary first and loses nothing, but waits for it indefinitely.
+                          Failover waits 30 seconds for the seal, then takes what the bucket has. Defaults to Never. Mutable, but only in
+                          the order Never, Switchover, Failover.
+                        enum:
+                        - Never
+                        - Switchover
+                        - Failover
+                        type: string
+                    required:
+                    - clusterId
+                    - destination
+                    type: object
                 type: object
               upto:
                 default: {}
@@ -256,10 +384,20 @@ spec:
             - source
             type: object
             x-kubernetes-validations:
-            - message: 'spec is immutable: create a new TaskStoreRestore instead'
-              rule: self == oldSelf
-            - message: source must have exactly one of backup and bucket
-              rule: has(self.source.backup) != has(self.source.bucket)
+            - message: 'spec is immutable, except for source.follow.promote: create a new TaskStoreRestore instead'
+              rule: 'has(self.source.follow) && has(oldSelf.source.follow) ? self.cluster == oldSelf.cluster && self.source.follow.destination == oldSelf.source.follow.destination && self.source.follow.clusterId == oldSelf.source.follow.clusterId && self.source.follow.drain == oldSelf.source.follow.drain : self == oldSelf'
+            - message: 'source.follow.promote can only change from Never to Switchover to Failover: a promotion cannot be undone'
+              rule: '!has(self.source.follow) || !has(oldSelf.source.follow) || oldSelf.source.follow.promote == ''Never'' || self.source.follow.promote in [oldSelf.source.follow.promote, ''Failover'']'
+            - message: source must have exactly one of backup, bucket and follow
+              rule: '[has(self.source.backup), has(self.source.bucket), has(self.source.follow)].exists_one(set, set)'
+            - message: 'source.follow is not allowed with upto or cluster.inPlace: a standby is a new cluster that follows the whole log'
+              rule: '!has(self.source.follow) || (!has(self.cluster.inPlace) && (!has(self.upto) || (!has(self.upto.index) && !has(self.upto.time))))'
+            - message: 'source.follow.drain must be a duration from 0s to 1h, such as 30s or 5m (units: h, m, s)'
+              rule: '!has(self.source.follow) || (self.source.follow.drain.matches(''^([0-9]{1,5}h)?([0-9]{1,5}m)?([0-9]{1,5}s)?$'') && duration(self.source.follow.drain) <= duration(''1h''))'
+            - message: source.follow.destination.url must be s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///backups/path
+              rule: '!has(self.source.follow) || self.source.follow.destination.url.matches(''^((s3|gs|azure)://(.|\n)+|file:///backups(/[0-9A-Za-z_-][0-9A-Za-z._-]*)*)$'')'
+            - message: source.follow.destination.volumeClaim is required for file:// and not allowed otherwise
+              rule: '!has(self.source.follow) || has(self.source.follow.destination.volumeClaim) == self.source.follow.destination.url.startsWith(''file://'')'
             - message: source.bucket.destination.url must be s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///backups/path
               rule: '!has(self.source.bucket) || self.source.bucket.destination.url.matches(''^((s3|gs|azure)://(.|\n)+|file:///backups(/[0-9A-Za-z_-][0-9A-Za-z._-]*)*)$'')'
             - message: source.bucket.destination.volumeClaim is required for file:// and not allowed otherwise
@@ -284,7 +422,9 @@ spec:
                 format: date-time
                 type: string
               conditions:
-                description: 'Ready: the cluster is serving the restored data. Reconciling: the restore is in progress. Stalled: it failed.'
+                description: |-
+                  Ready: the cluster is serving the restored data. Reconciling: the restore is in progress. Stalled: it failed.
+                  TakeoverReady and Unprotected are copied from the cluster.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -341,11 +481,14 @@ spec:
                 description: |-
                   Pending, Restoring, Starting, Completed or Failed. The last two are terminal. An in-place restore also passes
                   through BackingUp and Stopping before Starting, and deleting it before Stopping leaves the cluster unchanged.
+                  A standby passes through Following and Promoting before Starting.
                 enum:
                 - Pending
                 - Completed
                 - Failed
                 - Restoring
+                - Following
+                - Promoting
                 - BackingUp
                 - Stopping
                 - Starting
@@ -362,6 +505,9 @@ spec:
                     description: |-
                       Whether this cluster's incarnation is recorded in the bucket, so that later restores get a higher incarnation
                       and higher lease tokens. False if the bucket is read-only.
+                    type: boolean
+                  hadAccessRules:
+                    description: 'Whether the source store had access rules. They are never restored: `spec.access` replaces them.'
                     type: boolean
                   logId:
                     description: The last log entry that was restored.
@@ -382,6 +528,11 @@ spec:
                     - index
                     - term
                     type: object
+                  lossless:
+                    description: |-
+                      Whether the source store was sealed at that entry, so that no acknowledged write was lost. Only a promoted
+                      standby sets this.
+                    type: boolean
                   parent:
                     description: Identity of the store that was backed up.
                     properties:
@@ -566,6 +717,23 @@ spec:
                 required:
                 - destination
                 - lineage
+                type: object
+              standby:
+                description: The last log entry that a standby has applied. Not set after its promotion.
+                properties:
+                  index:
+                    description: Index of the entry in the primary's log.
+                    format: int64
+                    maximum: 9007199254740991
+                    minimum: 0
+                    type: integer
+                  time:
+                    description: The primary's time at that entry. An idle primary writes an entry every 30 seconds.
+                    format: date-time
+                    type: string
+                required:
+                - index
+                - time
                 type: object
               startedAt:
                 description: When the cluster was created, or when its first member started to read the bucket.
