@@ -6,7 +6,8 @@ use crate::process::{find, output, program};
 use crate::programs::workspace;
 use crate::progress::step;
 use crate::{host, python};
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail};
+use std::fs;
 use std::path::PathBuf;
 
 /// Without inlining and debug info, Go compiles a third faster.
@@ -18,6 +19,12 @@ const ACTIONLINT: &str = "v1.7.11";
 const AZURITE: &str = "3.35.0";
 /// The dependencies of Azurite are those of this date.
 const AZURITE_BEFORE: &str = "--before=2025-12-01";
+/// The last version of Django that runs on the Python of Debian 12.
+const DJANGO: &str = "django==5.2.20";
+const PSYCOPG: &str = "psycopg[binary]==3.3.11";
+const NODE_POSTGRES: &str = "pg@8.23.1";
+const PGX: &str = "github.com/jackc/pgx/v5@v5.13.0";
+const NPM_INSTALL: [&str; 4] = ["install", "--no-audit", "--no-fund", "--ignore-scripts"];
 
 /// The S3 server.
 pub async fn versitygw() -> Result<PathBuf> {
@@ -91,8 +98,7 @@ async fn packages(name: &str, wanted: &[&str]) -> Result<PathBuf> {
         .iter()
         .fold(Key::default(), |key, text| key.text(text));
     let dir = cache::entry("npm", name, &key, async |fresh| {
-        let quietly = ["install", "--no-audit", "--no-fund", "--ignore-scripts"];
-        let mut npm = program("npm", quietly);
+        let mut npm = program("npm", NPM_INSTALL);
         npm.arg("--prefix").arg(fresh).args(wanted);
         let title = format!("Install {} (once, up to a minute)", wanted.join(" "));
         step(&title, output(&mut npm)).await.map(drop)
@@ -118,6 +124,60 @@ pub async fn python() -> Result<python::Tools> {
     })
     .await?;
     Ok(python::Tools { dir })
+}
+
+/// Returns the directory with PostgreSQL's server binaries. They come from a Debian package instead of the cache,
+/// because the server cannot run as root, and no other user can read root's cache.
+pub async fn postgres() -> Result<PathBuf> {
+    if let Some(dir) = std::env::var_os("TASKSTORE_POSTGRES") {
+        return Ok(dir.into());
+    }
+    let newest = || {
+        let versions = fs::read_dir("/usr/lib/postgresql").ok()?.flatten();
+        let dirs = versions.map(|version| version.path().join("bin"));
+        dirs.filter(|dir| dir.join("initdb").exists()).max()
+    };
+    if newest().is_none() {
+        // No file of the package has the same path in every release.
+        host::ensure_packages(&[("postgresql", "/usr/share/doc/postgresql")]).await?;
+    }
+    newest().context("set TASKSTORE_POSTGRES to the directory with initdb and postgres")
+}
+
+/// Returns a directory with the database drivers of the outbox examples: `python`, `node_modules` and a Go module.
+pub async fn outbox_libraries() -> Result<PathBuf> {
+    const PACKAGES: &[(&str, &str)] = &[
+        ("nodejs", "node"),
+        ("npm", "npm"),
+        ("python3", "python3"),
+        ("python3-pip", "pip"),
+    ];
+    host::ensure_packages(PACKAGES).await?;
+    let python = output(&mut program("python3", ["--version"])).await?;
+    let key = Key::default().text(&python).text(&go_version().await?);
+    let pinned = [DJANGO, PSYCOPG, NODE_POSTGRES, PGX];
+    let key = pinned.iter().fold(key, |key, text| key.text(text));
+    cache::entry("outbox", "libraries", &key, async |fresh| {
+        let mut npm = program("npm", NPM_INSTALL);
+        npm.args(["--prefix=.", NODE_POSTGRES]);
+        let commands = [
+            program("pip", ["install", "-q", "--target=python", DJANGO, PSYCOPG]),
+            npm,
+            go(["mod", "init", "example.com/shop"]),
+            go(["get", PGX]),
+        ];
+        step(
+            "Install the drivers for the outbox examples (once)",
+            async {
+                for mut command in commands {
+                    output(command.current_dir(&fresh)).await?;
+                }
+                Ok(())
+            },
+        )
+        .await
+    })
+    .await
 }
 
 /// A published Go binary at a pinned version.

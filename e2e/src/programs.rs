@@ -13,6 +13,8 @@ use std::sync::LazyLock;
 pub const NODE: &str = "taskstore";
 /// A member that simulates the next version, with one more feature level.
 pub const NEXT_NODE: &str = "taskstore-next-version";
+/// The outbox relay, which is in the member image.
+pub const RELAY: &str = "taskstore-relay";
 pub const OPERATOR: &str = "taskstore-operator";
 pub const PLUGIN: &str = "kubectl-taskstore";
 

@@ -1,8 +1,8 @@
-//! Container images with a single static binary, built with buildah and cached as OCI archives.
+//! Container images with only static binaries, built with buildah and cached as OCI archives.
 
 use crate::cache::{self, Key};
 use crate::process::{output, program};
-use crate::programs::{self, Build, NEXT_NODE, NODE, OPERATOR, workspace};
+use crate::programs::{self, Build, NEXT_NODE, NODE, OPERATOR, RELAY, workspace};
 use crate::progress::step;
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
@@ -10,8 +10,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use tokio::sync::OnceCell;
 
-/// Maximum size of an image, packed or unpacked.
+/// Maximum size of an image, packed or unpacked, and what each further binary may add.
 pub const BYTES_MAX: u64 = 28 * 1024 * 1024;
+const COMPANION_BYTES_MAX: u64 = 10 * 1024 * 1024;
 /// The registry in the names of local images. Nothing is ever pulled from it.
 const REGISTRY: &str = "taskstore.local";
 const ARCHIVE: &str = "image.tar";
@@ -53,21 +54,23 @@ pub async fn product() -> Result<Product> {
 }
 
 pub async fn packed(build: Build) -> Result<Product> {
-    let built = programs::compile_as(build, &[NODE, OPERATOR]).await?;
+    let built = programs::compile_as(build, &[NODE, RELAY, OPERATOR]).await?;
     let (node, operator) = (built.join(NODE), built.join(OPERATOR));
     let (node, operator) = tokio::try_join!(pack(NODE, &node), pack(OPERATOR, &operator))?;
     Ok(Product { node, operator })
 }
 
 pub async fn next_version() -> Result<Image> {
-    let binary = programs::compile(&[NEXT_NODE]).await?.join(NEXT_NODE);
+    let binary = programs::compile(&[NEXT_NODE, RELAY])
+        .await?
+        .join(NEXT_NODE);
     pack(NODE, &binary).await
 }
 
 /// An image that holds `binary` under `name`.
 async fn pack(name: &str, binary: &Path) -> Result<Image> {
     let containerfile = containerfile(name);
-    let tag = Key::default().file(binary)?.file(&containerfile)?.short();
+    let tag = key(&contents(name, binary), &containerfile)?.short();
     let reference = format!("{REGISTRY}/{name}:{tag}");
     let here = Architecture::here()?;
     let archive = from_binary(name, &reference, binary, &containerfile, here).await?;
@@ -83,6 +86,25 @@ pub async fn archive(
 ) -> Result<PathBuf> {
     let binary = binaries.join(name);
     from_binary(name, reference, &binary, &containerfile(name), architecture).await
+}
+
+/// Returns the other binaries in the image of this one.
+fn companions(name: &str) -> &'static [&'static str] {
+    if name == NODE { &[RELAY] } else { &[] }
+}
+
+/// Returns the name and source of each file in an image. Companions come from the directory of `binary`.
+fn contents<'a>(name: &'a str, binary: &Path) -> Vec<(&'a str, PathBuf)> {
+    let mut files = vec![(name, binary.to_owned())];
+    for companion in companions(name) {
+        files.push((companion, binary.with_file_name(companion)));
+    }
+    files
+}
+
+fn key(contents: &[(&str, PathBuf)], containerfile: &Path) -> Result<Key> {
+    let key = Key::default().file(containerfile)?;
+    contents.iter().try_fold(key, |key, file| key.file(&file.1))
 }
 
 fn containerfile(name: &str) -> PathBuf {
@@ -186,13 +208,15 @@ pub struct Sizes {
     /// Size with compressed layers, as a registry serves the image.
     pub archive_bytes: u64,
     pub unpacked_bytes: u64,
+    bytes_max: u64,
 }
 
-/// Checks that the image contains only the binary, and does not run as root.
+/// Checks that the image contains exactly its binaries, all executable, and does not run as root.
 pub async fn check(image: &Image, binary_name: &str) -> Result<Sizes> {
     let mut sizes = Sizes {
         archive_bytes: fs::metadata(&image.archive)?.len(),
         unpacked_bytes: 0,
+        bytes_max: BYTES_MAX + companions(binary_name).len() as u64 * COMPANION_BYTES_MAX,
     };
     let work = tempfile::tempdir()?;
     let mut unpack = program("tar", ["-xf"]);
@@ -223,16 +247,22 @@ pub async fn check(image: &Image, binary_name: &str) -> Result<Sizes> {
         // Each line has mode, owner, size, date, time and name.
         for line in text.lines() {
             let fields: Vec<&str> = line.split_whitespace().collect();
-            let &[_, _, bytes, _, _, name] = fields.as_slice() else {
+            let &[mode, _, bytes, _, _, name] = fields.as_slice() else {
                 bail!("{} contains {line:?}", image.reference);
             };
+            ensure!(
+                mode.ends_with('x'),
+                "{name} in {} has the mode {mode}, so {user} cannot run it",
+                image.reference
+            );
             sizes.unpacked_bytes += bytes.parse::<u64>()?;
             files.push(name.to_owned());
         }
     }
+    let expected = [&[binary_name], companions(binary_name)].concat();
     ensure!(
-        files == [binary_name],
-        "{} contains {files:?} instead of only {binary_name}",
+        files == expected,
+        "{} contains {files:?} instead of {expected:?}",
         image.reference
     );
     Ok(sizes)
@@ -241,9 +271,10 @@ pub async fn check(image: &Image, binary_name: &str) -> Result<Sizes> {
 pub fn check_size(image: &Image, sizes: &Sizes) -> Result<()> {
     let largest = sizes.archive_bytes.max(sizes.unpacked_bytes);
     ensure!(
-        largest <= BYTES_MAX,
-        "{} has {largest} bytes, the limit is {BYTES_MAX}",
-        image.reference
+        largest <= sizes.bytes_max,
+        "{} has {largest} bytes, the limit is {}",
+        image.reference,
+        sizes.bytes_max
     );
     Ok(())
 }
@@ -253,9 +284,9 @@ fn read_json(path: &Path) -> Result<Value> {
     serde_json::from_slice(&bytes).with_context(|| format!("parse {}", path.display()))
 }
 
-/// Builds an OCI archive of `binary` under the name `image`.
+/// Builds an OCI archive of `binary` and its companions under the name `image`.
 ///
-/// The Containerfile copies the binary from its context, as plain `docker build` does too.
+/// The Containerfile copies the binaries from its context, as plain `docker build` does too.
 pub async fn from_binary(
     binary_name: &str,
     image: &str,
@@ -263,18 +294,18 @@ pub async fn from_binary(
     containerfile: &Path,
     architecture: Architecture,
 ) -> Result<PathBuf> {
-    let key = Key::default()
-        .text(image)
-        .text(architecture.oci)
-        .file(binary)?
-        .file(containerfile)?;
+    let contents = contents(binary_name, binary);
+    let key = key(&contents, containerfile)?;
+    let key = key.text(image).text(architecture.oci);
     let dir = cache::entry("images", binary_name, &key, async |fresh| {
         step(&format!("Build image {image}"), async {
             let buildah = Buildah::new()?;
             let context = buildah.0.path().join("context");
             fs::create_dir(&context)?;
-            fs::copy(binary, context.join(binary_name))
-                .with_context(|| format!("copy {}", binary.display()))?;
+            for (name, source) in &contents {
+                fs::copy(source, context.join(name))
+                    .with_context(|| format!("copy {}", source.display()))?;
+            }
             let (file, context) = (containerfile.to_string_lossy(), context.to_string_lossy());
             let build = [
                 "build",

@@ -1,0 +1,22 @@
+//! Failures that the relay retries. None of them marks a row, and none contains the database URL.
+
+use taskstore_api::CallError;
+
+use crate::postgres::UrlError;
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("store request failed")]
+    Store(#[from] CallError),
+    #[error("the record {key} is not an outbox checkpoint")]
+    Checkpoint {
+        key: String,
+        source: serde_json::Error,
+    },
+    #[error(transparent)]
+    Url(#[from] UrlError),
+    #[error("database request failed")]
+    Database(#[from] tokio_postgres::Error),
+    #[error("database request timed out")]
+    Timeout,
+}

@@ -1,0 +1,5 @@
+//! The `taskstore-relay` binary.
+
+fn main() -> std::process::ExitCode {
+    taskstore_relay::main()
+}

@@ -1,0 +1,192 @@
+//! The relay loop, over an abstract table and store. A step may fail, or be abandoned, at any point.
+
+use std::time::{Duration, Instant};
+
+use taskstore_api::v1;
+use tracing::warn;
+
+use crate::batch::{self, Batch, InvalidRow, Row};
+use crate::blocked::BlockedQueues;
+use crate::checkpoint::{Checkpoint, LostRange, Stored};
+use crate::error::Error;
+
+/// How often the relay rereads the checkpoint and deletes expired rows.
+const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(5);
+
+pub trait Store {
+    /// Returns the checkpoint, and the store's revision at the time of the read.
+    async fn read(&self) -> Result<(Stored, u64), Error>;
+
+    /// Creates the tasks and replaces the checkpoint atomically, if it still has the `expected` revision. After an
+    /// error, the transaction may still commit.
+    async fn commit(
+        &self,
+        expected: u64,
+        checkpoint: &Checkpoint,
+        tasks: &[v1::CreateTask],
+    ) -> Result<Outcome, Error>;
+}
+
+#[derive(Debug)]
+pub enum Outcome {
+    Committed {
+        revision: u64,
+    },
+    /// The checkpoint has changed.
+    Conflict,
+    /// One of the tasks caused this.
+    Rejected(Rejection),
+}
+
+#[derive(Debug)]
+pub enum Rejection {
+    /// A task with this id exists, in any state.
+    Duplicate,
+    /// The task will never be accepted.
+    Invalid(String),
+    /// The queue is full, or the relay has no permission on it.
+    Blocked(String),
+}
+
+pub trait Outbox {
+    /// Returns the first rows that are neither sent nor failed, in order, without those of the `skipped` queues.
+    async fn pending(&mut self, limit: usize, skipped: &[&str]) -> Result<Vec<Row>, Error>;
+
+    /// Marks rows as sent, durably. The highest revision wins, because a paused relay may report a lost batch late.
+    async fn mark_sent(&mut self, rows: &[String], revision: u64) -> Result<(), Error>;
+
+    /// Sets the error of each row that is still unsent.
+    async fn mark_invalid(&mut self, rows: &[InvalidRow]) -> Result<(), Error>;
+
+    /// Marks the rows sent in these ranges as unsent and failed. Returns their number.
+    async fn mark_lost(&mut self, lost: &[LostRange]) -> Result<u64, Error>;
+
+    /// Deletes some expired rows, but marks those in `lost` instead. Returns whether more may have expired.
+    async fn clean_up(&mut self, lost: &[LostRange]) -> Result<bool, Error>;
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Step {
+    /// This many rows were sent, possibly none, and more work may be ready.
+    Sent(usize),
+    Idle,
+    /// Another relay is active.
+    Conflict,
+}
+
+pub struct Relay<O, S> {
+    outbox: O,
+    store: S,
+    /// The last checkpoint seen, if its rows are known to be marked.
+    marked: Option<Stored>,
+    maintenance_due: Option<Instant>,
+    /// The ranges that were last passed to `mark_lost`, which scans the table.
+    lost: Vec<LostRange>,
+    /// Halves after a rejection, until one row fails alone, and doubles after a success.
+    batch_size: usize,
+    blocked: BlockedQueues,
+}
+
+impl<O: Outbox, S: Store> Relay<O, S> {
+    pub fn new(outbox: O, store: S) -> Self {
+        Relay {
+            outbox,
+            store,
+            marked: None,
+            maintenance_due: None,
+            lost: Vec::new(),
+            batch_size: batch::ROWS_MAX,
+            blocked: BlockedQueues::default(),
+        }
+    }
+
+    /// Sends at most one batch.
+    pub async fn step(&mut self, now: Instant) -> Result<Step, Error> {
+        // After an early return, `marked` stays empty and the next step starts from the store's checkpoint.
+        let is_fresh = self.maintenance_due.is_some_and(|due| now < due);
+        let stored = match self.marked.take() {
+            Some(stored) if is_fresh => stored,
+            _ => self.synchronize(now).await?,
+        };
+        let skipped = self.blocked.at(now);
+        let rows = self.outbox.pending(self.batch_size, &skipped).await?;
+        if rows.is_empty() {
+            self.marked = Some(stored);
+            return Ok(Step::Idle);
+        }
+        let batch = Batch::new(rows);
+        self.mark_invalid(&batch.invalid).await?;
+        if batch.rows.is_empty() {
+            self.marked = Some(stored);
+            return Ok(Step::Sent(0));
+        }
+        self.send(stored, batch, now).await
+    }
+
+    /// Reads the checkpoint, and brings the table up to date with it.
+    async fn synchronize(&mut self, now: Instant) -> Result<Stored, Error> {
+        let (stored, revision) = self.store.read().await?;
+        let rows = &stored.checkpoint.rows;
+        self.outbox.mark_sent(rows, stored.revision).await?;
+        let lost = stored.lost(revision);
+        if lost != self.lost {
+            let rows = self.outbox.mark_lost(&lost).await?;
+            if rows > 0 {
+                warn!(rows, "a restore of the store lost the tasks of some rows");
+            }
+            self.lost = lost;
+        }
+        let has_more = self.outbox.clean_up(&self.lost).await?;
+        self.maintenance_due = (!has_more).then(|| now + MAINTENANCE_INTERVAL);
+        Ok(stored)
+    }
+
+    async fn send(&mut self, stored: Stored, batch: Batch, now: Instant) -> Result<Step, Error> {
+        let (checkpoint, mut tasks) = (stored.next(batch.rows), batch.tasks);
+        loop {
+            let commit = self.store.commit(stored.revision, &checkpoint, &tasks);
+            match (commit.await?, tasks.as_slice()) {
+                (Outcome::Committed { revision }, _) => {
+                    self.outbox.mark_sent(&checkpoint.rows, revision).await?;
+                    for task in &tasks {
+                        self.blocked.unblock(&task.queue);
+                    }
+                    self.batch_size = (self.batch_size * 2).min(batch::ROWS_MAX);
+                    let sent = checkpoint.rows.len();
+                    self.marked = Some(Stored {
+                        revision,
+                        checkpoint,
+                    });
+                    return Ok(Step::Sent(sent));
+                }
+                (Outcome::Conflict, _) => return Ok(Step::Conflict),
+                // The row counts as sent, so it is committed without its task.
+                (Outcome::Rejected(Rejection::Duplicate), [_]) => {
+                    tasks.clear();
+                    continue;
+                }
+                (Outcome::Rejected(Rejection::Invalid(error)), [_]) => {
+                    let id = checkpoint.rows[0].clone();
+                    self.mark_invalid(&[InvalidRow { id, error }]).await?;
+                }
+                (Outcome::Rejected(Rejection::Blocked(error)), [task]) => {
+                    warn!(queue = task.queue, error, "postponing the rows of a queue");
+                    self.blocked.block(&task.queue, now);
+                }
+                (Outcome::Rejected(_), _) => self.batch_size = (tasks.len() / 2).max(1),
+            }
+            self.marked = Some(stored);
+            return Ok(Step::Sent(0));
+        }
+    }
+
+    async fn mark_invalid(&mut self, rows: &[InvalidRow]) -> Result<(), Error> {
+        if rows.is_empty() {
+            return Ok(());
+        }
+        for row in rows {
+            warn!(row = row.id, error = row.error, "invalid row");
+        }
+        self.outbox.mark_invalid(rows).await
+    }
+}

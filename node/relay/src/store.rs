@@ -1,0 +1,96 @@
+//! Reads and replaces the checkpoint in a real store.
+
+use state::model::Name;
+use taskstore_api::v1::condition::Condition;
+use taskstore_api::v1::effect::Effect;
+use taskstore_api::{CallError, TaskStoreClient, v1};
+
+use crate::checkpoint::{Checkpoint, Stored};
+use crate::error::Error;
+use crate::relay::{Outcome, Rejection, Store};
+
+pub struct RemoteStore {
+    client: TaskStoreClient,
+    namespace: String,
+    key: String,
+}
+
+impl RemoteStore {
+    pub fn new(client: TaskStoreClient, namespace: &Name, outbox: &Name) -> RemoteStore {
+        RemoteStore {
+            client,
+            namespace: namespace.as_str().to_owned(),
+            key: format!("outbox/{}", outbox.as_str()),
+        }
+    }
+}
+
+impl Store for RemoteStore {
+    async fn read(&self) -> Result<(Stored, u64), Error> {
+        let request = v1::GetRecordsRequest {
+            namespace: self.namespace.clone(),
+            keys: vec![self.key.clone()],
+            min_revision: None,
+        };
+        let response = self.client.call(request).await?;
+        let Some(record) = response.records.first() else {
+            return Ok((Stored::default(), response.revision));
+        };
+        let malformed = |source| Error::Checkpoint {
+            key: self.key.clone(),
+            source,
+        };
+        let stored = Stored {
+            revision: record.revision,
+            checkpoint: serde_json::from_slice(&record.value).map_err(malformed)?,
+        };
+        Ok((stored, response.revision))
+    }
+
+    async fn commit(
+        &self,
+        expected: u64,
+        checkpoint: &Checkpoint,
+        tasks: &[v1::CreateTask],
+    ) -> Result<Outcome, Error> {
+        let unchanged = Condition::Record(v1::RecordIs {
+            key: self.key.clone(),
+            revision: expected,
+        });
+        let value = serde_json::to_vec(checkpoint).expect("plain values always encode");
+        let put = Effect::Put(v1::Put {
+            key: self.key.clone(),
+            value: value.into(),
+            ttl_ms: 0,
+        });
+        let effects = tasks.iter().cloned().map(Effect::Create).chain([put]);
+        let request = v1::WriteRequest {
+            namespace: self.namespace.clone(),
+            conditions: vec![v1::Condition {
+                condition: Some(unchanged),
+            }],
+            effects: effects.map(|it| v1::Effect { effect: Some(it) }).collect(),
+            ..v1::WriteRequest::default()
+        };
+        match self.client.write(request).await {
+            Ok(v1::WriteResponse { done: false, .. }) => Ok(Outcome::Conflict),
+            Ok(v1::WriteResponse { revision, .. }) => Ok(Outcome::Committed { revision }),
+            Err(error) => match rejection(&error).filter(|_| !tasks.is_empty()) {
+                Some(rejection) => Ok(Outcome::Rejected(rejection)),
+                None => Err(error.into()),
+            },
+        }
+    }
+}
+
+/// Returns `None` for an error that says nothing about the tasks.
+fn rejection(error: &CallError) -> Option<Rejection> {
+    // The position within the transaction means nothing to the author of the row.
+    let text = || error.to_string().replace("effects[0]: ", "");
+    match error.reason() {
+        "DUPLICATE" => Some(Rejection::Duplicate),
+        "INVALID_FIELD" | "TOO_LARGE" | "ID_TOO_OLD" => Some(Rejection::Invalid(text())),
+        "QUEUE_FULL" | "NOT_ALLOWED" => Some(Rejection::Blocked(text())),
+        _ => None,
+    }
+}

@@ -1,0 +1,115 @@
+//! What becomes of valid, invalid, duplicate and late rows.
+
+use std::collections::BTreeSet;
+
+use crate::support::{Postgres, Relay, Store, connect, until};
+
+#[tokio::test]
+#[ignore = "cargo verify outbox"]
+async fn an_invalid_row_gets_its_error_and_blocks_no_other() {
+    let (store, postgres) = (Store::dev(), Postgres::start().await);
+    let payload = |bytes: usize| format!("json_build_object('json', repeat('x', {bytes}))");
+    #[rustfmt::skip]
+    let invalid = [
+        ("mail", "'[1]'", "INVALID_FIELD: "),
+        ("mail", r#"'{"priorty": 1}'"#, "INVALID_FIELD: priorty "),
+        ("mail", r#"'{"a\u0000é": 1}'"#, "INVALID_FIELD: a"),
+        ("mail", r#"'{"priority": 10}'"#, "INVALID_FIELD: priority "),
+        ("mail", r#"'{"parent": "p"}'"#, "INVALID_FIELD: parent "),
+        ("mail", r#"'{"id": "018cc251-f400-7000-8000-000000000000"}'"#, "ID_TOO_OLD: id "),
+        ("mail", &payload(1 << 20), "TOO_LARGE: payload "),
+        ("mail", &payload(9 << 20), "TOO_LARGE: task must be at most 2097152 bytes"),
+        ("no spaces", "'{}'", "INVALID_FIELD: queue "),
+    ];
+    // Together, the largest valid payloads exceed a transaction.
+    let mut valid = postgres.insert("mail", &payload((1 << 20) - 2), 4).await;
+    for (queue, task, _) in invalid {
+        postgres.insert(queue, task, 1).await;
+        valid.extend(postgres.insert("mail", "'{}'", 7).await);
+    }
+    let relay = Relay::start(&postgres, &store, &[]);
+    postgres.until_drained().await;
+    assert_eq!(store.ids("mail").await, BTreeSet::from_iter(valid.clone()));
+    let errors = "SELECT error FROM taskstore_outbox WHERE sent_at IS NULL ORDER BY seq";
+    let errors = postgres.sql(errors).await;
+    assert_eq!(errors.len(), invalid.len());
+    for (error, (_, _, expected)) in errors.iter().zip(invalid) {
+        assert!(error.starts_with(expected), "{errors:#?}");
+    }
+    let failed = invalid.len() as f64;
+    relay.until_metric("failed_rows", |it| it == failed).await;
+
+    let fix = "UPDATE taskstore_outbox SET queue = 'mail', task = '{}', error = NULL WHERE error IS NOT NULL";
+    postgres.sql(fix).await;
+    postgres.until_rows(0, "sent_at IS NULL").await;
+    assert_eq!(store.ids("mail").await.len(), valid.len() + invalid.len());
+}
+
+#[tokio::test]
+#[ignore = "cargo verify outbox"]
+async fn ids_and_unique_keys_deduplicate_rows() {
+    let (store, postgres) = (Store::dev(), Postgres::start().await);
+    let same_id = "json_build_object('id', 'order-7', 'json', n)";
+    postgres.insert("ids", same_id, 3).await;
+    let same_key = r#"'{"unique_key": "k"}'"#;
+    let keyed = postgres.insert("keys", same_key, 3).await;
+    let _relay = Relay::start(&postgres, &store, &[]);
+    postgres.until_rows(6, "sent_at IS NOT NULL").await;
+    let tasks = store.tasks("ids").await;
+    let tasks: Vec<_> = tasks.iter().map(|it| (&*it.id, &*it.payload)).collect();
+    assert_eq!(tasks, [("order-7", &b"1"[..])]);
+    assert_eq!(store.ids("keys").await, BTreeSet::from([keyed[0].clone()]));
+}
+
+#[tokio::test]
+#[ignore = "cargo verify outbox"]
+async fn a_late_commit_is_sent_late() {
+    let (store, postgres) = (Store::dev(), Postgres::start().await);
+    let slow = connect(&postgres.url()).await.unwrap();
+    let insert =
+        r#"BEGIN; INSERT INTO taskstore_outbox (queue, task) VALUES ('mail', '{"id": "late"}')"#;
+    slow.batch_execute(insert).await.unwrap();
+    let early = postgres.insert("mail", "'{}'", 1).await;
+    let _relay = Relay::start(&postgres, &store, &[]);
+    postgres.until_drained().await;
+    assert_eq!(store.claim("mail").await, early);
+    slow.batch_execute("COMMIT").await.unwrap();
+    postgres.until_drained().await;
+    assert_eq!(store.claim("mail").await, ["late"]);
+}
+
+#[tokio::test]
+#[ignore = "cargo verify outbox"]
+async fn a_backlog_drains_in_order_through_a_short_queue_and_blocks_no_other() {
+    let (store, postgres) = (Store::dev(), Postgres::start().await);
+    store.limit_length("short", 50).await;
+    let rows = postgres.insert("short", "'{}'", 600).await;
+    postgres.insert("other", "'{}'", 10).await;
+    let _relay = Relay::start(&postgres, &store, &[]);
+    postgres.until_rows(60, "sent_at IS NOT NULL").await;
+    assert_eq!(store.ids("other").await.len(), 10);
+    let mut claimed = Vec::new();
+    until("all tasks were claimed", async || {
+        let ids = store.claim("short").await;
+        claimed.extend(ids.clone());
+        store.delete(ids).await;
+        claimed.len() >= rows.len()
+    })
+    .await;
+    assert_eq!(claimed, rows);
+}
+
+#[tokio::test]
+#[ignore = "cargo verify outbox"]
+async fn only_sent_rows_are_deleted_after_their_retention() {
+    let (store, postgres) = (Store::dev(), Postgres::start().await);
+    postgres.insert("mail", "'{}'", 6_000).await;
+    let age = "UPDATE taskstore_outbox SET created_at = now() - interval '3 days', revision = 1,
+               sent_at = now() - interval '25 hours' + (seq <= 2)::int * interval '2 hours';
+               INSERT INTO taskstore_outbox (queue, task, created_at) VALUES ('mail', '1', now() - interval '3 days')";
+    postgres.sql(age).await;
+    let _relay = Relay::start(&postgres, &store, &["--keep=1d"]);
+    postgres.until_rows(3, "true").await;
+    let kept = postgres.sql("SELECT seq FROM taskstore_outbox ORDER BY seq");
+    assert_eq!(kept.await, ["1", "2", "6001"]);
+}

@@ -1,0 +1,50 @@
+//! Runs PostgreSQL, members and relays as processes, each on a loopback address of its own.
+
+mod database;
+mod relay;
+mod store;
+
+use std::process::{Child, Command};
+use std::time::{Duration, Instant};
+
+use tempfile::TempDir;
+
+pub use self::database::{Postgres, connect};
+pub use self::relay::{RELAY, Relay};
+pub use self::store::{Store, cluster, taskstore};
+
+/// The limit for every wait. It is generous, because the machine may be busy with other work.
+const TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+pub async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !holds().await {
+        assert!(Instant::now() < deadline, "timed out waiting until {what}");
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Runs a command that must succeed, and returns its stdout.
+pub fn stdout(command: &mut Command) -> String {
+    let output = command.output();
+    let output = output.unwrap_or_else(|error| panic!("{command:?}: {error}"));
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
+    assert!(output.status.success(), "{command:?}:\n{stdout}{stderr}");
+    stdout.into_owned()
+}
+
+/// Unlike `TMPDIR`, `/var/tmp` is on a disk and open to the user that runs PostgreSQL.
+fn temporary_dir() -> TempDir {
+    tempfile::tempdir_in("/var/tmp").unwrap()
+}
+
+/// Killed on drop.
+struct Process(Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
