@@ -86,11 +86,15 @@ impl Store for RemoteStore {
 /// Returns `None` for an error that says nothing about the tasks.
 fn rejection(error: &CallError) -> Option<Rejection> {
     // The position within the transaction means nothing to the author of the row.
-    let text = || error.to_string().replace("effects[0]: ", "");
+    let message = error.message.strip_prefix("effects[0]");
+    let message = message.map_or(&*error.message, |rest| {
+        rest.trim_start_matches(['.', ':', ' '])
+    });
+    let text = format!("{}: {message}", error.reason());
     match error.reason() {
         "DUPLICATE" => Some(Rejection::Duplicate),
-        "INVALID_FIELD" | "TOO_LARGE" | "ID_TOO_OLD" => Some(Rejection::Invalid(text())),
-        "QUEUE_FULL" | "NOT_ALLOWED" => Some(Rejection::Blocked(text())),
+        "INVALID_FIELD" | "TOO_LARGE" | "ID_TOO_OLD" => Some(Rejection::Invalid(text)),
+        "QUEUE_FULL" | "NOT_ALLOWED" => Some(Rejection::Blocked(text)),
         _ => None,
     }
 }
