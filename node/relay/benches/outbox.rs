@@ -2,7 +2,7 @@
 //! commit to a worker's claim. Needs the variables `TASKSTORE` and `TASKSTORE_POSTGRES`.
 
 #[path = "../tests/postgres/support/mod.rs"]
-#[expect(dead_code, reason = "it also serves the tests")]
+#[expect(dead_code, unused_imports, reason = "it also serves the tests")]
 mod support;
 
 use std::collections::HashMap;

@@ -39,7 +39,7 @@ async fn tasks_equal_committed_rows_while_everything_is_killed() {
     let orders = "CREATE TABLE orders (id uuid PRIMARY KEY DEFAULT gen_random_uuid())";
     postgres.sql(orders).await;
     let start = |postgres: &Postgres| Relay::start(postgres, &store, &["--keep=0s"]);
-    let mut relays = vec![start(&postgres), start(&postgres)];
+    let mut relays = [start(&postgres), start(&postgres)];
     let stop = CancellationToken::new();
     let writer = |index| tokio::spawn(write(postgres.url(), seed + index, stop.clone()));
     let writers: Vec<_> = (0..WRITERS).map(writer).collect();
