@@ -129,7 +129,7 @@ async fn resend_repeats_exactly_the_tasks_that_a_restore_lost() {
         backups += 1;
         let name = format!("backup-{backups}");
         let backup = members.back_up(0, bucket.path(), &name).await;
-        backup.unwrap().tasks == 20
+        backup.is_ok_and(|facts| facts.tasks == 20)
     })
     .await;
     let lost = postgres.insert("mail", "'{}'", 30).await;
