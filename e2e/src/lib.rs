@@ -17,6 +17,7 @@ pub mod demo;
 pub mod docs;
 pub mod host;
 pub mod operator_only;
+pub mod outbox;
 pub mod process;
 pub mod programs;
 pub mod progress;

@@ -82,11 +82,12 @@ fn checks() -> Vec<Check> {
         "generated" "generated files are up to date" => |_| only("generated");
         "test" "all tests that need no cluster" => test;
         "python" "the Python package: lints, types, tests and docs" => |_| python::check();
+        "outbox" "the outbox relay against PostgreSQL, and the examples in its docs" => outbox;
         "azure" "backups against the Azure Storage emulator" => |_| azure();
         "upgrade" "a rolling update under load, from the older binary in TASKSTORE_EARLIER" => |_| upgrade();
         "workflow" "lints of the release workflow" => |_| workflow();
         "charts" "Helm charts, alerts and charts/install.yaml" => |_| charts();
-        "images" "both images contain one file and run as non-root; with --all, their size" => image_contents;
+        "images" "both images contain only their binaries and run as non-root; with --all, their size" => image_contents;
         "ui" "the web UI in a real browser" => |_| ui::check();
         "operator" "operator crashes during a create, and its load with 20 clusters, against a real API server" => |_| operator_scenario();
         "e2e" "end-to-end tests on a real Kubernetes cluster" => e2e;
@@ -173,7 +174,15 @@ async fn only(name: &str) -> Result<()> {
 }
 
 async fn test(coverage: Coverage) -> Result<()> {
-    let mut test = cargo(&["quick-test", "--workspace", "--no-fail-fast"]);
+    let test = cargo(&["quick-test", "--workspace", "--no-fail-fast"]);
+    randomized(test, coverage).await
+}
+
+async fn outbox(coverage: Coverage) -> Result<()> {
+    randomized(crate::outbox::tests().await?, coverage).await
+}
+
+async fn randomized(mut test: Command, coverage: Coverage) -> Result<()> {
     match coverage {
         Coverage::All => test.env("TASKSTORE_TRIALS", "all"),
         Coverage::Sample(seed) => test.env("TASKSTORE_SEED", seed),

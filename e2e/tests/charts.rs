@@ -32,7 +32,7 @@ fn runbook_links_point_to_existing_headings() {
         let kept = text.replace(|c: char| !c.is_alphanumeric() && !" -_".contains(c), "");
         kept.replace(' ', "-")
     };
-    let alerts = ["alerts", "store-alerts"]
+    let alerts = ["alerts", "store-alerts", "outbox"]
         .map(|name| read(&format!("charts/taskstore/templates/{name}.yaml")))
         .concat();
     let links: Vec<&str> = alerts

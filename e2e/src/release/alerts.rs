@@ -37,10 +37,12 @@ pub async fn check(rendered: &str) -> Result<()> {
     let dashboards = json!({"groups": [{"name": "dashboards", "rules": rules}]});
     fs::write(file("dashboards.yaml"), dashboards.to_string())?;
     fs::write(file("tests.yaml"), TESTS)?;
+    fs::write(file("outbox.yaml"), include_str!("outbox.test.yaml"))?;
     let promtool = binaries::promtool().await?;
     let files = ["alerts.yaml", "dashboards.yaml"];
     output(program(&promtool, ["check", "rules"]).args(files.map(file))).await?;
-    output(program(&promtool, ["test", "rules"]).arg(file("tests.yaml"))).await?;
+    let tests = ["tests.yaml", "outbox.yaml"];
+    output(program(&promtool, ["test", "rules"]).args(tests.map(file))).await?;
     Ok(())
 }
 

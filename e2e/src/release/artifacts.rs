@@ -2,7 +2,7 @@
 //! images too.
 
 use crate::process::{output, program};
-use crate::programs::{self, Build, NODE, OPERATOR, PLUGIN, cargo, workspace};
+use crate::programs::{self, Build, NODE, OPERATOR, PLUGIN, RELAY, cargo, workspace};
 use crate::progress::{say, step};
 use crate::release::images::{self, Architecture};
 use crate::release::manifest;
@@ -67,7 +67,7 @@ pub async fn push(settings: &Images) -> Result<()> {
     let registry = registry(&settings.registry)?;
     host::ensure_packages(&[("buildah", "buildah")]).await?;
     let here = [Architecture::here()?];
-    let built = programs::compile_for(build(settings.how), &[NODE, OPERATOR], &here).await?;
+    let built = programs::compile_for(build(settings.how), &[NODE, RELAY, OPERATOR], &here).await?;
     for name in [NODE, OPERATOR] {
         let reference = reference(&registry, name);
         let archive = images::archive(&reference, name, &built[0], here[0]).await?;
@@ -130,7 +130,7 @@ async fn binaries_and_images(
     dir: &Path,
 ) -> Result<()> {
     host::ensure_packages(&[("buildah", "buildah")]).await?;
-    let names = [NODE, OPERATOR, PLUGIN];
+    let names = [NODE, RELAY, OPERATOR, PLUGIN];
     let built = programs::compile_for(build(settings.how), &names, architectures).await?;
     let made_for = || architectures.iter().zip(&built);
     for (architecture, built) in made_for() {
@@ -200,6 +200,7 @@ async fn wheel(dir: &Path) -> Result<()> {
 async fn sbom(dir: &Path) -> Result<()> {
     let mut tree = cargo(&["tree", "--locked", "--edges=normal", "--target=all"]);
     tree.args(["--package=taskstore-node", "--package=taskstore-operator"]);
+    tree.arg("--package=taskstore-relay");
     let text = output(tree.args(["--prefix=none", "--format={p}|{l}"])).await?;
     let mut lines: Vec<&str> = text.lines().filter(|line| line.contains('|')).collect();
     lines.sort_unstable();

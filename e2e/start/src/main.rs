@@ -8,7 +8,12 @@ use std::path::PathBuf;
 use std::process::{Command, ExitCode, Stdio};
 
 const HARNESS: &str = "taskstore-e2e";
-const PROGRAMS: [&str; 3] = [HARNESS, "taskstore", "taskstore-operator"];
+const PROGRAMS: [&str; 4] = [
+    HARNESS,
+    "taskstore",
+    "taskstore-relay",
+    "taskstore-operator",
+];
 
 fn main() -> Result<ExitCode> {
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));

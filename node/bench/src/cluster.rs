@@ -39,6 +39,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A member's index is its member number minus one.
 pub struct LocalCluster {
+    binary: PathBuf,
     pub dir: PathBuf,
     keep: bool,
     pub has_rbac: bool,
@@ -56,6 +57,12 @@ struct Member {
 
 impl LocalCluster {
     pub async fn start(options: &Options) -> anyhow::Result<LocalCluster> {
+        let binary = std::env::current_exe().context("cannot find the current executable")?;
+        LocalCluster::start_with(binary, options).await
+    }
+
+    /// Starts members from this `taskstore` binary.
+    pub async fn start_with(binary: PathBuf, options: &Options) -> anyhow::Result<LocalCluster> {
         let dir = options
             .dir
             .join(format!("taskstore-bench-{}", std::process::id()));
@@ -70,6 +77,7 @@ impl LocalCluster {
             key_pem: operator.key_pem,
         };
         let mut store = LocalCluster {
+            binary,
             dir,
             keep: options.keep,
             has_rbac: options.rbac,
@@ -128,8 +136,7 @@ impl LocalCluster {
             .create(true)
             .append(true)
             .open(self.log_file(index))?;
-        let binary = std::env::current_exe().context("cannot find the current executable")?;
-        let child = Command::new(binary)
+        let child = Command::new(&self.binary)
             .arg("member")
             .arg("--data-dir")
             .arg(self.data_dir(index))

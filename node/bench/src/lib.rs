@@ -4,7 +4,7 @@
 //! `scenarios` drives a `workload` against it and prints a `report`. The clients come from the crate in `load/`;
 //! `redis/` compares the results with Redis, and `examples/` measures the state machine alone.
 
-mod cluster;
+pub mod cluster;
 mod disk;
 mod http;
 mod report;

@@ -126,7 +126,7 @@ impl Connection {
         Ok(endpoints)
     }
 
-    fn endpoints(&self) -> anyhow::Result<Endpoints> {
+    pub fn endpoints(&self) -> anyhow::Result<Endpoints> {
         let identity = match (&self.certificate_file, &self.key_file) {
             (None, None) => None,
             (Some(certificate), Some(key)) => Some(Identity {
