@@ -1,0 +1,151 @@
+package taskstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	v1 "taskstore.dev/go/internal/v1"
+)
+
+// How long a producer has to create all children of a task, across restarts.
+const holdFor = 24 * time.Hour
+
+// newTask fixes the id and the start time, so that every retry sends the same task.
+func (s *Store) newTask(ctx context.Context, queue string, payload any, options Options) (v1.NewTask, error) {
+	if s.config.OnCreate != nil {
+		// The caller may share the slice between tasks, and the hook may append to it.
+		options.Labels = slices.Clone(options.Labels)
+		s.config.OnCreate(ctx, queue, &options)
+	}
+	if options.ID == "" {
+		options.ID = newID()
+	}
+	return encodeTask(payload, options)
+}
+
+func encodeTask(payload any, options Options) (v1.NewTask, error) {
+	if options.Delay != 0 {
+		if !options.NotBefore.IsZero() {
+			return v1.NewTask{}, errorf("INVALID_FIELD", "only one of Delay and NotBefore may be set")
+		}
+		options.NotBefore = time.Now().Add(options.Delay)
+	}
+	task := options.wire()
+	data, contentType, err := encode(payload)
+	if err != nil {
+		return task, fmt.Errorf("taskstore: encode the payload: %w", err)
+	}
+	task.Payload = data
+	if task.ContentType == "" {
+		task.ContentType = contentType
+	}
+	return task, nil
+}
+
+func createBatchRequest(queue string, tasks []v1.NewTask) request {
+	return post(queuePath(queue)+"/tasks:batch", &v1.CreateBatchRequest{Tasks: tasks})
+}
+
+// A createBatch is one call of CreateMany.
+type createBatch struct {
+	store   *Store
+	queue   string
+	tasks   []v1.NewTask
+	created []Created
+	errs    []error
+}
+
+func newCreateBatch(s *Store, queue string, size int) *createBatch {
+	return &createBatch{s, queue, make([]v1.NewTask, size), make([]Created, size), make([]error, size)}
+}
+
+func (b *createBatch) run(ctx context.Context) error {
+	requests, held := planCreates(b.tasks)
+	if len(held) > 0 {
+		if err := b.checkPermission(ctx); err != nil {
+			return err
+		}
+	}
+	for _, i := range held {
+		b.tasks[i].NotBeforeMs = v1.Time(time.Now().Add(holdFor))
+	}
+	for _, items := range requests {
+		if err := b.send(ctx, items); err != nil {
+			return err
+		}
+	}
+	if err := b.release(ctx, held); err != nil {
+		return err
+	}
+	return batchError(b.errs)
+}
+
+func (b *createBatch) send(ctx context.Context, items []int) error {
+	tasks := make([]v1.NewTask, len(items))
+	for n, i := range items {
+		tasks[n] = b.tasks[i]
+	}
+	response, err := call[v1.CreateBatchResponse](ctx, b.store, createBatchRequest(b.queue, tasks))
+	if err != nil {
+		return err
+	}
+	if err := checkResults(len(response.Results), len(items)); err != nil {
+		return err
+	}
+	for n, i := range items {
+		b.created[i], b.errs[i] = readCreated(response.Results[n].Created), itemError(response.Results[n].Error)
+	}
+	return nil
+}
+
+// checkPermission checks that held tasks can be released later, with a filter that matches no task.
+func (b *createBatch) checkPermission(ctx context.Context) error {
+	_, err := b.store.Act(ctx, ActionRun, Filter{Queue: b.queue, States: []State{StateRunning}, Kind: newID()})
+	if hasReason(err, "NOT_ALLOWED") {
+		return fmt.Errorf("%w; it is required when a parent's children span several requests", err)
+	}
+	return err
+}
+
+// release lets the held tasks run.
+func (b *createBatch) release(ctx context.Context, held []int) error {
+	for _, i := range held {
+		if !errors.Is(b.errs[i], ErrDuplicate) {
+			continue
+		}
+		// An earlier call may have created the same task, and held it until another time.
+		found, err := b.store.Get(ctx, b.tasks[i].ID)
+		if err != nil {
+			return err
+		}
+		b.tasks[i].NotBeforeMs = v1.Time(found.NotBefore)
+		if err := b.send(ctx, []int{i}); err != nil {
+			return err
+		}
+	}
+	// A different id means that the unique key matched an existing task, which was never held.
+	held = slices.DeleteFunc(held, func(i int) bool { return b.created[i].ID != b.tasks[i].ID })
+	for items := range slices.Chunk(held, v1.ActIDsMax) {
+		body := v1.ActRequest{Action: v1.Enum(ActionRun)}
+		for _, i := range items {
+			body.IDs = append(body.IDs, b.tasks[i].ID)
+		}
+		response, err := call[v1.ActResponse](ctx, b.store, post("/tasks:act", &body))
+		if err != nil {
+			return err
+		}
+		if err := checkResults(len(response.Results), len(items)); err != nil {
+			return err
+		}
+		for n, i := range items {
+			// WRONG_STATE: an earlier call released the task, and it has completed.
+			if err := itemError(response.Results[n].Error); !hasReason(err, "WRONG_STATE") {
+				b.errs[i] = err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,109 @@
+package taskstore
+
+import (
+	"time"
+
+	v1 "taskstore.dev/go/internal/v1"
+)
+
+// Near a task's timeout, its lease shrinks towards 0. It is not renewed more often than this.
+const minRenewInterval = 10 * time.Millisecond
+
+// checkLeases cancels the handlers whose leases have expired, and renews the leases that are due.
+func (e *engine) checkLeases(now time.Time) {
+	var batch []*attempt
+	isDue := false
+	for a := range e.running {
+		if !a.lost && !now.Before(a.expiresAt) {
+			e.lose(a)
+		}
+		if a.lost {
+			continue
+		}
+		e.wakeBy(a.expiresAt)
+		if e.renewing {
+			continue
+		}
+		if now.Before(a.renewAt) {
+			e.wakeBy(a.renewAt)
+		} else {
+			isDue = true
+		}
+		// Leases that are half due come along, so that they share requests from now on.
+		if !now.Before(a.renewAt.Add(-a.lease / 6)) {
+			batch = append(batch, a)
+		}
+	}
+	if isDue {
+		e.renew(now, batch)
+	}
+}
+
+// lose cancels a handler. Its slot stays taken until it returns.
+func (e *engine) lose(a *attempt) {
+	e.log.Warn("taskstore: lease lost; cancelling the handler", "queue", a.task.Queue, "id", a.task.ID)
+	a.lost = true
+	a.cancel(ErrLeaseLost)
+}
+
+// extension returns the renewal of an attempt's lease, and the checkpoint that it saves.
+func (e *engine) extension(a *attempt) (v1.Settle, *string) {
+	extend := &v1.ExtendRequest{Lease: a.task.lease(), LeaseMs: v1.Duration(e.config.Lease)}
+	checkpoint := a.checkpoint.Load()
+	if checkpoint != a.saved {
+		extend.Progress = *checkpoint
+	}
+	return v1.Settle{Extend: extend}, checkpoint
+}
+
+func (e *engine) renew(sent time.Time, batch []*attempt) {
+	extends, checkpoints := make([]v1.Settle, len(batch)), make([]*string, len(batch))
+	// Leave time to fail over from a member that hangs, before the first lease expires.
+	timeout := workerTimeout
+	for i, a := range batch {
+		extends[i], checkpoints[i] = e.extension(a)
+		timeout = min(timeout, max(a.expiresAt.Sub(sent), time.Second))
+	}
+	e.background(&e.renewing, func() func() {
+		var results []v1.SettleResult
+		var err error
+		for rest := extends; len(rest) > 0 && err == nil; rest = extends[len(results):] {
+			var more []v1.SettleResult
+			if more, err = e.store.settleBatch(e.requests, rest[:batchLen(rest, settleSize)], timeout); err != nil {
+				e.log.Warn("taskstore: failed to renew leases", "tasks", len(rest), "error", err)
+			} else {
+				results = append(results, more...)
+			}
+		}
+		return func() {
+			now := time.Now()
+			for i, a := range batch {
+				result, err := v1.SettleResult{}, err
+				if i < len(results) {
+					result, err = results[i], itemError(results[i].Error)
+				}
+				if !isTransient(err) {
+					// A checkpoint that the store rejects is dropped, or it would cost the lease.
+					a.saved = checkpoints[i]
+				}
+				e.renewed(a, sent, now, result.Extended, err)
+			}
+			e.checkLeases(now)
+		}
+	})
+}
+
+func (e *engine) renewed(a *attempt, sent, now time.Time, extended *v1.ExtendResponse, err error) {
+	_, isRunning := e.running[a]
+	switch {
+	case !isRunning || a.lost:
+	case extended != nil:
+		a.lease = time.Duration(extended.LeaseMs)
+		a.renewAt, a.expiresAt = sent.Add(max(a.lease/3, minRenewInterval)), sent.Add(a.lease)
+	case isLeaseLost(err):
+		e.lose(a)
+	default:
+		// The lease is valid until it expires, so keep trying.
+		a.renewAt = now.Add(min(retryDelay, max(a.lease/10, minRenewInterval)))
+	}
+}

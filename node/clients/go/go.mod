@@ -1,0 +1,3 @@
+module taskstore.dev/go
+
+go 1.24

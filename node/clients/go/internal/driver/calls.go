@@ -1,0 +1,235 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"time"
+
+	taskstore "taskstore.dev/go"
+)
+
+func (d *driver) call(ctx context.Context, c command) (any, error) {
+	s, queue := d.store, taskstore.NewQueue[any, any](c.Queue)
+	stored, _ := d.claimed.Load(c.ID)
+	claimed, _ := stored.(taskstore.Leased)
+	switch c.Call {
+	case "create":
+		options := taskstore.Options{ID: c.ID, Kind: c.Kind, Priority: c.Priority, Delay: c.Delay.duration()}
+		created, err := queue.Create(ctx, s, c.Payload.value(), options)
+		return object{"id": created.ID, "revision": fmt.Sprint(created.Revision), "existed": created.Existed}, err
+	case "create_many":
+		return d.createMany(ctx, queue, c.Tasks)
+	case "claim", "get", "result", "work":
+		switch {
+		case c.Typed:
+			return typed[struct {
+				N int `json:"n"`
+			}](ctx, d, c)
+		case c.As == "bytes":
+			return typed[[]byte](ctx, d, c)
+		}
+		return typed[json.RawMessage](ctx, d, c)
+	case "extend":
+		return s.Extend(ctx, claimed, c.Lease.duration())
+	case "complete":
+		return nil, s.Complete(ctx, claimed, c.Result.value())
+	case "fail":
+		return nil, s.Fail(ctx, claimed, errors.New(c.Message))
+	case "release":
+		return nil, s.Release(ctx, claimed, 0)
+	case "tasks":
+		return names(s.Tasks(ctx, c.Queue, taskstore.ListOptions{}), func(t taskstore.TaskInfo) string { return t.ID })
+	case "cancel":
+		return nil, s.Cancel(ctx, c.ID)
+	case "run_now":
+		return nil, s.RunNow(ctx, c.ID)
+	case "delete_task":
+		return nil, s.DeleteTask(ctx, c.ID)
+	case "act":
+		states := []taskstore.State{taskstore.State(c.State)}
+		return s.Act(ctx, taskstore.Action(c.Action), taskstore.Filter{Queue: c.Queue, States: states})
+
+	case "queue":
+		info, err := s.Queue(ctx, c.Queue)
+		return object{"paused": info.Paused, "running_max": info.Settings.Concurrency}, err
+	case "set_queue":
+		return s.SetQueue(ctx, c.Queue, func(settings *taskstore.QueueSettings) { settings.Concurrency = c.RunningMax })
+	case "stats":
+		stats, err := s.Stats(ctx, c.Queue)
+		return object{"available": stats.Available}, err
+	case "queues":
+		return names(s.Queues(ctx, ""), func(q taskstore.ListedQueue) string { return q.Queue })
+	case "pause":
+		return s.Pause(ctx, c.Queue)
+	case "resume":
+		return s.Resume(ctx, c.Queue)
+	case "delete_queue":
+		return nil, s.DeleteQueue(ctx, c.Queue, taskstore.DeleteQueueOptions{})
+	case "set_schedule":
+		return queue.SetSchedule(ctx, s, c.Name, c.Payload.value(), taskstore.ScheduleOptions{Every: c.Every.duration()})
+	case "schedule":
+		found, err := s.Schedule(ctx, c.Name)
+		return object{"queue": found.Queue, "every_ms": found.Every.Milliseconds(), "paused": found.Paused}, err
+	case "schedules":
+		return names(s.Schedules(ctx), func(s taskstore.Schedule) string { return s.Name })
+	case "run_schedule":
+		created, err := s.RunSchedule(ctx, c.Name)
+		return object{"id": created.ID}, err
+	case "delete_schedule":
+		return nil, s.DeleteSchedule(ctx, c.Name)
+
+	case "record":
+		record, err := s.Record(ctx, c.Key)
+		if errors.Is(err, taskstore.ErrNotFound) {
+			return nil, nil
+		}
+		return object{"value": string(record.Value), "revision": fmt.Sprint(record.Revision)}, err
+	case "records":
+		return names(s.Records(ctx, c.Prefix), func(r taskstore.Record) string { return r.Key })
+	case "put":
+		revision, err := s.Put(ctx, c.Key, json.RawMessage(c.Value))
+		return fmt.Sprint(revision), err
+	case "delete":
+		return nil, s.Delete(ctx, c.Key)
+	case "add":
+		count, err := s.Add(ctx, c.Key, c.By)
+		return fmt.Sprint(count), err
+	case "write":
+		_, err := s.Write(ctx, taskstore.Transaction{
+			When: []taskstore.Condition{taskstore.Unchanged{Key: c.Key, Revision: c.Revision}},
+			Effects: []taskstore.Effect{
+				taskstore.Put{Key: c.Key, Value: json.RawMessage(c.Value)},
+				queue.CreateEffect(c.Payload.value(), taskstore.Options{}),
+			},
+		})
+		if errors.Is(err, taskstore.ErrConflict) {
+			return object{"done": false}, nil
+		}
+		return object{"done": true}, err
+	case "lock":
+		return d.lock(ctx, c.Key, c.Lease.duration())
+	case "unlock":
+		unlock, _ := d.locks.Load(c.Key)
+		return nil, unlock.(func() error)()
+	case "watch":
+		return nil, d.watch(ctx, c.Prefix)
+
+	case "abort":
+		cancel, _ := d.cancels.Load(c.Target)
+		cancel.(context.CancelFunc)()
+		return nil, nil
+	case "finish":
+		finish, _ := d.finishes.Load(c.ID)
+		close(finish.(chan struct{}))
+		return nil, nil
+	}
+	return nil, fmt.Errorf("unknown call %q", c.Call)
+}
+
+// typed runs the calls that depend on the queue's type.
+func typed[T any](ctx context.Context, d *driver, c command) (any, error) {
+	queue := taskstore.NewQueue[T, T](c.Queue)
+	describe := func(info taskstore.TaskInfo) (any, error) {
+		task, err := queue.Decode(info)
+		if err != nil {
+			return nil, err
+		}
+		token := fmt.Sprint(task.LeaseToken)
+		return object{"id": task.ID, "state": task.State, "lease_token": token, "payload": dataOf(task.Payload)}, nil
+	}
+	switch c.Call {
+	case "work":
+		return nil, work[T](ctx, d, c)
+	case "result":
+		result, err := queue.Result(ctx, d.store, c.ID)
+		return dataOf(result), err
+	case "get":
+		info, err := d.store.Get(ctx, c.ID)
+		if err != nil {
+			return nil, err
+		}
+		return describe(info)
+	}
+	claimed, err := d.store.Claim(ctx, taskstore.ClaimOptions{
+		Queues: []string{c.Queue}, MaxTasks: c.TasksMax, Wait: c.Wait.duration(), Lease: c.Lease.duration(),
+	})
+	tasks := make([]any, len(claimed))
+	for i, info := range claimed {
+		d.claimed.Store(info.ID, info)
+		if tasks[i], err = describe(info); err != nil {
+			break
+		}
+	}
+	return tasks, err
+}
+
+func (d *driver) createMany(ctx context.Context, queue taskstore.Queue[any, any], items []command) (any, error) {
+	tasks := make([]taskstore.NewTask[any], len(items))
+	for i, item := range items {
+		tasks[i] = taskstore.NewTask[any]{Payload: item.Payload.value(), Options: taskstore.Options{ID: item.ID}}
+	}
+	created, err := queue.CreateMany(ctx, d.store, tasks)
+	var batch *taskstore.BatchError
+	if err != nil && !errors.As(err, &batch) {
+		return nil, err
+	}
+	results := make([]object, len(created))
+	for i := range created {
+		if results[i] = (object{"id": created[i].ID}); batch != nil && batch.Errors[i] != nil {
+			results[i] = object{"error": reason(batch.Errors[i])}
+		}
+	}
+	return results, nil
+}
+
+func (d *driver) lock(ctx context.Context, key string, lease time.Duration) (any, error) {
+	acquired, unlock, ended := make(chan uint64, 1), make(chan struct{}), make(chan error, 1)
+	go func() {
+		options := taskstore.LockOptions{Lease: lease}
+		ended <- d.store.Lock(ctx, key, options, func(ctx context.Context, lease taskstore.Lease) error {
+			d.locks.Store(key, func() error { close(unlock); return <-ended })
+			acquired <- lease.Token
+			select {
+			case <-unlock:
+			case <-ctx.Done():
+				d.emit("lost", object{"key": key})
+				<-unlock
+			}
+			return nil
+		})
+	}()
+	select {
+	case token := <-acquired:
+		return object{"token": fmt.Sprint(token)}, nil
+	case err := <-ended:
+		return nil, err
+	}
+}
+
+func (d *driver) watch(ctx context.Context, prefix string) error {
+	for records, err := range d.store.Watch(ctx, prefix) {
+		if err != nil {
+			return err
+		}
+		values := object{}
+		for key, record := range records {
+			values[key] = string(record.Value)
+		}
+		d.emit("records", object{"records": values})
+	}
+	return nil
+}
+
+func names[T any](items iter.Seq2[T, error], name func(T) string) ([]string, error) {
+	all := []string{}
+	for item, err := range items {
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, name(item))
+	}
+	return all, nil
+}

@@ -1,0 +1,663 @@
+// Code generated from the .proto files by `cargo program --bin protogen`. DO NOT EDIT.
+
+package v1
+
+const NewTaskKindBytesMax = 128
+const NewTaskPayloadBytesMax = 1048576
+const NewTaskContentTypeBytesMax = 128
+const NewTaskPriorityMax = 9
+const NewTaskLeaseMsMax = 86400000
+const NewTaskAttemptsMax = 1000
+const NewTaskUniqueKeyBytesMax = 128
+const NewTaskGroupBytesMax = 128
+const NewTaskLabelsMax = 8
+const NewTaskLabelsBytesMax = 128
+const CreateBatchTasksMax = 1000
+const ClaimQueuesMax = 16
+const ClaimTasksMax = 1000
+const ClaimBytesMax = 3145728
+const ClaimWaitMsMax = 60000
+const ClaimLeaseMsMax = 86400000
+const ClaimClaimIDBytesMax = 64
+const ClaimWorkerBytesMax = 64
+const ExtendLeaseMsMax = 86400000
+const ExtendProgressBytesMax = 4096
+const CompleteResultBytesMax = 65536
+const FailRetryAfterMsMax = 315360000000
+const ReleaseDelayMsMax = 315360000000
+const SettleBatchSettlesMax = 1000
+const FilterKindBytesMax = 128
+const FilterLabelsMax = 8
+const FilterLabelsBytesMax = 128
+const ActIDsMax = 1000
+const GetWaitMsMax = 60000
+const ListPageSizeMax = 1000
+const ListLabelsMax = 8
+const ListLabelsBytesMax = 128
+const ListQueuesPrefixBytesMax = 63
+const ListQueuesPageSizeMax = 1000
+const PutRecordValueBytesMax = 262144
+const PutRecordTTLMsMax = 315360000000
+const PutRecordRequestIDBytesMax = 128
+const DeleteRecordRequestIDBytesMax = 128
+const AcquireRecordHolderBytesMax = 128
+const AcquireRecordLeaseMsMax = 86400000
+const AcquireRecordWaitMsMax = 60000
+const AcquireRecordRequestIDBytesMax = 128
+const QueueRulesAttemptsMax = 1000
+const QueueRulesCrashesMax = 1000
+const QueueRulesRetryMsFirstMax = 315360000000
+const QueueRulesRetryMsMax = 315360000000
+const QueueRulesStartsMax = 1000000
+const QueueRulesStartsPerMsMax = 86400000
+const QueueRulesKeepMsMax = 7776000000
+const QueueRulesKeepTasksMax = 1000000
+const GetRecordsKeysMax = 1000
+const ListRecordsPrefixBytesMax = 512
+const ListRecordsPageSizeMax = 1000
+const WriteRequestIDBytesMax = 128
+const WriteWaitMsMax = 60000
+const PutValueBytesMax = 262144
+const PutTTLMsMax = 315360000000
+const AddTTLMsMax = 315360000000
+const AcquireHolderBytesMax = 128
+const AcquireLeaseMsMax = 86400000
+const ChangesPrefixBytesMax = 512
+const ChangesWaitMsMax = 60000
+const ListSchedulesPageSizeMax = 1000
+
+type NewTask struct {
+	ID            string   `json:"id,omitzero"`
+	Kind          string   `json:"kind,omitzero"`
+	Payload       []byte   `json:"payload,omitzero"`
+	ContentType   string   `json:"content_type,omitzero"`
+	Priority      int      `json:"priority,omitzero"`
+	NotBeforeMs   Time     `json:"not_before_ms,omitzero"`
+	LeaseMs       Duration `json:"lease_ms,omitzero"`
+	AttemptsMax   int      `json:"attempts_max,omitzero"`
+	UniqueKey     string   `json:"unique_key,omitzero"`
+	UniqueRunning bool     `json:"unique_running,omitzero"`
+	Replace       bool     `json:"replace,omitzero"`
+	Group         string   `json:"group,omitzero"`
+	Parent        string   `json:"parent,omitzero"`
+	Labels        []string `json:"labels,omitzero"`
+	RunMsMax      Duration `json:"run_ms_max,omitzero"`
+	StartByMs     Time     `json:"start_by_ms,omitzero"`
+	Traceparent   string   `json:"traceparent,omitzero"`
+	Tracestate    string   `json:"tracestate,omitzero"`
+}
+
+type Task struct {
+	Namespace      string      `json:"namespace,omitzero"`
+	Queue          string      `json:"queue,omitzero"`
+	ID             string      `json:"id,omitzero"`
+	Kind           string      `json:"kind,omitzero"`
+	Payload        []byte      `json:"payload,omitzero"`
+	ContentType    string      `json:"content_type,omitzero"`
+	Priority       int         `json:"priority,omitzero"`
+	NotBeforeMs    Time        `json:"not_before_ms,omitzero"`
+	LeaseMs        Duration    `json:"lease_ms,omitzero"`
+	AttemptsMax    int         `json:"attempts_max,omitzero"`
+	State          Enum        `json:"state,omitzero"`
+	Attempts       int         `json:"attempts,omitzero"`
+	Abandonments   int         `json:"abandonments,omitzero"`
+	CreatedMs      Time        `json:"created_ms,omitzero"`
+	FinishedMs     Time        `json:"finished_ms,omitzero"`
+	LeaseToken     uint64      `json:"lease_token,omitzero,string"`
+	Result         []byte      `json:"result,omitzero"`
+	Error          string      `json:"error,omitzero"`
+	PayloadBytes   uint64      `json:"payload_bytes,omitzero"`
+	Revision       uint64      `json:"revision,omitzero,string"`
+	Group          string      `json:"group,omitzero"`
+	Parent         string      `json:"parent,omitzero"`
+	Children       int         `json:"children,omitzero"`
+	ChildrenFailed int         `json:"children_failed,omitzero"`
+	WaitsFor       Enum        `json:"waits_for,omitzero"`
+	WaitsUntilMs   Time        `json:"waits_until_ms,omitzero"`
+	Errors         []TaskError `json:"errors,omitzero"`
+	Worker         string      `json:"worker,omitzero"`
+	Progress       string      `json:"progress,omitzero"`
+	Labels         []string    `json:"labels,omitzero"`
+	RunMsMax       Duration    `json:"run_ms_max,omitzero"`
+	StartByMs      Time        `json:"start_by_ms,omitzero"`
+	Traceparent    string      `json:"traceparent,omitzero"`
+	Tracestate     string      `json:"tracestate,omitzero"`
+}
+
+type TaskError struct {
+	FailedMs Time   `json:"failed_ms,omitzero"`
+	Message  string `json:"message,omitzero"`
+}
+
+type CreateRequest struct {
+	Namespace string   `json:"namespace,omitzero"`
+	Queue     string   `json:"queue,omitzero"`
+	Task      *NewTask `json:"task,omitzero"`
+}
+
+type CreateResponse struct {
+	ID       string `json:"id,omitzero"`
+	Revision uint64 `json:"revision,omitzero,string"`
+	Existed  bool   `json:"existed,omitzero"`
+}
+
+type CreateBatchRequest struct {
+	Namespace string    `json:"namespace,omitzero"`
+	Queue     string    `json:"queue,omitzero"`
+	Tasks     []NewTask `json:"tasks,omitzero"`
+}
+
+type CreateBatchResponse struct {
+	Results []CreateResult `json:"results,omitzero"`
+}
+
+type CreateResult struct {
+	Created *CreateResponse `json:"created,omitzero"`
+	Error   *ItemError      `json:"error,omitzero"`
+}
+
+type ItemError struct {
+	Code    int    `json:"code,omitzero"`
+	Reason  string `json:"reason,omitzero"`
+	Message string `json:"message,omitzero"`
+}
+
+type ClaimRequest struct {
+	Namespace string   `json:"namespace,omitzero"`
+	Queues    []string `json:"queues,omitzero"`
+	TasksMax  int      `json:"tasks_max,omitzero"`
+	BytesMax  uint64   `json:"bytes_max,omitzero"`
+	WaitMs    Duration `json:"wait_ms,omitzero"`
+	LeaseMs   Duration `json:"lease_ms,omitzero"`
+	ClaimID   string   `json:"claim_id,omitzero"`
+	Worker    string   `json:"worker,omitzero"`
+}
+
+type ClaimResponse struct {
+	Tasks []ClaimedTask `json:"tasks,omitzero"`
+}
+
+type ClaimedTask struct {
+	Task       *Task    `json:"task,omitzero"`
+	LeaseToken uint64   `json:"lease_token,omitzero,string"`
+	LeaseMs    Duration `json:"lease_ms,omitzero"`
+}
+
+type Lease struct {
+	Namespace  string `json:"namespace,omitzero"`
+	ID         string `json:"id,omitzero"`
+	LeaseToken uint64 `json:"lease_token,omitzero,string"`
+	Key        string `json:"key,omitzero"`
+}
+
+type ExtendRequest struct {
+	Lease
+	LeaseMs  Duration `json:"lease_ms,omitzero"`
+	Progress string   `json:"progress,omitzero"`
+}
+
+type ExtendResponse struct {
+	LeaseMs Duration `json:"lease_ms,omitzero"`
+}
+
+type CompleteRequest struct {
+	Lease
+	Result []byte `json:"result,omitzero"`
+}
+
+type FailRequest struct {
+	Lease
+	Error        string    `json:"error,omitzero"`
+	RetryAfterMs *Duration `json:"retry_after_ms,omitzero"`
+	Discard      bool      `json:"discard,omitzero"`
+}
+
+type ReleaseRequest struct {
+	Lease
+	DelayMs Duration `json:"delay_ms,omitzero"`
+}
+
+type SettleResponse struct {
+	State    Enum   `json:"state,omitzero"`
+	Revision uint64 `json:"revision,omitzero,string"`
+}
+
+type Settle struct {
+	Complete *CompleteRequest `json:"complete,omitzero"`
+	Fail     *FailRequest     `json:"fail,omitzero"`
+	Release  *ReleaseRequest  `json:"release,omitzero"`
+	Extend   *ExtendRequest   `json:"extend,omitzero"`
+}
+
+type SettleBatchRequest struct {
+	Settles []Settle `json:"settles,omitzero"`
+}
+
+type SettleBatchResponse struct {
+	Results []SettleResult `json:"results,omitzero"`
+}
+
+type SettleResult struct {
+	Settled  *SettleResponse `json:"settled,omitzero"`
+	Error    *ItemError      `json:"error,omitzero"`
+	Extended *ExtendResponse `json:"extended,omitzero"`
+}
+
+type RunRequest struct {
+	Namespace string `json:"namespace,omitzero"`
+	ID        string `json:"id,omitzero"`
+}
+
+type CancelRequest struct {
+	Namespace string `json:"namespace,omitzero"`
+	ID        string `json:"id,omitzero"`
+}
+
+type DeleteRequest struct {
+	Namespace string `json:"namespace,omitzero"`
+	ID        string `json:"id,omitzero"`
+}
+
+type Filter struct {
+	Queue            string   `json:"queue,omitzero"`
+	States           []Enum   `json:"states,omitzero"`
+	Kind             string   `json:"kind,omitzero"`
+	FinishedFromMs   Time     `json:"finished_from_ms,omitzero"`
+	FinishedBeforeMs Time     `json:"finished_before_ms,omitzero"`
+	Labels           []string `json:"labels,omitzero"`
+}
+
+type ActRequest struct {
+	Namespace string   `json:"namespace,omitzero"`
+	IDs       []string `json:"ids,omitzero"`
+	Filter    *Filter  `json:"filter,omitzero"`
+	Action    Enum     `json:"action,omitzero"`
+}
+
+type ActResponse struct {
+	Results []ActResult `json:"results,omitzero"`
+	Tasks   uint64      `json:"tasks,omitzero"`
+	More    bool        `json:"more,omitzero"`
+}
+
+type ActResult struct {
+	Done  *SettleResponse `json:"done,omitzero"`
+	Error *ItemError      `json:"error,omitzero"`
+}
+
+type GetRequest struct {
+	Namespace   string   `json:"namespace,omitzero"`
+	ID          string   `json:"id,omitzero"`
+	View        Enum     `json:"view,omitzero"`
+	MinRevision *uint64  `json:"min_revision,omitzero,string"`
+	WaitMs      Duration `json:"wait_ms,omitzero"`
+}
+
+type ListRequest struct {
+	Namespace   string   `json:"namespace,omitzero"`
+	Queue       string   `json:"queue,omitzero"`
+	States      []Enum   `json:"states,omitzero"`
+	PageSize    int      `json:"page_size,omitzero"`
+	PageToken   string   `json:"page_token,omitzero"`
+	View        Enum     `json:"view,omitzero"`
+	MinRevision *uint64  `json:"min_revision,omitzero,string"`
+	Labels      []string `json:"labels,omitzero"`
+}
+
+type ListResponse struct {
+	Tasks         []Task `json:"tasks,omitzero"`
+	NextPageToken string `json:"next_page_token,omitzero"`
+	Revision      uint64 `json:"revision,omitzero,string"`
+}
+
+type QueueStatsRequest struct {
+	Namespace   string  `json:"namespace,omitzero"`
+	Queue       string  `json:"queue,omitzero"`
+	MinRevision *uint64 `json:"min_revision,omitzero,string"`
+}
+
+type QueueStatsResponse struct {
+	Scheduled         uint64   `json:"scheduled,omitzero"`
+	Available         uint64   `json:"available,omitzero"`
+	Running           uint64   `json:"running,omitzero"`
+	Retryable         uint64   `json:"retryable,omitzero"`
+	Completed         uint64   `json:"completed,omitzero"`
+	Discarded         uint64   `json:"discarded,omitzero"`
+	CreatedTotal      uint64   `json:"created_total,omitzero"`
+	CompletedTotal    uint64   `json:"completed_total,omitzero"`
+	FailedTotal       uint64   `json:"failed_total,omitzero"`
+	AbandonedTotal    uint64   `json:"abandoned_total,omitzero"`
+	DiscardedTotal    uint64   `json:"discarded_total,omitzero"`
+	PayloadBytes      uint64   `json:"payload_bytes,omitzero"`
+	OldestAvailableMs Duration `json:"oldest_available_ms,omitzero"`
+	Cancelled         uint64   `json:"cancelled,omitzero"`
+	Pending           uint64   `json:"pending,omitzero"`
+	UnfinishedBytes   uint64   `json:"unfinished_bytes,omitzero"`
+}
+
+type ListQueuesRequest struct {
+	Namespace string `json:"namespace,omitzero"`
+	Prefix    string `json:"prefix,omitzero"`
+	PageSize  int    `json:"page_size,omitzero"`
+	PageToken string `json:"page_token,omitzero"`
+	Recent    bool   `json:"recent,omitzero"`
+}
+
+type ListQueuesResponse struct {
+	Queues        []ListedQueue `json:"queues,omitzero"`
+	NextPageToken string        `json:"next_page_token,omitzero"`
+}
+
+type ListedQueue struct {
+	Namespace string              `json:"namespace,omitzero"`
+	Queue     string              `json:"queue,omitzero"`
+	Stats     *QueueStatsResponse `json:"stats,omitzero"`
+	Recent    []QueueSample       `json:"recent,omitzero"`
+	Paused    bool                `json:"paused,omitzero"`
+	HasRules  bool                `json:"has_rules,omitzero"`
+	MaxLength uint64              `json:"max_length,omitzero"`
+	MaxBytes  uint64              `json:"max_bytes,omitzero"`
+}
+
+type QueueSample struct {
+	AgoMs          Duration `json:"ago_ms,omitzero"`
+	Available      uint64   `json:"available,omitzero"`
+	CreatedTotal   uint64   `json:"created_total,omitzero"`
+	CompletedTotal uint64   `json:"completed_total,omitzero"`
+	FailedTotal    uint64   `json:"failed_total,omitzero"`
+}
+
+type ListMembersRequest struct{}
+
+type ListMembersResponse struct {
+	Members []ListedMember `json:"members,omitzero"`
+}
+
+type ListedMember struct {
+	ID            uint64 `json:"id,omitzero"`
+	Name          string `json:"name,omitzero"`
+	Votes         bool   `json:"votes,omitzero"`
+	Answers       bool   `json:"answers,omitzero"`
+	Leads         bool   `json:"leads,omitzero"`
+	Ready         bool   `json:"ready,omitzero"`
+	DiskHighWater bool   `json:"disk_high_water,omitzero"`
+	Version       string `json:"version,omitzero"`
+	AppliedIndex  uint64 `json:"applied_index,omitzero"`
+	BackupMs      Time   `json:"backup_ms,omitzero"`
+}
+
+type GetRecordRequest struct {
+	Namespace   string  `json:"namespace,omitzero"`
+	Key         string  `json:"key,omitzero"`
+	Raw         bool    `json:"raw,omitzero"`
+	MinRevision *uint64 `json:"min_revision,omitzero,string"`
+}
+
+type PutRecordRequest struct {
+	Namespace  string   `json:"namespace,omitzero"`
+	Key        string   `json:"key,omitzero"`
+	Value      []byte   `json:"value,omitzero"`
+	TTLMs      Duration `json:"ttl_ms,omitzero"`
+	LeaseToken uint64   `json:"lease_token,omitzero,string"`
+	IfRevision *uint64  `json:"if_revision,omitzero,string"`
+	RequestID  string   `json:"request_id,omitzero"`
+}
+
+type DeleteRecordRequest struct {
+	Namespace  string  `json:"namespace,omitzero"`
+	Key        string  `json:"key,omitzero"`
+	LeaseToken uint64  `json:"lease_token,omitzero,string"`
+	IfRevision *uint64 `json:"if_revision,omitzero,string"`
+	RequestID  string  `json:"request_id,omitzero"`
+}
+
+type RecordWritten struct {
+	Revision uint64 `json:"revision,omitzero,string"`
+}
+
+type AcquireRecordRequest struct {
+	Namespace string   `json:"namespace,omitzero"`
+	Key       string   `json:"key,omitzero"`
+	Holder    string   `json:"holder,omitzero"`
+	LeaseMs   Duration `json:"lease_ms,omitzero"`
+	Drop      bool     `json:"drop,omitzero"`
+	WaitMs    Duration `json:"wait_ms,omitzero"`
+	RequestID string   `json:"request_id,omitzero"`
+}
+
+type RecordAcquired struct {
+	LeaseToken uint64   `json:"lease_token,omitzero,string"`
+	LeaseMs    Duration `json:"lease_ms,omitzero"`
+}
+
+type ReleaseRecordRequest struct {
+	Namespace  string `json:"namespace,omitzero"`
+	Key        string `json:"key,omitzero"`
+	LeaseToken uint64 `json:"lease_token,omitzero,string"`
+}
+
+type QueueRules struct {
+	AttemptsMax     int      `json:"attempts_max,omitzero"`
+	CrashesMax      int      `json:"crashes_max,omitzero"`
+	RetryMsFirst    Duration `json:"retry_ms_first,omitzero"`
+	RetryMsMax      Duration `json:"retry_ms_max,omitzero"`
+	RunningMax      int      `json:"running_max,omitzero"`
+	GroupRunningMax int      `json:"group_running_max,omitzero"`
+	StartsMax       int      `json:"starts_max,omitzero"`
+	StartsPerMs     Duration `json:"starts_per_ms,omitzero"`
+	KeepMs          Duration `json:"keep_ms,omitzero"`
+	KeepTasks       uint64   `json:"keep_tasks,omitzero"`
+	Ordered         bool     `json:"ordered,omitzero"`
+	MaxLength       uint64   `json:"max_length,omitzero"`
+	MaxBytes        uint64   `json:"max_bytes,omitzero"`
+}
+
+type Queue struct {
+	Namespace string              `json:"namespace,omitzero"`
+	Queue     string              `json:"queue,omitzero"`
+	Paused    bool                `json:"paused,omitzero"`
+	Rules     *QueueRules         `json:"rules,omitzero"`
+	Stats     *QueueStatsResponse `json:"stats,omitzero"`
+}
+
+type GetQueueRequest struct {
+	Namespace string `json:"namespace,omitzero"`
+	Queue     string `json:"queue,omitzero"`
+}
+
+type SetQueueRequest struct {
+	Namespace string      `json:"namespace,omitzero"`
+	Queue     string      `json:"queue,omitzero"`
+	Rules     *QueueRules `json:"rules,omitzero"`
+}
+
+type PauseQueueRequest struct {
+	Namespace string `json:"namespace,omitzero"`
+	Queue     string `json:"queue,omitzero"`
+}
+
+type ResumeQueueRequest struct {
+	Namespace string `json:"namespace,omitzero"`
+	Queue     string `json:"queue,omitzero"`
+}
+
+type DeleteQueueRequest struct {
+	Namespace string `json:"namespace,omitzero"`
+	Queue     string `json:"queue,omitzero"`
+	WithTasks bool   `json:"with_tasks,omitzero"`
+}
+
+type Record struct {
+	Key        string   `json:"key,omitzero"`
+	Value      []byte   `json:"value,omitzero"`
+	Revision   uint64   `json:"revision,omitzero,string"`
+	ExpiresMs  Time     `json:"expires_ms,omitzero"`
+	Holder     string   `json:"holder,omitzero"`
+	LeaseToken uint64   `json:"lease_token,omitzero,string"`
+	LeaseMs    Duration `json:"lease_ms,omitzero"`
+}
+
+type GetRecordsRequest struct {
+	Namespace   string   `json:"namespace,omitzero"`
+	Keys        []string `json:"keys,omitzero"`
+	MinRevision *uint64  `json:"min_revision,omitzero,string"`
+}
+
+type GetRecordsResponse struct {
+	Records  []Record `json:"records,omitzero"`
+	Revision uint64   `json:"revision,omitzero,string"`
+}
+
+type ListRecordsRequest struct {
+	Namespace   string  `json:"namespace,omitzero"`
+	Prefix      string  `json:"prefix,omitzero"`
+	Descending  bool    `json:"descending,omitzero"`
+	PageSize    int     `json:"page_size,omitzero"`
+	PageToken   string  `json:"page_token,omitzero"`
+	MinRevision *uint64 `json:"min_revision,omitzero,string"`
+}
+
+type ListRecordsResponse struct {
+	Records       []Record `json:"records,omitzero"`
+	NextPageToken string   `json:"next_page_token,omitzero"`
+	Revision      uint64   `json:"revision,omitzero,string"`
+}
+
+type WriteRequest struct {
+	Namespace  string      `json:"namespace,omitzero"`
+	RequestID  string      `json:"request_id,omitzero"`
+	Conditions []Condition `json:"conditions,omitzero"`
+	Effects    []Effect    `json:"effects,omitzero"`
+	WaitMs     Duration    `json:"wait_ms,omitzero"`
+}
+
+type Condition struct {
+	Record *RecordIs `json:"record,omitzero"`
+	Lease  *Lease    `json:"lease,omitzero"`
+}
+
+type RecordIs struct {
+	Key      string `json:"key,omitzero"`
+	Revision uint64 `json:"revision,omitzero,string"`
+}
+
+type Effect struct {
+	Put     *Put        `json:"put,omitzero"`
+	Delete  *Delete     `json:"delete,omitzero"`
+	Add     *Add        `json:"add,omitzero"`
+	Acquire *Acquire    `json:"acquire,omitzero"`
+	Create  *CreateTask `json:"create,omitzero"`
+	Settle  *Settle     `json:"settle,omitzero"`
+}
+
+type Put struct {
+	Key   string   `json:"key,omitzero"`
+	Value []byte   `json:"value,omitzero"`
+	TTLMs Duration `json:"ttl_ms,omitzero"`
+}
+
+type Delete struct {
+	Key string `json:"key,omitzero"`
+}
+
+type Add struct {
+	Key   string   `json:"key,omitzero"`
+	By    int64    `json:"by,omitzero"`
+	Max   *int64   `json:"max,omitzero"`
+	TTLMs Duration `json:"ttl_ms,omitzero"`
+}
+
+type Acquire struct {
+	Key     string   `json:"key,omitzero"`
+	Holder  string   `json:"holder,omitzero"`
+	LeaseMs Duration `json:"lease_ms,omitzero"`
+	Drop    bool     `json:"drop,omitzero"`
+}
+
+type CreateTask struct {
+	Queue string   `json:"queue,omitzero"`
+	Task  *NewTask `json:"task,omitzero"`
+}
+
+type WriteResponse struct {
+	Done     bool     `json:"done,omitzero"`
+	Revision uint64   `json:"revision,omitzero,string"`
+	Added    []int64  `json:"added,omitzero"`
+	Found    []Record `json:"found,omitzero"`
+}
+
+type ChangesRequest struct {
+	Namespace     string   `json:"namespace,omitzero"`
+	Prefix        string   `json:"prefix,omitzero"`
+	AfterRevision uint64   `json:"after_revision,omitzero,string"`
+	WaitMs        Duration `json:"wait_ms,omitzero"`
+	AfterKey      string   `json:"after_key,omitzero"`
+}
+
+type ChangesResponse struct {
+	Changes  []Change `json:"changes,omitzero"`
+	Revision uint64   `json:"revision,omitzero,string"`
+	More     bool     `json:"more,omitzero"`
+	LastKey  string   `json:"last_key,omitzero"`
+}
+
+type Change struct {
+	Record  *Record `json:"record,omitzero"`
+	Removed bool    `json:"removed,omitzero"`
+}
+
+type Schedule struct {
+	Namespace string   `json:"namespace,omitzero"`
+	Name      string   `json:"name,omitzero"`
+	Queue     string   `json:"queue,omitzero"`
+	Cron      string   `json:"cron,omitzero"`
+	TimeZone  string   `json:"time_zone,omitzero"`
+	EveryMs   Duration `json:"every_ms,omitzero"`
+	Task      *NewTask `json:"task,omitzero"`
+	Paused    bool     `json:"paused,omitzero"`
+	NextMs    Time     `json:"next_ms,omitzero"`
+	LastMs    Time     `json:"last_ms,omitzero"`
+	LastID    string   `json:"last_id,omitzero"`
+}
+
+type GetScheduleRequest struct {
+	Namespace string `json:"namespace,omitzero"`
+	Name      string `json:"name,omitzero"`
+}
+
+type SetScheduleRequest struct {
+	Namespace string   `json:"namespace,omitzero"`
+	Name      string   `json:"name,omitzero"`
+	Queue     string   `json:"queue,omitzero"`
+	Cron      string   `json:"cron,omitzero"`
+	TimeZone  string   `json:"time_zone,omitzero"`
+	EveryMs   Duration `json:"every_ms,omitzero"`
+	Task      *NewTask `json:"task,omitzero"`
+	Paused    bool     `json:"paused,omitzero"`
+}
+
+type DeleteScheduleRequest struct {
+	Namespace string `json:"namespace,omitzero"`
+	Name      string `json:"name,omitzero"`
+}
+
+type DeleteScheduleResponse struct {
+	Deleted bool `json:"deleted,omitzero"`
+}
+
+type RunScheduleRequest struct {
+	Namespace string `json:"namespace,omitzero"`
+	Name      string `json:"name,omitzero"`
+	ID        string `json:"id,omitzero"`
+}
+
+type ListSchedulesRequest struct {
+	Namespace string `json:"namespace,omitzero"`
+	PageSize  int    `json:"page_size,omitzero"`
+	PageToken string `json:"page_token,omitzero"`
+}
+
+type ListSchedulesResponse struct {
+	Schedules     []Schedule `json:"schedules,omitzero"`
+	NextPageToken string     `json:"next_page_token,omitzero"`
+}

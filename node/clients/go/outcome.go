@@ -1,0 +1,79 @@
+package taskstore
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	v1 "taskstore.dev/go/internal/v1"
+)
+
+// The store keeps no more of an error message.
+const maxErrorBytes = 4096
+
+// Discard returns an error that dead-letters the task without further attempts.
+func Discard(err error) error { return &failError{err: err, discard: true} }
+
+// RetryAfter returns an error that fails the attempt, and replaces the queue's backoff with this delay.
+func RetryAfter(err error, delay time.Duration) error {
+	retryAfter := v1.Duration(max(delay, 0))
+	return &failError{err: err, retryAfter: &retryAfter}
+}
+
+// Release returns an error that puts the task back into its queue after the delay, without using an attempt (a snooze).
+func Release(delay time.Duration) error { return releaseError(max(delay, 0)) }
+
+type failError struct {
+	err        error
+	retryAfter *v1.Duration
+	discard    bool
+}
+
+func (e *failError) Error() string {
+	if e.err == nil {
+		return "failed"
+	}
+	return e.err.Error()
+}
+
+func (e *failError) Unwrap() error { return e.err }
+
+type releaseError time.Duration
+
+func (e releaseError) Error() string { return "released for " + time.Duration(e).String() }
+
+// completion returns the settle for a result.
+func completion(lease v1.Lease, result any) (v1.Settle, error) {
+	data, _, err := encode(result)
+	if err != nil {
+		return v1.Settle{}, fmt.Errorf("taskstore: encode the result: %w", err)
+	}
+	if limit := v1.CompleteResultBytesMax; len(data) > limit {
+		return v1.Settle{}, errorf("TOO_LARGE", "the result has %d bytes, but the limit is %d", len(data), limit)
+	}
+	return v1.Settle{Complete: &v1.CompleteRequest{Lease: lease, Result: data}}, nil
+}
+
+// incompletion returns the settle for an error.
+func incompletion(lease v1.Lease, err error) v1.Settle {
+	if release := releaseError(0); errors.As(err, &release) {
+		return v1.Settle{Release: &v1.ReleaseRequest{Lease: lease, DelayMs: v1.Duration(release)}}
+	}
+	fail := &v1.FailRequest{Lease: lease, Error: truncate(err.Error(), maxErrorBytes)}
+	if options := (*failError)(nil); errors.As(err, &options) {
+		fail.RetryAfterMs, fail.Discard = options.retryAfter, options.discard
+	}
+	return v1.Settle{Fail: fail}
+}
+
+func settleSize(settle *v1.Settle) int {
+	switch {
+	case settle.Complete != nil:
+		return len(settle.Complete.Result)
+	case settle.Fail != nil:
+		return len(settle.Fail.Error)
+	case settle.Extend != nil:
+		return len(settle.Extend.Progress)
+	}
+	return 0
+}

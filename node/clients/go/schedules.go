@@ -1,0 +1,103 @@
+package taskstore
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"net/http"
+	"time"
+
+	v1 "taskstore.dev/go/internal/v1"
+)
+
+// ScheduleOptions say when a schedule ticks. Set either Cron or Every.
+type ScheduleOptions struct {
+	// Cron has the minute, hour, day of month, month and day of week, such as "30 2 * * *".
+	Cron string
+	// TimeZone is the IANA time zone of Cron, such as "Europe/Berlin". Defaults to UTC.
+	TimeZone string
+	// Every is the interval between ticks, at least a second.
+	Every time.Duration
+	// Paused pauses the schedule. Otherwise an existing schedule keeps its state, so that a restart does not resume it.
+	Paused bool
+	// Task has the options of each task, except for ID, Delay, NotBefore, StartBy and Parent.
+	Task Options
+}
+
+func schedulePath(name string) string { return "/schedules/" + escape(name) }
+
+func readScheduleWithPayload(w *v1.Schedule) Schedule {
+	schedule := readSchedule(w)
+	if w != nil && w.Task != nil {
+		schedule.RawPayload = w.Task.Payload
+	}
+	return schedule
+}
+
+// Schedule returns a schedule, or [ErrNotFound]. [Queue.SetSchedule] creates one.
+func (s *Store) Schedule(ctx context.Context, name string) (Schedule, error) {
+	return fetch(ctx, s, get(schedulePath(name), nil), readScheduleWithPayload)
+}
+
+// Schedules lists the schedules, sorted by name. An error ends the sequence.
+func (s *Store) Schedules(ctx context.Context) iter.Seq2[Schedule, error] {
+	return paginate(ctx, s, "/schedules", nil, func(page *v1.ListSchedulesResponse) ([]Schedule, string) {
+		return readAll(page.Schedules, readScheduleWithPayload), page.NextPageToken
+	})
+}
+
+func (s *Store) setSchedule(ctx context.Context, name, queue string, payload any, o ScheduleOptions) (Schedule, error) {
+	task, err := encodeTask(payload, o.Task)
+	if err != nil {
+		return Schedule{}, err
+	}
+	if !o.Paused {
+		found, err := s.Schedule(ctx, name)
+		if err != nil && !errors.Is(err, ErrNotFound) {
+			return Schedule{}, err
+		}
+		o.Paused = found.Paused
+	}
+	return s.putSchedule(ctx, name, &v1.SetScheduleRequest{
+		Queue: queue, Cron: o.Cron, TimeZone: o.TimeZone, EveryMs: v1.Duration(o.Every), Task: &task, Paused: o.Paused,
+	})
+}
+
+func (s *Store) putSchedule(ctx context.Context, name string, body any) (Schedule, error) {
+	return fetch(ctx, s, request{method: http.MethodPut, path: schedulePath(name), body: body}, readScheduleWithPayload)
+}
+
+// PauseSchedule pauses a schedule. Ticks missed while it is paused are skipped.
+func (s *Store) PauseSchedule(ctx context.Context, name string) (Schedule, error) {
+	return s.setPaused(ctx, name, true)
+}
+
+// ResumeSchedule resumes a paused schedule.
+func (s *Store) ResumeSchedule(ctx context.Context, name string) (Schedule, error) {
+	return s.setPaused(ctx, name, false)
+}
+
+func (s *Store) setPaused(ctx context.Context, name string, paused bool) (Schedule, error) {
+	type schedule struct {
+		v1.SetScheduleRequest
+		Task object `json:"task"`
+	}
+	found, err := call[schedule](ctx, s, get(schedulePath(name), nil))
+	if err != nil {
+		return Schedule{}, err
+	}
+	// The path sets the names. A response has a JSON payload in two encodings, but a request allows only one.
+	found.Namespace, found.Name, found.Paused = "", "", paused
+	delete(found.Task, "json")
+	return s.putSchedule(ctx, name, found)
+}
+
+// RunSchedule creates a schedule's task now, even if it is paused. The next tick is unaffected.
+func (s *Store) RunSchedule(ctx context.Context, name string) (Created, error) {
+	return fetch(ctx, s, post(schedulePath(name)+":run", &v1.RunScheduleRequest{ID: newID()}), readCreated)
+}
+
+// DeleteSchedule deletes a schedule, if it exists. The tasks that it has created remain.
+func (s *Store) DeleteSchedule(ctx context.Context, name string) error {
+	return s.transport.send(ctx, request{method: http.MethodDelete, path: schedulePath(name)}, &struct{}{})
+}

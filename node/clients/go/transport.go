@@ -1,0 +1,245 @@
+package taskstore
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	v1 "taskstore.dev/go/internal/v1"
+)
+
+const (
+	// The cluster's epoch. A member from an earlier one rejects the request instead of serving stale data.
+	incarnationHeader = "Taskstore-Incarnation"
+	// How long one attempt may take before failing over, in addition to its long-poll time.
+	attemptTimeout = 5 * time.Second
+	// A call that is still failing after this long logs one warning.
+	warnAfter = time.Second
+	// The longest long poll. A longer wait takes several requests.
+	maxWait = v1.ClaimWaitMsMax * time.Millisecond
+	// The store closes the connection without a response if a request is larger.
+	maxRequestBytes  = 8 << 20
+	maxResponseBytes = 64 << 20
+)
+
+var dialer = &net.Dialer{Timeout: attemptTimeout}
+
+// A request is one call, to any member.
+type request struct {
+	method string
+	// Relative to the namespace.
+	path     string
+	query    url.Values
+	body     any
+	readOnly bool
+	// The long-poll time. It goes into the query, or into the field of the body that waitField points to.
+	wait      time.Duration
+	waitField *v1.Duration
+	// Replaces the configured timeout.
+	timeout time.Duration
+}
+
+// encode returns the path and body for an attempt that long-polls for the given time.
+func (r *request) encode(wait time.Duration) (string, []byte, error) {
+	query := r.query
+	if r.waitField != nil {
+		*r.waitField = v1.Duration(wait)
+	} else if wait > 0 {
+		query = url.Values{"wait_ms": {strconv.FormatInt(wait.Milliseconds(), 10)}}
+		maps.Copy(query, r.query)
+	}
+	if r.body == nil {
+		return r.path + "?" + query.Encode(), nil, nil
+	}
+	if err := checkUTF8(r.body); err != nil {
+		return "", nil, err
+	}
+	body, err := json.Marshal(r.body)
+	if len(body) > maxRequestBytes {
+		err = errorf("TOO_LARGE", "the request has %d bytes, but the limit is %d", len(body), maxRequestBytes)
+	}
+	return r.path, body, err
+}
+
+// A cluster is what a client and its workers know about the store.
+type cluster struct {
+	members     []member
+	token       tokenFile
+	current     atomic.Int64
+	incarnation atomic.Uint64
+}
+
+func (c *cluster) observe(header http.Header) {
+	seen, err := strconv.ParseUint(header.Get(incarnationHeader), 10, 64)
+	for known := c.incarnation.Load(); err == nil && seen > known; known = c.incarnation.Load() {
+		c.incarnation.CompareAndSwap(known, seen)
+	}
+}
+
+// A transport sends requests to the current member, and fails over to the next one.
+type transport struct {
+	*cluster
+	// One per member.
+	pools   []*http.Transport
+	base    string
+	timeout time.Duration
+	log     *slog.Logger
+}
+
+func newTransport(config Config, cluster *cluster, connections int) *transport {
+	t := &transport{
+		cluster: cluster,
+		base:    "/v1/namespaces/" + escape(config.Namespace),
+		timeout: config.Timeout,
+		log:     config.Logger,
+	}
+	for range cluster.members {
+		t.pools = append(t.pools, &http.Transport{
+			DialContext:         dialer.DialContext,
+			DialTLSContext:      config.dialTLS,
+			DisableCompression:  true,
+			MaxConnsPerHost:     connections,
+			MaxIdleConnsPerHost: 100,
+			IdleConnTimeout:     5 * time.Second,
+		})
+	}
+	return t
+}
+
+// send retries a request until it succeeds, fails for good or runs out of time, and decodes the response into out.
+func (t *transport) send(ctx context.Context, r request, out any) error {
+	return t.resume(ctx, r, out, time.Now(), attempts{})
+}
+
+// resume is send for a call that has a history.
+func (t *transport) resume(ctx context.Context, r request, out any, start time.Time, history attempts) error {
+	if r.wait < 0 || r.wait > maxWait {
+		return errorf("INVALID_FIELD", "the wait must be 0 to %v, got %v", maxWait, r.wait)
+	}
+	timeout := t.timeout
+	if r.timeout > 0 {
+		timeout = r.timeout
+	}
+	deadline, warned := start.Add(timeout+r.wait), false
+	for wait := r.wait; ctx.Err() == nil; wait = max(r.wait-time.Since(start), 0) {
+		path, body, err := r.encode(wait)
+		if err != nil {
+			return err
+		}
+		limit := min(min(attemptTimeout, timeout/2)+wait, time.Until(deadline))
+		f := t.attempt(ctx, limit, r.method, path, body, out)
+		if f == nil {
+			return nil
+		}
+		f.inDoubt = f.inDoubt && !r.readOnly
+		pause, again := history.next(f, len(t.members), rand.Float64())
+		if !again || ctx.Err() != nil || time.Until(deadline) <= pause {
+			break
+		}
+		if !warned && time.Since(start) > warnAfter {
+			warned = true
+			t.log.Warn("taskstore: retrying a request", "error", f.err, "for", time.Until(deadline).Round(time.Second))
+		}
+		sleep(ctx, pause)
+	}
+	return history.err(ctx.Err())
+}
+
+// attempt sends a request once. It returns nil on success.
+func (t *transport) attempt(ctx context.Context, limit time.Duration, method, path string, body []byte, out any) *failure {
+	current := t.current.Load()
+	limited, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	f := t.exchange(limited, int(current), method, path, body, out)
+	if f == nil {
+		return nil
+	}
+	f.member = int(current)
+	if (f.remedy == failOver || f.remedy == failOverOnce) && ctx.Err() == nil {
+		// A concurrent call may have failed over already.
+		t.current.CompareAndSwap(current, (current+1)%int64(len(t.members)))
+		// A Service may route a new connection to another member.
+		t.pools[current].CloseIdleConnections()
+	}
+	return f
+}
+
+func (t *transport) exchange(ctx context.Context, index int, method, path string, body []byte, out any) *failure {
+	member := t.members[index]
+	var connected atomic.Bool
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
+	ctx = httptrace.WithClientTrace(ctx, trace)
+	req, err := http.NewRequestWithContext(ctx, method, member.url+t.base+path, bytes.NewReader(body))
+	if err != nil {
+		return &failure{err: errorf("INVALID_FIELD", "%v", err)}
+	}
+	req.Header.Set("Content-Type", "application/json")
+	if incarnation := t.incarnation.Load(); incarnation != 0 {
+		req.Header.Set(incarnationHeader, strconv.FormatUint(incarnation, 10))
+	}
+	var token string
+	if member.secure {
+		var invalid *Error
+		if token, invalid = t.token.read(); invalid != nil {
+			return &failure{err: invalid}
+		}
+	}
+	if token != "" {
+		req.Header.Set("Authorization", "Bearer "+token)
+	}
+	response, err := t.pools[index].RoundTrip(req)
+	if err != nil {
+		return noResponse(member.url, err, connected.Load())
+	}
+	content, err := readBody(response)
+	if err != nil {
+		return noResponse(member.url, err, true)
+	}
+	if response.StatusCode >= http.StatusMultipleChoices {
+		if token != "" {
+			// A proxy's error page may quote the request.
+			content = bytes.ReplaceAll(content, []byte(token), []byte("[token]"))
+		}
+		return rejection(member.url, response.StatusCode, response.Header, content)
+	}
+	if err := json.Unmarshal(content, out); err != nil {
+		return noResponse(member.url, fmt.Errorf("malformed response: %w", err), true)
+	}
+	t.observe(response.Header)
+	return nil
+}
+
+func readBody(response *http.Response) ([]byte, error) {
+	defer response.Body.Close()
+	expected := min(max(response.ContentLength, 0), maxResponseBytes)
+	content := bytes.NewBuffer(make([]byte, 0, expected+bytes.MinRead))
+	if _, err := content.ReadFrom(io.LimitReader(response.Body, maxResponseBytes+1)); err != nil {
+		return nil, err
+	}
+	if content.Len() > maxResponseBytes {
+		return nil, fmt.Errorf("the response has more than %d bytes", maxResponseBytes)
+	}
+	return content.Bytes(), nil
+}
+
+// sleep reports whether the time passed before the context ended.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return ctx.Err() == nil
+	case <-ctx.Done():
+		return false
+	}
+}

@@ -1,0 +1,667 @@
+// Code generated from the .proto files by `cargo program --bin protogen`. DO NOT EDIT.
+
+package taskstore
+
+import (
+	"time"
+
+	v1 "taskstore.dev/go/internal/v1"
+)
+
+// State is a task's state. A newer store may report other values.
+type State string
+
+// Delayed until a later time.
+const StateScheduled State = "SCHEDULED"
+
+// Ready to be claimed.
+const StateAvailable State = "AVAILABLE"
+
+// Leased to a worker.
+const StateRunning State = "RUNNING"
+
+// Waiting for its next attempt.
+const StateRetryable State = "RETRYABLE"
+
+const StateCompleted State = "COMPLETED"
+
+// The dead-letter state: the task ran out of attempts, expired, or was discarded by its worker. Run
+// redrives it.
+const StateDiscarded State = "DISCARDED"
+
+const StateCancelled State = "CANCELLED"
+
+// Waiting for its dependencies: the tasks that name it as their parent.
+const StatePending State = "PENDING"
+
+// Wait is why an unfinished task is not running. A newer store may report other values.
+type Wait string
+
+// The task is next in line, and no worker has claimed it yet.
+const WaitWorker Wait = "WORKER"
+
+// The task is delayed.
+const WaitTime Wait = "TIME"
+
+// The retry backoff or release delay has not elapsed.
+const WaitRetry Wait = "RETRY"
+
+// The task has unfinished dependencies.
+const WaitChildren Wait = "CHILDREN"
+
+// The queue is paused.
+const WaitPause Wait = "PAUSE"
+
+// The queue is at its concurrency limit.
+const WaitQueueLimit Wait = "QUEUE_LIMIT"
+
+// The task's group is at its concurrency limit.
+const WaitGroupLimit Wait = "GROUP_LIMIT"
+
+// The queue is at its rate limit.
+const WaitRate Wait = "RATE"
+
+// Other tasks are ahead in the queue.
+const WaitTurn Wait = "TURN"
+
+// Options are the options of a new task. All are optional.
+type Options struct {
+	// Task id, which makes the create idempotent: 1 to 128 bytes, no control characters. Defaults to a new
+	// UUIDv7.
+	ID string
+
+	// Application-defined task type. At most 128 bytes, no control characters.
+	Kind string
+
+	// Media type of the payload, such as application/json. At most 128 bytes, no control characters.
+	ContentType string
+
+	// Priority: lower values are claimed first. At most 9.
+	Priority int
+
+	// Time until which the task is delayed; zero means no delay.
+	NotBefore time.Time
+
+	// Lease duration; 0 means the default of 30 s. 0, or 100 to 86,400,000 ms.
+	Lease time.Duration
+
+	// Maximum attempts before the task is dead-lettered; 0 means the queue's setting (by default 40, over
+	// about 28 hours). At most 1,000. The API calls it attempts_max.
+	MaxAttempts int
+
+	// Deduplication key: if a task with this key is already waiting in the queue, nothing is created and
+	// the response has that task's id. At most 128 bytes, no control characters.
+	UniqueKey string
+
+	// Also deduplicate against a running task with the same unique key.
+	UniqueRunning bool
+
+	// Cancel a waiting task with the same unique key, and create this one instead (debouncing).
+	Replace bool
+
+	// Group for fair queuing, such as a tenant id. A queue serves its groups round-robin, and can limit
+	// their concurrency or keep each in FIFO order. At most 128 bytes, no control characters.
+	Group string
+
+	// Dependency: the id of a task that waits until this task and its other children have finished. The
+	// parent must already be pending, or come earlier in the same request.
+	Parent string
+
+	// Labels for listing tasks and for bulk actions, such as "customer=7". At most 8 items. Each at most
+	// 128 bytes, no control characters.
+	Labels []string
+
+	// Timeout: an attempt that runs longer fails, even if its lease is extended; 0 means no timeout. The
+	// API calls it run_ms_max.
+	Timeout time.Duration
+
+	// Time of the task's expiration: it is dead-lettered if no worker has started it by then; zero means
+	// never.
+	StartBy time.Time
+
+	// Trace context: the W3C traceparent header.
+	Traceparent string
+
+	// Trace context: the W3C tracestate header.
+	Tracestate string
+
+	// Delay from now. An alternative to NotBefore.
+	Delay time.Duration
+}
+
+func readOptions(w *v1.NewTask) (m Options) {
+	if w == nil {
+		return m
+	}
+	m.ID = w.ID
+	m.Kind = w.Kind
+	m.ContentType = w.ContentType
+	m.Priority = w.Priority
+	m.NotBefore = time.Time(w.NotBeforeMs)
+	m.Lease = time.Duration(w.LeaseMs)
+	m.MaxAttempts = w.AttemptsMax
+	m.UniqueKey = w.UniqueKey
+	m.UniqueRunning = w.UniqueRunning
+	m.Replace = w.Replace
+	m.Group = w.Group
+	m.Parent = w.Parent
+	m.Labels = w.Labels
+	m.Timeout = time.Duration(w.RunMsMax)
+	m.StartBy = time.Time(w.StartByMs)
+	m.Traceparent = w.Traceparent
+	m.Tracestate = w.Tracestate
+	return m
+}
+
+func (m *Options) wire() (w v1.NewTask) {
+	w.ID = m.ID
+	w.Kind = m.Kind
+	w.ContentType = m.ContentType
+	w.Priority = m.Priority
+	w.NotBeforeMs = v1.Time(m.NotBefore)
+	w.LeaseMs = v1.Duration(m.Lease)
+	w.AttemptsMax = m.MaxAttempts
+	w.UniqueKey = m.UniqueKey
+	w.UniqueRunning = m.UniqueRunning
+	w.Replace = m.Replace
+	w.Group = m.Group
+	w.Parent = m.Parent
+	w.Labels = m.Labels
+	w.RunMsMax = v1.Duration(m.Timeout)
+	w.StartByMs = v1.Time(m.StartBy)
+	w.Traceparent = m.Traceparent
+	w.Tracestate = m.Tracestate
+	return w
+}
+
+// Created is the result of a create.
+type Created struct {
+	ID string
+
+	Revision uint64
+
+	// True if nothing was created: the request was a retry, or was deduplicated by its unique_key.
+	Existed bool
+}
+
+func readCreated(w *v1.CreateResponse) (m Created) {
+	if w == nil {
+		return m
+	}
+	m.ID = w.ID
+	m.Revision = w.Revision
+	m.Existed = w.Existed
+	return m
+}
+
+// TaskInfo is a task as the store has it. Payload and result are not decoded.
+type TaskInfo struct {
+	Namespace string
+
+	Queue string
+
+	ID string
+
+	Kind string
+
+	RawPayload []byte
+
+	ContentType string
+
+	Priority int
+
+	// Time until which the task is delayed.
+	NotBefore time.Time
+
+	// Lease duration.
+	Lease time.Duration
+
+	// Maximum attempts before the task is dead-lettered.
+	MaxAttempts int
+
+	// Current state. DISCARDED is the dead-letter state.
+	State State
+
+	// Number of failed attempts, plus the one that is running or has succeeded.
+	Attempts int
+
+	// Number of lease expirations.
+	Abandonments int
+
+	// Time at which the task was created.
+	CreatedAt time.Time
+
+	// Time at which the task finished.
+	FinishedAt time.Time
+
+	// Fencing token of the current or most recent lease.
+	LeaseToken uint64
+
+	RawResult []byte
+
+	// Error of the last failed attempt.
+	Error string
+
+	PayloadBytes uint64
+
+	// Log position of the task's last change. It increases with every change.
+	Revision uint64
+
+	Group string
+
+	// Id of the task that depends on this one.
+	Parent string
+
+	// Dependencies: the number of unfinished tasks that name this one as their parent.
+	Children int
+
+	// Number of children that were dead-lettered, cancelled or deleted.
+	ChildrenFailed int
+
+	// Why an unfinished task is not running, such as PAUSE or RATE.
+	WaitsFor Wait
+
+	// Time before which the task cannot run, if known.
+	WaitsUntil time.Time
+
+	// The last five errors, oldest first. All but the one in `error` are truncated to 1 KiB. When a store
+	// has very many failed tasks, the oldest lose this history.
+	Errors []FailedAttempt
+
+	// Name of the worker that holds the lease. Empty unless the task is running.
+	Worker string
+
+	// Last reported progress. The next attempt receives it as a checkpoint.
+	Progress string
+
+	Labels []string
+
+	// Timeout of each attempt; 0 means no timeout.
+	Timeout time.Duration
+
+	// Time of the task's expiration: it is dead-lettered if no worker has started it by then; zero means
+	// never.
+	StartBy time.Time
+
+	Traceparent string
+
+	Tracestate string
+}
+
+func readTaskInfo(w *v1.Task) (m TaskInfo) {
+	if w == nil {
+		return m
+	}
+	m.Namespace = w.Namespace
+	m.Queue = w.Queue
+	m.ID = w.ID
+	m.Kind = w.Kind
+	m.RawPayload = w.Payload
+	m.ContentType = w.ContentType
+	m.Priority = w.Priority
+	m.NotBefore = time.Time(w.NotBeforeMs)
+	m.Lease = time.Duration(w.LeaseMs)
+	m.MaxAttempts = w.AttemptsMax
+	m.State = State(w.State)
+	m.Attempts = w.Attempts
+	m.Abandonments = w.Abandonments
+	m.CreatedAt = time.Time(w.CreatedMs)
+	m.FinishedAt = time.Time(w.FinishedMs)
+	m.LeaseToken = w.LeaseToken
+	m.RawResult = w.Result
+	m.Error = w.Error
+	m.PayloadBytes = w.PayloadBytes
+	m.Revision = w.Revision
+	m.Group = w.Group
+	m.Parent = w.Parent
+	m.Children = w.Children
+	m.ChildrenFailed = w.ChildrenFailed
+	m.WaitsFor = Wait(w.WaitsFor)
+	m.WaitsUntil = time.Time(w.WaitsUntilMs)
+	m.Errors = readAll(w.Errors, readFailedAttempt)
+	m.Worker = w.Worker
+	m.Progress = w.Progress
+	m.Labels = w.Labels
+	m.Timeout = time.Duration(w.RunMsMax)
+	m.StartBy = time.Time(w.StartByMs)
+	m.Traceparent = w.Traceparent
+	m.Tracestate = w.Tracestate
+	return m
+}
+
+// FailedAttempt is the error of a failed attempt.
+type FailedAttempt struct {
+	// Time at which the attempt failed.
+	FailedAt time.Time
+
+	Message string
+}
+
+func readFailedAttempt(w *v1.TaskError) (m FailedAttempt) {
+	if w == nil {
+		return m
+	}
+	m.FailedAt = time.Time(w.FailedMs)
+	m.Message = w.Message
+	return m
+}
+
+// QueueInfo is a queue with its settings and task counts.
+type QueueInfo struct {
+	Namespace string
+
+	Queue string
+
+	Paused bool
+
+	// Queue settings.
+	Settings QueueSettings
+
+	Stats QueueStats
+}
+
+func readQueueInfo(w *v1.Queue) (m QueueInfo) {
+	if w == nil {
+		return m
+	}
+	m.Namespace = w.Namespace
+	m.Queue = w.Queue
+	m.Paused = w.Paused
+	m.Settings = readQueueSettings(w.Rules)
+	m.Stats = readQueueStats(w.Stats)
+	return m
+}
+
+// QueueSettings are a queue's settings. 0 selects the default, which is unlimited unless stated
+// otherwise.
+type QueueSettings struct {
+	// Maximum attempts before a task is dead-lettered, for new tasks that don't set their own. Defaults to
+	// 40. At most 1,000. The API calls it attempts_max.
+	MaxAttempts int
+
+	// Maximum lease expirations before a task is dead-lettered. Defaults to 5, or to the task's maximum
+	// attempts if that is higher. At most 1,000. The API calls it crashes_max.
+	MaxCrashes int
+
+	// Initial backoff: the delay after the first failure, doubled after each further one. Defaults to 1
+	// second. At most 3,650 days. The API calls it retry_ms_first.
+	InitialBackoff time.Duration
+
+	// Maximum backoff between attempts. Defaults to 1 hour. At most 3,650 days. The API calls it
+	// retry_ms_max.
+	MaxBackoff time.Duration
+
+	// Concurrency limit: the maximum number of running tasks, across all workers. The API calls it
+	// running_max.
+	Concurrency int
+
+	// Concurrency limit per group: the maximum number of running tasks in each group. The API calls it
+	// group_running_max.
+	GroupConcurrency int
+
+	// Rate limit: the maximum number of attempts started per period, in a sliding window. At most
+	// 1,000,000. The API calls it starts_max.
+	RateLimit int
+
+	// Rate limit period. Defaults to 1 second. At most 1 day. The API calls it starts_per_ms.
+	RatePeriod time.Duration
+
+	// Retention: how long completed tasks are kept. Defaults to 1 day. A nearly full store removes them
+	// sooner. At most 90 days. The API calls it keep_ms.
+	Retention time.Duration
+
+	// Retention count: how many completed tasks are kept for longer than a minute. Defaults to the
+	// maximum. At most 1,000,000. The API calls it keep_tasks.
+	RetentionCount uint64
+
+	// FIFO groups: run each group's tasks one at a time, in creation order. A failed task blocks its group
+	// until it finishes. Can be changed only while the queue has no unfinished tasks.
+	Ordered bool
+
+	// Queue length limit: the maximum number of unfinished tasks, including running ones. A create that
+	// would exceed it is rejected with QUEUE_FULL; retries and redrives never are.
+	MaxLength uint64
+
+	// Queue size limit: the maximum total payload size of the unfinished tasks. A create that would exceed
+	// it is rejected with QUEUE_FULL, or with TOO_LARGE if its payload alone does.
+	MaxBytes uint64
+}
+
+func readQueueSettings(w *v1.QueueRules) (m QueueSettings) {
+	if w == nil {
+		return m
+	}
+	m.MaxAttempts = w.AttemptsMax
+	m.MaxCrashes = w.CrashesMax
+	m.InitialBackoff = time.Duration(w.RetryMsFirst)
+	m.MaxBackoff = time.Duration(w.RetryMsMax)
+	m.Concurrency = w.RunningMax
+	m.GroupConcurrency = w.GroupRunningMax
+	m.RateLimit = w.StartsMax
+	m.RatePeriod = time.Duration(w.StartsPerMs)
+	m.Retention = time.Duration(w.KeepMs)
+	m.RetentionCount = w.KeepTasks
+	m.Ordered = w.Ordered
+	m.MaxLength = w.MaxLength
+	m.MaxBytes = w.MaxBytes
+	return m
+}
+
+func (m *QueueSettings) wire() (w v1.QueueRules) {
+	w.AttemptsMax = m.MaxAttempts
+	w.CrashesMax = m.MaxCrashes
+	w.RetryMsFirst = v1.Duration(m.InitialBackoff)
+	w.RetryMsMax = v1.Duration(m.MaxBackoff)
+	w.RunningMax = m.Concurrency
+	w.GroupRunningMax = m.GroupConcurrency
+	w.StartsMax = m.RateLimit
+	w.StartsPerMs = v1.Duration(m.RatePeriod)
+	w.KeepMs = v1.Duration(m.Retention)
+	w.KeepTasks = m.RetentionCount
+	w.Ordered = m.Ordered
+	w.MaxLength = m.MaxLength
+	w.MaxBytes = m.MaxBytes
+	return w
+}
+
+// QueueStats are a queue's task counts by state, and its totals.
+type QueueStats struct {
+	Scheduled uint64
+
+	Available uint64
+
+	Running uint64
+
+	Retryable uint64
+
+	// Completed tasks that are still retained.
+	Completed uint64
+
+	// Dead-lettered tasks that are still retained.
+	Discarded uint64
+
+	// Tasks created since the queue was first used. The other totals cover the same period.
+	CreatedTotal uint64
+
+	CompletedTotal uint64
+
+	// Failed attempts.
+	FailedTotal uint64
+
+	// Lease expirations.
+	AbandonedTotal uint64
+
+	DiscardedTotal uint64
+
+	PayloadBytes uint64
+
+	// Queue latency: how long the oldest available task has been claimable.
+	OldestAvailable time.Duration
+
+	Cancelled uint64
+
+	Pending uint64
+
+	// Total payload size of the unfinished tasks, which the queue's `max_bytes` limits.
+	UnfinishedBytes uint64
+}
+
+func readQueueStats(w *v1.QueueStatsResponse) (m QueueStats) {
+	if w == nil {
+		return m
+	}
+	m.Scheduled = w.Scheduled
+	m.Available = w.Available
+	m.Running = w.Running
+	m.Retryable = w.Retryable
+	m.Completed = w.Completed
+	m.Discarded = w.Discarded
+	m.CreatedTotal = w.CreatedTotal
+	m.CompletedTotal = w.CompletedTotal
+	m.FailedTotal = w.FailedTotal
+	m.AbandonedTotal = w.AbandonedTotal
+	m.DiscardedTotal = w.DiscardedTotal
+	m.PayloadBytes = w.PayloadBytes
+	m.OldestAvailable = time.Duration(w.OldestAvailableMs)
+	m.Cancelled = w.Cancelled
+	m.Pending = w.Pending
+	m.UnfinishedBytes = w.UnfinishedBytes
+	return m
+}
+
+// ListedQueue is a queue in a listing.
+type ListedQueue struct {
+	Namespace string
+
+	Queue string
+
+	Stats QueueStats
+
+	Paused bool
+
+	// Whether the queue has non-default settings.
+	HasSettings bool
+
+	// Queue length limit; 0 means unlimited.
+	MaxLength uint64
+
+	// Queue size limit; 0 means unlimited.
+	MaxBytes uint64
+}
+
+func readListedQueue(w *v1.ListedQueue) (m ListedQueue) {
+	if w == nil {
+		return m
+	}
+	m.Namespace = w.Namespace
+	m.Queue = w.Queue
+	m.Stats = readQueueStats(w.Stats)
+	m.Paused = w.Paused
+	m.HasSettings = w.HasRules
+	m.MaxLength = w.MaxLength
+	m.MaxBytes = w.MaxBytes
+	return m
+}
+
+// Schedule is a schedule and the task that each tick creates.
+type Schedule struct {
+	Namespace string
+
+	Name string
+
+	Queue string
+
+	Cron string
+
+	TimeZone string
+
+	Every time.Duration
+
+	Task Options
+
+	Paused bool
+
+	// Time of the next tick; zero while the schedule is paused.
+	NextAt time.Time
+
+	// Time of the last tick that created a task; zero before the first.
+	LastAt time.Time
+
+	// Id of that task: the schedule name, a dash and last_ms.
+	LastID string
+
+	// Payload of the task that each tick creates.
+	RawPayload []byte
+}
+
+func readSchedule(w *v1.Schedule) (m Schedule) {
+	if w == nil {
+		return m
+	}
+	m.Namespace = w.Namespace
+	m.Name = w.Name
+	m.Queue = w.Queue
+	m.Cron = w.Cron
+	m.TimeZone = w.TimeZone
+	m.Every = time.Duration(w.EveryMs)
+	m.Task = readOptions(w.Task)
+	m.Paused = w.Paused
+	m.NextAt = time.Time(w.NextMs)
+	m.LastAt = time.Time(w.LastMs)
+	m.LastID = w.LastID
+	return m
+}
+
+// Record is a key-value record.
+type Record struct {
+	// 1 to 512 bytes of UTF-8, no control characters. Keys that start with $ are reserved.
+	Key string
+
+	Value []byte
+
+	// Increases with every change to the record, except a lease extension.
+	Revision uint64
+
+	// Time at which the record expires; zero means never. A leased record is kept until its lease ends.
+	ExpiresAt time.Time
+
+	// Name of the lease holder, for display only.
+	Holder string
+
+	// Fencing token of the lease; 0 if the record is not leased.
+	LeaseToken uint64
+
+	// Remaining lease duration; 0 if the record is not leased.
+	Lease time.Duration
+}
+
+func readRecord(w *v1.Record) (m Record) {
+	if w == nil {
+		return m
+	}
+	m.Key = w.Key
+	m.Value = w.Value
+	m.Revision = w.Revision
+	m.ExpiresAt = time.Time(w.ExpiresMs)
+	m.Holder = w.Holder
+	m.LeaseToken = w.LeaseToken
+	m.Lease = time.Duration(w.LeaseMs)
+	return m
+}
+
+// Change is a record that was changed or deleted.
+type Change struct {
+	// The record. A deleted one is a tombstone, with only its key and the revision of the deletion.
+	Record Record
+
+	Removed bool
+}
+
+func readChange(w *v1.Change) (m Change) {
+	if w == nil {
+		return m
+	}
+	m.Record = readRecord(w.Record)
+	m.Removed = w.Removed
+	return m
+}

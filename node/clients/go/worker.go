@@ -1,0 +1,119 @@
+package taskstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"os"
+	"sync"
+	"time"
+
+	v1 "taskstore.dev/go/internal/v1"
+)
+
+const (
+	defaultConcurrency = 10
+	defaultGrace       = 25 * time.Second
+	// A worker's requests have a short timeout, and it repeats them itself.
+	workerTimeout = 5 * time.Second
+	// One each for claims, renewals and settles, and one to spare.
+	workerConnections = 4
+)
+
+// ErrShutdown is the [context.Cause] of a handler that is still running when the grace period is over.
+var ErrShutdown = errors.New("taskstore: the worker is shutting down")
+
+// WorkerConfig configures a [Worker].
+type WorkerConfig struct {
+	// Concurrency is how many handlers run at once. Defaults to 10.
+	Concurrency int
+
+	// Lease is the lease duration, and so how soon the tasks of a crashed worker run again. Defaults to each task's own.
+	Lease time.Duration
+
+	// Grace is how long running handlers may continue after a shutdown has begun. Defaults to 25 seconds.
+	Grace time.Duration
+
+	// Name is shown on running tasks. Defaults to the host name.
+	Name string
+
+	// Weights share the worker between its queues: while both have tasks, a queue of weight 3 gets three times as many
+	// as one with the default of 1.
+	Weights map[string]float64
+
+	// Middleware wraps every handler, for example in a span. It must call next to run the handler, and returns the
+	// error that decides the outcome.
+	Middleware func(ctx context.Context, task TaskInfo, next func(context.Context) error) error
+}
+
+// Worker claims tasks, runs their handlers, renews their leases and settles them. See [Queue.Handle].
+type Worker struct {
+	store  *Store
+	config WorkerConfig
+
+	mu       sync.Mutex
+	handlers map[string]handler
+}
+
+type handler func(context.Context, *attempt) (result any, err error)
+
+// NewWorker returns a worker without handlers.
+func NewWorker(store *Store, config WorkerConfig) *Worker {
+	host, _ := os.Hostname()
+	config.Concurrency = cmp.Or(config.Concurrency, defaultConcurrency)
+	config.Grace = cmp.Or(config.Grace, defaultGrace)
+	config.Name = truncate(cmp.Or(config.Name, host), v1.ClaimWorkerBytesMax)
+	return &Worker{store: store, config: config, handlers: map[string]handler{}}
+}
+
+func (w *Worker) register(queue string, h handler) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.handlers[queue] != nil {
+		panic("taskstore: queue " + queue + " already has a handler")
+	}
+	w.handlers[queue] = h
+}
+
+// Run processes tasks until the context ends, and then shuts down: it stops claiming, waits for the running handlers
+// until the grace period is over, cancels the rest and releases their tasks. That takes at most 7 seconds longer than
+// the grace period. Handlers get the context's values, but not its cancellation.
+//
+// Run returns nil after a shutdown. It outlasts any outage of the store, and returns an error only if the configuration
+// is invalid or the store rejects its claims, for example for lack of permission.
+func (w *Worker) Run(ctx context.Context) error {
+	w.mu.Lock()
+	handlers := maps.Clone(w.handlers)
+	w.mu.Unlock()
+	if err := w.config.check(handlers); err != nil {
+		return err
+	}
+	config := w.store.config
+	config.Timeout = workerTimeout
+	store := newStore(config, w.store.transport.cluster, workerConnections)
+	defer store.Close()
+	return runEngine(ctx, store, w.config, handlers)
+}
+
+func (c WorkerConfig) check(handlers map[string]handler) error {
+	switch {
+	case len(handlers) == 0 || len(handlers) > v1.ClaimQueuesMax:
+		return fmt.Errorf("taskstore: a worker needs 1 to %d handlers, got %d", v1.ClaimQueuesMax, len(handlers))
+	case c.Concurrency < 0:
+		return fmt.Errorf("taskstore: Concurrency must not be negative, got %d", c.Concurrency)
+	case c.Grace < 0:
+		return fmt.Errorf("taskstore: Grace must not be negative, got %v", c.Grace)
+	}
+	for queue, weight := range c.Weights {
+		if handlers[queue] == nil {
+			return fmt.Errorf("taskstore: queue %s has a weight, but no handler", queue)
+		}
+		if !(weight > 0) || math.IsInf(weight, 0) {
+			return fmt.Errorf("taskstore: the weight of queue %s must be greater than 0, got %v", queue, weight)
+		}
+	}
+	return nil
+}
