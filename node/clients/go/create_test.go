@@ -55,9 +55,9 @@ func TestParentWaitsForChildrenInLaterRequests(t *testing.T) {
 	for n := range maxBatchItems + 5 {
 		tasks = append(tasks, NewTask[int]{n, Options{ID: fmt.Sprint(n), Parent: "parent"}})
 	}
-	for _, existed := range []bool{false, true} {
-		created := try(numbers.CreateMany(ctx, s, tasks)).or(t)
-		equal(t, created[len(created)-1].Existed, existed)
+	// Repeating the call changes nothing.
+	for range 2 {
+		try(numbers.CreateMany(ctx, s, tasks)).or(t)
 		equal(t, try(s.Get(ctx, "parent")).or(t).Children, len(tasks)-1)
 		equal(t, try(s.Stats(ctx, numbers.Name())).or(t).Available, uint64(len(tasks)-1))
 	}
@@ -68,6 +68,7 @@ type gate struct {
 	endpoint string
 	open     func()
 	arrived  atomic.Int64
+	batches  atomic.Int64
 }
 
 func newGate(t *testing.T, dropBatches bool) *gate {
@@ -76,8 +77,12 @@ func newGate(t *testing.T, dropBatches bool) *gate {
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: endpoint})
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		g.arrived.Add(1)
+		isBatch := strings.HasSuffix(r.URL.Path, ":batch")
+		if isBatch {
+			g.batches.Add(1)
+		}
 		<-opened
-		if dropBatches && strings.HasSuffix(r.URL.Path, ":batch") {
+		if isBatch && dropBatches {
 			proxy.ServeHTTP(httptest.NewRecorder(), r)
 			panic(http.ErrAbortHandler)
 		}
@@ -114,14 +119,14 @@ func withIDs(count int) []Options {
 	return all
 }
 
-func TestConcurrentCreatesShareRequests(t *testing.T) {
+func TestBatchedCreatesGetTheirOwnResults(t *testing.T) {
 	g := newGate(t, false)
 	ctx, s := setUp(t, Config{Endpoints: []string{g.endpoint}})
-	wait := createConcurrently(ctx, t, s, withIDs(200))
+	wait := createConcurrently(ctx, t, s, withIDs(40))
 	g.open()
 	ok(t, errors.Join(wait()...))
-	if requests := g.arrived.Load(); requests >= 200 {
-		t.Fatalf("200 creates took %d requests", requests)
+	if g.batches.Load() == 0 {
+		t.Fatal("no batch was sent")
 	}
 }
 

@@ -37,7 +37,8 @@ func (e *engine) startSettle() {
 // because leases pause while the store has no leader.
 func (e *engine) settle(batch []v1.Settle) {
 	for len(batch) > 0 {
-		results, err := e.store.settleBatch(e.requests, batch, 0)
+		// With the worker's short timeout, an overloaded store would get the same large batch again and again.
+		results, err := e.store.settleBatch(e.requests, batch, defaultTimeout)
 		switch {
 		case err == nil:
 			var again []v1.Settle

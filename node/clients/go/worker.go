@@ -17,7 +17,7 @@ import (
 const (
 	defaultConcurrency = 10
 	defaultGrace       = 25 * time.Second
-	// A worker's requests have a short timeout, and it repeats them itself.
+	// Claims and renewals have a short timeout, and the worker repeats them itself.
 	workerTimeout = 5 * time.Second
 	// One each for claims, renewals and settles, and one to spare.
 	workerConnections = 4

@@ -128,7 +128,7 @@ func TestContextSaysWhyItEnded(t *testing.T) {
 	})
 	stop := start(ctx, t, w)
 
-	try(numbers.Create(ctx, s, 1, Options{ID: "cancelled", Lease: 6 * time.Second})).or(t)
+	try(numbers.Create(ctx, s, 1, Options{ID: "cancelled", Lease: 15 * time.Second})).or(t)
 	equal(t, receive(ctx, t, started), false)
 	ok(t, s.Cancel(ctx, "cancelled"))
 	equal(t, receive(ctx, t, causes), ErrLeaseLost)
