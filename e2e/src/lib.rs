@@ -15,6 +15,7 @@ pub mod cache;
 pub mod cluster;
 pub mod demo;
 pub mod docs;
+pub mod go;
 pub mod host;
 pub mod operator_only;
 pub mod process;

@@ -3,6 +3,7 @@
 //! protox compiles them into a descriptor pool, and each module renders one kind of output from it. The output is
 //! committed, so building TaskStore needs no protobuf compiler. A test checks that it is up to date.
 
+mod go;
 mod limits;
 mod python;
 mod rust;
@@ -49,6 +50,8 @@ pub fn files() -> Result<Files, Box<dyn Error>> {
             "../clients/python/src/taskstore/protocol/messages.py",
             py(python::types(&pool)),
         ),
+        ("../clients/go/internal/v1/v1.go", go::wire(&pool).into()),
+        ("../clients/go/types.go", go::types(&pool).into()),
     ];
     Ok(files.map(|(path, bytes)| (root.join(path), bytes)).into())
 }
