@@ -1,0 +1,1 @@
+"""Members, drivers and the fault proxy that the cases share."""

@@ -1,0 +1,136 @@
+"""What the proxy can do to a request. A fault is middleware: it decides whether and when to forward."""
+
+import asyncio
+import json
+import threading
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+from . import grpc
+
+
+@dataclass
+class Request:
+    """A request that the proxy has seen."""
+
+    operation: str
+    actions: list[str]
+    """The operation, or what each item of a batch does."""
+    content: Any = field(repr=False)
+    """The JSON body or Protobuf fields, without `wait_ms`, which a retry shortens."""
+    incarnation: int
+    token: str
+    connection: int
+    state: str = "pending"
+    """Then `served`, the reason of an injected rejection, or `abandoned` if the client got no response."""
+
+
+class Served(NamedTuple):
+    """The store's response."""
+
+    body: bytes
+    is_json: bool
+
+
+class Rejected(NamedTuple):
+    """An error that the proxy sends in place of the store."""
+
+    reason: str
+
+
+class Status(NamedTuple):
+    """The status codes of an error reason."""
+
+    http: int
+    grpc: int
+
+
+STATUSES = {
+    "COMPACTED": Status(410, 11),
+    "NOT_ALLOWED": Status(403, 7),
+    "NOT_READY": Status(503, 14),
+    "NO_LEADER": Status(503, 14),
+    "OUTCOME_UNKNOWN": Status(504, 4),
+    "QUOTA": Status(429, 8),
+    "TOKEN_EXPIRED": Status(401, 16),
+    "TOKEN_INVALID": Status(401, 16),
+    "WRONG_INCARNATION": Status(421, 9),
+}
+
+Response = Served | Rejected
+Forward = Callable[[], Awaitable[Served]]
+Fault = Callable[[Forward], Awaitable[Response]]
+
+
+async def no_fault(forward: Forward) -> Response:
+    """Forward the request."""
+    return await forward()
+
+
+async def reset(_: Forward) -> Response:
+    """Reset the connection before the store acts."""
+    raise ConnectionResetError
+
+
+async def lose_response(forward: Forward) -> Response:
+    """Reset the connection after the store has acted."""
+    await forward()
+    raise ConnectionResetError
+
+
+async def drop(_: Forward) -> Response:
+    """Neither forward nor respond."""
+    return await asyncio.Future()
+
+
+def reject(reason: str) -> Fault:
+    """Respond with an error, without forwarding."""
+
+    async def fault(_: Forward) -> Response:
+        return Rejected(reason)
+
+    return fault
+
+
+def edit(change: Callable[[Any], object], *appended: grpc.Field) -> Fault:
+    """Change a JSON response in place, or append fields to a Protobuf one."""
+
+    async def fault(forward: Forward) -> Response:
+        body, is_json = await forward()
+        if not is_json:
+            return Served(body + grpc.encode(*appended), is_json)
+        value = json.loads(body)
+        change(value)
+        return Served(json.dumps(value).encode(), is_json)
+
+    return fault
+
+
+class Gate:
+    """Delays requests or responses until the case opens it."""
+
+    def __init__(self) -> None:
+        self.is_reached = False
+        self._is_open = threading.Event()
+        self.open = self._is_open.set
+
+    async def _wait(self) -> None:
+        self.is_reached = True
+        while not self._is_open.is_set():  # noqa: ASYNC110  Another thread opens the gate.
+            await asyncio.sleep(0.02)
+
+    def before(self, then: Fault = no_fault) -> Fault:
+        """Delay the request."""
+
+        async def fault(forward: Forward) -> Response:
+            await self._wait()
+            return await then(forward)
+
+        return fault
+
+    async def after(self, forward: Forward) -> Response:
+        """Delay the response."""
+        response = await forward()
+        await self._wait()
+        return response
