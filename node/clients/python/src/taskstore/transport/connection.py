@@ -119,7 +119,7 @@ class Connections:
         except OSError as error:
             return no_response(error, TransportFailure.LOST)
         finally:
-            if must_close or "connection" in attempt.headers:
+            if must_close or response.is_not_serving:
                 connection.close()
             else:
                 self._idle.keep(attempt.member, connection)

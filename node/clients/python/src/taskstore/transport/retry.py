@@ -16,10 +16,11 @@ import time
 from collections.abc import Generator, Mapping
 from dataclasses import dataclass
 from enum import Enum, auto
+from http import HTTPStatus
 from typing import Any, NamedTuple, TypeAlias, TypeVar
 from urllib.parse import urlencode
 
-from taskstore.errors import OutcomeUnknownError, StoreError, error_for
+from taskstore.errors import NotAllowedError, OutcomeUnknownError, StoreError, error_for
 
 from .auth import auth_header
 
@@ -93,6 +94,11 @@ class Response(NamedTuple):
     headers: Mapping[str, str]
     content: bytes
 
+    @property
+    def is_not_serving(self) -> bool:
+        """Whether to close the connection, so that a Service can route the next one to another member."""
+        return self.status in {HTTPStatus.MISDIRECTED_REQUEST, HTTPStatus.SERVICE_UNAVAILABLE}
+
 
 class TransportFailure(Enum):
     """Why an attempt got no response."""
@@ -100,7 +106,7 @@ class TransportFailure(Enum):
     NOT_SENT = auto()
     """Connecting failed, so the request had no effect."""
     TLS = auto()
-    """TLS failed. The request had no effect, and a retry would fail the same way."""
+    """TLS failed. The request had no effect, and a retry at this address would fail the same way."""
     LOST = auto()
     """The connection broke or timed out, so the outcome is unknown."""
 
@@ -134,16 +140,22 @@ class RequestFailure:
     may_have_applied: bool = False
     retry_after: float = 0.0
 
+    @property
+    def is_conclusive(self) -> bool:
+        """Whether the error also holds for earlier attempts. Others only show that this one did nothing."""
+        return (
+            self.decision is RetryDecision.FINAL
+            and self.error.reason not in {"DISK_HIGH_WATER", "UNREACHABLE"}
+            and not isinstance(self.error, NotAllowedError)
+        )
+
     @classmethod
     def classify(cls, url: str, received: Response | NoResponse | None) -> RequestFailure:
         """Classify an error response or a transport failure."""
         if not isinstance(received, Response):
             no_response = received or NoResponse(TransportFailure.LOST, "no response")
             error = error_for("UNREACHABLE", f"{url}: {no_response.text}")
-            decision = (
-                RetryDecision.FINAL if no_response.kind is TransportFailure.TLS else RetryDecision.FAIL_OVER
-            )
-            return cls(error, decision, may_have_applied=no_response.kind is TransportFailure.LOST)
+            return cls(error, RetryDecision.FAIL_OVER, no_response.kind is TransportFailure.LOST)
         reason, detail, facts = _parse_problem(received)
         seconds = received.headers.get("retry-after", "")
         retry_after = float(seconds) if seconds.isdecimal() else 0.0
@@ -208,7 +220,8 @@ class Retrier:
         deadline = start + seconds + request.wait
         attempt_seconds = min(ATTEMPT_SECONDS, seconds / 2)
         backoff = Backoff(len(self._urls))
-        may_have_applied = reconnect = has_warned = token_reloaded = False
+        may_have_applied = has_warned = token_reloaded = False
+        tls_failures: set[str] = set()
         while True:
             member = self._current
             now = time.monotonic()
@@ -219,50 +232,50 @@ class Retrier:
             if content and len(content) > REQUEST_BYTES_MAX:
                 detail = f"the request has {len(content)} bytes, but the limit is {REQUEST_BYTES_MAX}"
                 raise error_for("TOO_LARGE", detail)
-            headers = {**self._headers(reconnect), **auth_header(self._token_file, url)}
+            try:
+                headers = {**self._headers(), **auth_header(self._token_file, url)}
+            except StoreError as error:
+                raise (_unknown_outcome(error) if may_have_applied else error) from None
             received = yield Attempt(request.method, url, path, content, headers, timeout, deadline)
-            if isinstance(received, Response):
+            if isinstance(received, Response) and received.status < HTTPStatus.MULTIPLE_CHOICES:
+                # Only a success counts: an incarnation that never serves must not fence off one that does.
                 self._incarnation = max(self._incarnation, int(received.headers.get(INCARNATION_HEADER, "0")))
-                if received.status < 300:  # noqa: PLR2004
-                    return json.loads(received.content)
+                return json.loads(received.content)
+            if isinstance(received, NoResponse) and received.kind is TransportFailure.TLS:
+                tls_failures.add(url)
             failure = RequestFailure.classify(url, received)
             if failure.error.reason == "TOKEN_EXPIRED" and not token_reloaded:
                 # The token file may have been rotated since it was read.
                 token_reloaded = True
                 continue
             may_have_applied |= request.mutates and failure.may_have_applied
-            reconnect = failure.error.reason in {"NO_LEADER", "NOT_READY"}
             # A concurrent request may have failed over already.
             if failure.decision is RetryDecision.FAIL_OVER and self._current == member:
                 self._current = (member + 1) % len(self._urls)
             pause = backoff.after(failure)
             now = time.monotonic()
-            if failure.decision is RetryDecision.FINAL or now + pause >= deadline:
-                raise _unknown_outcome(failure) if may_have_applied else failure.error
+            is_final = failure.decision is RetryDecision.FINAL or tls_failures.issuperset(self._urls)
+            if is_final or now + pause >= deadline:
+                is_unknown = may_have_applied and not failure.is_conclusive
+                raise _unknown_outcome(failure.error) if is_unknown else failure.error
             if now - start > WARN_AFTER_SECONDS and not has_warned:
                 log.warning("%s; retrying for %.0f s", failure.error, deadline - now)
                 has_warned = True
             yield pause
 
-    def _headers(self, reconnect: bool) -> dict[str, str]:  # noqa: FBT001
+    def _headers(self) -> dict[str, str]:
         """Return the request headers.
 
         The incarnation (the cluster's epoch) makes a member from an earlier one reject the request instead of
-        serving stale data. After a member was unavailable, close the connection so that a Service can route
-        the next one elsewhere.
+        serving stale data.
         """
         headers = {"content-type": "application/json"}
         if self._incarnation:
             headers[INCARNATION_HEADER] = str(self._incarnation)
-        if reconnect:
-            headers["connection"] = "close"
         return headers
 
 
-def _unknown_outcome(failure: RequestFailure) -> StoreError:
+def _unknown_outcome(error: StoreError) -> StoreError:
     """Return the error to raise when an earlier attempt may have taken effect."""
-    error = failure.error
-    if failure.decision is RetryDecision.FINAL and error.reason not in {"DISK_HIGH_WATER", "UNREACHABLE"}:
-        return error
     text = f"an earlier attempt may have taken effect; last error: {error.detail}"
     return OutcomeUnknownError("OUTCOME_UNKNOWN", text, error.facts)

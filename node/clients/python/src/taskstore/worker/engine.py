@@ -19,9 +19,10 @@ import time
 from collections import deque
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from taskstore.errors import StoreError
+from taskstore.errors import BatchError, StoreError
 from taskstore.protocol.wire import new_id
 from taskstore.task import Complete, Outcome, Release, Task
 from taskstore.v1 import CLAIM_TASKS_MAX
@@ -42,7 +43,7 @@ if TYPE_CHECKING:
 log = logging.getLogger("taskstore")
 
 LAST_CLAIM_SECONDS = 0.25
-"""How long shutdown waits for a claim in flight. One that returns tasks responds sooner."""
+"""How long shutdown waits for a claim in flight. One that returns tasks usually responds sooner."""
 CLEANUP_SECONDS = 2.0
 """How long cancelled handlers get to clean up."""
 POLL_SECONDS = 0.25
@@ -104,6 +105,8 @@ class Engine:
         self._buffer: PrefetchBuffer[tuple[Task, float]] = PrefetchBuffer()
         """Each task with the monotonic time at which its claim was sent."""
         self._has_capacity = asyncio.Event()
+        self._open_claim: Callable[..., Coroutine[Any, Any, list[Task]]] | None = None
+        """Repeats the claim that has no response yet."""
 
     async def run(self) -> None:
         """Process tasks until stopped, then finish or release the running ones."""
@@ -122,6 +125,7 @@ class Engine:
         self._release_overdue(float("inf"))
         self._supervise_all(float("inf"))
         self._spawn(self._settler.flush())
+        self._spawn(self._release_open_claim())
         if self._running:
             log.info(
                 "shutting down; %d running tasks have %.0f s to finish", self._running, self._options.grace
@@ -149,15 +153,16 @@ class Engine:
                 await self._has_capacity.wait()
                 continue
             sent = time.monotonic()
+            self._open_claim = partial(
+                self._store.claim,
+                self._weights.order(),
+                claim_id=claim_id,
+                tasks_max=capacity,
+                lease=self._options.lease,
+                worker=self._options.name,
+            )
             try:
-                tasks = await self._store.claim(
-                    self._weights.order(),
-                    claim_id=claim_id,
-                    tasks_max=capacity,
-                    wait=self._options.wait,
-                    lease=self._options.lease,
-                    worker=self._options.name,
-                )
+                tasks = await self._open_claim(wait=self._options.wait)
             except StoreError as error:
                 if error.reason not in TRANSIENT_REASONS:
                     raise
@@ -165,13 +170,19 @@ class Engine:
                 log.warning("failed to claim tasks: %s", error)
                 await asyncio.sleep(RETRY_SECONDS)
                 continue
-            claim_id = new_id()
+            claim_id, self._open_claim = new_id(), None
             self._weights.record(task.queue for task in tasks)
             lease = min((task.lease for task in tasks), default=0)
             self._buffer.add([(task, sent) for task in tasks], capacity, sent, lease)
             self._fill_slots()
             if not tasks and self._options.wait == 0:
                 await asyncio.sleep(RETRY_SECONDS)
+
+    async def _release_open_claim(self) -> None:
+        """Release the tasks that an interrupted claim may have leased. Repeating the claim returns them."""
+        if self._open_claim is not None:
+            with suppress(StoreError, BatchError):  # Their leases will expire.
+                await self._store.settle([(task, Release()) for task in await self._open_claim(wait=0)])
 
     def _capacity(self) -> int:
         return self._buffer.capacity(self._options.concurrency - self._running)
