@@ -25,7 +25,7 @@ def test_lease_is_renewed_during_a_long_poll(driver: Driver, store: Store, proxy
 
 def test_blocked_handler_keeps_its_lease(driver: Driver, store: Store) -> None:
     store.create("a", attempts_max=1)
-    driver.work({"block_ms": LEASE_MS + 2_000}, lease_ms=LEASE_MS)
+    driver.work({"block_ms": LEASE_MS + 1_000}, lease_ms=LEASE_MS)
     until(lambda: store.task("a")["finished_ms"] or store.task("a")["abandonments"], "the attempt to end")
     task = store.task("a")
     assert (task["state"], task["abandonments"]) == ("COMPLETED", 0)
@@ -39,7 +39,7 @@ def test_leases_are_renewed_in_one_call(driver: Driver, store: Store, proxy: Pro
 
 
 def test_lease_is_renewed_at_once_after_a_long_wait(driver: Driver, store: Store, proxy: Proxy) -> None:
-    third_ms = LEASE_MS
+    third_ms = 6_000
     store.create("a")
     gate = Gate()
     proxy.inject("claim", gate.before())

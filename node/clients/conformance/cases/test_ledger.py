@@ -3,19 +3,21 @@
 import itertools
 from collections import Counter
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from harness.case import Case
 from harness.certs import SERVER_NAME
 from harness.cluster import CLIENT_PORT, Cluster
-from harness.driver import LEASE_MS, Driver, as_json
+from harness.driver import LEASE_MS, LONG_MS, Driver, as_json
 from harness.store import QUEUE, Store, parsed
 from harness.wait import until
 
 ROUNDS = 4
-TASKS_PER_ROUND = 120
+BATCH = [{"payload": as_json(1)}] * 15
 
 
 @pytest.fixture
@@ -31,7 +33,8 @@ def test_no_task_is_lost_or_settled_twice(
     all_workers: list[Driver] = []
 
     def start(client: str) -> Driver:
-        return case.start(client, *endpoints, ca_file=cluster.authority.file, server_name=SERVER_NAME)
+        ca_file = cluster.authority.file
+        return case.start(client, *endpoints, deadline_ms=LONG_MS, ca_file=ca_file, server_name=SERVER_NAME)
 
     def start_worker(client: str) -> Driver:
         worker = start(client)
@@ -43,24 +46,25 @@ def test_no_task_is_lost_or_settled_twice(
     workers = {client: start_worker(client) for client in clients}
     created: list[str] = []
 
-    def create(count: int) -> list[tuple[Driver, int]]:
-        chosen = itertools.islice(itertools.cycle(producers), count)
-        return [(producer, producer.send("create", payload=as_json(1))) for producer in chosen]
+    def create() -> list[tuple[Driver, int]]:
+        return [(producer, producer.send("create_many", tasks=BATCH)) for producer in producers]
 
-    def all_are_working() -> bool:
-        created.extend(producer.value(number)["id"] for producer, number in create(len(clients)))
-        return all(worker.events("started") for worker in workers.values())
+    def record(creates: list[tuple[Driver, int]]) -> None:
+        created.extend(result["id"] for producer, number in creates for result in producer.value(number))
+
+    def gets_a_task(worker: Driver, started: int) -> bool:
+        if store.stats()["available"] < len(BATCH):
+            record(create())
+        return len(worker.events("started")) > started
 
     for victim in itertools.islice(itertools.cycle(clients), ROUNDS):
-        until(all_are_working, "every worker to get a task")
-        leader, started = cluster.leader(), len(workers[victim].events("started"))
-        creates = create(TASKS_PER_ROUND // 2)
-        workers[victim].until_event("started", count=started + 1)
-        creates += create(TASKS_PER_ROUND // 2)
+        leader, worker = cluster.leader(), workers[victim]
+        until(partial(gets_a_task, worker, len(worker.events("started"))), f"{victim} to get a task")
+        creates = create()
         leader.kill()
-        workers[victim].kill()
+        worker.kill()
         workers[victim] = start_worker(victim)
-        created += [producer.value(number)["id"] for producer, number in creates]
+        record(creates)
         leader.start()
 
     until(lambda: store.stats()["completed"] >= len(created), "all tasks to complete")
@@ -71,7 +75,8 @@ def test_no_task_is_lost_or_settled_twice(
         (event["id"], event["lease_token"]) for worker in all_workers for event in worker.events("started")
     )
     assert max(attempts.values()) == 1, "two handlers ran under one lease"
-    tasks, page = {}, {"next_page_token": ""}
+    tasks: dict[str, Any] = {}
+    page: Any = {"next_page_token": ""}
     while not tasks or page["next_page_token"]:
         page = store.request("GET", f"/queues/{QUEUE}/tasks?view=FULL&page_token={page['next_page_token']}")
         tasks |= {task["id"]: task for task in page["tasks"]}

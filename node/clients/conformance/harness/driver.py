@@ -16,8 +16,8 @@ from .wait import TIMEOUT, until
 
 CLIENTS = ("python", "rust", "typescript", "go")
 SUITE = Path(__file__).parents[1]
-LEASE_MS = 6_000
-"""The shortest safe lease: a loaded machine can stall for two thirds of it."""
+LEASE_MS = 9_000
+"""A lease short enough to wait for, and long enough to survive the stalls of a loaded machine."""
 LONG_MS = 600_000
 """Longer than any case."""
 

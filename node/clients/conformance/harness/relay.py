@@ -164,7 +164,7 @@ class GrpcRelay(Relay):
         response = await self.handle(request, forward)
         if isinstance(response, Rejected):
             await self._is_established.wait()
-            fields = {1: number, 3: _status(response.reason)}
+            fields: dict[int, int | bytes] = {1: number, 3: _status(response.reason)}
         else:
             fields = {**dict(grpc.decode(await reply)), 2: response.body}
         self.to_client.write(grpc.data_frames(grpc.encode(*fields.items())))
