@@ -129,13 +129,13 @@ class TaskOperations(BaseClient):
         return [_claimed_task(item) for item in response["tasks"]]
 
     def _settle_all(self, items: Sequence[dict[str, object]], sizes: Sequence[int]) -> Flow[list[Any]]:
-        """Return each item's result, or raise `BatchError` if some were rejected."""
+        """Return each item's result or `StoreError`."""
         results: list[Any] = []
         for batch in batches(([item] for item in range(len(items))), sizes):
             settles = [items[item] for item in batch]
             response = yield from self._post("/tasks:settle", {"settles": settles})
             results += [_item_error(item) if "error" in item else item for item in response["results"]]
-        return _raise_on_errors(results)
+        return results
 
     @Operation
     def extend(self, task: Task, lease: Seconds = 0) -> Flow[float]:
@@ -155,14 +155,16 @@ class TaskOperations(BaseClient):
             {"extend": {**task.lease_body, **lease_ms, **_progress(task)}} for task in tasks
         ]
         results = yield from self._settle_all(extends, [0] * len(extends))
-        return [result["extended"]["lease_ms"] / 1_000 for result in results]
+        return _raise_on_errors(
+            [one if isinstance(one, StoreError) else one["extended"]["lease_ms"] / 1_000 for one in results]
+        )
 
     @Operation
     def settle(self, outcomes: Iterable[tuple[Task, Outcome]]) -> Flow[None]:
         """Settle claimed tasks. Raise `BatchError` if some were rejected."""
         pairs = list(outcomes)
         settles = [outcome.settle(task.lease_body) for task, outcome in pairs]
-        yield from self._settle_all(settles, [outcome.size for _, outcome in pairs])
+        _raise_on_errors((yield from self._settle_all(settles, [outcome.size for _, outcome in pairs])))
 
     def _settle_one(self, task: Task, outcome: Outcome) -> Flow[None]:
         try:
