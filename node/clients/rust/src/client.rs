@@ -81,8 +81,8 @@ impl TaskStoreClient {
         TaskStoreClient { deadline, ..self }
     }
 
-    /// Returns the highest incarnation (cluster epoch) seen so far, or 0 before the first response. Members of an older
-    /// incarnation reject this client's calls.
+    /// Returns the highest incarnation (cluster epoch) that has served a call, or 0 before the first. Members of an
+    /// older incarnation reject this client's calls.
     pub fn incarnation(&self) -> u16 {
         self.members.view.incarnation()
     }
@@ -129,6 +129,19 @@ impl TaskStoreClient {
         ensure_id(&mut request.request_id);
         let deadline = self.deadline.min(WRITE_DEADLINE_MAX);
         self.clone().with_deadline(deadline).call(request).await
+    }
+
+    /// Creates or replaces a schedule, but leaves a paused one paused, so an application can call it at every start.
+    pub async fn ensure_schedule(
+        &self,
+        mut request: v1::SetScheduleRequest,
+    ) -> Result<v1::Schedule, CallError> {
+        let (namespace, name) = (request.namespace.clone(), request.name.clone());
+        match self.call(v1::GetScheduleRequest { namespace, name }).await {
+            Err(error) if error.reason() == "SCHEDULE_NOT_FOUND" => {}
+            found => request.paused |= found?.paused,
+        }
+        self.call(request).await
     }
 
     /// Fetches every page of a list, and passes each to `read` as it arrives.

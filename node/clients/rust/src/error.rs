@@ -84,9 +84,10 @@ impl CallError {
     /// For use when an earlier attempt may have taken effect. An error that only shows that the last attempt had no
     /// effect becomes OUTCOME_UNKNOWN.
     pub(crate) fn into_outcome_unknown(self) -> CallError {
-        let is_transient =
-            self.retry_action() != RetryAction::Stop || self.reason == "DISK_HIGH_WATER";
-        if !is_transient {
+        let is_inconclusive = self.retry_action() != RetryAction::Stop
+            || self.reason == "DISK_HIGH_WATER"
+            || matches!(self.code, Code::Unauthenticated | Code::PermissionDenied);
+        if !is_inconclusive {
             return self;
         }
         CallError {
@@ -101,7 +102,10 @@ impl CallError {
     }
 
     pub(crate) fn is_not_serving(&self) -> bool {
-        self.reason == "NOT_READY" || self.reason == "NO_LEADER"
+        matches!(
+            self.reason.as_str(),
+            "NOT_READY" | "NO_LEADER" | "WRONG_INCARNATION"
+        )
     }
 
     pub(crate) fn retry_action(&self) -> RetryAction {

@@ -46,7 +46,7 @@ pub use records::transaction::Write;
 pub use records::watch::{Change, Watch, Watched};
 pub use records::{Record, Records};
 pub use taskstore_proto::{DESCRIPTORS, ERROR_BYTES_MAX};
-pub use worker::{Failure, Worker};
+pub use worker::{Failure, Outcome, Worker};
 
 /// Header with an incarnation, the cluster's epoch. A response has the member's own. A request has the highest that
 /// the client has seen, and a member of an older incarnation rejects it with WRONG_INCARNATION.

@@ -39,7 +39,7 @@ fn parent(task: &v1::Task) -> Option<SpanContext> {
     parent.is_valid().then_some(parent)
 }
 
-/// Runs a handler in a consumer span of the task's trace. A failure sets the span's status.
+/// Runs a handler in a consumer span of the task's trace. A failure or panic marks the span as failed.
 pub(crate) fn instrument<T, F, H>(
     task: v1::Task,
     handler: H,
@@ -58,22 +58,47 @@ where
         .with_kind(SpanKind::Consumer)
         .with_attributes([
             KeyValue::new("messaging.system", "taskstore"),
+            KeyValue::new("messaging.operation.name", "process"),
             KeyValue::new("messaging.operation.type", "process"),
             KeyValue::new("messaging.destination.name", task.queue.clone()),
             KeyValue::new("messaging.message.id", task.id.clone()),
         ]);
     let context = parent_context.with_span(span.start_with_context(&tracer, &parent_context));
+    let span = AttemptSpan(context.clone());
     let work = {
         let _current = context.clone().attach();
         handler(task)
     };
     async move {
-        let result = work.with_context(context.clone()).await;
+        // As a local, the span is dropped while a panic unwinds.
+        let span = span;
+        let result = work.with_context(context).await;
         if let Err(failure) = &result {
-            let status = Status::error(failure.error.clone());
-            context.span().set_status(status);
+            span.fail("Failure", failure.error.clone());
         }
-        context.span().end();
         result
     }
 }
+
+/// Ends the span when the attempt ends, even if the handler has kept a copy of the context.
+struct AttemptSpan(Context);
+
+impl AttemptSpan {
+    fn fail(&self, error_type: &'static str, message: String) {
+        let span = self.0.span();
+        span.set_attribute(KeyValue::new("error.type", error_type));
+        span.set_status(Status::error(message));
+    }
+}
+
+impl Drop for AttemptSpan {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.fail("panic", "the handler panicked".to_owned());
+        }
+        self.0.span().end();
+    }
+}
+
+#[cfg(test)]
+mod tests;

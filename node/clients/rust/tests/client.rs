@@ -466,7 +466,11 @@ async fn a_worker_settles_with_the_result_of_its_handler() {
     assert_eq!(failed[0], ("bad".into(), "bad".into(), true));
     assert_eq!(
         failed[1],
-        ("panics".into(), "the handler panicked".into(), false)
+        (
+            "panics".into(),
+            "the handler panicked: panics".into(),
+            false
+        )
     );
     stop.send(()).unwrap();
     running.await.unwrap();

@@ -25,6 +25,7 @@ impl ClusterView {
         self.0.incarnation.load(Ordering::Relaxed)
     }
 
+    /// Only a successful response counts: an incarnation that never serves must not fence off one that does.
     pub fn raise_incarnation(&self, incarnation: u16) {
         self.0.incarnation.fetch_max(incarnation, Ordering::Relaxed);
     }
@@ -35,12 +36,6 @@ impl ClusterView {
         if incarnation > 0 {
             headers.insert(INCARNATION_HEADER, incarnation.into());
         }
-    }
-
-    pub fn read_incarnation(&self, headers: &HeaderMap) {
-        let header = headers.get(INCARNATION_HEADER);
-        let incarnation = header.and_then(|value| value.to_str().ok()?.parse().ok());
-        self.raise_incarnation(incarnation.unwrap_or(0));
     }
 
     pub fn set_leader_hint(&self, host: String) {
@@ -60,6 +55,13 @@ impl ClusterView {
         let id = store_id(headers);
         id.is_some() && id == *locked(&self.0.store_id)
     }
+}
+
+/// Returns the incarnation of the member that responded, or 0 if it sent none.
+pub(super) fn incarnation(headers: &HeaderMap) -> u16 {
+    let header = headers.get(INCARNATION_HEADER);
+    let incarnation = header.and_then(|value| value.to_str().ok()?.parse().ok());
+    incarnation.unwrap_or(0)
 }
 
 fn store_id(headers: &HeaderMap) -> Option<HeaderValue> {

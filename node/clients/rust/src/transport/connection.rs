@@ -14,7 +14,7 @@ use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
 
-use super::cluster_view::ClusterView;
+use super::cluster_view::{ClusterView, incarnation};
 use super::stream::{Route, Stream, StreamError};
 use super::target::{RESPONSE_BYTES_MAX, Target, no_address, targets};
 use super::token::Token;
@@ -37,8 +37,6 @@ pub(crate) struct Connection {
     target: Target,
     state: Mutex<State>,
     route: Route,
-    /// Whether reconnecting may reach a different member.
-    is_load_balanced: bool,
 }
 
 /// The stream and the channel are each opened by the first call that needs them.
@@ -69,22 +67,21 @@ impl fmt::Debug for Connection {
 /// Returns the connections for the configured endpoints, in order.
 pub(crate) fn connections(endpoints: &Endpoints) -> Result<Vec<Connection>, ConnectError> {
     let targets = targets(endpoints)?;
-    let (is_load_balanced, targets) = match targets.as_slice() {
+    let targets = match targets.as_slice() {
         [] => return Err(no_address()),
-        [only] => (true, vec![only.clone(); CONNECTIONS_PER_SERVICE]),
-        _ => (false, targets),
+        [only] => vec![only.clone(); CONNECTIONS_PER_SERVICE],
+        _ => targets,
     };
-    let connection = |target| Connection::new(target, Route::Endpoint, is_load_balanced);
+    let connection = |target| Connection::new(target, Route::Endpoint);
     Ok(targets.into_iter().map(connection).collect())
 }
 
 impl Connection {
-    fn new(target: Target, route: Route, is_load_balanced: bool) -> Connection {
+    fn new(target: Target, route: Route) -> Connection {
         Connection {
             target,
             state: Mutex::new(State::new()),
             route,
-            is_load_balanced,
         }
     }
 
@@ -93,7 +90,7 @@ impl Connection {
         let mut target = self.target.clone();
         let (_, port) = host_and_port(&target.address);
         target.address = format!("{host}:{port}");
-        Connection::new(target, Route::Leader, false)
+        Connection::new(target, Route::Leader)
     }
 
     /// Opens the stream after a delay, without waiting for a call.
@@ -169,13 +166,9 @@ impl Connection {
         ready.map_err(|error| Status::from_error(error.into()))?;
         let path = PathAndQuery::from_static(Q::PATH);
         let codec = BoundedCodec::<Q, Q::Answer>::default();
-        let result = grpc.unary(request, path, codec).await;
-        let metadata = match &result {
-            Ok(response) => response.metadata(),
-            Err(status) => status.metadata(),
-        };
-        view.read_incarnation(metadata.as_ref());
-        Ok(result?.into_inner())
+        let response = grpc.unary(request, path, codec).await?;
+        view.raise_incarnation(incarnation(response.metadata().as_ref()));
+        Ok(response.into_inner())
     }
 
     /// Returns the stream, opening it if necessary, or `None` during the unary fallback.
@@ -197,10 +190,11 @@ impl Connection {
         channel.get_or_insert_with(|| self.target.channel()).clone()
     }
 
-    /// Makes the next call dial again, in the hope of reaching another member. Calls in flight keep the old socket.
+    /// Makes the next call dial again, since a Service may route it to another member. Calls in flight keep the
+    /// old socket.
     pub fn reconnect(&self) {
         let mut state = locked(&self.state);
-        if self.is_load_balanced && state.since.elapsed() >= RECONNECT_INTERVAL {
+        if state.since.elapsed() >= RECONNECT_INTERVAL {
             *state = State::new();
         }
     }

@@ -26,7 +26,7 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
-use super::cluster_view::ClusterView;
+use super::cluster_view::{ClusterView, incarnation};
 use super::target::{
     CONNECTION_WINDOW_BYTES, KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT, RESPONSE_BYTES_MAX, Socket,
     WINDOW_BYTES,
@@ -273,6 +273,7 @@ impl Driver {
         let mut keep_alive = pin!(sleep(ping_after));
         // Calls in flight when the last response arrived.
         let mut concurrency = 0;
+        let mut member_incarnation = 0;
         // Set when the connection ends. Responses that arrived earlier must still be read.
         let mut lost: Option<StreamEnd> = None;
         loop {
@@ -299,6 +300,7 @@ impl Driver {
                 }
                 headers = &mut response, if receive.is_none() => {
                     let headers = headers.map_err(|error| lost.take().unwrap_or(error.into()))?;
+                    member_incarnation = incarnation(headers.headers());
                     receive = Some(check_response(headers, self.route, view)?);
                     self.is_established.store(true, Ordering::Relaxed);
                     last_received = Instant::now();
@@ -316,6 +318,9 @@ impl Driver {
                     {
                         if !reply.leader.is_empty() {
                             view.set_leader_hint(std::mem::take(&mut reply.leader));
+                        }
+                        if reply.error.is_empty() {
+                            view.raise_incarnation(member_incarnation);
                         }
                         calls.complete(reply);
                     }
@@ -472,7 +477,6 @@ fn check_response(
         Route::Leader if !view.is_same_store(&head.headers) => return Err(StreamEnd::Unsupported),
         Route::Leader => {}
     }
-    view.read_incarnation(&head.headers);
     match (head.status, Status::from_header_map(&head.headers)) {
         (StatusCode::OK, None) => Ok(receive),
         (_, Some(status)) if status.code() != Code::Unimplemented => {

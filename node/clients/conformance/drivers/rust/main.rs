@@ -1,0 +1,118 @@
+//! The Rust client's driver for the conformance suite. See `node/clients/conformance/README.md` for the protocol.
+
+mod calls;
+mod protocol;
+mod records;
+mod worker;
+
+use std::collections::HashMap;
+use std::env::var;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use taskstore_api::{
+    CallError, Endpoints, Identity, Lock, Pem, Records, TaskStoreClient, Trust, v1,
+};
+use tokio::sync::{Mutex, Notify, mpsc};
+
+use self::protocol::{Command, Result, emit};
+
+struct Driver {
+    client: TaskStoreClient,
+    records: Records,
+    namespace: String,
+    leases: Mutex<HashMap<String, v1::Lease>>,
+    /// Each lock, with the task that reports its loss.
+    locks: Mutex<HashMap<String, (Arc<Lock>, tokio::task::JoinHandle<()>)>>,
+    /// The `abort` of each command and the `finish` of each task.
+    signals: Mutex<HashMap<Signal, Arc<Notify>>>,
+}
+
+#[derive(PartialEq, Eq, Hash)]
+enum Signal {
+    Abort(u64),
+    Finish(String),
+}
+
+#[tokio::main]
+async fn main() -> Result<()> {
+    let log = tracing_subscriber::fmt().with_writer(std::io::stderr);
+    log.with_max_level(tracing::Level::WARN).init();
+    let deadline = Duration::from_millis(var("DRIVER_DEADLINE_MS")?.parse()?);
+    let client = TaskStoreClient::connect(&endpoints()?)?.with_deadline(deadline);
+    let namespace = var("TASKSTORE_NAMESPACE")?;
+    let driver = Arc::new(Driver {
+        records: Records::new(client.clone(), &namespace),
+        client,
+        namespace,
+        leases: Mutex::default(),
+        locks: Mutex::default(),
+        signals: Mutex::default(),
+    });
+    let (sender, mut lines) = mpsc::channel(1);
+    std::thread::spawn(move || {
+        let mut lines = std::io::stdin().lines();
+        lines.try_for_each(|line| sender.blocking_send(line))
+    });
+    while let Some(line) = lines.recv().await {
+        tokio::spawn(driver.clone().respond(serde_json::from_str(&line?)?));
+    }
+    Ok(())
+}
+
+fn endpoints() -> Result<Endpoints> {
+    let file = |name| var(name).ok().map(|path| Pem::File(path.into()));
+    let identity = file("TASKSTORE_CERTIFICATE_FILE").zip(file("TASKSTORE_KEY_FILE"));
+    let trust = file("TASKSTORE_CA_FILE").map_or(Trust::Plain, |ca| Trust::Tls {
+        ca,
+        server_name: var("TASKSTORE_SERVER_NAME").ok(),
+        identity: identity.map(|(certificate, key)| Identity { certificate, key }),
+    });
+    let addresses = var("TASKSTORE_ENDPOINTS")?;
+    let addresses = addresses.split(',').map(String::from).collect();
+    Ok(Endpoints { addresses, trust })
+}
+
+impl Driver {
+    async fn respond(self: Arc<Self>, command: Command) {
+        let n = command.n;
+        let abort = self.signal(Signal::Abort(n)).await;
+        let (reason, message) = tokio::select! {
+            result = self.call(command) => match result {
+                Ok(value) => return emit(json!({"event": "response", "n": n, "value": value})),
+                Err(error) => {
+                    let reason = error.downcast_ref().map_or("", CallError::reason);
+                    (reason.to_owned(), error.to_string())
+                }
+            },
+            () = abort.notified() => ("ABORTED".to_owned(), "dropped".to_owned()),
+        };
+        let error = json!({"reason": reason, "message": message});
+        emit(json!({"event": "response", "n": n, "error": error}));
+    }
+
+    async fn call(self: &Arc<Self>, command: Command) -> Result<Value> {
+        match command.call.as_str() {
+            "abort" => self.notify(Signal::Abort(command.target)).await,
+            "finish" => self.notify(Signal::Finish(command.id)).await,
+            "work" => self.work(command).await,
+            "record" | "records" | "put" | "delete" | "add" | "write" | "lock" | "unlock"
+            | "watch" => self.record_call(command).await,
+            call if call.contains("schedule") => self.schedule_call(command).await,
+            "queue" | "set_queue" | "stats" | "queues" | "pause" | "resume" | "delete_queue" => {
+                self.queue_call(command).await
+            }
+            _ => self.task_call(command).await,
+        }
+    }
+
+    async fn signal(&self, signal: Signal) -> Arc<Notify> {
+        self.signals.lock().await.entry(signal).or_default().clone()
+    }
+
+    async fn notify(&self, signal: Signal) -> Result<Value> {
+        self.signal(signal).await.notify_one();
+        Ok(Value::Null)
+    }
+}

@@ -1,0 +1,157 @@
+//! One attempt at a claimed task: runs the handler while renewing the lease, and then settles the task.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::task::{JoinError, JoinSet};
+use tokio::time::{Instant, timeout};
+use tonic::Code;
+
+use super::{Failure, LOG_TARGET, Outcome, Phase};
+use crate::client::TaskStoreClient;
+use crate::error::RetryAction;
+use crate::lease::Heartbeat;
+use crate::records::transaction::ms;
+use crate::{ERROR_BYTES_MAX, v1};
+
+/// How long after the grace period a handler has to reach an await point, where it is dropped.
+const CANCEL_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub(super) struct Attempt {
+    pub client: TaskStoreClient,
+    /// The lease started at some point between `sent` and `received`.
+    pub sent: Instant,
+    pub received: Instant,
+    /// The duration that each extend requests.
+    pub lease_ms: u64,
+    pub claimed: v1::ClaimedTask,
+    pub phase: watch::Receiver<Phase>,
+    pub slot: Option<OwnedSemaphorePermit>,
+    /// Limits the tasks that have freed their slot but are not settled yet.
+    pub settles: Arc<Semaphore>,
+}
+
+impl Attempt {
+    pub async fn run<H, F>(mut self, handler: H)
+    where
+        H: Fn(v1::Task) -> F + Send + 'static,
+        F: Future<Output = Result<Outcome, Failure>> + Send + 'static,
+    {
+        let lease = lease_of(&self.claimed);
+        let task = self.claimed.task.take().unwrap_or_default();
+        let mut work = JoinSet::new();
+        // The handler is called inside the spawned task, which also catches a panic before it returns its future.
+        #[cfg(feature = "opentelemetry")]
+        work.spawn(async move { crate::trace::instrument(task, handler).await });
+        #[cfg(not(feature = "opentelemetry"))]
+        work.spawn(async move { handler(task).await });
+        let duration = Duration::from_millis(self.claimed.lease_ms);
+        let heartbeat = Heartbeat {
+            lease: lease.clone(),
+            lease_ms: self.lease_ms,
+            duration,
+            renewed_at: self.sent,
+            deadline: self.received + duration,
+            deadline_thirds: 3,
+        };
+        let ended = tokio::select! {
+            ended = work.join_next() => ended,
+            () = heartbeat.run(&self.client) => {
+                tracing::warn!(target: LOG_TARGET, id = lease.id, "lease lost; cancelling the handler");
+                // A handler that is blocking keeps its slot until it can be dropped.
+                return tokio::select! {
+                    () = work.shutdown() => {}
+                    () = grace_over(&mut self.phase) => {}
+                };
+            }
+            () = grace_over(&mut self.phase) => {
+                work.abort_all();
+                timeout(CANCEL_TIMEOUT, work.join_next()).await.ok().flatten()
+            }
+        };
+        let outcome = match ended {
+            Some(Ok(outcome)) => outcome,
+            Some(Err(error)) if error.is_panic() => Err(panicked(error)),
+            Some(Err(_)) | None => Ok(Outcome::Release(Duration::ZERO)),
+        };
+        let settle_permit = self.settles.clone().try_acquire_owned().ok();
+        let mut slot = self.slot.take();
+        // Free the slot as soon as the settle is queued, so that the next claim shares its write, and usually its log
+        // entry.
+        let free = async {
+            if settle_permit.is_some() {
+                slot = None;
+            }
+        };
+        tokio::join!(self.settle(lease, outcome), free);
+        drop(slot);
+    }
+
+    /// Retries past the call deadline, because lease timers pause while there is no leader and finished work should not
+    /// be repeated. During shutdown, stops after one failed call.
+    async fn settle(&self, lease: v1::Lease, mut outcome: Result<Outcome, Failure>) {
+        loop {
+            let settled = match &outcome {
+                Ok(Outcome::Release(delay)) => {
+                    let request = v1::ReleaseRequest {
+                        lease: Some(lease.clone()),
+                        delay_ms: ms(*delay),
+                    };
+                    self.client.release(request).await
+                }
+                Ok(Outcome::Complete(result)) => {
+                    let request = v1::CompleteRequest {
+                        lease: Some(lease.clone()),
+                        result: result.clone(),
+                    };
+                    self.client.complete(request).await
+                }
+                Err(failure) => {
+                    let end = failure.error.floor_char_boundary(ERROR_BYTES_MAX);
+                    let request = v1::FailRequest {
+                        lease: Some(lease.clone()),
+                        error: failure.error[..end].to_owned(),
+                        retry_after_ms: failure.retry_after_ms,
+                        discard: failure.discard,
+                    };
+                    self.client.fail(request).await
+                }
+            };
+            let Err(error) = settled else { return };
+            if outcome.is_ok() && error.code == Code::InvalidArgument {
+                // The store will never accept this outcome, so fail the attempt with the reason.
+                outcome = Err(Failure::from(error));
+                continue;
+            }
+            tracing::warn!(target: LOG_TARGET, %error, id = lease.id, "failed to settle task");
+            if error.retry_action() == RetryAction::Stop || *self.phase.borrow() != Phase::Running {
+                return;
+            }
+        }
+    }
+}
+
+pub(super) fn lease_of(claimed: &v1::ClaimedTask) -> v1::Lease {
+    let task = claimed.task.as_ref();
+    v1::Lease {
+        namespace: task.map(|it| it.namespace.clone()).unwrap_or_default(),
+        id: task.map(|it| it.id.clone()).unwrap_or_default(),
+        lease_token: claimed.lease_token,
+        ..Default::default()
+    }
+}
+
+async fn grace_over(phase: &mut watch::Receiver<Phase>) {
+    let _ = phase.wait_for(|phase| *phase == Phase::GraceOver).await;
+}
+
+fn panicked(error: JoinError) -> Failure {
+    let panic = error.into_panic();
+    let formatted = panic.downcast_ref::<String>().map(String::as_str);
+    let message = formatted.or(panic.downcast_ref::<&str>().copied());
+    Failure {
+        error: format!("the handler panicked: {}", message.unwrap_or("no message")),
+        ..Failure::default()
+    }
+}
