@@ -45,7 +45,8 @@ impl Tools {
         self.dir.join("libraries")
     }
 
-    fn run(&self, name: &str, arguments: &[&str]) -> Command {
+    /// Builds a command for one of the tools, in the package's directory.
+    pub fn run(&self, name: &str, arguments: &[&str]) -> Command {
         let mut command = program(name, arguments);
         self.add_python_path(&mut command);
         command

@@ -1,0 +1,47 @@
+//! Checks the four clients with the conformance suite, after linting and type-checking the suite itself.
+
+use crate::process::output;
+use crate::programs::{NODE, compile, example, workspace};
+use crate::{binaries, go, typescript};
+use anyhow::Result;
+
+const SUITE: &str = "node/clients/conformance";
+/// The cases mostly wait, for leases and backoff.
+const CASES_AT_A_TIME: &str = "-n8";
+
+/// Runs the sample of cases that `seed` chooses, or all of them without one.
+pub async fn check(seed: Option<String>) -> Result<()> {
+    let tools = binaries::python().await?;
+    let run = |name, arguments: &[&str]| {
+        let mut command = tools.run(name, arguments);
+        command.current_dir(workspace().join(SUITE));
+        command
+    };
+    output(&mut run("ruff", &["format", "--no-cache", "--diff"])).await?;
+    output(&mut run("ruff", &["check", "--no-cache"])).await?;
+    output(&mut run("mypy", &["--cache-dir=/dev/null"])).await?;
+
+    let node = compile(&[NODE]).await?.join(NODE);
+    let rust = example("conformance_driver").await?;
+    let drivers = [
+        ("RUST", vec![rust.display().to_string()]),
+        ("TYPESCRIPT", typescript::driver().await?),
+        ("GO", go::driver().await?),
+    ];
+    let options = ["-q", "-pno:cacheprovider", "--dist=worksteal"];
+    let mut cases = run("pytest", &options);
+    cases
+        .arg(CASES_AT_A_TIME)
+        .args(seed.map(|seed| format!("--sample={seed}")))
+        .env("TASKSTORE", node);
+    for (client, words) in drivers {
+        cases.env(format!("TASKSTORE_DRIVER_{client}"), command_line(&words));
+    }
+    output(&mut cases).await.map(drop)
+}
+
+/// Quotes the words as a shell would read them.
+fn command_line(words: &[String]) -> String {
+    let quote = |word: &String| format!("'{}'", word.replace('\'', r"'\''"));
+    words.iter().map(quote).collect::<Vec<_>>().join(" ")
+}
