@@ -144,6 +144,15 @@ impl TaskStoreClient {
         self.call(request).await
     }
 
+    /// Triggers a schedule now, even if it is paused. Its next tick is unaffected.
+    pub async fn run_schedule(
+        &self,
+        mut request: v1::RunScheduleRequest,
+    ) -> Result<v1::CreateResponse, CallError> {
+        ensure_id(&mut request.id);
+        self.call(request).await
+    }
+
     /// Fetches every page of a list, and passes each to `read` as it arrives.
     pub async fn pages<Q: Paged>(
         &self,
