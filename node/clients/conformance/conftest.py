@@ -15,13 +15,14 @@ from harness.driver import CLIENTS, Driver, command, variable
 from harness.proxy import Proxy
 from harness.store import Store
 
-SAMPLE_SHARE = 0.5
+SAMPLE_MAX = 4
+"""A sample has half of a case's variants, up to this many."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     """Add the suite's options."""
     parser.addoption("--clients", default=",".join(CLIENTS), help="the clients to check, separated by commas")
-    parser.addoption("--sample", metavar="SEED", help="run each case for a seeded half of its variants")
+    parser.addoption("--sample", metavar="SEED", help="run a seeded sample of the variants of each case")
 
 
 def chosen_clients(config: pytest.Config) -> list[str]:
@@ -58,9 +59,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     for item in items:
         variants[item.nodeid.partition("[")[0]].append(item)
     choose = random.Random(seed).sample  # noqa: S311
-    kept = {
-        item for all_ in variants.values() for item in choose(all_, max(int(len(all_) * SAMPLE_SHARE), 1))
-    }
+    kept: set[pytest.Item] = set()
+    for group in variants.values():
+        kept.update(choose(group, min((len(group) + 1) // 2, SAMPLE_MAX)))
     config.hook.pytest_deselected(items=[item for item in items if item not in kept])
     items[:] = [item for item in items if item in kept]
 

@@ -23,11 +23,13 @@ struct Driver {
     records: Records,
     namespace: String,
     leases: Mutex<HashMap<String, v1::Lease>>,
-    /// Each lock, with the task that reports its loss.
-    locks: Mutex<HashMap<String, (Arc<Lock>, tokio::task::JoinHandle<()>)>>,
+    locks: Mutex<HashMap<String, MonitoredLock>>,
     /// The `abort` of each command and the `finish` of each task.
     signals: Mutex<HashMap<Signal, Arc<Notify>>>,
 }
+
+/// A lock, and the task that reports its loss.
+type MonitoredLock = (Arc<Lock>, tokio::task::JoinHandle<()>);
 
 #[derive(PartialEq, Eq, Hash)]
 enum Signal {

@@ -77,8 +77,8 @@ impl<E: std::error::Error> From<E> for Failure {
 }
 
 impl Worker {
-    /// Processes tasks until `stop` resolves, and then waits for the running ones. Delivery is at-least-once: if a lease
-    /// is lost, the handler's future is dropped and the task may run again.
+    /// Processes tasks until `stop` resolves, and then waits for the running ones. Delivery is at-least-once: if a
+    /// lease is lost, the handler's future is dropped and the task may run again.
     pub async fn run<H, F>(&self, handler: H, stop: impl Future<Output = ()>)
     where
         H: Fn(v1::Task) -> F + Clone + Send + 'static,
