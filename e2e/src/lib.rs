@@ -13,6 +13,7 @@
 pub mod binaries;
 pub mod cache;
 pub mod cluster;
+pub mod conformance;
 pub mod demo;
 pub mod docs;
 pub mod host;

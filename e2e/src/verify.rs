@@ -6,7 +6,7 @@ use crate::process::{output, program};
 use crate::programs::{Build, NODE, OPERATOR, cargo, workspace};
 use crate::progress::say;
 use crate::release::{charts, images, manifest};
-use crate::{binaries, operator_only, python, tests, ui};
+use crate::{binaries, conformance, operator_only, python, tests, ui};
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use futures::future::BoxFuture;
@@ -82,6 +82,7 @@ fn checks() -> Vec<Check> {
         "generated" "generated files are up to date" => |_| only("generated");
         "test" "all tests that need no cluster" => test;
         "python" "the Python package: lints, types, tests and docs" => |_| python::check();
+        "conformance" "the four clients against real members and a fault proxy" => clients;
         "azure" "backups against the Azure Storage emulator" => |_| azure();
         "upgrade" "a rolling update under load, from the older binary in TASKSTORE_EARLIER" => |_| upgrade();
         "workflow" "lints of the release workflow" => |_| workflow();
@@ -110,7 +111,7 @@ pub async fn main(selection: &Selection) -> Result<ExitCode> {
     let all = checks();
     if selection.list {
         all.iter()
-            .for_each(|check| println!("{:<10} {}", check.name, check.what));
+            .for_each(|check| println!("{:<11} {}", check.name, check.what));
         return Ok(ExitCode::SUCCESS);
     }
     let chosen = all.iter().filter(|check| {
@@ -141,7 +142,7 @@ pub async fn main(selection: &Selection) -> Result<ExitCode> {
             }
         };
         *count += 1;
-        lines.push(format!("{:<10} {seconds:>7.1} s  {verdict}", check.name));
+        lines.push(format!("{:<11} {seconds:>7.1} s  {verdict}", check.name));
     }
     lines.iter().for_each(|line| println!("{line}"));
     println!("{passed} passed, {failed} failed, {skipped} skipped");
@@ -179,6 +180,13 @@ async fn test(coverage: Coverage) -> Result<()> {
         Coverage::Sample(seed) => test.env("TASKSTORE_SEED", seed),
     };
     succeeded(&mut test).await
+}
+
+async fn clients(coverage: Coverage) -> Result<()> {
+    match coverage {
+        Coverage::All => conformance::check(None).await,
+        Coverage::Sample(seed) => conformance::check(Some(seed)).await,
+    }
 }
 
 async fn azure() -> Result<()> {

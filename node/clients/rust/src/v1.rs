@@ -5158,10 +5158,6 @@ impl crate::TaskStoreClient {
     pub async fn delete_schedule(&self, request: DeleteScheduleRequest) -> Result<DeleteScheduleResponse, crate::CallError> {
         self.call(request).await
     }
-    /// Triggers a schedule now, even if it is paused. Its next tick is unaffected.
-    pub async fn run_schedule(&self, request: RunScheduleRequest) -> Result<CreateResponse, crate::CallError> {
-        self.call(request).await
-    }
     /// Lists a namespace's schedules, sorted by name. Paginated.
     pub async fn list_schedules(&self, request: ListSchedulesRequest) -> Result<ListSchedulesResponse, crate::CallError> {
         self.call(request).await

@@ -9,7 +9,7 @@ use tonic_prost_build::{Builder, Config, FileDescriptorSet};
 use crate::{limits, schema};
 
 /// Client methods that are written by hand in `client.rs`, because they generate an id first.
-const HANDWRITTEN: [&str; 4] = ["create", "create_batch", "claim", "write"];
+const HANDWRITTEN: [&str; 5] = ["create", "create_batch", "claim", "write", "run_schedule"];
 
 /// Returns `taskstore_proto::v1`.
 pub fn messages(pool: &DescriptorPool) -> io::Result<String> {
