@@ -6,7 +6,7 @@ use crate::process::{output, program};
 use crate::programs::{Build, NODE, OPERATOR, cargo, workspace};
 use crate::progress::say;
 use crate::release::{charts, images, manifest};
-use crate::{binaries, go, operator_only, python, tests, ui};
+use crate::{binaries, conformance, go, operator_only, python, tests, ui};
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use futures::future::BoxFuture;
@@ -84,6 +84,7 @@ fn checks() -> Vec<Check> {
         "python" "the Python package: lints, types, tests and docs" => |_| python::check();
         "outbox" "the outbox relay against PostgreSQL, and the examples in its docs" => outbox;
         "go" "the Go client: lints, tests with the race detector, and docs" => |_| go::check();
+        "conformance" "the four clients against real members and a fault proxy" => clients;
         "azure" "backups against the Azure Storage emulator" => |_| azure();
         "upgrade" "a rolling update under load, from the older binary in TASKSTORE_EARLIER" => |_| upgrade();
         "ipv6" "three members on the IPv6 loopback address" => |_| ipv6();
@@ -113,7 +114,7 @@ pub async fn main(selection: &Selection) -> Result<ExitCode> {
     let all = checks();
     if selection.list {
         all.iter()
-            .for_each(|check| println!("{:<10} {}", check.name, check.what));
+            .for_each(|check| println!("{:<11} {}", check.name, check.what));
         return Ok(ExitCode::SUCCESS);
     }
     let chosen = all.iter().filter(|check| {
@@ -144,7 +145,7 @@ pub async fn main(selection: &Selection) -> Result<ExitCode> {
             }
         };
         *count += 1;
-        lines.push(format!("{:<10} {seconds:>7.1} s  {verdict}", check.name));
+        lines.push(format!("{:<11} {seconds:>7.1} s  {verdict}", check.name));
     }
     lines.iter().for_each(|line| println!("{line}"));
     println!("{passed} passed, {failed} failed, {skipped} skipped");
@@ -190,6 +191,13 @@ async fn randomized(mut test: Command, coverage: Coverage) -> Result<()> {
         Coverage::Sample(seed) => test.env("TASKSTORE_SEED", seed),
     };
     succeeded(&mut test).await
+}
+
+async fn clients(coverage: Coverage) -> Result<()> {
+    match coverage {
+        Coverage::All => conformance::check(None).await,
+        Coverage::Sample(seed) => conformance::check(Some(seed)).await,
+    }
 }
 
 async fn azure() -> Result<()> {
