@@ -56,7 +56,8 @@ impl Tools {
     }
 }
 
-pub async fn check() -> Result<()> {
+/// `is_full_run` adds the comparisons with Redis.
+pub async fn check(is_full_run: bool) -> Result<()> {
     host::ensure_packages(&[("redis-server", "redis-server")]).await?;
     let tools = binaries::python().await?;
     let built = compile(&[NODE]).await?;
@@ -71,6 +72,9 @@ pub async fn check() -> Result<()> {
     let mut types = tools.run("mypy", &["--cache-dir=/dev/null", "src"]);
     let mut tests = tools.run("pytest", &["-q", "-pno:cacheprovider", TESTS_AT_A_TIME]);
     tests.env("TASKSTORE", built.join(NODE));
+    if is_full_run {
+        tests.env("TASKSTORE_TRIALS", "all");
+    }
     tokio::try_join!(
         output(&mut format),
         output(&mut lint),

@@ -81,7 +81,7 @@ fn checks() -> Vec<Check> {
         "clippy" "lints of all code" => |_| clippy();
         "generated" "generated files are up to date" => |_| only("generated");
         "test" "all tests that need no cluster" => test;
-        "python" "the Python package: lints, types, tests and docs" => |_| python::check();
+        "python" "the Python package: lints, types, tests and docs" => |coverage| python::check(matches!(coverage, Coverage::All));
         "outbox" "the outbox relay against PostgreSQL, and the examples in its docs" => outbox;
         "go" "the Go client: lints, tests with the race detector, and docs" => |_| go::check();
         "conformance" "the four clients against real members and a fault proxy" => clients;
