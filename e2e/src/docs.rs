@@ -2,12 +2,13 @@
 //! says where the block runs.
 //!
 //! ```text
-//! sh dev        against one member on this machine
-//! sh cluster    on a Kubernetes cluster with the operator
-//! sh python     on this machine, with Python
-//! sh shown WHY  never, for the given reason
-//! yaml apply    applied with kubectl, in order with the `cluster` blocks
-//! bash file F   written to F for later blocks; also `python file` and `yaml file`
+//! sh dev         against one member on this machine
+//! sh cluster     on a Kubernetes cluster with the operator
+//! sh python      on this machine, with Python; also `sh typescript` and `sh go`
+//! sh outbox      on this machine, with PostgreSQL
+//! sh shown WHY   never, for the given reason
+//! yaml apply     applied with kubectl, in order with the `cluster` blocks
+//! LANG file F    written to F for later blocks
 //! ```
 
 use std::fmt;
@@ -18,6 +19,9 @@ pub enum Target {
     Dev,
     Cluster,
     Python,
+    TypeScript,
+    Go,
+    Outbox,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -40,8 +44,8 @@ impl fmt::Display for UnknownFence {
         let Self { line, info } = self;
         write!(
             f,
-            "line {line}: `{info}` must be sh dev, sh cluster, sh python, sh shown WHY, yaml apply, or bash, python \
-             or yaml file NAME"
+            "line {line}: `{info}` must be sh followed by dev, cluster, python, typescript, go, outbox or shown \
+             WHY; yaml apply; or a language followed by file NAME"
         )
     }
 }
@@ -80,7 +84,12 @@ pub fn script(page: &str, target: Target) -> Result<Option<String>, UnknownFence
             Fence::Apply if target == Target::Cluster => {
                 script += &format!("kubectl apply -f - <<'{END}'\n{text}{END}\n");
             }
-            Fence::File(name) => script += &format!("cat > {name} <<'{END}'\n{text}{END}\n"),
+            Fence::File(name) => {
+                if let Some((dir, _)) = name.rsplit_once('/') {
+                    script += &format!("mkdir -p {dir}\n");
+                }
+                script += &format!("cat > {name} <<'{END}'\n{text}{END}\n");
+            }
             Fence::Run(_) | Fence::Apply | Fence::Shown => {}
         }
     }
@@ -94,10 +103,14 @@ fn fence(info: &str) -> Option<Fence<'_>> {
         ["sh", "dev"] => Some(Fence::Run(Target::Dev)),
         ["sh", "cluster"] => Some(Fence::Run(Target::Cluster)),
         ["sh", "python"] => Some(Fence::Run(Target::Python)),
+        ["sh", "typescript"] => Some(Fence::Run(Target::TypeScript)),
+        ["sh", "go"] => Some(Fence::Run(Target::Go)),
+        ["sh", "outbox"] => Some(Fence::Run(Target::Outbox)),
         ["sh", "shown", _, ..] => Some(Fence::Shown),
         ["yaml", "apply"] => Some(Fence::Apply),
-        ["bash" | "python" | "yaml", "file", name] => Some(Fence::File(name)),
-        ["sh" | "bash" | "shell" | "console", ..] | ["yaml" | "python", _, ..] => None,
+        [_, "file", name] => Some(Fence::File(name)),
+        ["sh" | "bash" | "shell" | "console", ..] => None,
+        ["yaml" | "python" | "ts" | "go" | "sql", _, ..] => None,
         _ => Some(Fence::Shown),
     }
 }
@@ -160,6 +173,14 @@ nine
     }
 
     #[test]
+    fn file_in_a_directory_creates_it() {
+        let page = "```go file cmd/worker/main.go\none\n```\n```sh go\ntwo\n```\n";
+        let file = format!("cat > cmd/worker/main.go <<'{END}'\none\n{END}\n");
+        let go = format!("{BEGIN}mkdir -p cmd/worker\n{file}two\n");
+        assert_eq!(script(page, Target::Go), Ok(Some(go)));
+    }
+
+    #[test]
     fn unmarked_shell_block_is_rejected_with_its_line() {
         for info in [
             "sh",
@@ -169,6 +190,7 @@ nine
             "console",
             "yaml aply",
             "python flie a.py",
+            "ts file",
         ] {
             let rejected = script(&format!("\n```{info}\n```\n"), Target::Dev);
             assert!(
