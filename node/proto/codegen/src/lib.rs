@@ -8,6 +8,7 @@ mod python;
 mod rust;
 mod schema;
 mod table;
+mod typescript;
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -35,6 +36,7 @@ pub fn files() -> Result<Files, Box<dyn Error>> {
         .descriptor_pool();
     let rs = |code: String| format!("//! {HEADER}\n\n{code}").into_bytes();
     let py = |code: String| format!("\"\"\"{HEADER}\"\"\"\n{code}").into_bytes();
+    let ts = |code: String| format!("// {HEADER}\n{code}").into_bytes();
     let files = [
         ("src/v1.rs", rs(rust::messages(&pool)?)),
         ("src/v1.descriptors", descriptor_set(&pool)?),
@@ -48,6 +50,10 @@ pub fn files() -> Result<Files, Box<dyn Error>> {
         (
             "../clients/python/src/taskstore/protocol/messages.py",
             py(python::types(&pool)),
+        ),
+        (
+            "../clients/typescript/src/protocol/v1.ts",
+            ts(typescript::code(&pool)),
         ),
     ];
     Ok(files.map(|(path, bytes)| (root.join(path), bytes)).into())

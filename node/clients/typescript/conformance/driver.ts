@@ -1,0 +1,229 @@
+// Translates the commands of the conformance suite into calls. The protocol is in ../../conformance/README.md.
+
+import { once } from "node:events";
+import { setTimeout as sleep } from "node:timers/promises";
+import { z } from "zod";
+import { BatchError, Failure, Release, Store, StoreError, Worker, queue } from "../src/index.js";
+import type { Created, HandlerContext, Task, TaskState } from "../src/index.js";
+
+type Data = { json: string } | { bytes: string };
+
+interface Script {
+  sleep_ms?: number;
+  block_ms?: number;
+  hold?: "cancellable" | "stubborn";
+  then?: "echo" | "token" | "fail" | "panic" | "retry" | "discard" | "release";
+  message: string;
+  delay_ms?: number;
+}
+
+/** The arguments of all commands. Each has only its own. */
+type Command = Record<"call" | "queue" | "id" | "name" | "key" | "prefix" | "message", string> &
+  Record<"kind" | "value" | "by" | "revision", string> &
+  Record<"n" | "target" | "priority" | "delay_ms" | "tasks_max" | "wait_ms" | "lease_ms", number> &
+  Record<"running_max" | "every_ms" | "concurrency" | "grace_ms", number> &
+  Record<"payload" | "result", Data> & {
+    as?: "json" | "bytes";
+    typed?: boolean;
+    tasks: { payload: Data; id?: string }[];
+    action: "RUN" | "CANCEL" | "DELETE";
+    state: TaskState;
+    scripts: Record<string, Script>;
+  };
+
+const store = new Store({ deadlineMs: Number(process.env.DRIVER_DEADLINE_MS) });
+const claimed = new Map<string, Task>();
+const creates = new Map<number, AbortController>();
+const holds = new Map<string, () => void>();
+const locks = new Map<string, () => Promise<void>>();
+
+function emit(event: string, fields: object): void {
+  console.log(
+    JSON.stringify({ event, ...fields }, (_, value: unknown) => (typeof value === "bigint" ? `${value}` : value)),
+  );
+}
+
+function find<K, V>(map: Map<K, V>, key: K): V {
+  const found = map.get(key);
+  if (found === undefined) throw new Error(`the driver does not know ${String(key)}`);
+  return found;
+}
+
+const fromData = (data: Data): unknown => ("json" in data ? JSON.parse(data.json) : Buffer.from(data.bytes, "base64"));
+
+function toData(value: unknown): Data {
+  if (value === undefined) return { bytes: "" };
+  return value instanceof Uint8Array
+    ? { bytes: Buffer.from(value).toString("base64") }
+    : { json: JSON.stringify(value) };
+}
+
+function toTask(task: Task, as: Command["as"]): object {
+  const payload = toData(as === "bytes" ? task.rawPayload : task.payload);
+  return { id: task.id, state: task.state, lease_token: task.leaseToken, payload };
+}
+
+async function collect<T>(items: AsyncIterable<T>, field: keyof T): Promise<unknown[]> {
+  const all = [];
+  for await (const item of items) all.push(item[field]);
+  return all;
+}
+
+async function follow(script: Script, task: Task, { signal }: HandlerContext, as: Command["as"]): Promise<unknown> {
+  const finished = new Promise<void>((resolve) => holds.set(task.id, resolve));
+  emit("started", toTask(task, as));
+  try {
+    if (script.sleep_ms) await sleep(script.sleep_ms, undefined, { signal });
+    if (script.block_ms) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, script.block_ms);
+    if (script.hold === "stubborn") await finished;
+    if (script.hold === "cancellable") {
+      if (!signal.aborted) await Promise.race([finished, once(signal, "abort")]);
+      signal.throwIfAborted();
+    }
+  } catch (error) {
+    emit("cancelled", { id: task.id });
+    throw error;
+  }
+  switch (script.then ?? "echo") {
+    case "echo":
+      return as === "bytes" ? task.rawPayload : task.payload;
+    case "token":
+      return String(task.leaseToken);
+    case "fail":
+      throw new Error(script.message);
+    case "panic":
+      throw script.message as unknown;
+    case "retry":
+      throw new Failure(script.message, { retryAfterMs: script.delay_ms });
+    case "discard":
+      throw new Failure(script.message, { discard: true });
+    case "release":
+      throw new Release({ delayMs: script.delay_ms });
+  }
+}
+
+const calls: Record<string, (command: Command) => unknown> = {
+  create: ({ n, queue, payload, id, kind, priority, delay_ms }) => {
+    const { signal } = find(creates.set(n, new AbortController()), n);
+    return store.create(queue, fromData(payload), { id, kind, priority, delayMs: delay_ms, signal });
+  },
+  abort: ({ target }) => find(creates, target).abort(),
+  create_many: async ({ queue, tasks }) => {
+    try {
+      return await store.createMany(
+        queue,
+        tasks.map(({ payload, id }) => ({ payload: fromData(payload), id })),
+      );
+    } catch (error) {
+      if (!(error instanceof BatchError)) throw error;
+      return (error as BatchError<Created>).results.map((one) =>
+        one instanceof StoreError ? { error: one.reason } : one,
+      );
+    }
+  },
+  claim: async ({ queue, tasks_max, wait_ms, lease_ms, as }) => {
+    const tasks = await store.claim(queue, { tasksMax: tasks_max, waitMs: wait_ms, leaseMs: lease_ms });
+    for (const task of tasks) claimed.set(task.id, task);
+    return tasks.map((task) => toTask(task, as));
+  },
+  extend: ({ id, lease_ms }) => store.extend(find(claimed, id), { leaseMs: lease_ms }),
+  complete: ({ id, result }) => store.complete(find(claimed, id), fromData(result)),
+  fail: ({ id, message }) => store.fail(find(claimed, id), message),
+  release: ({ id }) => store.release(find(claimed, id)),
+  get: async ({ queue, id, as }) => toTask(await store.get(queue, id), as),
+  result: async ({ queue, id, as }) => {
+    const result = await store.result(queue, id);
+    return toData(as === "bytes" ? (await store.get(queue, id)).rawResult : result);
+  },
+  tasks: ({ queue }) => collect(store.tasks(queue), "id"),
+  cancel: ({ id }) => store.cancel(id),
+  run_now: ({ id }) => store.runNow(id),
+  delete_task: ({ id }) => store.deleteTask(id),
+  act: ({ action, queue, state }) => store.act(action, queue, { states: [state] }),
+
+  queue: async ({ queue }) => {
+    const { paused, rules } = await store.queue(queue);
+    return { paused, running_max: rules.runningMax };
+  },
+  set_queue: ({ queue, running_max }) => store.setQueue(queue, { runningMax: running_max }),
+  stats: ({ queue }) => store.stats(queue),
+  queues: () => collect(store.queues(), "queue"),
+  pause: ({ queue }) => store.pause(queue),
+  resume: ({ queue }) => store.resume(queue),
+  delete_queue: ({ queue }) => store.deleteQueue(queue),
+  set_schedule: ({ name, queue, payload, every_ms }) =>
+    store.setSchedule(name, queue, fromData(payload), { everyMs: every_ms }),
+  schedule: async ({ name }) => {
+    const { queue, everyMs, paused } = await store.schedule(name);
+    return { queue, every_ms: everyMs, paused };
+  },
+  schedules: () => collect(store.schedules(), "name"),
+  run_schedule: ({ name }) => store.runSchedule(name),
+  delete_schedule: ({ name }) => store.deleteSchedule(name),
+
+  record: async ({ key }) => {
+    const record = await store.record(key);
+    return record ? { value: JSON.stringify(record.json()), revision: record.revision } : null;
+  },
+  records: ({ prefix }) => collect(store.records(prefix), "key"),
+  put: ({ key, value }) => store.put(key, JSON.parse(value)),
+  delete: ({ key }) => store.delete(key),
+  add: async ({ key, by }) => String(await store.add(key, BigInt(by))),
+  write: ({ key, revision, value, queue, payload }) =>
+    store.write(
+      [
+        { put: key, value: JSON.parse(value) },
+        { create: queue, payload: fromData(payload) },
+      ],
+      {
+        when: [{ key, revision: BigInt(revision) }],
+      },
+    ),
+  lock: ({ key, lease_ms }) =>
+    new Promise((resolve, reject) => {
+      const released: Promise<void> = store.lock(
+        key,
+        ({ token, signal }) =>
+          new Promise<void>((unlock) => {
+            signal.addEventListener("abort", () => emit("lost", { key }));
+            locks.set(key, () => (unlock(), released));
+            resolve({ token });
+          }),
+        { leaseMs: lease_ms },
+      );
+      released.catch(reject);
+    }),
+  unlock: ({ key }) => find(locks, key)(),
+  watch: async ({ prefix }) => {
+    for await (const records of store.watch(prefix)) {
+      const values = Array.from(records, ([key, record]) => [key, JSON.stringify(record.json())] as const);
+      emit("records", { records: Object.fromEntries(values) });
+    }
+  },
+
+  work: ({ queue: name, concurrency, lease_ms, grace_ms, as, typed, scripts }) => {
+    const byKind = new Map(Object.entries(scripts));
+    const schema = typed ? z.object({ n: z.int() }) : undefined;
+    return new Worker(store, { concurrency, leaseMs: lease_ms, graceMs: grace_ms })
+      .handle(queue<unknown>(name, { schema }), (task, context) => follow(find(byKind, task.kind), task, context, as))
+      .run();
+  },
+  finish: ({ id }) => find(holds, id)(),
+};
+
+async function respond(command: Command): Promise<void> {
+  try {
+    emit("response", { n: command.n, value: await find(new Map(Object.entries(calls)), command.call)(command) });
+  } catch (error) {
+    const reason = error instanceof StoreError ? error.reason : "";
+    emit("response", { n: command.n, error: { reason, message: String(error) } });
+  }
+}
+
+// `readline` would also split at U+2028 and U+2029, which JSON strings may contain.
+let unread = "";
+process.stdin.setEncoding("utf8").on("data", (chunk: string) => {
+  const lines = (unread + chunk).split("\n");
+  unread = lines.pop() ?? "";
+  for (const line of lines) void respond(JSON.parse(line) as Command);
+});

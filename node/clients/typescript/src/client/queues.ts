@@ -1,0 +1,69 @@
+import { StoreError } from "../errors.js";
+import { toFields } from "../protocol/codec.js";
+import * as v1 from "../protocol/v1.js";
+import { nameOf, type QueueRef } from "../queue.js";
+import { path } from "../transport/transport.js";
+import type { CallOptions } from "./base.js";
+import { TaskCalls } from "./tasks.js";
+
+/** The calls on whole queues. */
+export class QueueCalls extends TaskCalls {
+  /** Returns a queue's settings and task counts. One that does not exist is reported as empty. */
+  async queue(queue: QueueRef, { signal }: CallOptions = {}): Promise<v1.Queue> {
+    return v1.decodeQueue(await this.transport.send({ method: "GET", path: path`/queues/${nameOf(queue)}`, signal }));
+  }
+
+  /** Returns a queue's task counts by state, and its cumulative counters. */
+  async stats(queue: QueueRef, { signal }: CallOptions = {}): Promise<v1.QueueStatsResponse> {
+    const request = { path: path`/queues/${nameOf(queue)}/stats`, signal };
+    return v1.decodeQueueStatsResponse(await this.transport.send({ method: "GET", ...request }));
+  }
+
+  /** Lists the queues with this name prefix, sorted by name. */
+  async *queues(prefix = "", call: CallOptions = {}): AsyncGenerator<v1.ListedQueue, void> {
+    for await (const page of this.pages<{ queues: v1.ListedQueueJson[] }>("/queues", { prefix }, call)) {
+      yield* page.queues.map(v1.decodeListedQueue);
+    }
+  }
+
+  /** Updates the given settings and keeps the others, even those unknown to this client. 0 restores a default. */
+  async setQueue(queue: QueueRef, { signal, ...settings }: Partial<v1.QueueRules> & CallOptions): Promise<v1.Queue> {
+    const changed = toFields(settings, v1.QUEUE_RULES_FIELDS);
+    const request = { path: path`/queues/${nameOf(queue)}`, signal };
+    const { rules } = await this.transport.send<v1.QueueJson>({ method: "GET", ...request });
+    return v1.decodeQueue(await this.transport.send({ method: "PUT", ...request, body: { ...rules, ...changed } }));
+  }
+
+  /** Stops delivering a queue's tasks. Running tasks continue, and new ones are accepted. */
+  async pause(queue: QueueRef, call: CallOptions = {}): Promise<v1.Queue> {
+    return v1.decodeQueue(await this.post(path`/queues/${nameOf(queue)}:pause`, {}, call));
+  }
+
+  /** Resumes a paused queue. */
+  async resume(queue: QueueRef, call: CallOptions = {}): Promise<v1.Queue> {
+    return v1.decodeQueue(await this.post(path`/queues/${nameOf(queue)}:resume`, {}, call));
+  }
+
+  /**
+   * Deletes a queue, its settings and its finished tasks. `withTasks` deletes unfinished tasks too.
+   *
+   * Throws `WRONG_STATE` if unfinished tasks remain without `withTasks`, or if the queue stops shrinking.
+   */
+  async deleteQueue(queue: QueueRef, { withTasks, signal }: { withTasks?: boolean } & CallOptions = {}): Promise<void> {
+    const name = nameOf(queue);
+    const request = { path: path`/queues/${name}`, query: { with_tasks: withTasks ? true : undefined }, signal };
+    for (let previous = Infinity; ;) {
+      const { stats, paused, rules } = v1.decodeQueue(await this.transport.send({ method: "DELETE", ...request }));
+      const unfinished = stats.pending + stats.scheduled + stats.available + stats.running + stats.retryable;
+      const remaining = unfinished + stats.completed + stats.discarded + stats.cancelled;
+      // The store clears the settings last, so they can outlive the last task.
+      if (remaining === 0 && !paused && !Object.values(rules).some(Boolean)) return;
+      if (remaining >= previous) {
+        const leftover = remaining > 0 ? `${remaining} tasks` : "its settings";
+        const detail = `queue ${name} was not deleted: ${leftover} remain; stop its producers and try again`;
+        throw new StoreError("WRONG_STATE", detail, { queue: name });
+      }
+      previous = remaining;
+    }
+  }
+}

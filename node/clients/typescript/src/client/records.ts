@@ -1,0 +1,138 @@
+import { ConflictError, hasReason } from "../errors.js";
+import { integer, newId, type Body } from "../protocol/codec.js";
+import type { RecordJson } from "../protocol/v1.js";
+import { hasSchema, nameOf, validate } from "../queue.js";
+import type { CallOptions } from "./base.js";
+import { ScheduleCalls } from "./schedules.js";
+import { decodeKeyValue, decodeWritten, encodeCondition, encodeEffect } from "./transaction.js";
+import type { Condition, Effect, KeyValue, Lease, Written, WrittenJson } from "./transaction.js";
+
+/** Long-poll time of one request of a watch. */
+const WATCH_MS = 30_000;
+
+export interface WriteOptions extends CallOptions {
+  /** Conditions, which must all hold. */
+  when?: readonly Condition[];
+  /** How long the store may wait for the transaction to become possible, at most a minute. */
+  waitMs?: number;
+}
+
+export interface RecordConditions extends CallOptions {
+  /** Compare-and-swap: the record must have this revision, or not exist if it is 0. */
+  revision?: bigint;
+  /** A lease that must still be held. A leased record can be changed only with its own. */
+  lease?: Lease;
+}
+
+interface RecordsJson {
+  records: RecordJson[];
+  revision: string;
+}
+
+interface ChangesJson {
+  changes: { record: RecordJson; removed: boolean }[];
+  revision: string;
+  last_key: string;
+}
+
+/** The calls on key-value records. */
+export class RecordCalls extends ScheduleCalls {
+  /** Returns a record, if it exists. */
+  async record(key: string, { signal }: CallOptions = {}): Promise<KeyValue | undefined> {
+    const request = { path: "/records:get", body: { keys: [key] }, readOnly: true, signal };
+    const { records } = await this.transport.send<RecordsJson>({ method: "POST", ...request });
+    return records.map(decodeKeyValue)[0];
+  }
+
+  /** Lists the records with this key prefix, sorted by key. */
+  async *records(prefix = "", options: { descending?: boolean } & CallOptions = {}): AsyncGenerator<KeyValue, void> {
+    for await (const page of this.pages<RecordsJson>("/records", { prefix, descending: options.descending }, options)) {
+      yield* page.records.map(decodeKeyValue);
+    }
+  }
+
+  /** A transaction: applies all effects, or none if a condition fails or a record has another lease holder. */
+  async write(effects: readonly Effect[], { when = [], waitMs = 0, signal }: WriteOptions = {}): Promise<Written> {
+    const encoded: Body[] = [];
+    for (const effect of effects) {
+      if ("create" in effect) {
+        const { create: queue, payload, ...options } = effect;
+        if (hasSchema(queue)) await validate(queue, payload);
+        encoded.push({ create: { queue: nameOf(queue), task: this.newTask(queue, payload, options).body } });
+      } else {
+        encoded.push(encodeEffect(effect));
+      }
+    }
+    const body = { request_id: newId(), conditions: when.map(encodeCondition), effects: encoded };
+    const request = { path: "/records:write", body, waitMs: integer("waitMs", waitMs), signal };
+    return decodeWritten(await this.transport.send<WrittenJson>({ method: "POST", ...request }));
+  }
+
+  /** Sets a value, as JSON unless it is a `Uint8Array`, and returns its revision. Throws `ConflictError`. */
+  async put(key: string, value: unknown, options: { ttlMs?: number } & RecordConditions = {}): Promise<bigint> {
+    return (await this.writeOne(key, { put: key, value, ttlMs: options.ttlMs }, options)).revision;
+  }
+
+  /** Deletes a record, if it exists. Throws `ConflictError`. */
+  async delete(key: string, options: RecordConditions = {}): Promise<void> {
+    await this.writeOne(key, { delete: key }, options);
+  }
+
+  /**
+   * Increments a counter and returns its new value. `ttlMs` starts at the first increment.
+   *
+   * Throws `ConflictError` if the sum would exceed `max`.
+   */
+  async add(
+    key: string,
+    by: number | bigint = 1,
+    { max, ttlMs, signal }: { max?: number | bigint; ttlMs?: number } & CallOptions = {},
+  ): Promise<number> {
+    return Number((await this.writeOne(key, { add: key, by, max, ttlMs }, { signal })).added[0]);
+  }
+
+  /** Yields all records under a prefix by key: immediately, then after each change. An error ends the iteration. */
+  async *watch(prefix = "", { signal }: CallOptions = {}): AsyncGenerator<Map<string, KeyValue>, undefined> {
+    for (;;) {
+      const records = new Map<string, KeyValue>();
+      let revision: string | undefined;
+      for await (const page of this.pages<RecordsJson>("/records", { prefix }, { signal })) {
+        revision ??= page.revision;
+        for (const record of page.records.map(decodeKeyValue)) records.set(record.key, record);
+      }
+      yield new Map(records);
+      try {
+        for (let after = { after_revision: revision, after_key: "" }; ;) {
+          const request = { path: "/records:changes", body: { prefix, ...after }, waitMs: WATCH_MS, signal };
+          const response = await this.transport.send<ChangesJson>({ method: "POST", readOnly: true, ...request });
+          after = { after_revision: response.revision, after_key: response.last_key };
+          for (const change of response.changes) {
+            const record = decodeKeyValue(change.record);
+            if (change.removed) records.delete(record.key);
+            else records.set(record.key, record);
+          }
+          if (response.changes.length > 0) yield new Map(records);
+        }
+      } catch (error) {
+        // The tombstones were compacted, so only a new list shows what was deleted.
+        if (!hasReason(error, "COMPACTED")) throw error;
+      }
+    }
+  }
+
+  /** @internal */
+  protected async writeOne(key: string, effect: Effect, options: RecordConditions & WriteOptions): Promise<Written> {
+    const { revision, lease, waitMs, signal } = options;
+    const when = [...(revision === undefined ? [] : [{ key, revision }]), ...(lease ? [lease] : [])];
+    const written = await this.write([effect], { when, waitMs, signal });
+    if (written.done) return written;
+    const [found] = written.found;
+    if (found?.leaseToken && lease?.key !== key) {
+      const detail = `record ${key} is leased by ${found.holder || "another holder"}`;
+      throw new ConflictError("LEASE_HELD", detail, written.found);
+    }
+    let detail = found ? `record ${key} has revision ${found.revision}` : `there is no record ${key}`;
+    if ("add" in effect) detail = `record ${key} would exceed ${String(effect.max)}`;
+    throw new ConflictError("REVISION_MISMATCH", detail, written.found);
+  }
+}

@@ -1,0 +1,97 @@
+import { hostname } from "node:os";
+import { ConflictError, hasReason } from "../errors.js";
+import { integer } from "../protocol/codec.js";
+import { WRITE_WAIT_MS_MAX } from "../protocol/v1.js";
+import { path } from "../transport/transport.js";
+import type { CallOptions } from "./base.js";
+import { RenewedLock, type Lock } from "./lock.js";
+import { RecordCalls } from "./records.js";
+import type { AcquireOptions, Lease } from "./transaction.js";
+
+/** The store's default lease duration. */
+const LEASE_MS = 30_000;
+
+export interface LockOptions extends AcquireOptions, CallOptions {
+  /** How long to wait for another holder before throwing `ConflictError`. May be `Infinity`. */
+  waitMs?: number;
+}
+
+/**
+ * A client for one namespace of a store. Create one and share it.
+ *
+ * Omitted options come from the environment: `TASKSTORE_ENDPOINTS`, `TASKSTORE_CA_FILE` and so on.
+ */
+export class Store extends RecordCalls {
+  /**
+   * Runs `work` while holding a lock, which is a lease on the record `key`, and returns its result.
+   *
+   * By default, this waits forever for the lock and deletes the record afterwards. It throws `LEASE_LOST` if the lock
+   * was lost before `work` ended.
+   */
+  async lock<T>(key: string, work: (lock: Lock) => T | Promise<T>, options: LockOptions = {}): Promise<T> {
+    const { leaseMs = LEASE_MS, waitMs = Infinity, holder = hostname(), drop = true, signal } = options;
+    const { lease, sentAt } = await this.#acquire(key, { leaseMs, waitMs, holder, drop, signal });
+    const { logger } = this.transport;
+    const extend = (signal: AbortSignal, deadlineMs: number) => this.#extend(lease, leaseMs, signal, deadlineMs);
+    const lock = new RenewedLock(lease, leaseMs || LEASE_MS, sentAt, extend, logger);
+    const release = async () => {
+      const { isLost } = lock;
+      lock.stop();
+      if (isLost) throw lock.signal.reason;
+      await this.releaseLease(lease);
+    };
+    let result: T;
+    try {
+      result = await work(lock);
+    } catch (error) {
+      await release().catch((failure: unknown) => logger.warn(`failed to release lock ${key}: ${String(failure)}`));
+      throw error;
+    }
+    await release();
+    return result;
+  }
+
+  /** Acquires the lease on a record, which need not exist. Unlike `lock`, this neither waits by default nor renews. */
+  async acquire(key: string, options: LockOptions = {}): Promise<Lease> {
+    return (await this.#acquire(key, options)).lease;
+  }
+
+  /** Renews a record's lease, and returns its duration in milliseconds. */
+  extendLease(lease: Lease, { leaseMs = 0, signal }: { leaseMs?: number } & CallOptions = {}): Promise<number> {
+    return this.#extend(lease, leaseMs, signal);
+  }
+
+  /** Releases a record's lease. */
+  async releaseLease({ key, token }: Lease, call: CallOptions = {}): Promise<void> {
+    await this.post(path`/records/${key}:release`, { lease_token: String(token) }, call);
+  }
+
+  async #extend({ key, token }: Lease, leaseMs: number, signal?: AbortSignal, deadlineMs?: number): Promise<number> {
+    const body = { lease_token: String(token), lease_ms: integer("leaseMs", leaseMs) };
+    const request = { path: path`/records/${key}:extend`, body, signal, deadlineMs };
+    return (await this.transport.send<{ lease_ms: number }>({ method: "POST", ...request })).lease_ms;
+  }
+
+  /** Also returns the earliest time at which the lease can have started. */
+  async #acquire(key: string, options: LockOptions): Promise<{ lease: Lease; sentAt: number }> {
+    const { holder, drop, leaseMs = 0, waitMs = 0, signal } = options;
+    for (const end = performance.now() + waitMs; ;) {
+      let sentAt = performance.now();
+      const leftMs = Math.max(end - sentAt, 0);
+      try {
+        const wait = { waitMs: Math.min(leftMs, WRITE_WAIT_MS_MAX), signal };
+        const { revision } = await this.writeOne(key, { acquire: key, holder, leaseMs, drop }, wait);
+        const lease = { key, token: revision };
+        while (performance.now() - sentAt > (leaseMs || LEASE_MS) / 3) {
+          // The lease started at an unknown point in the long poll, so renew it.
+          sentAt = performance.now();
+          await this.#extend(lease, leaseMs, signal);
+        }
+        return { lease, sentAt };
+      } catch (error) {
+        const keepsWaiting = error instanceof ConflictError && leftMs > WRITE_WAIT_MS_MAX;
+        if (!keepsWaiting && !hasReason(error, "LEASE_LOST")) throw error;
+      }
+    }
+  }
+}

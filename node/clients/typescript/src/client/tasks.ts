@@ -1,0 +1,158 @@
+import { TaskFailedError, allSucceeded, hasReason, type StoreError } from "../errors.js";
+import { Failure, Release, encodeOutcome, encodeRenewal, leaseJson, settleJson } from "../outcome.js";
+import type { FailureOptions, Outcome, TaskLease } from "../outcome.js";
+import { batches } from "../protocol/batches.js";
+import { integer, itemError, newId, toFields, type ItemJson } from "../protocol/codec.js";
+import { FILTER_FIELDS, GET_WAIT_MS_MAX, type Filter, type TaskJson, type TaskState } from "../protocol/v1.js";
+import { nameOf, type QueueRef } from "../queue.js";
+import { decodeClaimed, decodeTask, type ClaimedJson, type Task } from "../task.js";
+import { outcomeUnknown } from "../transport/retry.js";
+import { path } from "../transport/transport.js";
+import type { CallOptions } from "./base.js";
+import { ProducerCalls } from "./producer.js";
+
+export interface ClaimOptions extends CallOptions {
+  /** Defaults to 1. */
+  tasksMax?: number;
+  /** Long polling: how long to wait for the first task, at most a minute. */
+  waitMs?: number;
+  /** Defaults to each task's own lease duration. */
+  leaseMs?: number;
+  /** A name that is shown on the running tasks. */
+  worker?: string;
+}
+
+export interface ListOptions extends CallOptions {
+  states?: readonly TaskState[];
+  /** Only tasks that have all of these labels. */
+  labels?: readonly string[];
+  /** Include payloads and results. */
+  full?: boolean;
+}
+
+/** The calls that read, claim, settle and manage tasks. */
+export class TaskCalls extends ProducerCalls {
+  /** Returns a task. With `waitMs`, waits up to that long for it to finish. The queue only supplies the types. */
+  async get<P, R>(
+    _queue: QueueRef<P, R>,
+    id: string,
+    { waitMs = 0, signal }: { waitMs?: number } & CallOptions = {},
+  ): Promise<Task<P, R>> {
+    const request = { path: path`/tasks/${id}`, query: { view: "FULL" }, waitMs: integer("waitMs", waitMs), signal };
+    return decodeTask(await this.transport.send({ method: "GET", ...request }));
+  }
+
+  /**
+   * Waits for a task to finish and returns its result. Throws `TaskFailedError` if it was discarded or cancelled.
+   *
+   * For a timeout, pass `signal: AbortSignal.timeout(ms)`.
+   */
+  async result<R>(queue: QueueRef<unknown, R>, id: string, { signal }: CallOptions = {}): Promise<R> {
+    for (;;) {
+      const task = await this.get(queue, id, { waitMs: GET_WAIT_MS_MAX, signal });
+      if (task.state === "COMPLETED") return task.result as R;
+      if (task.state === "DISCARDED" || task.state === "CANCELLED") throw new TaskFailedError(task);
+    }
+  }
+
+  /** Lists a queue's tasks in creation order. */
+  async *tasks<P, R>(queue: QueueRef<P, R>, options: ListOptions = {}): AsyncGenerator<Task<P, R>, void> {
+    const { full, states, labels } = options;
+    const query = { view: full ? "FULL" : "BASIC", states: states?.join(), labels: labels?.join() };
+    for await (const page of this.pages<{ tasks: TaskJson[] }>(path`/queues/${nameOf(queue)}/tasks`, query, options)) {
+      yield* page.tasks.map(decodeTask<P, R>);
+    }
+  }
+
+  /** Leases tasks from the first queue that has any. The caller must extend and settle them, as `Worker` does. */
+  async claim<P, R>(
+    queues: QueueRef<P, R> | QueueRef<P, R>[],
+    { tasksMax = 1, waitMs = 0, leaseMs = 0, worker, signal }: ClaimOptions = {},
+  ): Promise<Task<P, R>[]> {
+    const body = {
+      queues: [queues].flat().map(nameOf),
+      claim_id: newId(),
+      tasks_max: integer("tasksMax", tasksMax),
+      lease_ms: integer("leaseMs", leaseMs),
+      worker,
+    };
+    const request = { path: "/tasks:claim", body, waitMs: integer("waitMs", waitMs), signal };
+    const { tasks } = await this.transport.send<{ tasks: ClaimedJson[] }>({ method: "POST", ...request });
+    return tasks.map(decodeClaimed<P, R>);
+  }
+
+  /** Renews a task's lease, optionally reports progress, and returns the lease duration in milliseconds. */
+  async extend(task: TaskLease, options: { leaseMs?: number; progress?: string } & CallOptions = {}): Promise<number> {
+    const body = { lease_token: String(task.leaseToken), ...encodeRenewal(options.leaseMs, options.progress).fields };
+    return (await this.post<{ lease_ms: number }>(path`/tasks/${task.id}:extend`, body, options)).lease_ms;
+  }
+
+  /** Completes a claimed task. The result is a JSON value or a `Uint8Array`, up to 64 KiB. */
+  async complete(task: TaskLease, result?: unknown, call: CallOptions = {}): Promise<void> {
+    await this.#settleOne(task, { result }, call);
+  }
+
+  /** Fails a claimed task. It is retried with backoff, unless `discard` dead-letters it. */
+  async fail(task: TaskLease, message: string, options: FailureOptions & CallOptions = {}): Promise<void> {
+    await this.#settleOne(task, new Failure(message, options), options);
+  }
+
+  /** Returns a claimed task to its queue, without using an attempt. */
+  async release(task: TaskLease, options: { delayMs?: number } & CallOptions = {}): Promise<void> {
+    await this.#settleOne(task, new Release(options), options);
+  }
+
+  async #settleOne(task: TaskLease, outcome: Outcome, call: CallOptions): Promise<void> {
+    const { action, fields } = encodeOutcome(outcome);
+    await this.post(path`/tasks/${task.id}:${action}`, { lease_token: String(task.leaseToken), ...fields }, call);
+  }
+
+  /** Settles any number of claimed tasks. Throws `BatchError` if some were rejected. */
+  async settle(outcomes: Iterable<readonly [TaskLease, Outcome]>, call: CallOptions = {}): Promise<void> {
+    const items = Array.from(outcomes, ([task, outcome]) => ({ lease: leaseJson(task), ...encodeOutcome(outcome) }));
+    const errors: (StoreError | undefined)[] = [];
+    try {
+      for (const batch of batches(items)) {
+        const settles = batch.map((item) => settleJson(item.lease, item));
+        const { results } = await this.post<{ results: ItemJson<object>[] }>("/tasks:settle", { settles }, call);
+        errors.push(...results.map(({ error }) => error && itemError(error)));
+      }
+    } catch (error) {
+      throw errors.length > 0 ? outcomeUnknown(error) : error;
+    }
+    allSucceeded(errors);
+  }
+
+  /** Cancels a task. A running handler's signal is aborted at its next lease renewal. */
+  async cancel(id: string, call: CallOptions = {}): Promise<void> {
+    await this.post(path`/tasks/${id}:cancel`, {}, call);
+  }
+
+  /** Runs a waiting task now, or retries (redrives) a discarded or cancelled one. */
+  async runNow(id: string, call: CallOptions = {}): Promise<void> {
+    await this.post(path`/tasks/${id}:run`, {}, call);
+  }
+
+  /** Deletes a task in any state, if it exists. Its id can be reused. */
+  async deleteTask(id: string, { signal }: CallOptions = {}): Promise<void> {
+    try {
+      await this.transport.send({ method: "DELETE", path: path`/tasks/${id}`, signal });
+    } catch (error) {
+      if (!hasReason(error, "TASK_NOT_FOUND")) throw error;
+    }
+  }
+
+  /** Retries, cancels or deletes all matching tasks of a queue, and returns their number. */
+  async act(
+    action: "RUN" | "CANCEL" | "DELETE",
+    queue: QueueRef,
+    { signal, ...matching }: Partial<Omit<Filter, "queue">> & CallOptions = {},
+  ): Promise<number> {
+    const body = { action, filter: toFields({ ...matching, queue: nameOf(queue) }, FILTER_FIELDS) };
+    for (let changed = 0; ;) {
+      const { tasks, more } = await this.post<{ tasks: number; more: boolean }>("/tasks:act", body, { signal });
+      changed += tasks;
+      if (!more) return changed;
+    }
+  }
+}

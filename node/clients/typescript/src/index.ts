@@ -1,0 +1,21 @@
+export type { CallOptions, StoreOptions } from "./client/base.js";
+export type { Lock } from "./client/lock.js";
+export type { RecordConditions, WriteOptions } from "./client/records.js";
+export type { Schedule, ScheduleOptions } from "./client/schedules.js";
+export { Store, type LockOptions } from "./client/store.js";
+export type { ClaimOptions, ListOptions } from "./client/tasks.js";
+export type { Condition, Effect, KeyValue, Lease, Written } from "./client/transaction.js";
+export { BatchError, ConflictError, StoreError, TaskFailedError } from "./errors.js";
+export type { Logger } from "./logger.js";
+export { Failure, Release, type FailureOptions, type Outcome } from "./outcome.js";
+export type {
+  ListedQueue,
+  Queue as QueueInfo,
+  QueueRules as QueueSettings,
+  QueueStatsResponse as QueueStats,
+  TaskState,
+} from "./protocol/v1.js";
+export { queue, type Queue, type QueueRef, type Schema } from "./queue.js";
+export type { Created, NewTask, Task, TaskOptions } from "./task.js";
+export type { Handler, HandlerContext, Middleware } from "./worker/handler.js";
+export { Worker, type WorkerOptions } from "./worker/worker.js";

@@ -1,0 +1,797 @@
+// Generated from the `.proto` files by `cargo program --bin protogen`. Do not edit.
+
+export const NEW_TASK_KIND_BYTES_MAX = 128;
+export const NEW_TASK_PAYLOAD_BYTES_MAX = 1048576;
+export const NEW_TASK_CONTENT_TYPE_BYTES_MAX = 128;
+export const NEW_TASK_PRIORITY_MAX = 9;
+export const NEW_TASK_LEASE_MS_MAX = 86400000;
+export const NEW_TASK_ATTEMPTS_MAX = 1000;
+export const NEW_TASK_UNIQUE_KEY_BYTES_MAX = 128;
+export const NEW_TASK_GROUP_BYTES_MAX = 128;
+export const NEW_TASK_LABELS_MAX = 8;
+export const NEW_TASK_LABELS_BYTES_MAX = 128;
+export const CREATE_BATCH_TASKS_MAX = 1000;
+export const CLAIM_QUEUES_MAX = 16;
+export const CLAIM_TASKS_MAX = 1000;
+export const CLAIM_BYTES_MAX = 3145728;
+export const CLAIM_WAIT_MS_MAX = 60000;
+export const CLAIM_LEASE_MS_MAX = 86400000;
+export const CLAIM_CLAIM_ID_BYTES_MAX = 64;
+export const CLAIM_WORKER_BYTES_MAX = 64;
+export const EXTEND_LEASE_MS_MAX = 86400000;
+export const EXTEND_PROGRESS_BYTES_MAX = 4096;
+export const COMPLETE_RESULT_BYTES_MAX = 65536;
+export const FAIL_RETRY_AFTER_MS_MAX = 315360000000;
+export const RELEASE_DELAY_MS_MAX = 315360000000;
+export const SETTLE_BATCH_SETTLES_MAX = 1000;
+export const FILTER_KIND_BYTES_MAX = 128;
+export const FILTER_LABELS_MAX = 8;
+export const FILTER_LABELS_BYTES_MAX = 128;
+export const ACT_IDS_MAX = 1000;
+export const GET_WAIT_MS_MAX = 60000;
+export const LIST_PAGE_SIZE_MAX = 1000;
+export const LIST_LABELS_MAX = 8;
+export const LIST_LABELS_BYTES_MAX = 128;
+export const LIST_QUEUES_PREFIX_BYTES_MAX = 63;
+export const LIST_QUEUES_PAGE_SIZE_MAX = 1000;
+export const PUT_RECORD_VALUE_BYTES_MAX = 262144;
+export const PUT_RECORD_TTL_MS_MAX = 315360000000;
+export const PUT_RECORD_REQUEST_ID_BYTES_MAX = 128;
+export const DELETE_RECORD_REQUEST_ID_BYTES_MAX = 128;
+export const ACQUIRE_RECORD_HOLDER_BYTES_MAX = 128;
+export const ACQUIRE_RECORD_LEASE_MS_MAX = 86400000;
+export const ACQUIRE_RECORD_WAIT_MS_MAX = 60000;
+export const ACQUIRE_RECORD_REQUEST_ID_BYTES_MAX = 128;
+export const QUEUE_RULES_ATTEMPTS_MAX = 1000;
+export const QUEUE_RULES_CRASHES_MAX = 1000;
+export const QUEUE_RULES_RETRY_MS_FIRST_MAX = 315360000000;
+export const QUEUE_RULES_RETRY_MS_MAX = 315360000000;
+export const QUEUE_RULES_STARTS_MAX = 1000000;
+export const QUEUE_RULES_STARTS_PER_MS_MAX = 86400000;
+export const QUEUE_RULES_KEEP_MS_MAX = 7776000000;
+export const QUEUE_RULES_KEEP_TASKS_MAX = 1000000;
+export const GET_RECORDS_KEYS_MAX = 1000;
+export const LIST_RECORDS_PREFIX_BYTES_MAX = 512;
+export const LIST_RECORDS_PAGE_SIZE_MAX = 1000;
+export const WRITE_REQUEST_ID_BYTES_MAX = 128;
+export const WRITE_WAIT_MS_MAX = 60000;
+export const PUT_VALUE_BYTES_MAX = 262144;
+export const PUT_TTL_MS_MAX = 315360000000;
+export const ADD_TTL_MS_MAX = 315360000000;
+export const ACQUIRE_HOLDER_BYTES_MAX = 128;
+export const ACQUIRE_LEASE_MS_MAX = 86400000;
+export const CHANGES_PREFIX_BYTES_MAX = 512;
+export const CHANGES_WAIT_MS_MAX = 60000;
+export const LIST_SCHEDULES_PAGE_SIZE_MAX = 1000;
+
+const EMPTY = Buffer.alloc(0);
+
+function fromBase64(text: string): Uint8Array {
+  return text ? Buffer.from(text, "base64") : EMPTY;
+}
+
+export interface CreateResponse {
+  id: string;
+  revision: bigint;
+  /** True if nothing was created: the request was a retry, or was deduplicated by its unique_key. */
+  existed: boolean;
+}
+
+export interface CreateResponseJson {
+  id?: string;
+  revision?: string;
+  existed?: boolean;
+}
+
+export function decodeCreateResponse(json: CreateResponseJson): CreateResponse {
+  return {
+    id: json.id ?? "",
+    revision: BigInt(json.revision ?? 0),
+    existed: json.existed ?? false,
+  };
+}
+
+/** Selects the tasks in a queue that match all given fields. */
+export interface Filter {
+  /** Queue to select tasks from. */
+  queue: string;
+  /**
+   * Only tasks in these states. Empty means DISCARDED (dead-lettered) for a retry, and otherwise every state that
+   * the action applies to.
+   */
+  states: TaskState[];
+  /** Only tasks of this kind. At most 128 bytes, no control characters. */
+  kind: string;
+  /** Unix time in milliseconds: only tasks that finished at or after it. */
+  finishedFromMs: number;
+  /** Unix time in milliseconds: only tasks that finished before it. */
+  finishedBeforeMs: number;
+  /** Only tasks that have all of these labels. At most 8 items. Each at most 128 bytes, no control characters. */
+  labels: string[];
+}
+
+export interface FilterJson {
+  queue?: string;
+  states?: TaskState[];
+  kind?: string;
+  finished_from_ms?: number;
+  finished_before_ms?: number;
+  labels?: string[];
+}
+
+export function decodeFilter(json: FilterJson): Filter {
+  return {
+    queue: json.queue ?? "",
+    states: json.states ?? [],
+    kind: json.kind ?? "",
+    finishedFromMs: json.finished_from_ms ?? 0,
+    finishedBeforeMs: json.finished_before_ms ?? 0,
+    labels: json.labels ?? [],
+  };
+}
+
+export const FILTER_FIELDS = {
+  queue: "queue",
+  states: "states",
+  kind: "kind",
+  finishedFromMs: "finished_from_ms",
+  finishedBeforeMs: "finished_before_ms",
+  labels: "labels",
+};
+
+export interface ListedQueue {
+  namespace: string;
+  queue: string;
+  stats: QueueStatsResponse;
+  /** Samples, oldest first. */
+  recent: QueueSample[];
+  paused: boolean;
+  /** Whether the queue has non-default settings. */
+  hasRules: boolean;
+  /** Queue length limit; 0 means unlimited. */
+  maxLength: number;
+  /** Queue size limit; 0 means unlimited. */
+  maxBytes: number;
+}
+
+export interface ListedQueueJson {
+  namespace?: string;
+  queue?: string;
+  stats?: QueueStatsResponseJson;
+  recent?: QueueSampleJson[];
+  paused?: boolean;
+  has_rules?: boolean;
+  max_length?: number;
+  max_bytes?: number;
+}
+
+export function decodeListedQueue(json: ListedQueueJson): ListedQueue {
+  return {
+    namespace: json.namespace ?? "",
+    queue: json.queue ?? "",
+    stats: decodeQueueStatsResponse(json.stats ?? {}),
+    recent: (json.recent ?? []).map(decodeQueueSample),
+    paused: json.paused ?? false,
+    hasRules: json.has_rules ?? false,
+    maxLength: json.max_length ?? 0,
+    maxBytes: json.max_bytes ?? 0,
+  };
+}
+
+export interface NewTask {
+  /** Task id, which makes the create idempotent: 1 to 128 bytes, no control characters. Defaults to a new UUIDv7. */
+  id: string;
+  /** Application-defined task type. At most 128 bytes, no control characters. */
+  kind: string;
+  /** Input for the worker. At most 1 MiB. */
+  payload: Uint8Array;
+  /** Media type of the payload, such as application/json. At most 128 bytes, no control characters. */
+  contentType: string;
+  /** Priority: lower values are claimed first. At most 9. */
+  priority: number;
+  /** Unix time in milliseconds until which the task is delayed; 0 means no delay. */
+  notBeforeMs: number;
+  /** Lease duration; 0 means the default of 30 s. 0, or 100 to 86,400,000 ms. */
+  leaseMs: number;
+  /**
+   * Maximum attempts before the task is dead-lettered; 0 means the queue's setting (by default 40, over about 28
+   * hours). At most 1,000.
+   */
+  attemptsMax: number;
+  /**
+   * Deduplication key: if a task with this key is already waiting in the queue, nothing is created and the
+   * response has that task's id. At most 128 bytes, no control characters.
+   */
+  uniqueKey: string;
+  /** Also deduplicate against a running task with the same unique key. */
+  uniqueRunning: boolean;
+  /** Cancel a waiting task with the same unique key, and create this one instead (debouncing). */
+  replace: boolean;
+  /**
+   * Group for fair queuing, such as a tenant id. A queue serves its groups round-robin, and can limit their
+   * concurrency or keep each in FIFO order. At most 128 bytes, no control characters.
+   */
+  group: string;
+  /**
+   * Dependency: the id of a task that waits until this task and its other children have finished. The parent must
+   * already be pending, or come earlier in the same request.
+   */
+  parent: string;
+  /**
+   * Labels for listing tasks and for bulk actions, such as "customer=7". At most 8 items. Each at most 128 bytes,
+   * no control characters.
+   */
+  labels: string[];
+  /** Timeout: an attempt that runs longer fails, even if its lease is extended; 0 means no timeout. */
+  runMsMax: number;
+  /**
+   * Unix time in milliseconds of the task's expiration: it is dead-lettered if no worker has started it by then; 0
+   * means never.
+   */
+  startByMs: number;
+  /** Trace context: the W3C traceparent header. */
+  traceparent: string;
+  /** Trace context: the W3C tracestate header. */
+  tracestate: string;
+}
+
+export interface NewTaskJson {
+  id?: string;
+  kind?: string;
+  payload?: string;
+  content_type?: string;
+  priority?: number;
+  not_before_ms?: number;
+  lease_ms?: number;
+  attempts_max?: number;
+  unique_key?: string;
+  unique_running?: boolean;
+  replace?: boolean;
+  group?: string;
+  parent?: string;
+  labels?: string[];
+  run_ms_max?: number;
+  start_by_ms?: number;
+  traceparent?: string;
+  tracestate?: string;
+}
+
+export function decodeNewTask(json: NewTaskJson): NewTask {
+  return {
+    id: json.id ?? "",
+    kind: json.kind ?? "",
+    payload: fromBase64(json.payload ?? ""),
+    contentType: json.content_type ?? "",
+    priority: json.priority ?? 0,
+    notBeforeMs: json.not_before_ms ?? 0,
+    leaseMs: json.lease_ms ?? 0,
+    attemptsMax: json.attempts_max ?? 0,
+    uniqueKey: json.unique_key ?? "",
+    uniqueRunning: json.unique_running ?? false,
+    replace: json.replace ?? false,
+    group: json.group ?? "",
+    parent: json.parent ?? "",
+    labels: json.labels ?? [],
+    runMsMax: json.run_ms_max ?? 0,
+    startByMs: json.start_by_ms ?? 0,
+    traceparent: json.traceparent ?? "",
+    tracestate: json.tracestate ?? "",
+  };
+}
+
+export const NEW_TASK_FIELDS = {
+  id: "id",
+  kind: "kind",
+  payload: "payload",
+  contentType: "content_type",
+  priority: "priority",
+  notBeforeMs: "not_before_ms",
+  leaseMs: "lease_ms",
+  attemptsMax: "attempts_max",
+  uniqueKey: "unique_key",
+  uniqueRunning: "unique_running",
+  replace: "replace",
+  group: "group",
+  parent: "parent",
+  labels: "labels",
+  runMsMax: "run_ms_max",
+  startByMs: "start_by_ms",
+  traceparent: "traceparent",
+  tracestate: "tracestate",
+};
+
+export interface Queue {
+  namespace: string;
+  queue: string;
+  paused: boolean;
+  /** Queue settings. */
+  rules: QueueRules;
+  stats: QueueStatsResponse;
+}
+
+export interface QueueJson {
+  namespace?: string;
+  queue?: string;
+  paused?: boolean;
+  rules?: QueueRulesJson;
+  stats?: QueueStatsResponseJson;
+}
+
+export function decodeQueue(json: QueueJson): Queue {
+  return {
+    namespace: json.namespace ?? "",
+    queue: json.queue ?? "",
+    paused: json.paused ?? false,
+    rules: decodeQueueRules(json.rules ?? {}),
+    stats: decodeQueueStatsResponse(json.stats ?? {}),
+  };
+}
+
+/** Queue settings. 0 selects the default, which is unlimited unless stated otherwise. */
+export interface QueueRules {
+  /**
+   * Maximum attempts before a task is dead-lettered, for new tasks that don't set their own. Defaults to 40. At
+   * most 1,000.
+   */
+  attemptsMax: number;
+  /**
+   * Maximum lease expirations before a task is dead-lettered. Defaults to 5, or to the task's maximum attempts if
+   * that is higher. At most 1,000.
+   */
+  crashesMax: number;
+  /**
+   * Initial backoff: the delay after the first failure, doubled after each further one. Defaults to 1 second. At
+   * most 3,650 days.
+   */
+  retryMsFirst: number;
+  /** Maximum backoff between attempts. Defaults to 1 hour. At most 3,650 days. */
+  retryMsMax: number;
+  /** Concurrency limit: the maximum number of running tasks, across all workers. */
+  runningMax: number;
+  /** Concurrency limit per group: the maximum number of running tasks in each group. */
+  groupRunningMax: number;
+  /** Rate limit: the maximum number of attempts started per period, in a sliding window. At most 1,000,000. */
+  startsMax: number;
+  /** Rate limit period. Defaults to 1 second. At most 1 day. */
+  startsPerMs: number;
+  /**
+   * Retention: how long completed tasks are kept. Defaults to 1 day. A nearly full store removes them sooner. At
+   * most 90 days.
+   */
+  keepMs: number;
+  /**
+   * Retention count: how many completed tasks are kept for longer than a minute. Defaults to the maximum. At most
+   * 1,000,000.
+   */
+  keepTasks: number;
+  /**
+   * FIFO groups: run each group's tasks one at a time, in creation order. A failed task blocks its group until it
+   * finishes. Can be changed only while the queue has no unfinished tasks.
+   */
+  ordered: boolean;
+  /**
+   * Queue length limit: the maximum number of unfinished tasks, including running ones. A create that would exceed
+   * it is rejected with QUEUE_FULL; retries and redrives never are.
+   */
+  maxLength: number;
+  /**
+   * Queue size limit: the maximum total payload size of the unfinished tasks. A create that would exceed it is
+   * rejected with QUEUE_FULL, or with TOO_LARGE if its payload alone does.
+   */
+  maxBytes: number;
+}
+
+export interface QueueRulesJson {
+  attempts_max?: number;
+  crashes_max?: number;
+  retry_ms_first?: number;
+  retry_ms_max?: number;
+  running_max?: number;
+  group_running_max?: number;
+  starts_max?: number;
+  starts_per_ms?: number;
+  keep_ms?: number;
+  keep_tasks?: number;
+  ordered?: boolean;
+  max_length?: number;
+  max_bytes?: number;
+}
+
+export function decodeQueueRules(json: QueueRulesJson): QueueRules {
+  return {
+    attemptsMax: json.attempts_max ?? 0,
+    crashesMax: json.crashes_max ?? 0,
+    retryMsFirst: json.retry_ms_first ?? 0,
+    retryMsMax: json.retry_ms_max ?? 0,
+    runningMax: json.running_max ?? 0,
+    groupRunningMax: json.group_running_max ?? 0,
+    startsMax: json.starts_max ?? 0,
+    startsPerMs: json.starts_per_ms ?? 0,
+    keepMs: json.keep_ms ?? 0,
+    keepTasks: json.keep_tasks ?? 0,
+    ordered: json.ordered ?? false,
+    maxLength: json.max_length ?? 0,
+    maxBytes: json.max_bytes ?? 0,
+  };
+}
+
+export const QUEUE_RULES_FIELDS = {
+  attemptsMax: "attempts_max",
+  crashesMax: "crashes_max",
+  retryMsFirst: "retry_ms_first",
+  retryMsMax: "retry_ms_max",
+  runningMax: "running_max",
+  groupRunningMax: "group_running_max",
+  startsMax: "starts_max",
+  startsPerMs: "starts_per_ms",
+  keepMs: "keep_ms",
+  keepTasks: "keep_tasks",
+  ordered: "ordered",
+  maxLength: "max_length",
+  maxBytes: "max_bytes",
+};
+
+export interface QueueSample {
+  /** Age of the sample. */
+  agoMs: number;
+  available: number;
+  createdTotal: number;
+  completedTotal: number;
+  failedTotal: number;
+}
+
+export interface QueueSampleJson {
+  ago_ms?: number;
+  available?: number;
+  created_total?: number;
+  completed_total?: number;
+  failed_total?: number;
+}
+
+export function decodeQueueSample(json: QueueSampleJson): QueueSample {
+  return {
+    agoMs: json.ago_ms ?? 0,
+    available: json.available ?? 0,
+    createdTotal: json.created_total ?? 0,
+    completedTotal: json.completed_total ?? 0,
+    failedTotal: json.failed_total ?? 0,
+  };
+}
+
+export interface QueueStatsResponse {
+  scheduled: number;
+  available: number;
+  running: number;
+  retryable: number;
+  /** Completed tasks that are still retained. */
+  completed: number;
+  /** Dead-lettered tasks that are still retained. */
+  discarded: number;
+  /** Tasks created since the queue was first used. The other totals cover the same period. */
+  createdTotal: number;
+  completedTotal: number;
+  /** Failed attempts. */
+  failedTotal: number;
+  /** Lease expirations. */
+  abandonedTotal: number;
+  discardedTotal: number;
+  payloadBytes: number;
+  /** Queue latency: how long the oldest available task has been claimable. */
+  oldestAvailableMs: number;
+  cancelled: number;
+  pending: number;
+  /** Total payload size of the unfinished tasks, which the queue's `max_bytes` limits. */
+  unfinishedBytes: number;
+}
+
+export interface QueueStatsResponseJson {
+  scheduled?: number;
+  available?: number;
+  running?: number;
+  retryable?: number;
+  completed?: number;
+  discarded?: number;
+  created_total?: number;
+  completed_total?: number;
+  failed_total?: number;
+  abandoned_total?: number;
+  discarded_total?: number;
+  payload_bytes?: number;
+  oldest_available_ms?: number;
+  cancelled?: number;
+  pending?: number;
+  unfinished_bytes?: number;
+}
+
+export function decodeQueueStatsResponse(json: QueueStatsResponseJson): QueueStatsResponse {
+  return {
+    scheduled: json.scheduled ?? 0,
+    available: json.available ?? 0,
+    running: json.running ?? 0,
+    retryable: json.retryable ?? 0,
+    completed: json.completed ?? 0,
+    discarded: json.discarded ?? 0,
+    createdTotal: json.created_total ?? 0,
+    completedTotal: json.completed_total ?? 0,
+    failedTotal: json.failed_total ?? 0,
+    abandonedTotal: json.abandoned_total ?? 0,
+    discardedTotal: json.discarded_total ?? 0,
+    payloadBytes: json.payload_bytes ?? 0,
+    oldestAvailableMs: json.oldest_available_ms ?? 0,
+    cancelled: json.cancelled ?? 0,
+    pending: json.pending ?? 0,
+    unfinishedBytes: json.unfinished_bytes ?? 0,
+  };
+}
+
+export interface Record {
+  /** 1 to 512 bytes of UTF-8, no control characters. Keys that start with $ are reserved. */
+  key: string;
+  value: Uint8Array;
+  /** Increases with every change to the record, except a lease extension. */
+  revision: bigint;
+  /**
+   * Unix time in milliseconds at which the record expires; 0 means never. A leased record is kept until its lease
+   * ends.
+   */
+  expiresMs: number;
+  /** Name of the lease holder, for display only. */
+  holder: string;
+  /** Fencing token of the lease; 0 if the record is not leased. */
+  leaseToken: bigint;
+  /** Remaining lease duration; 0 if the record is not leased. */
+  leaseMs: number;
+}
+
+export interface RecordJson {
+  key?: string;
+  value?: string;
+  revision?: string;
+  expires_ms?: number;
+  holder?: string;
+  lease_token?: string;
+  lease_ms?: number;
+}
+
+export function decodeRecord(json: RecordJson): Record {
+  return {
+    key: json.key ?? "",
+    value: fromBase64(json.value ?? ""),
+    revision: BigInt(json.revision ?? 0),
+    expiresMs: json.expires_ms ?? 0,
+    holder: json.holder ?? "",
+    leaseToken: BigInt(json.lease_token ?? 0),
+    leaseMs: json.lease_ms ?? 0,
+  };
+}
+
+export interface Schedule {
+  namespace: string;
+  name: string;
+  queue: string;
+  cron: string;
+  timeZone: string;
+  everyMs: number;
+  task: NewTask;
+  paused: boolean;
+  /** Unix time in milliseconds of the next tick; 0 while the schedule is paused. */
+  nextMs: number;
+  /** Unix time in milliseconds of the last tick that created a task; 0 before the first. */
+  lastMs: number;
+  /** Id of that task: the schedule name, a dash and last_ms. */
+  lastId: string;
+}
+
+export interface ScheduleJson {
+  namespace?: string;
+  name?: string;
+  queue?: string;
+  cron?: string;
+  time_zone?: string;
+  every_ms?: number;
+  task?: NewTaskJson;
+  paused?: boolean;
+  next_ms?: number;
+  last_ms?: number;
+  last_id?: string;
+}
+
+export function decodeSchedule(json: ScheduleJson): Schedule {
+  return {
+    namespace: json.namespace ?? "",
+    name: json.name ?? "",
+    queue: json.queue ?? "",
+    cron: json.cron ?? "",
+    timeZone: json.time_zone ?? "",
+    everyMs: json.every_ms ?? 0,
+    task: decodeNewTask(json.task ?? {}),
+    paused: json.paused ?? false,
+    nextMs: json.next_ms ?? 0,
+    lastMs: json.last_ms ?? 0,
+    lastId: json.last_id ?? "",
+  };
+}
+
+export interface Task {
+  namespace: string;
+  queue: string;
+  id: string;
+  kind: string;
+  payload: Uint8Array;
+  contentType: string;
+  priority: number;
+  /** Unix time in milliseconds until which the task is delayed. */
+  notBeforeMs: number;
+  /** Lease duration. */
+  leaseMs: number;
+  /** Maximum attempts before the task is dead-lettered. */
+  attemptsMax: number;
+  /** Current state. DISCARDED is the dead-letter state. */
+  state: TaskState;
+  /** Number of failed attempts, plus the one that is running or has succeeded. */
+  attempts: number;
+  /** Number of lease expirations. */
+  abandonments: number;
+  /** Unix time in milliseconds at which the task was created. */
+  createdMs: number;
+  /** Unix time in milliseconds at which the task finished. */
+  finishedMs: number;
+  /** Fencing token of the current or most recent lease. */
+  leaseToken: bigint;
+  result: Uint8Array;
+  /** Error of the last failed attempt. */
+  error: string;
+  payloadBytes: number;
+  /** Log position of the task's last change. It increases with every change. */
+  revision: bigint;
+  group: string;
+  /** Id of the task that depends on this one. */
+  parent: string;
+  /** Dependencies: the number of unfinished tasks that name this one as their parent. */
+  children: number;
+  /** Number of children that were dead-lettered, cancelled or deleted. */
+  childrenFailed: number;
+  /** Why an unfinished task is not running, such as PAUSE or RATE. */
+  waitsFor: Wait;
+  /** Unix time in milliseconds before which the task cannot run, if known. */
+  waitsUntilMs: number;
+  /**
+   * The last five errors, oldest first. All but the one in `error` are truncated to 1 KiB. When a store has very
+   * many failed tasks, the oldest lose this history.
+   */
+  errors: TaskError[];
+  /** Name of the worker that holds the lease. Empty unless the task is running. */
+  worker: string;
+  /** Last reported progress. The next attempt receives it as a checkpoint. */
+  progress: string;
+  labels: string[];
+  /** Timeout of each attempt; 0 means no timeout. */
+  runMsMax: number;
+  /**
+   * Unix time in milliseconds of the task's expiration: it is dead-lettered if no worker has started it by then; 0
+   * means never.
+   */
+  startByMs: number;
+  traceparent: string;
+  tracestate: string;
+}
+
+export interface TaskJson {
+  namespace?: string;
+  queue?: string;
+  id?: string;
+  kind?: string;
+  payload?: string;
+  content_type?: string;
+  priority?: number;
+  not_before_ms?: number;
+  lease_ms?: number;
+  attempts_max?: number;
+  state?: TaskState;
+  attempts?: number;
+  abandonments?: number;
+  created_ms?: number;
+  finished_ms?: number;
+  lease_token?: string;
+  result?: string;
+  error?: string;
+  payload_bytes?: number;
+  revision?: string;
+  group?: string;
+  parent?: string;
+  children?: number;
+  children_failed?: number;
+  waits_for?: Wait;
+  waits_until_ms?: number;
+  errors?: TaskErrorJson[];
+  worker?: string;
+  progress?: string;
+  labels?: string[];
+  run_ms_max?: number;
+  start_by_ms?: number;
+  traceparent?: string;
+  tracestate?: string;
+}
+
+export function decodeTask(json: TaskJson): Task {
+  return {
+    namespace: json.namespace ?? "",
+    queue: json.queue ?? "",
+    id: json.id ?? "",
+    kind: json.kind ?? "",
+    payload: fromBase64(json.payload ?? ""),
+    contentType: json.content_type ?? "",
+    priority: json.priority ?? 0,
+    notBeforeMs: json.not_before_ms ?? 0,
+    leaseMs: json.lease_ms ?? 0,
+    attemptsMax: json.attempts_max ?? 0,
+    state: json.state ?? "UNSPECIFIED",
+    attempts: json.attempts ?? 0,
+    abandonments: json.abandonments ?? 0,
+    createdMs: json.created_ms ?? 0,
+    finishedMs: json.finished_ms ?? 0,
+    leaseToken: BigInt(json.lease_token ?? 0),
+    result: fromBase64(json.result ?? ""),
+    error: json.error ?? "",
+    payloadBytes: json.payload_bytes ?? 0,
+    revision: BigInt(json.revision ?? 0),
+    group: json.group ?? "",
+    parent: json.parent ?? "",
+    children: json.children ?? 0,
+    childrenFailed: json.children_failed ?? 0,
+    waitsFor: json.waits_for ?? "UNSPECIFIED",
+    waitsUntilMs: json.waits_until_ms ?? 0,
+    errors: (json.errors ?? []).map(decodeTaskError),
+    worker: json.worker ?? "",
+    progress: json.progress ?? "",
+    labels: json.labels ?? [],
+    runMsMax: json.run_ms_max ?? 0,
+    startByMs: json.start_by_ms ?? 0,
+    traceparent: json.traceparent ?? "",
+    tracestate: json.tracestate ?? "",
+  };
+}
+
+/** The error of a failed attempt. */
+export interface TaskError {
+  /** Unix time in milliseconds at which the attempt failed. */
+  failedMs: number;
+  message: string;
+}
+
+export interface TaskErrorJson {
+  failed_ms?: number;
+  message?: string;
+}
+
+export function decodeTaskError(json: TaskErrorJson): TaskError {
+  return {
+    failedMs: json.failed_ms ?? 0,
+    message: json.message ?? "",
+  };
+}
+
+/** A newer store may add values. */
+export type TaskState =
+  | "UNSPECIFIED"
+  | "SCHEDULED"
+  | "AVAILABLE"
+  | "RUNNING"
+  | "RETRYABLE"
+  | "COMPLETED"
+  | "DISCARDED"
+  | "CANCELLED"
+  | "PENDING";
+
+/** Why an unfinished task is not running. A newer store may add values. */
+export type Wait =
+  | "UNSPECIFIED"
+  | "WORKER"
+  | "TIME"
+  | "RETRY"
+  | "CHILDREN"
+  | "PAUSE"
+  | "QUEUE_LIMIT"
+  | "GROUP_LIMIT"
+  | "RATE"
+  | "TURN";

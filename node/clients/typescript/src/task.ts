@@ -1,0 +1,72 @@
+import { JSON_TYPE, decode, encode, integer, newId, toFields, type Body } from "./protocol/codec.js";
+import * as v1 from "./protocol/v1.js";
+
+/** Options for a new task. */
+export interface TaskOptions extends Partial<Omit<v1.NewTask, "payload">> {
+  /** Delays the task by this long. An alternative to `notBeforeMs`. */
+  delayMs?: number;
+}
+
+/** A task to create in a batch or transaction. */
+export interface NewTask<Payload = unknown> extends TaskOptions {
+  payload: Payload;
+}
+
+/** The result of a create. */
+export type Created = v1.CreateResponse;
+
+/** A task. Its payload and result are present after a claim or `get`, and in a `full` list. */
+export interface Task<Payload = unknown, Result = unknown> extends Omit<v1.Task, "payload" | "result"> {
+  /** The input of the handler. A completed task no longer has one. */
+  payload: Payload;
+  result: Result | undefined;
+  /** The payload as stored. Parse it yourself if it has integers above 2^53. */
+  rawPayload: Uint8Array;
+  /** The result as stored. */
+  rawResult: Uint8Array;
+}
+
+/** A new task in its JSON form. Its id and start time are fixed, which makes retries idempotent. */
+export interface EncodedTask {
+  readonly id: string;
+  readonly size: number;
+  readonly body: Body;
+}
+
+export function encodeTask(payload: unknown, { delayMs, ...options }: TaskOptions): EncodedTask {
+  const body = toFields(options, v1.NEW_TASK_FIELDS);
+  if (delayMs !== undefined) {
+    if (options.notBeforeMs !== undefined) throw new TypeError("give either delayMs or notBeforeMs");
+    // A delay that was computed from a time may already be negative.
+    if (!(delayMs <= 0)) body.not_before_ms = Date.now() + integer("delayMs", delayMs);
+  }
+  const id = options.id || newId();
+  const data = encode(payload);
+  body.id = id;
+  body.payload = data;
+  if (!(payload instanceof Uint8Array)) body.content_type ??= JSON_TYPE;
+  return { id, size: data.length, body };
+}
+
+export function decodeTask<P, R>(json: v1.TaskJson): Task<P, R> {
+  const fields = v1.decodeTask(json);
+  const { payload, result, contentType } = fields;
+  return Object.assign(fields, {
+    payload: decode(payload, contentType) as P,
+    result: fields.state === "COMPLETED" ? (decode(result, contentType) as R) : undefined,
+    rawPayload: payload,
+    rawResult: result,
+  });
+}
+
+export interface ClaimedJson {
+  task: v1.TaskJson & { id: string; queue: string };
+  lease_token: string;
+  lease_ms: number;
+}
+
+export function decodeClaimed<P, R>({ task, lease_token, lease_ms }: ClaimedJson): Task<P, R> {
+  task.lease_token = lease_token;
+  task.lease_ms = lease_ms;
+  return decodeTask(task);
+}

@@ -1,0 +1,184 @@
+import net from "node:net";
+import tls from "node:tls";
+import { END, parseResponse, type Response } from "./http1.js";
+import { loadSecureContext, type Endpoint, type Settings } from "./settings.js";
+
+/** Covers only TCP. The TLS handshakes of many concurrent calls can take longer. */
+const CONNECT_MS = 2_000;
+const IDLE_MS = 5_000;
+/** Idle connections kept per endpoint. */
+const IDLE_MAX = 100;
+
+/** An attempt that got no response. */
+export interface NoResponse {
+  /** Only a request that was `lost` may have taken effect. */
+  readonly failure: "not sent" | "tls" | "lost";
+  readonly text: string;
+}
+
+export interface Attempt {
+  readonly endpoint: Endpoint;
+  /** The whole request, with its headers. */
+  readonly message: string;
+  /** How long the connection may be silent. */
+  readonly timeoutMs: number;
+  /** When the whole call times out, on the clock of `performance.now()`. */
+  readonly deadline: number;
+  readonly signal: AbortSignal | undefined;
+}
+
+/** A connection that carries one request at a time. It keeps the process alive only while it does. */
+class Connection {
+  readonly #socket: net.Socket;
+  #state: "connecting" | "handshake" | "open" = "connecting";
+  #idleSince = 0;
+  #current?: {
+    parser: ReturnType<typeof parseResponse>;
+    timer: NodeJS.Timeout;
+    deadline: number;
+    end: (received: Response | NoResponse) => void;
+  };
+
+  constructor({ host, port, tls: isTls }: Endpoint, settings: Settings) {
+    const name = settings.serverName || host;
+    this.#socket = isTls
+      ? tls.connect({
+          host,
+          port,
+          // Certificates rotate, so every connection reloads them.
+          secureContext: loadSecureContext(settings),
+          servername: net.isIP(name) ? undefined : name,
+          checkServerIdentity: (_, certificate) => tls.checkServerIdentity(name, certificate),
+          ALPNProtocols: ["http/1.1"],
+        })
+      : net.connect({ host, port });
+    const connecting = setTimeout(() => this.#onTimeout("connecting timed out"), CONNECT_MS).unref();
+    this.#socket
+      .setNoDelay()
+      .unref()
+      .once("connect", () => {
+        this.#state = isTls ? "handshake" : "open";
+        clearTimeout(connecting);
+      })
+      .once("secureConnect", () => (this.#state = "open"))
+      .on("data", (chunk: Buffer) => this.#receive(chunk))
+      .on("end", () => this.#receive(END))
+      .on("error", (error) => this.#onError(error))
+      .on("close", () => this.#fail("the connection closed"));
+  }
+
+  get isReusable(): boolean {
+    return !this.#socket.destroyed && performance.now() - this.#idleSince < IDLE_MS;
+  }
+
+  send({ message, timeoutMs, deadline, signal }: Attempt): Promise<Response | NoResponse> {
+    this.#socket.write(message);
+    return new Promise((resolve) => {
+      const abort = () => this.#fail("the call was aborted");
+      const timer = setTimeout(() => this.#onTimeout("the request timed out"), timeoutMs);
+      const parser = parseResponse();
+      parser.next();
+      const end = (received: Response | NoResponse) => {
+        clearTimeout(timer);
+        signal?.removeEventListener("abort", abort);
+        this.#current = undefined;
+        this.#idleSince = performance.now();
+        resolve(received);
+      };
+      this.#current = { parser, timer, deadline, end };
+      signal?.addEventListener("abort", abort);
+    });
+  }
+
+  close(): void {
+    this.#socket.destroy();
+  }
+
+  #receive(chunk: Buffer): void {
+    const current = this.#current;
+    if (!current) {
+      this.close();
+      return;
+    }
+    try {
+      const step = current.parser.next(chunk);
+      if (step.done) {
+        if (!step.value.keepAlive) this.close();
+        current.end(step.value);
+      } else if (performance.now() < current.deadline) current.timer.refresh();
+      else this.#fail("the request timed out");
+    } catch (error) {
+      this.#fail((error as Error).message);
+    }
+  }
+
+  /** If the event loop was blocked, the timer fires before the socket is read, so look once more. */
+  #onTimeout(text: string): void {
+    const [state, bytesRead] = [this.#state, this.#socket.bytesRead];
+    setImmediate(() => {
+      if (this.#state === state && this.#socket.bytesRead === bytesRead) this.#fail(text);
+      else this.#current?.timer.refresh();
+    });
+  }
+
+  #onError({ code = "", message }: NodeJS.ErrnoException): void {
+    // With TLS 1.3, a rejected client certificate shows only after the handshake, as an alert.
+    const isAlert = /^ERR_SSL_.*ALERT_.*(CERTIFICATE|UNKNOWN_CA|DECRYPT_ERROR|ACCESS_DENIED)/.test(code);
+    const isSystemError = /^E[A-Z]+$/.test(code) && code !== "EPROTO";
+    if (isAlert || (this.#state === "handshake" && !isSystemError)) this.#fail(`TLS failed: ${message.trim()}`, "tls");
+    else this.#fail(message || code);
+  }
+
+  #fail(text: string, failure: NoResponse["failure"] = this.#state === "open" ? "lost" : "not sent"): void {
+    this.close();
+    this.#current?.end({ failure, text });
+  }
+}
+
+/** Sends attempts over pooled connections. */
+export class Connections {
+  readonly #settings: Settings;
+  readonly #idle = new Map<Endpoint, Connection[]>();
+  #sweeper?: NodeJS.Timeout;
+
+  constructor(settings: Settings) {
+    this.#settings = settings;
+  }
+
+  async send(attempt: Attempt): Promise<Response | NoResponse> {
+    let connection;
+    try {
+      connection = this.#take(attempt.endpoint) ?? new Connection(attempt.endpoint, this.#settings);
+    } catch (error) {
+      // A certificate and its key may be halfway through a rotation.
+      return { failure: "not sent", text: (error as Error).message };
+    }
+    const received = await connection.send(attempt);
+    if (connection.isReusable) this.#keep(attempt.endpoint, connection);
+    return received;
+  }
+
+  /** Closes the idle connections to one endpoint, or to all. */
+  close(only?: Endpoint): void {
+    for (const [endpoint, idle] of this.#idle) {
+      if (!only || endpoint === only) for (const connection of idle.splice(0)) connection.close();
+    }
+  }
+
+  #take(endpoint: Endpoint): Connection | undefined {
+    const idle = this.#idle.get(endpoint) ?? [];
+    for (let connection; (connection = idle.pop()); connection.close()) {
+      if (connection.isReusable) return connection;
+    }
+    return undefined;
+  }
+
+  #keep(endpoint: Endpoint, connection: Connection): void {
+    const idle = this.#idle.get(endpoint) ?? [];
+    this.#idle.set(endpoint, idle);
+    idle.push(connection);
+    while (idle.length > IDLE_MAX || idle[0]?.isReusable === false) idle.shift()?.close();
+    this.#sweeper ??= setTimeout(() => this.close(), IDLE_MS).unref();
+    this.#sweeper.refresh();
+  }
+}

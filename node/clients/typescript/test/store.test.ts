@@ -1,0 +1,160 @@
+// What the conformance suite does not cover of `Store`.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { z } from "zod";
+import { BatchError, ConflictError, Failure, StoreError, TaskFailedError, queue } from "../src/index.js";
+import { LEASE_MS, newStore } from "./member.js";
+
+const mail = queue<{ to: string }, string>("mail");
+
+test("concurrent creates share a request", async (t) => {
+  const store = newStore();
+  const send = t.mock.method(store.transport, "send");
+  const created = await Promise.all(Array.from({ length: 1_500 }, (_, n) => store.create("q", n)));
+  assert.equal(send.mock.callCount(), 2);
+  assert.equal((await store.get("q", created[1_234]?.id ?? "")).payload, 1_234);
+});
+
+test("a rejected create does not affect concurrent ones", async () => {
+  const store = newStore();
+  await store.create("q", "first", { id: "taken" });
+  for (const [options, reason, facts] of [
+    [{ priority: 10 }, "INVALID_FIELD", { field: "priority", bound: "must be 0 to 9, got 10" }],
+    [{ id: "taken" }, "DUPLICATE", { id: "taken" }],
+  ] as const) {
+    await Promise.all([
+      store.create("q", "before"),
+      assert.rejects(store.create("q", "bad", options), { reason, facts }),
+      store.create("q", "after"),
+    ]);
+  }
+  assert.equal((await store.stats("q")).createdTotal, 5);
+});
+
+test("a parent waits for children in later requests", async () => {
+  const store = newStore();
+  const children = Array.from({ length: 1_200 }, (_, payload) => ({ payload, parent: "report" }));
+  await store.createMany("q", [{ id: "report", payload: -1 }, ...children]);
+  assert.equal((await store.get("q", "report")).children, 1_200);
+  const { pending, available } = await store.stats("q");
+  assert.deepEqual({ pending, available }, { pending: 1, available: 1_200 });
+});
+
+test("a batch larger than one request is split by size", async () => {
+  const tasks = Array.from({ length: 5 }, () => ({ payload: new Uint8Array(700_000) }));
+  assert.equal((await newStore().createMany("q", tasks)).length, 5);
+});
+
+test("bad input is rejected by name, and creates nothing", async () => {
+  const store = newStore();
+  const checked = queue("checked", { schema: z.object({ to: z.object({ name: z.string() }) }) });
+  await assert.rejects(
+    // @ts-expect-error The schema determines the payload's type.
+    store.create(checked, { to: { name: 7 } }),
+    /invalid payload for queue checked: payload.to.name/,
+  );
+  // @ts-expect-error This is BullMQ's name for the option.
+  await assert.rejects(store.create(mail, { to: "ada" }, { delay: 5 }), /unknown option delay/);
+  await assert.rejects(store.create("q", 1, { delayMs: NaN }), /delayMs must be a finite number/);
+  await assert.rejects(store.create("q", 1, { leaseMs: Infinity }), /leaseMs must be a finite number/);
+  await assert.rejects(
+    store.create("q", () => 1),
+    /a function cannot be serialized/,
+  );
+  await assert.rejects(store.create("", 1), /must not be empty/);
+  await assert.rejects(store.add("n", 2 ** 53), /by must be a safe integer/);
+  await assert.rejects(store.create("q", 1, { signal: AbortSignal.abort() }), { name: "AbortError" });
+  assert.equal((await store.stats("q")).createdTotal, 0);
+});
+
+test("ids, labels and keys stay text in a request", async () => {
+  const store = newStore();
+  const [id, label] = ["a/b?c=d#e:run %41 é", "k=v&view=FULL"];
+  await store.create("q", 1, { id, labels: [label] });
+  await store.create("q", 2);
+  assert.equal((await store.get("q", id)).id, id);
+  const listed = [];
+  for await (const task of store.tasks("q", { labels: [label] })) listed.push(task.id);
+  assert.deepEqual(listed, [id]);
+  await store.releaseLease(await store.acquire(id));
+  await assert.rejects(store.get("q", "a HTTP/1.1\r\nx: y"), { reason: "INVALID_FIELD" });
+});
+
+test("settle reports each task's error, and result throws for a dead letter", async () => {
+  const store = newStore();
+  await store.createMany(
+    mail,
+    ["a", "b"].map((id) => ({ id, payload: { to: id } })),
+  );
+  const tasks = await store.claim(mail, { tasksMax: 2, leaseMs: 600_000 });
+  await store.cancel("a");
+  await assert.rejects(
+    store.settle(tasks.map((task) => [task, new Failure("\ud800 bounced", { discard: true })])),
+    (error) => {
+      assert.ok(error instanceof BatchError);
+      assert.deepEqual(
+        error.results.map((one) => (one instanceof StoreError ? one.reason : one)),
+        ["LEASE_LOST", undefined],
+      );
+      return true;
+    },
+  );
+  await assert.rejects(
+    store.result(mail, "b"),
+    (error) => error instanceof TaskFailedError && error.task.error === "\ufffd bounced",
+  );
+});
+
+test("a schedule keeps its task and its pause", async () => {
+  const store = newStore();
+  const set = () => store.setSchedule("digest", mail, { to: "ada" }, { cron: "30 2 29 2 *", priority: 3 });
+  await set();
+  const { task } = await store.pauseSchedule("digest");
+  assert.deepEqual([task.payload, task.priority], [{ to: "ada" }, 3]);
+  assert.equal((await set()).paused, true);
+  assert.equal((await store.resumeSchedule("digest")).paused, false);
+});
+
+test("conflicts carry the current record", async () => {
+  const store = newStore();
+  const revision = await store.put("k", { n: 1 }, { revision: 0n });
+  await assert.rejects(store.put("k", 2, { revision: 0n }), (error) => {
+    assert.ok(error instanceof ConflictError);
+    assert.deepEqual(
+      error.found.map((found) => [found.revision, found.json()]),
+      [[revision, { n: 1 }]],
+    );
+    return true;
+  });
+  await assert.rejects(store.add("n", 3, { max: 2 }), /would exceed 2/);
+});
+
+test("a lock fences writes, and is released when its work throws", async () => {
+  const store = newStore();
+  const options = { leaseMs: 100 * LEASE_MS, drop: false, holder: "first" };
+  const work = store.lock(
+    "k",
+    async (lock) => {
+      await store.put("k", "mine", { lease: lock });
+      await assert.rejects(store.put("k", "theirs"), { reason: "LEASE_HELD" });
+      await assert.rejects(store.acquire("k"), /leased by first/);
+      throw new Error("on purpose");
+    },
+    options,
+  );
+  await assert.rejects(work, /on purpose/);
+  assert.equal(await store.lock("k", async () => (await store.record("k"))?.json(), { ...options, waitMs: 0 }), "mine");
+});
+
+test("a lock knows that it is lost while the event loop is blocked", async () => {
+  const work = newStore().lock(
+    "k",
+    (lock) => {
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_000);
+      assert.ok(lock.isLost && lock.signal.aborted);
+    },
+    { leaseMs: 2_000 },
+  );
+  await assert.rejects(work, { reason: "LEASE_LOST" });
+});
