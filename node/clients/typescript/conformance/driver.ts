@@ -205,7 +205,7 @@ const calls: Record<string, (command: Command) => unknown> = {
     const byKind = new Map(Object.entries(scripts));
     const schema = typed ? z.object({ n: z.int() }) : undefined;
     return new Worker(store, { concurrency, leaseMs: lease_ms, graceMs: grace_ms })
-      .handle(queue<unknown>(name, { schema }), (task, context) => follow(find(byKind, task.kind), task, context, as))
+      .handle(queue(name, { schema }), (task, context) => follow(find(byKind, task.kind), task, context, as))
       .run();
   },
   finish: ({ id }) => find(holds, id)(),

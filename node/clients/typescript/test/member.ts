@@ -20,8 +20,10 @@ let endpoint = "";
 let stop = () => Promise.resolve();
 
 export async function until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
-  for (const end = Date.now() + TIMEOUT_MS; !(await condition()); await sleep(20)) {
+  const end = Date.now() + TIMEOUT_MS;
+  while (!(await condition())) {
     if (Date.now() > end) throw new Error(`timed out waiting for ${what}`);
+    await sleep(20);
   }
 }
 

@@ -94,7 +94,7 @@ test("settle reports each task's error, and result throws for a dead letter", as
     (error) => {
       assert.ok(error instanceof BatchError);
       assert.deepEqual(
-        error.results.map((one) => (one instanceof StoreError ? one.reason : one)),
+        (error as BatchError).results.map((one) => (one instanceof StoreError ? one.reason : one)),
         ["LEASE_LOST", undefined],
       );
       return true;

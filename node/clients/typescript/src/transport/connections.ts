@@ -49,6 +49,7 @@ class Connection {
           secureContext: loadSecureContext(settings),
           servername: net.isIP(name) ? undefined : name,
           checkServerIdentity: (_, certificate) => tls.checkServerIdentity(name, certificate),
+          rejectUnauthorized: true,
           ALPNProtocols: ["http/1.1"],
         })
       : net.connect({ host, port });
@@ -167,8 +168,9 @@ export class Connections {
 
   #take(endpoint: Endpoint): Connection | undefined {
     const idle = this.#idle.get(endpoint) ?? [];
-    for (let connection; (connection = idle.pop()); connection.close()) {
+    for (let connection; (connection = idle.pop());) {
       if (connection.isReusable) return connection;
+      connection.close();
     }
     return undefined;
   }

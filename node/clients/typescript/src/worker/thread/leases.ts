@@ -102,14 +102,13 @@ export class Leases {
       else if (isHung) this.#lose(held, `the event loop was blocked for more than ${blockedMaxMs} ms`);
       else {
         // Renewing a little early lets one request cover the leases of many claims.
-        const isDue = held.renewAt - held.leaseMs / 12 <= now;
-        if (isDue) due.push(held);
-        wakeAt = Math.min(wakeAt, held.endsAt, isDue ? Infinity : held.renewAt);
+        if (held.renewAt - held.leaseMs / 12 <= now) due.push(held);
+        wakeAt = Math.min(wakeAt, held.endsAt, held.renewAt > now ? held.renewAt : Infinity);
       }
     }
     this.#wakeAt = Infinity;
     this.#wakeBy(wakeAt);
-    if (due.length > 0 && !this.#isRenewing) void this.#renewAll(due);
+    if (!this.#isRenewing && due.some((held) => held.renewAt <= now)) void this.#renewAll(due);
   }
 
   async #renewAll(due: Held[]): Promise<void> {
