@@ -6,7 +6,7 @@ use crate::programs::{self, Build, NODE, OPERATOR, PLUGIN, cargo, workspace};
 use crate::progress::{say, step};
 use crate::release::images::{self, Architecture};
 use crate::release::manifest;
-use crate::{binaries, host, python};
+use crate::{binaries, host, python, typescript};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use serde_json::json;
@@ -115,6 +115,7 @@ pub async fn write(settings: &Artifacts) -> Result<PathBuf> {
         binaries_and_images(settings, &registry, &architectures, &dir),
         charts(&registry, &dir),
         wheel(&dir),
+        npm_archive(&dir),
         sbom(&dir),
     )?;
     let mut sums = program("sh", ["-c", "sha256sum -- *"]);
@@ -194,6 +195,13 @@ async fn wheel(dir: &Path) -> Result<()> {
     let mut wheel = program("pip", ["wheel", "--quiet", "--no-deps", "--wheel-dir"]);
     wheel.arg(dir).arg(workspace().join(python::PACKAGE));
     output(&mut wheel).await.map(drop)
+}
+
+/// The archive is renamed, because npm gives it the same file name as Helm gives the chart.
+async fn npm_archive(dir: &Path) -> Result<()> {
+    let file = dir.join(format!("taskstore-npm-{VERSION}.tgz"));
+    fs::copy(typescript::archive().await?, file)?;
+    Ok(())
 }
 
 /// Writes a CycloneDX SBOM of the binaries.
