@@ -23,5 +23,6 @@ pub mod progress;
 pub mod python;
 pub mod release;
 pub mod tests;
+pub mod typescript;
 pub mod ui;
 pub mod verify;

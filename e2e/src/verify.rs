@@ -6,7 +6,7 @@ use crate::process::{output, program};
 use crate::programs::{Build, NODE, OPERATOR, cargo, workspace};
 use crate::progress::say;
 use crate::release::{charts, images, manifest};
-use crate::{binaries, operator_only, python, tests, ui};
+use crate::{binaries, operator_only, python, tests, typescript, ui};
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use futures::future::BoxFuture;
@@ -82,6 +82,7 @@ fn checks() -> Vec<Check> {
         "generated" "generated files are up to date" => |_| only("generated");
         "test" "all tests that need no cluster" => test;
         "python" "the Python package: lints, types, tests and docs" => |_| python::check();
+        "typescript" "the TypeScript package: lints, types, tests and docs" => |_| typescript::check();
         "azure" "backups against the Azure Storage emulator" => |_| azure();
         "upgrade" "a rolling update under load, from the older binary in TASKSTORE_EARLIER" => |_| upgrade();
         "workflow" "lints of the release workflow" => |_| workflow();
