@@ -26,5 +26,6 @@ pub mod progress;
 pub mod python;
 pub mod release;
 pub mod tests;
+pub mod typescript;
 pub mod ui;
 pub mod verify;

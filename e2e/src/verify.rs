@@ -6,7 +6,7 @@ use crate::process::{output, program};
 use crate::programs::{Build, NODE, OPERATOR, cargo, workspace};
 use crate::progress::say;
 use crate::release::{charts, images, manifest};
-use crate::{binaries, conformance, go, operator_only, python, tests, ui};
+use crate::{binaries, conformance, go, operator_only, python, tests, typescript, ui};
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use futures::future::BoxFuture;
@@ -85,6 +85,7 @@ fn checks() -> Vec<Check> {
         "outbox" "the outbox relay against PostgreSQL, and the examples in its docs" => outbox;
         "go" "the Go client: lints, tests with the race detector, and docs" => |_| go::check();
         "conformance" "the four clients against real members and a fault proxy" => clients;
+        "typescript" "the TypeScript package: lints, types, tests and docs" => |_| typescript::check();
         "azure" "backups against the Azure Storage emulator" => |_| azure();
         "upgrade" "a rolling update under load, from the older binary in TASKSTORE_EARLIER" => |_| upgrade();
         "ipv6" "three members on the IPv6 loopback address" => |_| ipv6();

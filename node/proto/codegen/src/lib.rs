@@ -9,6 +9,7 @@ mod python;
 mod rust;
 mod schema;
 mod table;
+mod typescript;
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -36,6 +37,7 @@ pub fn files() -> Result<Files, Box<dyn Error>> {
         .descriptor_pool();
     let rs = |code: String| format!("//! {HEADER}\n\n{code}").into_bytes();
     let py = |code: String| format!("\"\"\"{HEADER}\"\"\"\n{code}").into_bytes();
+    let ts = |code: String| format!("// {HEADER}\n{code}").into_bytes();
     let files = [
         ("src/v1.rs", rs(rust::messages(&pool)?)),
         ("src/v1.descriptors", descriptor_set(&pool)?),
@@ -52,6 +54,10 @@ pub fn files() -> Result<Files, Box<dyn Error>> {
         ),
         ("../clients/go/internal/v1/v1.go", go::wire(&pool).into()),
         ("../clients/go/types.go", go::types(&pool).into()),
+        (
+            "../clients/typescript/src/protocol/v1.ts",
+            ts(typescript::code(&pool)),
+        ),
     ];
     Ok(files.map(|(path, bytes)| (root.join(path), bytes)).into())
 }
