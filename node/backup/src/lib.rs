@@ -4,6 +4,7 @@
 //! write:   snapshot ─▶ hashed parts ─▶ read back and verified ─▶ manifest (conditional create)
 //! log:     committed entries ─▶ hash-chained segments, every few seconds
 //! restore: manifest ─▶ parts ─▶ snapshot ─▶ + segments up to the target ─▶ state of a new incarnation
+//! standby: a restore that keeps following the log, until it has fenced the primary
 //!
 //! <prefix>/<cluster id>/<incarnation>/backups/<name>/<snapshot id>/00000.part, 00001.part, …
 //!                                    /backups/<name>/manifest.json
@@ -33,6 +34,7 @@ mod rate_limit;
 pub mod restore;
 pub mod restore_test;
 pub mod retention;
+pub mod standby;
 mod tombstone;
 pub mod verify;
 pub mod write;

@@ -16,6 +16,7 @@ pub struct Changes {
     own: watch::Receiver<MemberReport>,
     fenced: watch::Receiver<bool>,
     restore: watch::Receiver<Option<v1::RestoreStatus>>,
+    takeover: watch::Receiver<String>,
     /// `None` until Raft runs. The start of Raft is a change of phase, so it is noticed.
     metrics: Option<MetricsWatch>,
     leader: Option<watch::Receiver<Option<u64>>>,
@@ -28,6 +29,7 @@ impl Changes {
             own: member.own.subscribe(),
             fenced: member.fenced.subscribe(),
             restore: member.restore.subscribe(),
+            takeover: member.takeover_problem.subscribe(),
             member,
             metrics: None,
             leader: None,
@@ -40,6 +42,7 @@ impl Changes {
         self.own.mark_unchanged();
         self.fenced.mark_unchanged();
         self.restore.mark_unchanged();
+        self.takeover.mark_unchanged();
         if self.metrics.is_none() {
             let running = self.member.running();
             self.metrics = running.as_ref().map(|is| is.consensus.watch_metrics());
@@ -62,6 +65,7 @@ impl Changes {
             _ = self.own.changed() => {}
             _ = self.fenced.changed() => {}
             _ = self.restore.changed() => {}
+            _ = self.takeover.changed() => {}
             Some(true) = async { Some(self.metrics.as_mut()?.changed().await) } => {}
             Some(Ok(())) = async { Some(self.leader.as_mut()?.changed().await) } => {}
         }

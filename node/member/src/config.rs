@@ -3,6 +3,9 @@
 use std::net::{IpAddr, Ipv6Addr};
 use std::path::PathBuf;
 
+use taskstore_api::v1;
+
+use crate::backups::Target;
 use backup::bucket::credentials::Credentials;
 use backup::bucket::destination::Destination;
 use backup::restore::RestoreSource;
@@ -43,6 +46,10 @@ pub struct RestoreRequest {
     pub claims_incarnation: bool,
     /// Whether the restored store denies all requests until it is given access rules.
     pub is_closed: bool,
+    /// Whether this is a standby, which follows the latest incarnation of the wanted store until it is promoted.
+    pub follows: bool,
+    /// Where the restored store looks for a successor, if it allows takeover from its start.
+    pub allow_takeover: Option<v1::BackupDestination>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,11 +90,15 @@ pub struct Config {
     pub rewrite_from: Option<u64>,
     /// Like `rewrite_from`, whichever member, cluster and PVC the volume belonged to.
     pub rewrite_any: bool,
+    /// Where the rewritten store looks for a successor, if it allows takeover from its start.
+    pub allow_takeover: Option<v1::BackupDestination>,
     /// The restore that fills a blank volume, for the only voter of a later incarnation. The member then
     /// reports on the volume as with `inspect`.
     pub restore: Option<RestoreRequest>,
     /// Whether to format a blank volume and initialize a single-member cluster without the operator.
     pub standalone: bool,
+    /// Where a standalone store ships its log, if it allows takeover.
+    pub standalone_takeover: Option<Target>,
     /// How long the member keeps serving clients after SIGTERM.
     pub shutdown_delay_ms: u64,
 }
@@ -114,8 +125,10 @@ impl Config {
             inspect: false,
             rewrite_from: None,
             rewrite_any: false,
+            allow_takeover: None,
             restore: None,
             standalone: false,
+            standalone_takeover: None,
             shutdown_delay_ms: 0,
         }
     }

@@ -97,7 +97,7 @@ impl Running {
         }
     }
 
-    fn require_leader(&self) -> Result<(), AdminError> {
+    pub(super) fn require_leader(&self) -> Result<(), AdminError> {
         let not_leader = || AdminError::Rejected("this member is not the leader".into());
         self.leads().then_some(()).ok_or_else(not_leader)
     }

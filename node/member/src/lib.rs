@@ -3,7 +3,7 @@
 //! ```text
 //! admin port ─▶ Member: phase, readiness, fence, format ─▶ changes ─▶ status stream
 //!                 └─▶ Running, once Raft has started: leadership transfer, feature level, access rules
-//!                       └─▶ backups, shipping ─▶ object storage
+//!                       └─▶ backups, shipping, takeover ─▶ object storage
 //! ```
 //!
 //! The `taskstore` binary builds a `Member` from a `Config`, moves it through its `Phase`s, and hands it the `Running`
@@ -17,11 +17,13 @@ mod phase;
 pub mod process;
 pub mod running;
 pub mod shipping;
+mod standby;
+pub mod takeover;
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use taskstore_api::v1;
 use tokio::sync::{Notify, watch};
@@ -60,6 +62,10 @@ pub struct Member {
     inspected: OnceLock<Inspected>,
     format_request: Notify,
     restore: watch::Sender<Option<v1::RestoreStatus>>,
+    promotion: watch::Sender<v1::PromoteRequest>,
+    /// Why the last look for a successor failed. Empty if it succeeded.
+    takeover_problem: watch::Sender<String>,
+    started_at: Instant,
     /// The id of the last signing key that a token named and that no issuer has.
     pub unknown_key: watch::Sender<String>,
     /// The initial access rules: `None` until they are set, `Some(None)` for an open store.
@@ -117,6 +123,9 @@ impl Member {
             inspected: OnceLock::new(),
             format_request: Notify::new(),
             restore: watch::channel(None).0,
+            promotion: watch::Sender::default(),
+            takeover_problem: watch::Sender::default(),
+            started_at: Instant::now(),
             unknown_key: watch::Sender::default(),
             initial_access: watch::Sender::new(initial_access),
         }
@@ -153,8 +162,15 @@ impl Member {
         self.own.borrow().ready && *self.phase.borrow() != Phase::Stopping
     }
 
+    fn is_sealed(&self) -> bool {
+        let running = self.running.get();
+        running.is_some_and(|running| running.service.admission().is_sealed())
+    }
+
+    /// A sealed member fails only the probe, so that it gets no clients. The operator can still replace or restart it.
     fn publish_readiness(&self) {
         self.readiness.send_replace(match self.is_ready() {
+            _ if self.is_sealed() => Readiness::NotReady("the member is sealed".into()),
             true => Readiness::Ready,
             false => Readiness::NotReady(match *self.fenced.borrow() {
                 true => "the member is fenced".into(),
@@ -236,7 +252,11 @@ impl Member {
     pub fn set_gauges(&self, metrics: &Metrics) {
         let gauges = &metrics.gauges;
         let own = self.own.borrow().clone();
-        gauges.ready.set(u64::from(self.is_ready()));
+        gauges
+            .ready
+            .set(u64::from(self.is_ready() && !self.is_sealed()));
+        gauges.sealed.set(u64::from(self.is_sealed()));
+        self.set_standby_gauges(metrics);
         gauges.disk_high_water.set(u64::from(own.disk_high_water));
         if let Ok(memory) = process::memory(std::process::id()) {
             gauges.resident_bytes.set(memory.resident_bytes);
@@ -247,6 +267,9 @@ impl Member {
         }
         if let Some(running) = self.running() {
             running.set_gauges(metrics);
+            gauges
+                .awaits_check
+                .set(u64::from(running.service.awaits_check()));
             let (applied_index, wall_time_ms) = running.applied();
             let shipped = self.shipping.shipped();
             let last = shipped.as_ref().and_then(|shipped| shipped.shipped_to);
@@ -270,6 +293,10 @@ impl Member {
 
     pub fn note_restore(&self, status: v1::RestoreStatus) {
         self.restore.send_replace(Some(status));
+    }
+
+    pub fn restore_status(&self) -> Option<v1::RestoreStatus> {
+        self.restore.borrow().clone()
     }
 
     pub fn set_running(&self, running: Arc<Running>) {
@@ -338,9 +365,10 @@ impl Member {
             bundle_sha256: tls.bundle_sha256.clone(),
             disk_high_water: own.disk_high_water,
             fenced: *self.fenced.borrow(),
-            restore: self.restore.borrow().clone(),
+            restore: self.restore_status(),
             stamped: inspected.and_then(|found| found.stamped.as_ref().map(identity_message)),
             unknown_key: self.unknown_key.borrow().clone(),
+            takeover: running.and_then(|running| self.takeover_status(&running)),
         }
     }
 }

@@ -71,7 +71,7 @@ reasons! {
     RevisionMismatch: FailedPrecondition, 412, "REVISION_MISMATCH", "revision mismatch";
     LeaseHeld: FailedPrecondition, 409, "LEASE_HELD", "the record is leased by another holder";
     ScheduleNotFound: NotFound, 404, "SCHEDULE_NOT_FOUND", "schedule not found";
-    /// The client has seen a later incarnation than this member's.
+    /// The client has seen a later incarnation than this member's, or a standby has taken over.
     WrongIncarnation: FailedPrecondition, 421, "WRONG_INCARNATION", "the member belongs to an earlier incarnation";
     /// A cross-site or DNS rebinding request from a browser.
     OtherSite: PermissionDenied, 403, "OTHER_SITE", "cross-site request rejected";
@@ -216,6 +216,7 @@ impl From<Error> for Problem {
                 let reason = match cause {
                     UnavailableCause::NoLeader => Reason::NoLeader,
                     UnavailableCause::NotReady => Reason::NotReady,
+                    UnavailableCause::Sealed => return problem(Reason::WrongIncarnation),
                 };
                 problem(reason).retry_after_ms(retry_after_ms)
             }

@@ -14,9 +14,12 @@ use crate::net::backpressure::ResponseBudget;
 use crate::net::body::RequestBudget;
 use crate::net::connection::ConnectionState;
 use limits::{CALL_MS_MAX, WAIT_MS_MAX};
+use service::Standing;
+use service::request::Error;
 
 /// A backstop for a body that never ends or a stuck service.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(WAIT_MS_MAX + 2 * CALL_MS_MAX);
+const ACCESS_RETRY_MS: u64 = 200;
 
 pub struct ClientPort {
     pub dispatcher: Dispatcher,
@@ -40,6 +43,18 @@ pub fn with_timeout<T>(
     let timed_out = move |_| Err(Problem::new(Reason::OutcomeUnknown, detail));
     tokio::time::timeout(REQUEST_TIMEOUT, request)
         .map(move |result| result.unwrap_or_else(timed_out))
+}
+
+/// Rejects clients before they are authenticated, because they retry these errors but not a 401 or 403.
+pub fn check_standing(standing: Standing) -> ApiResult<()> {
+    match standing {
+        Standing::Confirmed | Standing::Unconfirmed => Ok(()),
+        Standing::Sealed => Err(Error::sealed().into()),
+        Standing::AwaitsAccess => {
+            let detail = "the store was just promoted, and its access rules are not set yet";
+            Err(Problem::new(Reason::NotReady, detail).retry_after_ms(ACCESS_RETRY_MS))
+        }
+    }
 }
 
 /// Fences this member off from clients that have seen a later incarnation. After a recovery or restore, a quorum of the

@@ -24,6 +24,7 @@ use crate::net::backpressure::ResponseBody;
 use crate::net::connection::ConnectionState;
 use crate::port::{self, ClientPort};
 use crate::{sqs, ui};
+use service::Standing;
 
 /// Returns the service of the client port. `incarnation` is this member's.
 pub fn router(dispatcher: Dispatcher, incarnation: u16, origin_check: OriginCheck) -> axum::Router {
@@ -44,15 +45,19 @@ enum Target {
 }
 
 impl ClientPort {
-    /// Every response, including errors, carries this member's incarnation.
+    /// Every response of a confirmed member, including errors, carries its incarnation. Clients adopt the highest one
+    /// that they see, so a recovered old primary would otherwise lock them out of its successor.
     async fn serve(self: Arc<Self>, request: Request) -> Response {
         let is_head = *request.method() == Method::HEAD;
         let is_http1 = request.version() < Version::HTTP_2;
         let protocol = Protocol::of(request.headers());
-        let precheck = port::check_incarnation_header(self.incarnation, request.headers());
+        let connection = ConnectionState::of(&request);
+        let standing = self.dispatcher.standing();
+        let precheck = port::check_standing(standing)
+            .and_then(|()| port::check_incarnation_header(self.incarnation, request.headers()));
         let result = match precheck.and_then(|()| self.origin_check.check(&request)) {
             Ok(()) if protocol == Protocol::Grpc && request.uri().path() == frames::PATH => {
-                stream::connect(&self, request)
+                stream::connect(&self, request, standing)
             }
             Ok(()) => self.serve_unary(protocol, request).await,
             Err(problem) => Err(problem),
@@ -63,10 +68,18 @@ impl ClientPort {
             Protocol::Sqs => sqs::error_response(problem),
         });
         let headers = response.headers_mut();
-        headers.insert(INCARNATION_HEADER, self.incarnation.into());
+        let standing = self.dispatcher.standing();
+        match standing {
+            Standing::Confirmed => {
+                drop(headers.insert(INCARNATION_HEADER, self.incarnation.into()))
+            }
+            // The same address may lead to the successor on a new connection.
+            Standing::Sealed => connection.stop.cancel(),
+            Standing::Unconfirmed | Standing::AwaitsAccess => {}
+        }
         // During shutdown, close an HTTP/1 connection with its next response: closing it while idle could race with a
         // new request. HTTP/2 gets a GOAWAY from the listener.
-        if is_http1 && self.dispatcher.is_closing() {
+        if is_http1 && (self.dispatcher.is_closing() || standing == Standing::Sealed) {
             headers.insert(CONNECTION, HeaderValue::from_static("close"));
         }
         match is_head {

@@ -223,6 +223,8 @@ impl Requirements {
             | Command::ReserveMembers(_)
             | Command::SetLevel(_)
             | Command::SetAccess(_)
+            | Command::SetTakeover(_)
+            | Command::Drain(_)
             | Command::Schedule(ScheduleChange::Tick(_) | ScheduleChange::TickAll(_)) => {
                 self.require(permission, Scope::Store)
             }

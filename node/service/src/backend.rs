@@ -13,6 +13,18 @@ use state::model::AccessRow;
 /// A watch on the store's access rules. `None` disables authorization.
 pub type AccessRules = watch::Receiver<Option<Arc<AccessRow>>>;
 
+/// Whether a member knows that its incarnation is the one that clients should use.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Standing {
+    Confirmed,
+    /// The member is starting, or awaits the successor check. A standby may have taken over meanwhile.
+    Unconfirmed,
+    /// The store is a promoted standby whose access rules are not set yet.
+    AwaitsAccess,
+    /// A standby has taken over.
+    Sealed,
+}
+
 /// The interface through which the gRPC and HTTP servers call the service.
 pub trait Backend: Send + Sync + 'static {
     /// Serves a request. Returns by `deadline` at the latest.
@@ -37,6 +49,10 @@ pub trait Backend: Send + Sync + 'static {
     /// Returns the leader's name, unless this member is the leader.
     fn leader(&self) -> Option<String> {
         None
+    }
+
+    fn standing(&self) -> Standing {
+        Standing::Confirmed
     }
 
     /// Whether the member is about to close its client connections.

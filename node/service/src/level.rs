@@ -16,7 +16,7 @@ use taskstore_api::v1::QueueRules;
 
 use crate::request::{Error, Request};
 use state::commands::{Command, Lease, SettingsChange, Settle, SettleAction, Target};
-use state::model::{Name, Rejection, TaskId};
+use state::model::{Name, Rejection, TAKEOVER_LEVEL, TaskId};
 use storage::store::Store;
 use storage::version;
 
@@ -74,6 +74,7 @@ pub fn of_command(command: &Command) -> u32 {
         Command::Write(write) => write.level(),
         Command::CreateLinked(_) | Command::Schedule(_) => 3,
         Command::SetAccess(_) => 5,
+        Command::SetTakeover(_) | Command::Drain(_) => TAKEOVER_LEVEL,
         Command::WithCaller(inner) => of_command(&inner.command).max(5),
     }
 }

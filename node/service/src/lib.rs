@@ -9,7 +9,7 @@
 //! ```
 //!
 //! The servers call [`authorization`] first. In the background, `ticker` and [`schedules`] propose what is due,
-//! [`clock`] timestamps the entries, and [`snapshots`] compacts the log.
+//! [`clock`] timestamps the entries, and [`snapshots`] compacts the log. [`takeover`] stops a replaced store from serving.
 //!
 //! A follower retries when nothing was appended, and also when the outcome is unknown, because requests are idempotent:
 //! a create by its task id, a claim by its claim id, a settle by its lease token, and a transaction by its request id.
@@ -30,6 +30,7 @@ pub mod request;
 mod routing;
 pub mod schedules;
 pub mod snapshots;
+pub mod takeover;
 #[cfg(test)]
 mod tests;
 mod ticker;
@@ -39,10 +40,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, OptionFuture};
 use tokio::sync::watch;
 
-pub use self::backend::{AccessRules, Backend};
+pub use self::backend::{AccessRules, Backend, Standing};
 use self::claims::Claims;
 use self::clock::Clock;
 use self::level::LevelGate;
@@ -51,9 +52,11 @@ use self::metrics::Metrics;
 use self::proposer::Proposer;
 use self::recent_stats::RecentStats;
 use self::request::{Error, Request, Response, UnavailableCause};
+use self::takeover::Clearance;
 use raft::consensus::{Consensus, ProposeError, Role};
 use raft::transport::peers::Peers;
 use raft::transport::wire::MemberReport;
+use state::model::Admission;
 use storage::store::Store;
 
 /// The retry delay suggested to callers while no leader is known.
@@ -78,6 +81,8 @@ pub struct Service {
     /// What this member reports to its peers. Requests are served only while `ready` is set.
     own_report: watch::Receiver<MemberReport>,
     access_rules: AccessRules,
+    admission: watch::Receiver<Admission>,
+    clearance: Clearance,
     is_leaving: AtomicBool,
     recent: Arc<RecentStats>,
     /// Wall time of the newest state that this member has uploaded to a bucket.
@@ -143,6 +148,8 @@ impl Service {
         ));
         Service {
             access_rules: state.rules(),
+            admission: state.admission(),
+            clearance: Clearance::default(),
             consensus,
             state,
             clock,
@@ -182,11 +189,17 @@ impl Service {
 
     pub async fn serve(
         &self,
-        request: Request,
+        mut request: Request,
         origin: Origin,
         deadline: Instant,
     ) -> Result<Response, Error> {
-        self.serve_encoded(request, None, origin, deadline).await
+        let waits = request.wait_ms().is_some_and(|wait_ms| *wait_ms > 0);
+        let sealed = waits.then(|| self.end_on_seal(&request));
+        tokio::select! {
+            biased;
+            response = self.serve_encoded(request, None, origin, deadline) => response,
+            Some(rejected) = OptionFuture::from(sealed) => rejected,
+        }
     }
 
     /// `command` is the encoded command of a forwarded write, if it can be appended unchanged.
@@ -240,6 +253,10 @@ impl Backend for Service {
 
     fn access_rules(&self) -> Option<&AccessRules> {
         Some(&self.access_rules)
+    }
+
+    fn standing(&self) -> Standing {
+        self.current_standing()
     }
 
     fn leader(&self) -> Option<String> {

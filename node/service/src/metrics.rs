@@ -67,6 +67,10 @@ gauges! {
     disk_high_water: "disk_high_water", "1 while this member's disk is nearly full";
     clock_jump_ignored_ms: "clock_step_refused_milliseconds", "Size of the forward jump of the system clock that this member is ignoring";
     feature_level: "feature_level", "Active feature level of the cluster";
+    sealed: "sealed", "1 once a standby has taken over from this store";
+    awaits_check: "awaiting_successor_check", "1 while this member must check for a successor before it can serve as the leader";
+    standby_lag: "standby_lag_seconds", "Age of the last entry that this standby has applied; 0 on other members";
+    standby_applied_index: "standby_applied_index", "Index of the last entry that this standby has applied; 0 on other members";
 }
 
 macro_rules! metrics {
@@ -101,6 +105,7 @@ metrics! {
     request_seconds: Family<Labels<1>, Histogram, fn() -> Histogram> = Family::new_with_constructor(latency), "request_seconds", "Request latency, including long polling";
     admin_requests: Family<Labels<1, String>, Counter> = Family::default(), "admin_requests", "Admin API requests by method";
     tasks: Family<Labels<1>, Gauge> = Family::default(), "tasks", "Tasks by state, including retained finished tasks";
+    standby_blocked: Family<Labels<1, String>, Gauge> = Family::default(), "standby_blocked", "1 for the reason why this standby cannot follow or be promoted";
     pub entry_commands: Histogram = Histogram::new(exponential_buckets(1.0, 2.0, 11)), "entry_commands", "Commands per Raft entry";
     pub commit_seconds: Histogram = latency(), "commit_seconds", "Latency from proposal to apply";
     pub log_flush_seconds: Histogram = latency(), "log_flush_seconds", "Latency of one log write and fdatasync";
@@ -132,6 +137,15 @@ impl Metrics {
     /// `state` is a task state in lower case.
     pub fn set_tasks(&self, state: &'static str, tasks: u64) {
         self.tasks.get_or_create(&[("state", state)]).set(tasks);
+    }
+
+    /// `reason` is a `StandbyBlocker` in lower case.
+    pub fn set_standby_blocked(&self, reason: Option<String>) {
+        self.standby_blocked.clear();
+        if let Some(reason) = reason {
+            let labels = [("reason", reason)];
+            self.standby_blocked.get_or_create(&labels).set(1);
+        }
     }
 
     /// Sets the queues that have their own series. Only the leader reports any, so that sums over members do not count
@@ -182,6 +196,7 @@ mod tests {
         let metrics = Metrics::default();
         metrics.record_request("create", "OK", Duration::from_millis(3));
         metrics.set_tasks("available", 7);
+        metrics.set_standby_blocked(Some("unreadable".into()));
         metrics.set_queues(vec![ListedQueue {
             max_length: 1,
             max_bytes: 1,

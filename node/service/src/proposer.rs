@@ -164,7 +164,11 @@ async fn run(
             match result {
                 Ok(outcomes) => {
                     for (reply, outcome) in replies.into_iter().zip(outcomes.0) {
-                        let _ = reply.send(Ok(outcome));
+                        let _ = reply.send(match outcome {
+                            // Like a command that was never appended, it had no effect.
+                            Outcome::Sealed => Err(ProposeError::NotLeader),
+                            outcome => Ok(outcome),
+                        });
                     }
                 }
                 Err(error) => fail_all(replies, error),

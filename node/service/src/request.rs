@@ -304,4 +304,16 @@ pub enum Error {
 pub enum UnavailableCause {
     NoLeader,
     NotReady,
+    /// From feature level 6 on.
+    Sealed,
+}
+
+impl Error {
+    pub fn sealed() -> Error {
+        Error::Unavailable {
+            cause: UnavailableCause::Sealed,
+            reason: "the store is sealed: a standby has taken over".into(),
+            retry_after_ms: 0,
+        }
+    }
 }

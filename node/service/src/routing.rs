@@ -35,6 +35,16 @@ impl Service {
 
     /// Waits until this member has applied every write that was acknowledged before the call.
     pub async fn catch_up(&self, deadline: Instant) -> Result<(), Error> {
+        match self.leader_revision(deadline).await {
+            Ok(revision) => self.long_polls.applied(revision, deadline).await,
+            // No write follows the seal.
+            Err(_) if self.admission().is_sealed() => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Reads the store's revision from a leader that is serving clients.
+    pub async fn leader_revision(&self, deadline: Instant) -> Result<u64, Error> {
         // Every list response carries the store's revision, even for an empty queue.
         let anywhere = Name::parse("any").expect("a valid name");
         let read = Request::List(List {
@@ -50,7 +60,7 @@ impl Service {
             let reason = "unexpected response from the leader";
             return Err(unavailable(UnavailableCause::NotReady, reason));
         };
-        self.long_polls.applied(page.revision, deadline).await
+        Ok(page.revision)
     }
 
     /// Serves or forwards the request, and retries until a leader responds.
@@ -72,7 +82,8 @@ impl Service {
             }
             let attempt_started = Instant::now();
             let failure = match seen {
-                Role::Leads { .. } => self.serve_as_leader(&request, deadline).await,
+                _ if self.admission().is_sealed() => Err(Error::sealed().into()),
+                Role::Leads { .. } => self.serve_as_leader(&request, None, deadline).await,
                 Role::Follows { leader } => tokio::select! {
                     response = self.forward(self.leader(leader, rejections), &request, deadline) => response,
                     // The old leader may have died without closing its connection.
@@ -123,11 +134,25 @@ impl Service {
         }
     }
 
+    /// `command` is the encoded command of a forwarded write, if it can be appended unchanged.
     async fn serve_as_leader(
         &self,
-        outer: &Request,
+        request: &Request,
+        command: Option<Bytes>,
         deadline: Instant,
     ) -> Result<Response, AttemptError> {
+        self.admit_as_leader()?;
+        let response = match (request, command) {
+            (Request::Write(command), Some(encoded)) => {
+                let outcome = self.write_forwarded(command, encoded, deadline).await;
+                outcome.map(Response::Outcome)
+            }
+            _ => self.handle(request, deadline).await,
+        };
+        self.check_still_cleared().and(response)
+    }
+
+    async fn handle(&self, outer: &Request, deadline: Instant) -> Result<Response, AttemptError> {
         let (request, by) = outer.content();
         let outcome = match request {
             Request::Write(Command::Act(act)) => self.act(act.clone(), by, deadline).await,
@@ -176,13 +201,9 @@ impl Service {
         command: Option<Bytes>,
         deadline: Instant,
     ) -> Result<Response, AttemptError> {
-        match (self.consensus.role(), request, command) {
-            (Role::Follows { .. }, ..) => Err(AttemptError::NotLeader),
-            (_, Request::Write(command), Some(encoded)) => {
-                let outcome = self.write_forwarded(command, encoded, deadline).await;
-                outcome.map(Response::Outcome)
-            }
-            _ => self.serve_as_leader(request, deadline).await,
+        match self.consensus.role() {
+            Role::Follows { .. } => Err(AttemptError::NotLeader),
+            Role::Leads { .. } => self.serve_as_leader(request, command, deadline).await,
         }
     }
 

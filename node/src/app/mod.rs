@@ -15,6 +15,7 @@ pub mod inspect;
 pub mod ports;
 pub mod restore;
 pub mod rewrite;
+pub mod standby;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +24,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, anyhow};
 use bytes::Bytes;
 use futures::FutureExt;
-use futures::future::BoxFuture;
+use futures::future::LocalBoxFuture;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
@@ -32,7 +33,7 @@ use self::ports::{ClientGate, Ports};
 use crate::background::{access, disk_usage, fence, lagging_leader, lost_log, reload, removal};
 use member::config::Config;
 use member::running::{Running, SILENT_FOR};
-use member::{Member, Phase};
+use member::{Member, Phase, takeover};
 use raft::consensus::Role;
 use raft::transport::peers::Peers;
 use raft::transport::server::Forwarded;
@@ -203,6 +204,7 @@ async fn run_lifecycle(
     let deferred_gate = is_new_store.then(|| ports.gate.clone());
     let catch_up = tokio::spawn(catch_up(member.clone(), running.clone(), deferred_gate));
     let fence = tokio::spawn(fence::run(member.clone(), running.clone()));
+    let takeover = tokio::spawn(takeover::run(member.clone(), running.clone()));
     let lagging_leader = tokio::spawn(lagging_leader::run(running.clone()));
     let disk_usage = tokio::spawn(disk_usage::run(
         member.clone(),
@@ -239,6 +241,7 @@ async fn run_lifecycle(
     ports.gate.close_at(Instant::now());
     ports.drain_clients().await;
     disk_usage.abort();
+    takeover.abort();
     member.shipping.stop();
     peers_token.cancel();
     // The operator and the kubelet still send requests to a removed member.
@@ -256,16 +259,17 @@ async fn run_lifecycle(
     Ok(())
 }
 
-/// Returns the work of a member that was started to rewrite, restore or inspect its volume.
-fn offline_mode(member: &Arc<Member>) -> Option<BoxFuture<'_, anyhow::Result<()>>> {
+/// Returns the work of a member that was started to rewrite, restore or inspect its volume. It stays on the main
+/// thread, which it may block without delaying the ports.
+fn offline_mode(member: &Arc<Member>) -> Option<LocalBoxFuture<'_, anyhow::Result<()>>> {
     let config = &member.config;
     if config.rewrite_from.is_some() || config.rewrite_any {
-        return Some(rewrite::run(member, config.rewrite_from).boxed());
+        return Some(rewrite::run(member, config.rewrite_from).boxed_local());
     }
     if let Some(request) = &config.restore {
-        return Some(restore::run(member, request).boxed());
+        return Some(restore::run(member, request).boxed_local());
     }
-    config.inspect.then(|| inspect::run(member).boxed())
+    config.inspect.then(|| inspect::run(member).boxed_local())
 }
 
 /// Once Raft runs, every disk failure exits the process (I6), because the disk may no longer hold what this member
@@ -294,6 +298,9 @@ async fn catch_up(
         if let Some(gate) = deferred_gate {
             running.wait_for_initial_level().await;
             running.wait_for_initial_access(&member).await;
+            if member.config.standalone {
+                member.set_standalone_takeover(&running).await;
+            }
             gate.open(running.service.clone(), member.watch_fenced());
         }
         member.set_ready(true);

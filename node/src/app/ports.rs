@@ -28,7 +28,7 @@ use server::net::listen::{self, Security, Settings};
 use server::net::tls::ClientTls;
 use service::metrics::{Gauge, Metrics};
 use service::request::{Error, Request, Response, UnavailableCause};
-use service::{AccessRules, Backend, Service};
+use service::{AccessRules, Backend, Service, Standing};
 use state::commands::Claim;
 
 /// Grace period for connections after their port closes.
@@ -152,6 +152,11 @@ impl<D: Backend> Backend for ClientGate<D> {
 
     fn leader(&self) -> Option<String> {
         self.service.get()?.0.leader()
+    }
+
+    fn standing(&self) -> Standing {
+        let service = self.service.get();
+        service.map_or(Standing::Unconfirmed, |(service, _)| service.standing())
     }
 
     fn is_closing(&self) -> bool {

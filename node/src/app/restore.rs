@@ -7,6 +7,8 @@
 //! | this member's | report; the restore has already finished |
 //! | anything else, or damaged | report without changing it |
 //!
+//! A `standby` differs only in how it gets the state.
+//!
 //! The restore is safe to interrupt and repeat: the volume stays blank until the final rename.
 
 use std::fs::{self, File};
@@ -18,7 +20,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use taskstore_api::v1;
 
-use super::{disk, inspect};
+use super::{disk, inspect, standby};
 use backup::error::Error;
 use backup::layout::lineage;
 use backup::progress::ProgressReporter;
@@ -26,6 +28,7 @@ use backup::restore::reservations::{begin_reading, has_read, reserve};
 use backup::restore::{RestoreSummary, restore};
 use member::config::RestoreRequest;
 use member::{Member, Phase, log_id};
+use state::State;
 use storage::files::if_exists;
 use storage::identity::{RESTORING, Volume};
 use storage::log::Geometry;
@@ -60,7 +63,24 @@ async fn restore_and_inspect(
     let mut backoff = BACKOFF_MIN;
     while disk::stamped(volume).await?.is_none() {
         member.enter(Phase::Blank);
-        let Err(error) = fill_with_progress(member, volume, request).await else {
+        let log = Geometry::for_budget(member.config.log_budget_bytes);
+        let successor = disk::successor(&member.config, log);
+        let filled = match request.follows {
+            true => {
+                let report = |status| member.note_restore(status);
+                standby::fill(
+                    volume,
+                    successor,
+                    request,
+                    member.config.log_budget_bytes,
+                    member.watch_promotion(),
+                    report,
+                )
+                .await
+            }
+            false => fill_with_progress(member, volume, successor, request).await,
+        };
+        let Err(error) = filled else {
             break;
         };
         let is_permanent = error.is_final();
@@ -73,6 +93,7 @@ async fn restore_and_inspect(
             problem: error.to_string(),
             refused: is_permanent,
             outlived_by,
+            standby: member.restore_status().and_then(|status| status.standby),
             ..v1::RestoreStatus::default()
         });
         if is_permanent {
@@ -81,6 +102,7 @@ async fn restore_and_inspect(
         tokio::time::sleep(backoff).await;
         backoff = BACKOFF_MAX.min(2 * backoff);
     }
+    standby::remove_files(volume)?;
     let receipt = read_receipt(&restore_dir(volume))?;
     let phase = inspect::inspect_volume(member, volume).await?;
     member.note_restore(v1::RestoreStatus {
@@ -94,8 +116,9 @@ async fn restore_and_inspect(
 async fn fill_with_progress(
     member: &Member,
     volume: &Arc<Volume>,
+    successor: Successor,
     request: &RestoreRequest,
-) -> Result<(), Error> {
+) -> Result<RestoreSummary, Error> {
     let reporter = ProgressReporter::default();
     let mut progress = reporter.watch();
     let report = async {
@@ -111,10 +134,8 @@ async fn fill_with_progress(
             let _ = progress.changed().await;
         }
     };
-    let log = Geometry::for_budget(member.config.log_budget_bytes);
-    let successor = disk::successor(&member.config, log);
     tokio::select! {
-        filled = fill(volume, successor, request, &reporter) => filled.map(drop),
+        filled = fill(volume, successor, request, &reporter) => filled,
         never = report => never,
     }
 }
@@ -141,17 +162,12 @@ pub async fn fill(
     };
     let filled = async {
         let mut restored = restore(&bucket, &request.wanted, &dir, reporter).await?;
-        if request.is_closed {
-            restored.rescued.state.deny_all();
-        }
+        configure(&mut restored.rescued.state, request);
         tracing::info!(facts = ?restored.facts, is_claimed, "downloaded the backup");
-        let receipt = Receipt {
-            facts: restored.facts.clone(),
-            is_claimed,
-        };
-        write_receipt(&dir, &receipt)?;
+        let facts = restored.facts.clone();
+        write_receipt(volume, facts.clone(), is_claimed)?;
         restored.settle(volume, successor).await?;
-        Ok::<_, Error>(receipt.facts)
+        Ok::<_, Error>(facts)
     };
     let filled = filled.await;
     let will_retry = filled.as_ref().is_err_and(|error| !error.is_final());
@@ -169,13 +185,28 @@ pub async fn fill(
     filled
 }
 
-fn restore_dir(volume: &Volume) -> PathBuf {
+/// Gives the state what the new store must have before it serves.
+pub(super) fn configure(state: &mut State, request: &RestoreRequest) {
+    if request.is_closed {
+        state.deny_all();
+    }
+    if let Some(destination) = &request.allow_takeover {
+        state.allow_takeover(destination.clone());
+    }
+}
+
+pub(super) fn restore_dir(volume: &Volume) -> PathBuf {
     volume.root().join(RESTORING)
 }
 
-fn write_receipt(dir: &Path, receipt: &Receipt) -> io::Result<()> {
-    let mut file = File::create_new(dir.join(RECEIPT_FILE))?;
-    file.write_all(&serde_json::to_vec_pretty(receipt)?)?;
+pub(super) fn write_receipt(
+    volume: &Volume,
+    facts: RestoreSummary,
+    is_claimed: bool,
+) -> io::Result<()> {
+    let dir = restore_dir(volume);
+    let mut file = File::create(dir.join(RECEIPT_FILE))?;
+    file.write_all(&serde_json::to_vec_pretty(&Receipt { facts, is_claimed })?)?;
     file.sync_all()?;
     File::open(dir)?.sync_all()
 }
@@ -197,5 +228,6 @@ fn facts_message(Receipt { facts, is_claimed }: Receipt) -> v1::RestoredFacts {
         incarnation: facts.lineage.incarnation.into(),
         is_claimed,
         is_end: facts.is_end,
+        lossless: facts.lossless,
     }
 }

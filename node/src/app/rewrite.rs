@@ -147,12 +147,18 @@ impl FormerMember {
         let replayed = replay(snapshot, started.log, self.incarnation, bounds()).await;
         let replayed =
             replayed.map_err(|error| classify_read_error("reading the former state", error))?;
-        let (rescued, payloads) = replayed.ok_or_else(empty_log)?;
+        let (mut rescued, payloads) = replayed.ok_or_else(empty_log)?;
         tracing::info!(
             last = %rescued.last,
             hash = %format_args!("{:032x}", rescued.state.hash()),
             "loaded the former member's state"
         );
+        if member.config.rewrite_any {
+            rescued.state.reset_takeover();
+        }
+        if let Some(destination) = &member.config.allow_takeover {
+            rescued.state.allow_takeover(destination.clone());
+        }
         let successor = disk::successor(&member.config, geometry);
         let rewritten = rewrite(volume, successor, rescued, payloads, end_process()).await;
         rewritten.map_err(|error| match error.kind() {

@@ -10,7 +10,7 @@ use serde_json::json;
 use taskstore_api::{admin, v1};
 
 use self::args::{Action, Create, Prune};
-pub use self::args::{BackupArgs, BucketArgs};
+pub use self::args::{BackupArgs, BucketArgs, LocationArgs};
 pub use self::show::restored;
 use super::output::print_json_or;
 use super::test_restore::in_scratch;
@@ -96,8 +96,10 @@ pub async fn run(args: BackupArgs) -> anyhow::Result<ExitCode> {
 }
 
 async fn open(bucket_args: &BucketArgs) -> anyhow::Result<Bucket> {
-    let destination = bucket_args.destination()?;
-    Ok(destination.connect(&bucket_args.credentials()).await?)
+    let destination = bucket_args.location.destination()?;
+    Ok(destination
+        .connect(&bucket_args.location.credentials())
+        .await?)
 }
 
 fn print_deleted(is_json: bool, names: &[BackupName]) {
@@ -108,7 +110,7 @@ fn print_deleted(is_json: bool, names: &[BackupName]) {
 }
 
 async fn create(bucket_args: &BucketArgs, create: &Create, is_json: bool) -> anyhow::Result<()> {
-    let request = create.request(bucket_args.destination()?)?;
+    let request = create.request(bucket_args.location.destination()?)?;
     let mut client = admin::connect(&create.admin, &create.server_name, create.tls()?).await?;
     let status_error = |status: tonic::Status| anyhow!("{}", status.message());
     let response = client.backup(request).await.map_err(status_error)?;
@@ -166,7 +168,7 @@ pub async fn single_archive(bucket_args: &BucketArgs) -> anyhow::Result<Archive>
 }
 
 /// Filters the bucket's archives by `--cluster-id` and `--incarnation`.
-async fn matching_archives(bucket_args: &BucketArgs) -> anyhow::Result<Vec<Archive>> {
+pub async fn matching_archives(bucket_args: &BucketArgs) -> anyhow::Result<Vec<Archive>> {
     let mut found = archives(&open(bucket_args).await?).await?;
     if let Some(id) = &bucket_args.cluster_id {
         found.retain(|archive| archive.lineage.cluster_id == *id);

@@ -3,6 +3,7 @@
 mod access;
 mod copy;
 
+use std::fs::File;
 use std::io::Write;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -13,11 +14,14 @@ use anyhow::{Context, anyhow};
 use super::DevArgs;
 use super::member::serve;
 use crate::app::ports::is_in_use;
+use member::backups::Target;
 use member::config::{Config, Ports};
 use raft::certs::Authority;
 use storage::identity::{Content, Identity, Volume};
 
 const CLUSTER_ID: &str = "dev";
+/// Holds the cluster id of a store that began as a standby. It must differ from that of its primary.
+const CLUSTER_ID_FILE: &str = "cluster-id";
 const FIRST_INCARNATION: u16 = 1;
 /// Smaller than in a cluster, because the disk is shared with other work.
 const LOG_BUDGET_BYTES: u64 = 256 << 20;
@@ -58,6 +62,15 @@ pub fn run(args: DevArgs) -> anyhow::Result<ExitCode> {
     if let Some(file) = &args.access {
         (config.access, config.tokens_dir) = access::read(file)?;
     }
+    if args.allow_takeover {
+        let (destination, credentials) =
+            (args.location.destination()?, args.location.credentials());
+        destination.parse()?;
+        config.standalone_takeover = Some(Target {
+            destination,
+            credentials,
+        });
+    }
     let banner = banner(&args, is_copy);
     // Keep running if stdout is closed.
     let _ = std::io::stdout().write_all(banner.as_bytes());
@@ -88,10 +101,25 @@ pub fn store_dir(data_dir: &Path) -> PathBuf {
     data_dir.join("store")
 }
 
+/// Gives the store in this directory a random cluster id, unless it has one.
+pub fn ensure_cluster_id(data_dir: &Path) -> std::io::Result<()> {
+    let path = data_dir.join(CLUSTER_ID_FILE);
+    if path.try_exists()? {
+        return Ok(());
+    }
+    let unfinished = path.with_extension("unfinished");
+    let mut file = File::create(&unfinished)?;
+    write!(file, "{}", uuid::Uuid::new_v4())?;
+    file.sync_all()?;
+    std::fs::rename(unfinished, path)?;
+    File::open(data_dir)?.sync_all()
+}
+
 /// Returns the configuration of the store's only member.
 pub fn config(data_dir: &Path, incarnation: u16) -> Config {
+    let cluster_id = std::fs::read_to_string(data_dir.join(CLUSTER_ID_FILE));
     let identity = Identity {
-        cluster_id: CLUSTER_ID.into(),
+        cluster_id: cluster_id.unwrap_or_else(|_| CLUSTER_ID.into()),
         incarnation,
         member_id: u64::from(incarnation) << 32 | 1,
         volume_uid: String::new(),

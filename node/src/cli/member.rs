@@ -9,6 +9,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::MemberArgs;
 use crate::app::{self, Shutdown};
+use member::backups::Target;
 use member::config::{Config, Ports};
 use member::process::{disable_huge_pages, raise_open_files};
 use raft::config::Timings;
@@ -48,8 +49,13 @@ pub fn run(args: MemberArgs) -> anyhow::Result<ExitCode> {
     let dir = config.backup_credentials_dir.as_deref();
     let request = args.restore.map(|request| request.validate(dir));
     config.restore = request.transpose()?;
+    config.allow_takeover = args.allow_takeover.map(|spec| spec.0);
+    if let Some(destination) = &config.allow_takeover {
+        Target::of(destination.clone(), dir)?;
+    }
     if let Some(request) = &mut config.restore {
         request.is_closed = args.restore_closed;
+        request.allow_takeover = config.allow_takeover.take();
     }
     config.raft = Timings {
         heartbeat_ms: args.heartbeat_ms,

@@ -33,7 +33,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{Args, Parser, Subcommand};
+use clap::{ArgGroup, Args, Parser, Subcommand};
 use clap_complete::Shell;
 
 use self::connection::ClientArgs;
@@ -99,7 +99,7 @@ pub enum Command {
     Lock(lock::LockArgs),
     /// Create, list, verify and delete backups in object storage.
     Backup(backup::BackupArgs),
-    /// Restore a backup, or a point in time, into a local data directory for `taskstore dev`.
+    /// Restore a backup or a point in time, or run a standby, in a local data directory for `taskstore dev`.
     Restore(restore::RestoreArgs),
     /// Benchmark a local three-member store, or an existing store.
     Bench(bench::BenchArgs),
@@ -110,7 +110,7 @@ pub enum Command {
         shell: Shell,
     },
     /// Run one member of a cluster. Used by the operator.
-    Member(MemberArgs),
+    Member(Box<MemberArgs>),
     /// Run a restore test and write a report. Used by the operator.
     #[command(alias = "drill")]
     TestRestore(test_restore::TestRestoreArgs),
@@ -123,7 +123,7 @@ pub fn main() -> ExitCode {
 
 fn run(command: Command) -> ExitCode {
     let done = match command {
-        Command::Member(args) => member::run(args),
+        Command::Member(args) => member::run(*args),
         Command::Dev(args) => dev::run(args),
         Command::Task(args) => member::block_on(args.run(task::execute)),
         Command::Queue(args) => member::block_on(args.run(queue::execute)),
@@ -148,6 +148,7 @@ fn run(command: Command) -> ExitCode {
 }
 
 #[derive(Debug, Clone, Args)]
+#[command(group = ArgGroup::new("new_incarnation").args(["rewrite_from", "rewrite_any", "restore"]).multiple(true))]
 pub struct MemberArgs {
     /// Directory of the member's volume.
     #[arg(long)]
@@ -195,6 +196,9 @@ pub struct MemberArgs {
     /// Deny all clients of the restored store until access rules are set.
     #[arg(long, requires = "restore")]
     pub restore_closed: bool,
+    /// Let a standby take over from the restored or rewritten store, through the bucket in this JSON object.
+    #[arg(long, value_name = "JSON", requires = "new_incarnation")]
+    pub allow_takeover: Option<restore::DestinationSpec>,
     /// Disk space in bytes to reserve for the log when the volume is formatted.
     #[arg(long, default_value_t = LOG_BUDGET_BYTES)]
     pub log_budget_bytes: u64,
@@ -259,6 +263,14 @@ pub struct DevArgs {
     /// Port for /live, /ready and /metrics.
     #[arg(long, default_value_t = Ports::default().health)]
     pub health_port: u16,
+    /// Ship the log to --url, and let a standby take over from this store. Without it, the permission is withdrawn.
+    #[arg(long)]
+    pub allow_takeover: bool,
+    #[command(
+        flatten,
+        next_help_heading = "Object storage options (with --allow-takeover)"
+    )]
+    pub location: backup::LocationArgs,
 }
 
 #[cfg(test)]

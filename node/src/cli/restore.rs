@@ -1,5 +1,7 @@
 //! `taskstore restore`, and the JSON spec with which the operator restores a member's volume.
 
+mod follow;
+
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::str::FromStr;
@@ -9,6 +11,7 @@ use anyhow::{Context, anyhow, bail};
 use clap::Args;
 use jiff::Timestamp;
 use serde::Deserialize;
+use taskstore_api::v1;
 
 use super::backup::{BucketArgs, restored, single_archive};
 use super::dev;
@@ -45,6 +48,8 @@ pub struct RestoreArgs {
     /// Data directory for the new store. It must not contain a store.
     #[arg(long, default_value = "taskstore-data")]
     pub data_dir: PathBuf,
+    #[command(flatten)]
+    pub standby: follow::FollowArgs,
     /// Print JSON.
     #[arg(long)]
     pub json: bool,
@@ -53,14 +58,17 @@ pub struct RestoreArgs {
 }
 
 pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
+    if args.standby.follow {
+        return follow::run(args).await;
+    }
     let Archive { bucket, lineage } = single_archive(&args.bucket_args).await?;
     let highest = highest(&bucket, &lineage.cluster_id).await?;
     let incarnation = highest.max(lineage.incarnation).checked_add(1);
     let incarnation = incarnation.context("the store has reached the maximum incarnation")?;
     let time_ms = args.target_time.map(Timestamp::as_millisecond);
     let request = RestoreRequest {
-        from: args.bucket_args.destination()?,
-        credentials: args.bucket_args.credentials(),
+        from: args.bucket_args.location.destination()?,
+        credentials: args.bucket_args.location.credentials(),
         wanted: RestoreSource {
             lineage,
             backup: args.backup.as_deref().map(BackupName::parse).transpose()?,
@@ -68,18 +76,25 @@ pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
         },
         claims_incarnation: false,
         is_closed: false,
+        follows: false,
+        allow_takeover: None,
     };
-    let volume = Arc::new(Volume::open(&dev::store_dir(&args.data_dir))?);
-    let content = volume.content();
-    if let Content::Stamped(_) = content.map_err(|error| anyhow!("{error}"))? {
-        bail!("{} already contains a store", args.data_dir.display());
-    }
+    let volume = blank_volume(&args.data_dir)?;
     let config = dev::config(&args.data_dir, incarnation);
     let log = Geometry::for_budget(config.log_budget_bytes);
     let successor = disk::successor(&config, log);
     let facts = fill(&volume, successor, &request, &ProgressReporter::default()).await?;
     restored(args.json, &facts, &args.data_dir);
     Ok(ExitCode::SUCCESS)
+}
+
+fn blank_volume(data_dir: &Path) -> anyhow::Result<Arc<Volume>> {
+    let volume = Arc::new(Volume::open(&dev::store_dir(data_dir))?);
+    let content = volume.content();
+    if let Content::Stamped(_) = content.map_err(|error| anyhow!("{error}"))? {
+        bail!("{} already contains a store", data_dir.display());
+    }
+    Ok(volume)
 }
 
 fn recovery_target(index: Option<u64>, time_ms: Option<i64>) -> Result<RecoveryTarget, Error> {
@@ -90,6 +105,41 @@ fn recovery_target(index: Option<u64>, time_ms: Option<i64>) -> Result<RecoveryT
         (None, Some(Ok(time_ms))) => Ok(RecoveryTarget::WallTimeMs(time_ms)),
         (None, Some(Err(_))) => invalid("time", "must not be before 1970"),
         (Some(_), Some(_)) => invalid("upto", "must have at most one of index and time"),
+    }
+}
+
+/// The value of `member --allow-takeover`. It has the same fields as the destination in a [`RestoreSpec`].
+#[derive(Debug, Clone)]
+pub struct DestinationSpec(pub v1::BackupDestination);
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+struct DestinationFields {
+    url: String,
+    endpoint: String,
+    region: String,
+    path_style: bool,
+    account: String,
+    ca_bundle: String,
+    credentials: String,
+    encryption_keys: String,
+}
+
+impl FromStr for DestinationSpec {
+    type Err = serde_json::Error;
+
+    fn from_str(json: &str) -> Result<DestinationSpec, serde_json::Error> {
+        let fields: DestinationFields = serde_json::from_str(json)?;
+        Ok(DestinationSpec(v1::BackupDestination {
+            url: fields.url,
+            endpoint: fields.endpoint,
+            region: fields.region,
+            path_style: fields.path_style,
+            account: fields.account,
+            ca_pem: fields.ca_bundle,
+            credentials: fields.credentials,
+            encryption_keys: fields.encryption_keys,
+        }))
     }
 }
 
@@ -115,6 +165,9 @@ pub struct RestoreSpec {
     backup: Option<String>,
     upto_index: Option<u64>,
     upto_time_ms: Option<i64>,
+    /// Runs a standby, which finds the primary's latest incarnation itself.
+    #[serde(default)]
+    follow: bool,
 }
 
 impl FromStr for RestoreSpec {
@@ -128,6 +181,14 @@ impl FromStr for RestoreSpec {
 impl RestoreSpec {
     /// `dir` is `--backup-credentials-dir`.
     pub fn validate(self, dir: Option<&Path>) -> Result<RestoreRequest, Error> {
+        let has_target =
+            self.backup.is_some() || self.upto_index.is_some() || self.upto_time_ms.is_some();
+        if self.follow && has_target {
+            return Err(Error::invalid(
+                "follow",
+                "must not be combined with backup or upto",
+            ));
+        }
         Ok(RestoreRequest {
             credentials: Credentials::referred(dir, &self.credentials)?,
             from: Destination {
@@ -146,6 +207,8 @@ impl RestoreSpec {
             },
             claims_incarnation: true,
             is_closed: false,
+            follows: self.follow,
+            allow_takeover: None,
         })
     }
 }
@@ -189,6 +252,10 @@ mod tests {
             (
                 r#"{"url": "s3://b", "clusterId": "c", "incarnation": 1, "uptoIndex": 1, "uptoTimeMs": 1}"#,
                 "at most one",
+            ),
+            (
+                r#"{"url": "s3://b", "clusterId": "c", "incarnation": 1, "follow": true, "uptoIndex": 1}"#,
+                "follow",
             ),
         ];
         for (json, reason) in rows {

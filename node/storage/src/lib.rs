@@ -8,7 +8,8 @@
 //!
 //! The log is the source of truth. At startup, `identity` checks that the volume belongs to this member, and `start`
 //! decides which snapshot and which part of the log rebuild the state. `rewrite` gives a volume a new identity for a
-//! recovery or a restore. Every change to a file is a named `step`, so that tests can crash at each one.
+//! recovery or a restore, and `replica` holds a standby's state until then. Every change to a file is a named `step`,
+//! so that tests can crash at each one.
 
 pub mod background;
 pub mod codec;
@@ -18,6 +19,7 @@ pub mod identity;
 pub mod log;
 pub mod log_store;
 pub mod machine;
+pub mod replica;
 pub mod rewrite;
 pub mod snapshot;
 pub mod spill;

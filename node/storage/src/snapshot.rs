@@ -69,7 +69,7 @@ fn position_in(path: &Path) -> Option<Position> {
     Position::parse(name.strip_suffix(EXTENSION)?)
 }
 
-fn file_name(position: Position) -> String {
+pub(crate) fn file_name(position: Position) -> String {
     format!("{:020}-{:020}{EXTENSION}", position.term, position.index)
 }
 

@@ -33,7 +33,7 @@ use super::types::{LogId, Membership, StoredMembership, TypeConfig};
 use crate::background::{Worker, lower_priority};
 use limits::PAYLOADS_READ_BYTES_MAX;
 use state::commands::{Deadlines, Outcome};
-use state::model::{AccessRow, Limits, Name};
+use state::model::{AccessRow, Admission, Limits, Name};
 use state::{State, commands};
 
 pub struct Store {
@@ -54,6 +54,7 @@ struct Shared {
     is_closing: AtomicBool,
     progress: watch::Sender<Progress>,
     rules: watch::Sender<Option<Arc<AccessRow>>>,
+    admission: watch::Sender<Admission>,
     gained: watch::Sender<BTreeSet<(Name, Name)>>,
     touched: watch::Sender<Touched>,
     /// Limits the payload bytes that were read from disk for responses still in flight.
@@ -97,6 +98,7 @@ impl Store {
             shared: Arc::new(Shared {
                 progress: watch::Sender::new(data.progress()),
                 rules: watch::Sender::new(data.state.access().cloned()),
+                admission: watch::Sender::new(data.state.admission()),
                 data: RwLock::new(data),
                 scratch,
                 snapshots,
@@ -136,6 +138,11 @@ impl Store {
         self.shared.rules.subscribe()
     }
 
+    /// Watches whether the state lets clients be served. A change is published before the outcomes of its entry.
+    pub fn admission(&self) -> watch::Receiver<Admission> {
+        self.shared.admission.subscribe()
+    }
+
     /// Waits for the (namespace, queue) pairs that gained an available task since the last call. Supports only one
     /// caller.
     pub async fn next_gained(&self) -> BTreeSet<(Name, Name)> {
@@ -164,9 +171,10 @@ impl Store {
         let gained = data.state.take_ready_queues();
         let touched = Touched::take(&mut data.state);
         let progress = data.progress();
-        let rules = data.state.access().cloned();
+        let (rules, admission) = (data.state.access().cloned(), data.state.admission());
         drop(data);
         shared.publish_rules(rules);
+        shared.publish_admission(admission);
         shared.progress.send_replace(progress);
         shared.touch(touched);
         if !gained.is_empty() {
@@ -197,6 +205,11 @@ impl Shared {
             }
             !is_same
         });
+    }
+
+    fn publish_admission(&self, admission: Admission) {
+        self.admission
+            .send_if_modified(|before| std::mem::replace(before, admission) != admission);
     }
 
     fn data(&self) -> RwLockReadGuard<'_, AppliedState> {

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::files::corrupt;
-use super::snapshot::SnapshotHandle;
+use super::snapshot::{PayloadSource, SnapshotHandle};
 use super::spill::Spill;
 use limits::{PAYLOADS_FRESH_BYTES_MAX, PAYLOADS_MEMORY_BYTES_MAX, PAYLOADS_SPILL_BYTES};
 use state::model::PayloadFacts;
@@ -129,6 +129,12 @@ impl Tiers {
         if let Some(payload) = self.fresh.remove(&seq) {
             self.fresh_bytes -= payload.len() + PAYLOAD_BYTES;
         }
+    }
+}
+
+impl PayloadSource for Tiers {
+    fn payload(&mut self, wanted: &PayloadFacts) -> io::Result<Bytes> {
+        Tiers::payload(self, wanted)
     }
 }
 

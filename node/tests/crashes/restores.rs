@@ -128,6 +128,8 @@ impl Written {
             },
             claims_incarnation: true,
             is_closed: false,
+            follows: false,
+            allow_takeover: None,
         }
     }
 }

@@ -65,6 +65,9 @@ pub struct RestoreSummary {
     /// The target time is later than everything in the bucket.
     #[serde(default)]
     pub is_end: bool,
+    /// A standby was promoted from a sealed state, so no acknowledged write is missing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lossless: bool,
 }
 
 pub struct Restored {
@@ -155,8 +158,10 @@ pub async fn restore(
         state_hash: format!("{:032x}", state.hash()),
         tasks: state.tables().tasks.len() as u64,
         is_end: reached.is_end && is_after_end(source.upto, &manifest, &reached),
+        lossless: false,
     };
     state.reset_access();
+    state.reset_takeover();
     Ok(Restored {
         facts,
         object,
@@ -172,7 +177,7 @@ pub async fn restore(
 
 /// Selects the base backup. An unreadable backup is skipped only if it is older than the selected one, because a newer
 /// one may hold data that no other backup has.
-async fn choose(archive: &Archive, source: &RestoreSource) -> Result<Manifest, Error> {
+pub(crate) async fn choose(archive: &Archive, source: &RestoreSource) -> Result<Manifest, Error> {
     let is_beyond = |manifest: &Manifest| match source.upto {
         RecoveryTarget::Latest => false,
         RecoveryTarget::Index(index) => manifest.log_id.index > index,

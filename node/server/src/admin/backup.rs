@@ -8,8 +8,6 @@ use tonic::Status;
 use uuid::Uuid;
 
 use super::{ResponseStream, missing};
-use backup::bucket::credentials::{Credentials, referred};
-use backup::bucket::destination::Destination;
 use backup::check::{CheckError, check as check_archive};
 use backup::delete;
 use backup::error::Error;
@@ -134,24 +132,7 @@ async fn connect(member: &Member, target: &Target) -> Result<Archive, Status> {
 
 fn target(member: &Member, requested: Option<v1::BackupDestination>) -> Result<Target, Status> {
     let requested = requested.ok_or_else(|| missing("destination"))?;
-    let given = |text: String| Some(text).filter(|text| !text.is_empty());
-    let dir = member.config.backup_credentials_dir.as_deref();
-    let credentials = Credentials::referred(dir, &requested.credentials).map_err(status)?;
-    let destination = Destination {
-        url: requested.url,
-        endpoint: given(requested.endpoint),
-        region: given(requested.region),
-        path_style: requested.path_style,
-        account: given(requested.account),
-        ca_pem: given(requested.ca_pem),
-        encryption_keys: referred(dir, "encryption_keys", &requested.encryption_keys)
-            .map_err(status)?,
-    };
-    destination.parse().map_err(status)?;
-    Ok(Target {
-        destination,
-        credentials,
-    })
+    Target::of(requested, member.config.backup_credentials_dir.as_deref()).map_err(status)
 }
 
 fn previous(requested: v1::BackupRef) -> Result<ManifestRef, Status> {
@@ -169,7 +150,7 @@ fn previous(requested: v1::BackupRef) -> Result<ManifestRef, Status> {
     })
 }
 
-fn status(error: Error) -> Status {
+pub(super) fn status(error: Error) -> Status {
     let text = error.to_string();
     match error {
         Error::Invalid { .. } => Status::invalid_argument(text),

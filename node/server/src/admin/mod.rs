@@ -16,8 +16,10 @@ use taskstore_api::v1::admin_server::Admin;
 use taskstore_api::v1::change_membership_request::Change as Requested;
 use tonic::{Request, Response, Status};
 
+use limits::DRAIN_MS_MAX;
 use member::changes::Changes;
 use member::running::{AdminError, Running};
+use member::takeover::TakeoverError;
 use member::{Member, log_id};
 use raft::membership::{Change, ChangeError};
 use storage::types::MemberName;
@@ -251,6 +253,34 @@ impl Admin for AdminService {
             .map_err(request_status)?;
         Ok(Response::new(v1::SetAccessResponse {}))
     }
+
+    async fn set_takeover(
+        &self,
+        request: Request<v1::SetTakeoverRequest>,
+    ) -> RpcResult<v1::SetTakeoverResponse> {
+        let (running, destination) = (self.running()?, request.into_inner().destination);
+        match self.member.set_takeover(&running, destination).await {
+            Ok(()) => Ok(Response::new(v1::SetTakeoverResponse {})),
+            Err(TakeoverError::Admin(error)) => Err(request_status(error)),
+            Err(TakeoverError::Bucket(error)) => Err(backup::status(error)),
+        }
+    }
+
+    async fn promote(
+        &self,
+        request: Request<v1::PromoteRequest>,
+    ) -> RpcResult<v1::PromoteResponse> {
+        let request = request.into_inner();
+        if request.promotion() == v1::Promotion::Unspecified {
+            return Err(missing("promotion"));
+        }
+        if request.drain_ms > DRAIN_MS_MAX {
+            let detail = format!("drain_ms must be at most {DRAIN_MS_MAX}");
+            return Err(Status::invalid_argument(detail));
+        }
+        self.member.promote(request).map_err(request_status)?;
+        Ok(Response::new(v1::PromoteResponse {}))
+    }
 }
 
 impl AdminService {
@@ -292,6 +322,11 @@ fn significant(status: &v1::MemberStatus) -> v1::MemberStatus {
         raft.applied_index = 0;
         raft.state_hash.clear();
         raft.snapshot_index = 0;
+    }
+    if let Some(standby) = status.restore.as_mut().and_then(|it| it.standby.as_mut()) {
+        standby.log_id = None;
+        standby.wall_time_ms = 0;
+        standby.state_hash.clear();
     }
     status
 }

@@ -36,13 +36,18 @@ use crate::net::body::RequestPermit;
 use crate::net::connection::{ConnectionState, Slot};
 use crate::port::{self, ClientPort};
 use limits::{STREAM_CALLS_MAX, STREAM_REFUSALS_MAX, STREAM_REQUEST_BYTES_MAX, STREAMS_MAX};
+use service::Standing;
 
 /// A request plus its `CallRequest` envelope.
 const MESSAGE_BYTES_MAX: usize = STREAM_REQUEST_BYTES_MAX + (1 << 10);
 const RETRY_MS: u64 = 50;
 
 /// Accepts a stream and starts its session.
-pub fn connect(port: &Arc<ClientPort>, request: Request) -> ApiResult<Response> {
+pub fn connect(
+    port: &Arc<ClientPort>,
+    request: Request,
+    standing: Standing,
+) -> ApiResult<Response> {
     super::reject_idempotency_key(request.headers())?;
     super::reject_compression(request.headers())?;
     let connection = ConnectionState::of(&request);
@@ -56,6 +61,7 @@ pub fn connect(port: &Arc<ClientPort>, request: Request) -> ApiResult<Response> 
         port: port.clone(),
         connection: connection.clone(),
         responses,
+        opened_as: standing,
         _stream: stream,
     };
     connection.run(session.run(request.into_body()));
@@ -88,6 +94,7 @@ struct Session {
     port: Arc<ClientPort>,
     connection: Arc<ConnectionState>,
     responses: mpsc::Sender<Outgoing>,
+    opened_as: Standing,
     _stream: Slot,
 }
 
@@ -224,6 +231,17 @@ impl Session {
         token: Option<Token>,
     ) -> ApiResult<(Bytes, ResponsePermit)> {
         let (port, connection) = (&self.port, &self.connection);
+        let standing = port.dispatcher.standing();
+        // A client learns the incarnation only when it opens a stream, so it must reopen one that omitted it.
+        let is_outdated = standing == Standing::Confirmed && self.opened_as != standing;
+        if is_outdated || standing == Standing::Sealed {
+            connection.stop.cancel();
+        }
+        if is_outdated {
+            let detail = "the member has become ready; open a new stream";
+            return Err(Problem::new(Reason::NotReady, detail));
+        }
+        port::check_standing(standing)?;
         port::check_incarnation(port.incarnation, call.incarnation)?;
         let operation = super::require_operation(Operation::by_grpc_path(&call.method))?;
         port.responses

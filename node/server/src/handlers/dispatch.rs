@@ -18,7 +18,7 @@ use limits::{CALL_MS_MAX, CONNECTIONS_PASSED_ON_MAX};
 use service::clock::now_ms;
 use service::metrics::Metrics;
 use service::request::{Request, Response};
-use service::{AccessRules, Backend, authorization};
+use service::{AccessRules, Backend, Standing, authorization};
 use state::commands::Outcome;
 use state::model::{AccessRow, Caller, Carried, FEATURE_LEVEL, Name, Permission, Rejection, Scope};
 
@@ -165,6 +165,10 @@ impl Dispatcher {
         let connections = self.metrics.gauges.connections.get();
         let are_few = connections <= CONNECTIONS_PASSED_ON_MAX as u64;
         are_few.then(|| self.backend.leader()).flatten()
+    }
+
+    pub fn standing(&self) -> Standing {
+        self.backend.standing()
     }
 
     pub fn is_closing(&self) -> bool {

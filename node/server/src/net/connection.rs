@@ -34,7 +34,7 @@ pub struct ConnectionState {
     pub response_queued: Notify,
     /// The common name of the client certificate.
     pub certificate: OnceLock<String>,
-    /// Cancelled when the port shuts down.
+    /// Cancelled when the port shuts down. Cancelling it closes this connection after its last response.
     pub stop: CancellationToken,
     /// Open call streams, and their calls whose responses are not sent yet.
     streams: AtomicUsize,

@@ -2,6 +2,7 @@
 //! headers, streams and idle time.
 
 use std::collections::VecDeque;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +11,6 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
-use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use prometheus_client::metrics::counter::Counter;
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
@@ -80,7 +80,6 @@ pub async fn serve(
     stop: CancellationToken,
 ) {
     let permits = Arc::new(Semaphore::new(settings.connections_max));
-    let graceful = GracefulShutdown::new();
     let mut connections = JoinSet::new();
     let mut oldest_first = VecDeque::new();
     loop {
@@ -110,10 +109,9 @@ pub async fn serve(
         let connection = Connection {
             router: router.clone(),
             settings: settings.clone(),
-            watcher: graceful.watcher(),
             open: GaugeGuard::new(settings.connections.clone()),
             permit,
-            stop: stop.clone(),
+            stop: stop.child_token(),
         };
         let connection = connections.spawn(connection.serve(socket));
         if settings.evict_oldest {
@@ -122,7 +120,8 @@ pub async fn serve(
         while connections.try_join_next().is_some() {}
     }
     drop(listener);
-    let drained = tokio::time::timeout(settings.grace, graceful.shutdown());
+    let closed = async { while connections.join_next().await.is_some() {} };
+    let drained = tokio::time::timeout(settings.grace, closed);
     if drained.await.is_err() {
         tracing::warn!(
             connections = connections.len(),
@@ -150,7 +149,6 @@ impl Drop for GaugeGuard {
 struct Connection {
     router: axum::Router,
     settings: Settings,
-    watcher: Watcher,
     open: GaugeGuard,
     permit: OwnedSemaphorePermit,
     stop: CancellationToken,
@@ -210,7 +208,15 @@ impl Connection {
         });
         let stream = Coalescing::new(PrefaceTimeout::new(stream, PREFACE_TIMEOUT));
         let connection = builder.serve_connection(TokioIo::new(stream.clone()), service);
-        let connection = self.watcher.watch(connection);
+        let connection = async {
+            let mut connection = pin!(connection);
+            tokio::select! {
+                biased;
+                () = state.stop.cancelled() => connection.as_mut().graceful_shutdown(),
+                ended = connection.as_mut() => return ended,
+            }
+            connection.await
+        };
         tokio::select! {
             ended = task.run(connection, stream) => {
                 if let Err(error) = ended {

@@ -83,6 +83,8 @@ impl Service {
         // Boxed, because this large future would otherwise be moved with the future of every call.
         let confirmed = Box::pin(self.consensus.confirm_leadership());
         match tokio::time::timeout_at(deadline.into(), confirmed).await {
+            // The store may have been sealed meanwhile.
+            Ok(Ok(())) if self.admission().is_sealed() => Err(AttemptError::NotLeader),
             Ok(Ok(())) => Ok(()),
             Ok(Err(_)) | Err(_) => Err(AttemptError::NotLeader),
         }

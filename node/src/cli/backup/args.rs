@@ -24,6 +24,18 @@ pub struct BackupArgs {
 
 #[derive(Debug, Clone, Args)]
 pub struct BucketArgs {
+    #[command(flatten)]
+    pub location: LocationArgs,
+    /// Cluster id, if the bucket has backups of several stores.
+    #[arg(long, global = true)]
+    pub cluster_id: Option<String>,
+    /// Incarnation (cluster epoch), if the bucket has backups of several.
+    #[arg(long, global = true)]
+    pub incarnation: Option<u16>,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct LocationArgs {
     /// Backup location: s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///path.
     #[arg(long, global = true, env = "TASKSTORE_BACKUP_URL", default_value = "")]
     pub url: String,
@@ -50,12 +62,6 @@ pub struct BucketArgs {
     /// Directory with encryption keys: one file per key id, with 32 bytes in Base64.
     #[arg(long, global = true)]
     pub encryption_keys_dir: Option<PathBuf>,
-    /// Cluster id, if the bucket has backups of several stores.
-    #[arg(long, global = true)]
-    pub cluster_id: Option<String>,
-    /// Incarnation (cluster epoch), if the bucket has backups of several.
-    #[arg(long, global = true)]
-    pub incarnation: Option<u16>,
 }
 
 #[derive(Debug, Clone, Subcommand)]
@@ -145,7 +151,7 @@ pub struct Prune {
     pub in_use: Vec<String>,
 }
 
-impl BucketArgs {
+impl LocationArgs {
     pub fn destination(&self) -> anyhow::Result<Destination> {
         if self.url.is_empty() {
             anyhow::bail!("--url is required, such as s3://bucket/prefix");

@@ -23,6 +23,13 @@ impl State {
         if let Some(level) = entry.feature_level().filter(|level| *level > known) {
             return Err(FatalError::UnknownLevel { level, known });
         }
+        if self.is_sealed() {
+            let execute = |command: Command| match command.is_maintenance() {
+                true => self.execute(command, None),
+                false => Outcome::Sealed,
+            };
+            return Ok(entry.commands.into_iter().map(execute).collect());
+        }
         std::mem::swap(&mut self.effects, effects);
         self.new_token = at.token();
         self.next_revision(at);
@@ -36,6 +43,7 @@ impl State {
             // The command may have created a task that has already expired.
             self.expire_tasks(&mut expirations_left);
         }
+        self.seal_if_drained();
         self.new_token = Token::default();
         std::mem::swap(&mut self.effects, effects);
         Ok(outcomes)
@@ -87,6 +95,14 @@ impl State {
                 Outcome::Done
             }
             Command::WithCaller(inner) => self.execute(*inner.command, Some(&inner.by)),
+            Command::SetTakeover(destination) => {
+                self.set_takeover(destination.map(|destination| destination.0));
+                Outcome::Done
+            }
+            Command::Drain(drain) => {
+                self.drain(drain);
+                Outcome::Done
+            }
         }
     }
 

@@ -2,12 +2,15 @@
 //! fields.
 
 use serde::{Deserialize, Serialize};
+use taskstore_proto::v1;
 
 use super::{
-    Claim, ConfigureQueue, Extend, ReserveMembers, ScheduleChange, Settle, TaskAction, Write,
+    Claim, ConfigureQueue, Drain, Extend, ReserveMembers, ScheduleChange, Settle, TaskAction, Write,
 };
 use crate::legacy::{LegacyCreate, LegacyCreateCommand};
-use crate::model::{AccessRow, Caller, CreateTasks, Links, NewTask, TaskOptions, UniqueKey};
+use crate::model::{
+    AccessRow, Caller, CreateTasks, Encoded, Links, NewTask, TaskOptions, UniqueKey,
+};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Entry {
@@ -75,6 +78,10 @@ pub enum Command {
     /// Sets the access rules. `None` disables authorization.
     SetAccess(Option<Box<AccessRow>>),
     WithCaller(WithCaller),
+    // From feature level 6 on:
+    /// Allows a standby to take over. `None` withdraws the permission.
+    SetTakeover(Option<Box<Encoded<v1::BackupDestination>>>),
+    Drain(Drain),
 }
 
 impl Command {

@@ -18,6 +18,7 @@ mod queue_settings;
 mod retention;
 mod schedules;
 mod settle;
+mod takeover;
 mod timers;
 mod transaction;
 
@@ -31,5 +32,6 @@ pub use self::outcome::*;
 pub use self::queue_settings::*;
 pub use self::schedules::*;
 pub use self::settle::*;
+pub use self::takeover::*;
 pub use self::timers::*;
 pub use self::transaction::*;

@@ -29,6 +29,8 @@ pub enum Outcome {
     Queue(Result<Encoded<v1::Queue>, Rejection>),
     /// The schedule that was set, or the one that was deleted if it existed.
     Schedule(Result<Option<ScheduleRow>, Rejection>),
+    /// The store is sealed, so the command had no effect. Never sent to another member.
+    Sealed,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

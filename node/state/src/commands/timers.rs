@@ -35,6 +35,9 @@ impl State {
     }
 
     pub fn next_deadlines(&self) -> Deadlines {
+        if self.is_sealed() {
+            return Deadlines::default();
+        }
         let meta = &self.tables.meta;
         let index = &self.index;
         let discarded_ms_max = self.limits.discarded_age_ms_max;
@@ -56,6 +59,7 @@ impl State {
             index.leases.first().map(|(deadline, _)| *deadline),
             self.record_index.first_deadline_ms(),
             self.recent_writes_expire_at(),
+            self.seals_at(),
         ];
         Deadlines {
             lease_time_ms: leases.into_iter().flatten().min(),

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::{
     AccessRow, DetailsRow, ErrorsRow, LinksRow, Name, NamespaceId, ParentRow, PayloadFacts,
-    QueueRow, RecordRow, ScheduleRow, SettingsRow, TaskRow, TurnRow, UniqueKeyRow, WriteRow,
-    payload_hash,
+    QueueRow, RecordRow, ScheduleRow, SettingsRow, TakeoverRow, TaskRow, TurnRow, UniqueKeyRow,
+    WriteRow, payload_hash,
 };
 
 /// Persisted as postcard: only append variants. Rows are loaded in variant order, and by key within a table.
@@ -37,6 +37,9 @@ pub enum Row<'a> {
     /// From feature level 5 on.
     Details(Cow<'a, DetailsRow>),
     Access(Cow<'a, AccessRow>),
+    // From feature level 6 on:
+    Takeover(Cow<'a, TakeoverRow>),
+    AwaitsAccess,
 }
 
 impl Row<'_> {

@@ -9,7 +9,7 @@ use imbl::OrdMap;
 use super::{RecordTables, Row, RowCounts, RowsHash, Table, TaskTable};
 use crate::model::{
     AccessRow, DetailsRow, ErrorsRow, LinksRow, Meta, Name, NamespaceId, ParentRow, PayloadFacts,
-    QueueId, QueueRow, ScheduleRow, Seq, SettingsRow, TurnRow, UniqueKeyRow,
+    QueueId, QueueRow, ScheduleRow, Seq, SettingsRow, TakeoverRow, TurnRow, UniqueKeyRow,
 };
 
 #[derive(Debug, Clone, Default)]
@@ -37,6 +37,10 @@ pub struct Tables {
     pub schedules: Table<ScheduleRow>,
     /// `None` disables authorization.
     pub access: Option<Arc<AccessRow>>,
+    /// `None` if the store does not allow takeover.
+    pub takeover: Option<Arc<TakeoverRow>>,
+    /// Set in a promoted standby until its access rules are set.
+    pub awaits_access: bool,
 }
 
 impl Tables {
@@ -54,12 +58,19 @@ impl Tables {
             .chain(self.schedules.all())
             .chain(self.errors.all())
             .chain(self.details.all())
-            .chain(self.access())
+            .chain(self.store_rows())
     }
 
-    fn access(&self) -> impl Iterator<Item = Row<'_>> {
-        let row = self.access.iter();
-        row.map(|row| Row::Access(Cow::Borrowed(row)))
+    /// The rows of which a store has at most one each.
+    fn store_rows(&self) -> impl Iterator<Item = Row<'_>> {
+        let access = self.access.as_deref().map(Cow::Borrowed);
+        let takeover = self.takeover.as_deref().map(Cow::Borrowed);
+        let rows = [
+            access.map(Row::Access),
+            takeover.map(Row::Takeover),
+            self.awaits_access.then_some(Row::AwaitsAccess),
+        ];
+        rows.into_iter().flatten()
     }
 
     fn settings(&self) -> impl Iterator<Item = Row<'_>> {
@@ -99,7 +110,7 @@ impl Tables {
         rows.meta(&self.meta);
         self.namespace_and_queue_rows()
             .chain(self.settings())
-            .chain(self.access())
+            .chain(self.store_rows())
             .for_each(|row| rows.row(&row));
         let sums = [
             rows.sum(),

@@ -14,6 +14,7 @@ mod rate_limit;
 mod record;
 mod rejection;
 mod schedule;
+mod takeover;
 mod task;
 
 pub use self::access::*;
@@ -30,4 +31,5 @@ pub use self::rate_limit::*;
 pub use self::record::*;
 pub use self::rejection::*;
 pub use self::schedule::*;
+pub use self::takeover::*;
 pub use self::task::*;

@@ -12,6 +12,7 @@ impl State {
     }
 
     pub(crate) fn set_access(&mut self, row: Option<AccessRow>) {
+        self.tables.awaits_access = false;
         let now_ms = self.wall_time_ms();
         let before = self.tables.access.as_deref();
         let row = row.map(|row| match before {
@@ -34,6 +35,12 @@ impl State {
     /// Denies all access until new rules are set.
     pub fn deny_all(&mut self) {
         self.tables.access = Some(Arc::default());
+    }
+
+    /// For a promoted standby that denies all access: tells clients to retry until the rules are set, because they give
+    /// up when they are denied.
+    pub fn await_access(&mut self) {
+        self.tables.awaits_access = self.tables.access.is_some();
     }
 
     /// Always passes if authorization is disabled.

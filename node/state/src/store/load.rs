@@ -42,6 +42,13 @@ impl Loader {
             Row::Write(row) => return self.write(row.into_owned()),
             Row::Settings(row) => return self.settings(row.into_owned()),
             Row::Access(row) => return self.access(row.into_owned()),
+            Row::Takeover(row) => {
+                let row = Arc::new(row.into_owned());
+                if state.tables.takeover.replace(row).is_some() {
+                    bail_invalid!("the takeover row is duplicated");
+                }
+            }
+            Row::AwaitsAccess => state.tables.awaits_access = true,
             Row::Key(row) => {
                 tables.keys.check_next(&row, has_task(row.seq))?;
                 state.insert_key(row.into_owned());

@@ -15,6 +15,7 @@ mod records;
 mod results;
 mod schedules;
 mod state;
+mod takeover;
 mod tasks;
 mod unique_keys;
 

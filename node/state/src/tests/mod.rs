@@ -38,5 +38,6 @@ mod retries;
 mod rows;
 mod schedules;
 mod settles;
+mod takeover;
 mod transitions;
 mod unique_keys;

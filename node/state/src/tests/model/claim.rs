@@ -1,6 +1,6 @@
 //! Claims in the model: priorities, fair queuing, FIFO groups, pause, and concurrency and rate limits.
 
-use super::{Model, Task};
+use super::{Model, Takeover, Task};
 use crate::commands::{Claim, Outcome};
 use crate::model::LogPosition;
 use crate::model::TaskState::*;
@@ -112,7 +112,8 @@ impl Model {
             .starts
             .iter()
             .filter(|at| *at + settings.starts_per_ms > self.delay);
-        if queue.paused || is_reached(recent.count() as u64, settings.starts_max) {
+        let is_paused = queue.paused || self.takeover >= Takeover::Draining(0);
+        if is_paused || is_reached(recent.count() as u64, settings.starts_max) {
             return Vec::new();
         }
         let next_of = |group| self.next_of(name, group).filter(|task| self.may_run(task));

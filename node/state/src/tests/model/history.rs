@@ -13,6 +13,7 @@ use crate::model::{
     CreateEffect, CreateTasks, Creation, Encoded, Name, NewTask, TaskState, Token, UniqueKey,
 };
 use crate::testing::{START_MS, World, claim_of, complete, discard, fail, id, name, records, task};
+use crate::tests::takeover;
 
 /// Few ids, so that steps often meet the same task.
 const IDS: u8 = 12;
@@ -60,6 +61,8 @@ pub enum Step {
     },
     SetClockBack(u64),
     RaiseLevel(u32),
+    AllowTakeover(bool),
+    Drain(u64),
     /// Restarts from a snapshot.
     Reload,
 }
@@ -221,6 +224,15 @@ pub fn featured_step() -> impl Strategy<Value = Step> {
         1 => (queue(), prop::bool::weighted(0.3)).prop_map(|(queue, paused)| Step::Pause(queue, paused)),
         6 => wait(prop_oneof![15 => 0..2_000u64, 1 => Just(50_000)]),
         1 => prop_oneof![(0..3_000u64).prop_map(Step::SetClockBack), Just(Step::Reload)],
+    ]
+}
+
+/// Like `featured_step`, with an occasional takeover.
+pub fn takeover_step() -> impl Strategy<Value = Step> {
+    prop_oneof![
+        30 => featured_step(),
+        2 => prop::bool::weighted(0.7).prop_map(Step::AllowTakeover),
+        1 => select(&[0, 1_000, 5_000, 60_000]).prop_map(Step::Drain),
     ]
 }
 
@@ -427,6 +439,9 @@ impl Step {
             }
             Step::Pause(queue, paused) => configure(queue, SettingsChange::Paused(paused)),
             Step::RaiseLevel(level) => Command::SetLevel(level),
+            Step::AllowTakeover(true) => takeover::allow("u"),
+            Step::AllowTakeover(false) => Command::SetTakeover(None),
+            Step::Drain(drain_ms) => takeover::drain(drain_ms),
             Step::Wait { .. } | Step::SetClockBack(_) | Step::Reload => Command::Tick,
         }
     }

@@ -1,7 +1,8 @@
 //! The reference model: the semantics of tasks and queues over one list that is searched from end to end.
 //!
 //! It has no index, so nothing in it can go stale. Plain tasks and unique keys are modelled at every feature level.
-//! Groups, queue settings, dependencies, timeouts, expiration and transactions are modelled at the current level.
+//! Groups, queue settings, dependencies, timeouts, expiration, transactions and takeover are modelled at the current
+//! level.
 
 mod claim;
 mod create;
@@ -84,8 +85,18 @@ struct Queue {
     turns: BTreeMap<String, (u64, usize)>,
 }
 
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+enum Takeover {
+    Forbidden,
+    Allowed,
+    /// Until this lease time at the latest.
+    Draining(u64),
+    Sealed,
+}
+
 #[derive(Clone)]
 struct Model {
+    takeover: Takeover,
     tasks: Vec<Task>,
     queues: BTreeMap<String, Queue>,
     limits: Limits,
@@ -112,6 +123,7 @@ impl Task {
 impl Model {
     fn new(limits: Limits) -> Model {
         Model {
+            takeover: Takeover::Forbidden,
             tasks: Vec::new(),
             queues: BTreeMap::new(),
             limits,
@@ -126,6 +138,13 @@ impl Model {
 
     /// `actual` decides only where the semantics leave a choice: between a task with a group and one without.
     fn apply(&mut self, at: LogPosition, entry: &Entry, actual: &[Outcome]) -> Vec<Expected> {
+        if self.takeover == Takeover::Sealed {
+            let expected = entry.commands.iter().map(|command| match command {
+                Command::SetTakeover(_) => Expected::Done(Ok(())),
+                _ => Expected::Sealed,
+            });
+            return expected.collect();
+        }
         self.advance(entry);
         let commands = entry.commands.iter().zip(actual);
         let expected = commands.map(|(command, actual)| {
@@ -134,7 +153,13 @@ impl Model {
             self.expire();
             expected
         });
-        expected.collect()
+        let expected = expected.collect();
+        if let Takeover::Draining(until) = self.takeover
+            && (until <= self.lease || self.count(|task| task.state == Running) == 0)
+        {
+            self.takeover = Takeover::Sealed;
+        }
+        expected
     }
 
     fn execute(&mut self, at: LogPosition, command: &Command, actual: &Outcome) -> Expected {
@@ -166,6 +191,23 @@ impl Model {
             Command::ConfigureQueue(set) => Expected::Done(self.configure(set)),
             Command::SetLevel(level) => {
                 self.level = self.level.max(*level);
+                Expected::Done(Ok(()))
+            }
+            Command::SetTakeover(destination) => {
+                if self.takeover <= Takeover::Allowed {
+                    self.takeover = destination
+                        .as_ref()
+                        .map_or(Takeover::Forbidden, |_| Takeover::Allowed);
+                }
+                Expected::Done(Ok(()))
+            }
+            Command::Drain(drain) => {
+                let until = self.lease + drain.drain_ms;
+                self.takeover = match self.takeover {
+                    Takeover::Allowed => Takeover::Draining(until),
+                    Takeover::Draining(before) => Takeover::Draining(before.min(until)),
+                    other => other,
+                };
                 Expected::Done(Ok(()))
             }
             Command::Tick => Expected::Done(Ok(())),

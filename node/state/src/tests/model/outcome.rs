@@ -11,6 +11,7 @@ pub enum Expected {
     States(Vec<Result<TaskState, Reason>>),
     Extended(Result<u64, Reason>),
     Done(Result<(), Reason>),
+    Sealed,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -84,6 +85,7 @@ impl From<Outcome> for Expected {
             ),
             Outcome::Queue(result) => Expected::Done(result.map(drop).map_err(reason)),
             Outcome::Done => Expected::Done(Ok(())),
+            Outcome::Sealed => Expected::Sealed,
             other => panic!("no history returns {other:?}"),
         }
     }

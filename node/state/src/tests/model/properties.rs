@@ -6,9 +6,11 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::{RngSeed, TestRunner};
 
-use super::history::{QUEUES, Step, featured_step, has_claimed, plain_step, settings};
+use super::history::{
+    QUEUES, Step, featured_step, has_claimed, plain_step, settings, takeover_step,
+};
 use super::outcome::Expected;
-use super::{Model, Task};
+use super::{Model, Takeover, Task};
 use crate::commands::Entry;
 use crate::model::{FEATURE_LEVEL, Limits, LogPosition, TaskState};
 use crate::testing::{World, name, reload};
@@ -31,6 +33,18 @@ fn all_queue_features_together_match_the_model() {
     check("all_queue_features", histories, |(p, q, mut entries)| {
         let level = Step::RaiseLevel(FEATURE_LEVEL);
         entries.insert(0, vec![level, Step::Configure(0, p), Step::Configure(1, q)]);
+        run(24, entries)
+    });
+}
+
+#[test]
+fn a_drain_and_a_seal_match_the_model() {
+    let histories = vec(vec(takeover_step(), 1..4), 1..40);
+    check("a_drain_and_a_seal", histories, |mut entries| {
+        entries.insert(
+            0,
+            vec![Step::RaiseLevel(FEATURE_LEVEL), Step::AllowTakeover(true)],
+        );
         run(24, entries)
     });
 }
@@ -118,7 +132,8 @@ fn run(payloads_bytes_max: u64, entries: Vec<Vec<Step>>) -> Checked {
 /// An idle leader writes an entry only at a deadline of the state. So if time alone changes a task or lets a claim
 /// succeed, a deadline must have passed.
 fn check_timers(world: &World, model: &Model, entry: &Entry) -> Checked {
-    if (entry.lease_time_ms, entry.wall_time_ms) == (model.lease, model.wall) {
+    let is_same_time = (entry.lease_time_ms, entry.wall_time_ms) == (model.lease, model.wall);
+    if is_same_time || model.takeover == Takeover::Sealed {
         return Ok(());
     }
     let mut later = model.clone();

@@ -1,0 +1,286 @@
+//! A standby: a restore that follows the bucket until it is promoted. It shares nothing else with its primary.
+//!
+//! ```text
+//! standby:  follow ─▶ create the successor record ─▶ follow up to the seal ─▶ reserve an incarnation ─▶ new store
+//!                                 │                          ▲
+//! primary:                        └─▶ drain ─▶ seal ─▶ ship ─┘
+//! ```
+//!
+//! A failover stops waiting for the seal after a while. The bucket records every step, so a standby may crash at any
+//! point, or even lose its volume.
+
+mod follower;
+mod incarnations;
+pub mod markers;
+mod promotion;
+mod status;
+mod survey;
+
+use std::fs;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use taskstore_api::v1::{PromoteRequest, StandbyBlocker, StandbyPhase};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use self::follower::Follower;
+use self::incarnations::Incarnations;
+use self::markers::SuccessorRecord;
+use self::promotion::{Facts, Step, next_step};
+use self::status::Obstacle;
+pub use self::status::StatusReporter;
+use crate::bucket::Bucket;
+use crate::error::Error;
+use crate::progress::ProgressReporter;
+use crate::restore::RestoreSummary;
+use crate::restore::reservations::{has_read, reserve};
+use storage::identity::Lineage;
+use storage::rewrite::RecoveredState;
+use storage::tiers::Tiers;
+
+/// How often a standby reads the bucket.
+#[derive(Debug, Clone, Copy)]
+struct Pace {
+    /// Requests the next segment by its name.
+    poll: Duration,
+    /// Lists the bucket, which shows gaps, new incarnations and successors.
+    survey: Duration,
+    /// Looks for a backup beyond the log, if that has not grown for so long.
+    stall: Duration,
+}
+
+impl Pace {
+    const fn of_ms(poll: u64, survey: u64, stall: u64) -> Pace {
+        Pace {
+            poll: Duration::from_millis(poll),
+            survey: Duration::from_millis(survey),
+            stall: Duration::from_millis(stall),
+        }
+    }
+}
+
+const FOLLOWING: Pace = Pace::of_ms(1_000, 30_000, 45_000);
+/// While the name of the next segment is unknown, or the last round failed.
+const SEARCHING: Pace = Pace::of_ms(1_000, 3_000, 45_000);
+/// Writes are paused from the seal on.
+const PROMOTING: Pace = Pace::of_ms(100, 2_000, 10_000);
+
+#[derive(Debug, Clone)]
+pub struct StandbySpec {
+    /// The cluster id of the primary.
+    pub primary: String,
+    /// The store that this standby becomes.
+    pub own: Lineage,
+    /// The standby's files, which it continues from after a restart.
+    pub dir: PathBuf,
+    pub log_budget_bytes: u64,
+}
+
+/// The state that the new store starts from. Its payloads are in the standby's directory.
+pub struct Promoted {
+    pub facts: RestoreSummary,
+    pub recovered: RecoveredState,
+    pub payloads: Tiers,
+}
+
+pub struct Standby {
+    spec: StandbySpec,
+    status: StatusReporter,
+    download: ProgressReporter,
+    follower: Option<Follower>,
+    incarnations: Incarnations,
+    /// The successor record, once it names this standby.
+    record: Option<SuccessorRecord>,
+    /// `None` makes the next round survey the bucket.
+    surveyed_at: Option<Instant>,
+    /// Whether the permission to write was tested since the last survey.
+    can_write: bool,
+    /// When the log last grew, or the backups were last compared with it.
+    compared_at: Instant,
+    failover_at: Option<Instant>,
+}
+
+impl Standby {
+    pub fn new(spec: StandbySpec, status: StatusReporter, download: ProgressReporter) -> Standby {
+        Standby {
+            spec,
+            status,
+            download,
+            follower: None,
+            incarnations: Incarnations::default(),
+            record: None,
+            surveyed_at: None,
+            can_write: false,
+            compared_at: Instant::now(),
+            failover_at: None,
+        }
+    }
+
+    /// Follows the primary until the promotion in `requests` is complete. Fails only if another standby was elected
+    /// (`Taken`), or if the incarnation is too low (`Outlived`). Applying entries blocks the thread.
+    pub async fn run(
+        mut self,
+        connect: impl AsyncFn() -> Result<Bucket, Error>,
+        mut requests: watch::Receiver<PromoteRequest>,
+    ) -> Result<Promoted, Error> {
+        let mut connected = None;
+        loop {
+            let request = *requests.borrow_and_update();
+            let round = async {
+                let bucket = match connected.take() {
+                    Some(bucket) => bucket,
+                    None => connect().await?,
+                };
+                let has_waited = self.read(&bucket, request).await?;
+                self.promote(connected.insert(bucket), request, has_waited)
+                    .await
+            };
+            let (blocker, problem) = match round.await {
+                Ok(Some(promoted)) => return Ok(promoted),
+                Ok(None) => Default::default(),
+                Err(Obstacle::Blocked(blocker, problem)) => (blocker, problem),
+                Err(Obstacle::Final(error)) => {
+                    if matches!(error, Error::Taken { .. }) {
+                        let blocker = StandbyBlocker::AnotherSuccessor;
+                        self.status.set_blocker(blocker, error.to_string());
+                    }
+                    return Err(error);
+                }
+            };
+            let pause = match blocker {
+                StandbyBlocker::Unspecified => self.pace().poll,
+                StandbyBlocker::TakeoverNotAllowed | StandbyBlocker::PrimarySilent => {
+                    FOLLOWING.poll
+                }
+                _ => {
+                    // New credentials take effect with a new connection.
+                    connected = None;
+                    SEARCHING.survey
+                }
+            };
+            self.status.set_blocker(blocker, problem);
+            tokio::select! {
+                () = tokio::time::sleep(pause) => {}
+                Ok(()) = requests.changed() => self.surveyed_at = None,
+            }
+        }
+    }
+
+    fn pace(&self) -> Pace {
+        match &self.follower {
+            _ if self.record.is_some() => PROMOTING,
+            Some(follower) if follower.is_aligned => FOLLOWING,
+            _ => SEARCHING,
+        }
+    }
+
+    /// Takes the next step of a promotion. Without a request, it only reports what would block one.
+    async fn promote(
+        &mut self,
+        bucket: &Bucket,
+        request: PromoteRequest,
+        has_waited: bool,
+    ) -> Result<Option<Promoted>, Obstacle> {
+        let blocked = |blocker, problem: String| Err(Obstacle::Blocked(blocker, problem));
+        let StandbySpec { primary, own, .. } = &self.spec;
+        let Some(follower) = &self.follower else {
+            let dir = bucket.name_of(&primary.as_str().into());
+            return blocked(
+                StandbyBlocker::ClusterNotFound,
+                format!("{dir} has no backup"),
+            );
+        };
+        let state = follower.replica.state();
+        let now_ms = jiff::Timestamp::now().as_millisecond().unsigned_abs();
+        let step = next_step(Facts {
+            request,
+            is_elected: self.record.is_some(),
+            phase: state.admission().takeover,
+            entry_age_ms: now_ms.saturating_sub(state.wall_time_ms()),
+            is_superseded: self.incarnations.marked > follower.base.lineage.incarnation,
+            has_unmarked_later: self.incarnations.has_unmarked_later,
+            has_waited,
+        });
+        if step != Step::NotAllowed && self.record.is_none() {
+            let missing = follower.replica.missing_bytes(self.spec.log_budget_bytes);
+            if let missing @ 1.. = missing.map_err(Error::from)? {
+                let problem = format!(
+                    "a promotion needs {} MiB more disk space",
+                    missing.div_ceil(1 << 20)
+                );
+                return blocked(StandbyBlocker::Volume, problem);
+            }
+            if !self.can_write {
+                markers::test_write(bucket, primary).await?;
+                self.can_write = true;
+            }
+        }
+        match step {
+            Step::Continue => Ok(None),
+            Step::NotAllowed => {
+                let problem = format!("the store {primary} does not allow takeover");
+                blocked(StandbyBlocker::TakeoverNotAllowed, problem)
+            }
+            Step::PrimarySilent => {
+                let problem = "the primary has shipped nothing for over a minute; only a failover proceeds without it";
+                blocked(StandbyBlocker::PrimarySilent, problem.into())
+            }
+            Step::Elect { drain_ms } => {
+                let successor = own.cluster_id.clone();
+                let record = SuccessorRecord {
+                    successor,
+                    drain_ms,
+                };
+                // The incarnations must be listed after the record exists, even if the response is lost.
+                self.surveyed_at = None;
+                self.accept(bucket, markers::elect(bucket, primary, &record).await?)?;
+                tracing::info!(drain_ms, "elected as the successor");
+                Ok(None)
+            }
+            Step::Finish { lossless } => {
+                if !reserve(bucket, primary, own).await? {
+                    let problem = "cannot reserve the incarnation in the bucket";
+                    return blocked(StandbyBlocker::NoWriteAccess, problem.into());
+                }
+                has_read(bucket, primary, own).await?;
+                let finished = self
+                    .follower
+                    .take()
+                    .map(|follower| self.finish(follower, lossless));
+                Ok(finished.transpose()?)
+            }
+        }
+    }
+
+    fn finish(&self, follower: Follower, lossless: bool) -> Result<Promoted, Error> {
+        let Follower { base, replica, .. } = follower;
+        self.status
+            .set_blocker(StandbyBlocker::Unspecified, String::new());
+        self.status
+            .update(|status| status.set_phase(StandbyPhase::Finishing));
+        replica
+            .spare_files()?
+            .into_iter()
+            .try_for_each(fs::remove_file)?;
+        let state = replica.state();
+        let facts = RestoreSummary {
+            lineage: base.lineage,
+            backup: base.backup,
+            log_id: replica.last(),
+            wall_time_ms: state.wall_time_ms(),
+            state_hash: format!("{:032x}", state.hash()),
+            tasks: state.task_rows(),
+            is_end: false,
+            lossless,
+        };
+        let (mut recovered, payloads) = replica.finish();
+        recovered.state.reset_access();
+        recovered.state.reset_takeover();
+        Ok(Promoted {
+            facts,
+            recovered,
+            payloads,
+        })
+    }
+}

@@ -1,0 +1,126 @@
+//! Decides a standby's next step towards promotion.
+
+use std::time::Duration;
+
+use taskstore_api::v1::{PromoteRequest, Promotion, TakeoverPhase};
+
+/// How long a failover waits for the seal, in addition to the drain. A primary that can reach the bucket needs a few
+/// seconds, and one that was away for half of this time checks the bucket before it serves again.
+const FAILOVER_WAIT: Duration = Duration::from_secs(30);
+/// An idle primary logs a tick twice within this time.
+const SILENT_AFTER_MS: u64 = 60_000;
+
+/// What a standby knows at the end of the log.
+#[derive(Debug, Clone, Copy)]
+pub struct Facts {
+    pub request: PromoteRequest,
+    /// The bucket names this standby as the successor.
+    pub is_elected: bool,
+    /// The primary's phase at the last applied entry.
+    pub phase: TakeoverPhase,
+    pub entry_age_ms: u64,
+    /// A later incarnation than the followed one has served, or may have, but has no backup yet.
+    pub is_superseded: bool,
+    /// A later incarnation than the followed one has backups, but has not allowed takeover.
+    pub has_unmarked_later: bool,
+    /// The failover's wait ended before the bucket was last read in full.
+    pub has_waited: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Step {
+    Continue,
+    NotAllowed,
+    PrimarySilent,
+    /// Create the successor record.
+    Elect {
+        drain_ms: u64,
+    },
+    Finish {
+        lossless: bool,
+    },
+}
+
+pub fn failover_wait(drain_ms: u64) -> Duration {
+    FAILOVER_WAIT + Duration::from_millis(drain_ms)
+}
+
+pub fn next_step(facts: Facts) -> Step {
+    let is_silent = facts.entry_age_ms > SILENT_AFTER_MS;
+    if facts.phase == TakeoverPhase::Unspecified || facts.has_unmarked_later && !facts.is_elected {
+        return Step::NotAllowed;
+    }
+    match (facts.is_elected, facts.request.promotion()) {
+        (false, Promotion::Unspecified) => Step::Continue,
+        (false, Promotion::Switchover) if is_silent => Step::PrimarySilent,
+        (false, Promotion::Switchover) => Step::Elect {
+            drain_ms: facts.request.drain_ms,
+        },
+        (false, Promotion::Failover) => Step::Elect { drain_ms: 0 },
+        (true, _) if facts.phase == TakeoverPhase::Sealed && !facts.is_superseded => {
+            Step::Finish { lossless: true }
+        }
+        (true, Promotion::Failover) if facts.has_waited => Step::Finish { lossless: false },
+        (true, Promotion::Failover) => Step::Continue,
+        (true, _) if is_silent => Step::PrimarySilent,
+        (true, _) => Step::Continue,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use Promotion::{Failover, Switchover};
+
+    fn step(promotion: Promotion, change: impl FnOnce(&mut Facts)) -> Step {
+        let mut facts = Facts {
+            request: PromoteRequest {
+                promotion: promotion.into(),
+                drain_ms: 7,
+            },
+            is_elected: false,
+            phase: TakeoverPhase::Allowed,
+            entry_age_ms: 0,
+            is_superseded: false,
+            has_unmarked_later: false,
+            has_waited: false,
+        };
+        change(&mut facts);
+        next_step(facts)
+    }
+
+    #[test]
+    fn only_a_switchover_drains_and_needs_a_live_primary() {
+        let silent = |facts: &mut Facts| facts.entry_age_ms = SILENT_AFTER_MS + 1;
+        assert_eq!(step(Promotion::Unspecified, silent), Step::Continue);
+        assert_eq!(step(Switchover, |_| {}), Step::Elect { drain_ms: 7 });
+        assert_eq!(step(Switchover, silent), Step::PrimarySilent);
+        assert_eq!(step(Failover, silent), Step::Elect { drain_ms: 0 });
+    }
+
+    #[test]
+    fn nothing_is_promoted_without_the_permission() {
+        let unmarked = |facts: &mut Facts| facts.has_unmarked_later = true;
+        assert_eq!(step(Failover, unmarked), Step::NotAllowed);
+        let withdrawn = |facts: &mut Facts| {
+            (facts.is_elected, facts.has_waited) = (true, true);
+            facts.phase = TakeoverPhase::Unspecified;
+        };
+        assert_eq!(step(Failover, withdrawn), Step::NotAllowed);
+    }
+
+    #[test]
+    fn the_seal_of_a_superseded_incarnation_does_not_count() {
+        let sealed = |is_superseded| {
+            move |facts: &mut Facts| {
+                (facts.is_elected, facts.has_waited) = (true, true);
+                (facts.phase, facts.is_superseded) = (TakeoverPhase::Sealed, is_superseded);
+            }
+        };
+        let finish = |lossless| Step::Finish { lossless };
+        assert_eq!(step(Switchover, sealed(false)), finish(true));
+        assert_eq!(step(Failover, sealed(false)), finish(true));
+        assert_eq!(step(Switchover, sealed(true)), Step::Continue);
+        assert_eq!(step(Failover, sealed(true)), finish(false));
+    }
+}

@@ -1,0 +1,170 @@
+//! Brings a standby up to date with the bucket: by polling for the next segment, and now and then by a survey of
+//! successors, incarnations, gaps and backups.
+
+use taskstore_api::v1::{PromoteRequest, Promotion, StandbyPhase};
+use tokio::time::Instant;
+
+use super::Standby;
+use super::follower::Follower;
+use super::incarnations::{self, newest_backup};
+use super::markers::{self, SuccessorRecord};
+use super::promotion::failover_wait;
+use crate::bucket::Bucket;
+use crate::error::Error;
+use crate::layout::Archive;
+use crate::manifest::Manifest;
+use crate::restore::reservations::highest;
+
+impl Standby {
+    /// Reads to the end of the log. Returns whether a failover's wait had ended before.
+    pub(super) async fn read(
+        &mut self,
+        bucket: &Bucket,
+        request: PromoteRequest,
+    ) -> Result<bool, Error> {
+        let now = Instant::now();
+        if let (Some(record), Promotion::Failover) = (&self.record, request.promotion()) {
+            self.failover_at
+                .get_or_insert(now + failover_wait(record.drain_ms));
+        }
+        let has_waited = self.failover_at.is_some_and(|at| at <= now);
+        let before = self
+            .follower
+            .as_ref()
+            .map(|follower| follower.replica.last());
+        let surveyed_at = self.surveyed_at.take();
+        let surveyed_at = surveyed_at.filter(|at| !has_waited && now < *at + self.pace().survey);
+        let read = match (&mut self.follower, surveyed_at) {
+            (Some(follower), Some(_)) => {
+                let each = |follower: &Follower| self.status.set_position(follower);
+                follower.poll(&archive_of(bucket, follower), each).await
+            }
+            _ => self.survey(bucket, has_waited).await,
+        };
+        if let Some(follower) = &self.follower {
+            self.status.set_position(follower);
+            if before != Some(follower.replica.last()) {
+                self.compared_at = Instant::now();
+            }
+        }
+        if let Err(Error::Local(_)) = read {
+            self.follower = None;
+        }
+        read?;
+        self.surveyed_at = surveyed_at.or(Some(now));
+        Ok(has_waited)
+    }
+
+    /// With `is_last`, the result includes every write that the bucket has.
+    async fn survey(&mut self, bucket: &Bucket, is_last: bool) -> Result<(), Error> {
+        self.can_write = false;
+        // The record must be read first: an incarnation that is marked later has found it.
+        if let Some(record) = markers::successor(bucket, &self.spec.primary).await? {
+            self.accept(bucket, record)?;
+        }
+        self.incarnations = incarnations::list(bucket, &self.spec.primary).await?;
+        self.check_incarnation(bucket).await?;
+        if self.follower.is_none() {
+            let opened = Follower::open(&self.spec.dir, self.log_bytes_max()).await;
+            self.follower = opened.filter(|own| own.base.lineage.cluster_id == self.spec.primary);
+        }
+        if let Some((archive, backup)) = self.later_incarnation().await? {
+            self.load(&archive, &backup).await?;
+        }
+        let stall = self.pace().stall;
+        while let Some(follower) = &mut self.follower {
+            let (archive, before) = (archive_of(bucket, follower), follower.replica.last());
+            let each = |follower: &Follower| self.status.set_position(follower);
+            let replayed = follower.replay(&archive, each).await;
+            let last = follower.replica.last();
+            let is_stalled = last == before && self.compared_at.elapsed() >= stall;
+            match &replayed {
+                Ok(has_gap) if *has_gap || is_stalled || is_last => {}
+                Err(error) if error.is_final() => {}
+                _ => return replayed.map(drop),
+            }
+            self.compared_at = Instant::now();
+            let backup = newest_backup(&archive).await?;
+            match backup.filter(|backup| backup.log_id.index > last.index) {
+                Some(backup) => self.load(&archive, &backup).await?,
+                None if replayed? => {
+                    let object = format!(
+                        "a backup of {} after the gap at entry {}",
+                        archive.lineage, last.index
+                    );
+                    return Err(Error::Missing { object });
+                }
+                None => break,
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails unless the record names this standby.
+    pub(super) fn accept(&mut self, bucket: &Bucket, record: SuccessorRecord) -> Result<(), Error> {
+        if record.successor != self.spec.own.cluster_id {
+            return Err(Error::Taken {
+                object: bucket.name_of(&markers::record_path(&self.spec.primary)),
+                reason: format!("the store {} has taken over", record.successor),
+            });
+        }
+        self.record = Some(record);
+        self.status.update(|status| {
+            status.set_phase(StandbyPhase::Promoting);
+            status.set_requested(Promotion::Switchover);
+        });
+        Ok(())
+    }
+
+    /// Fails early if the incarnation could not be reserved, so that it is replaced before writes pause.
+    async fn check_incarnation(&self, bucket: &Bucket) -> Result<(), Error> {
+        let (primary, incarnation) = (&self.spec.primary, self.spec.own.incarnation);
+        let highest = match self.record {
+            None => highest(bucket, primary).await?,
+            // The highest reservation may be this standby's own.
+            Some(_) => self.incarnations.marked,
+        };
+        match highest < incarnation {
+            true => Ok(()),
+            false => Err(Error::Outlived {
+                object: bucket.name_of(&primary.as_str().into()),
+                highest,
+                incarnation,
+            }),
+        }
+    }
+
+    /// Returns the newest backup of the latest incarnation that has one, if that is later than the followed one.
+    async fn later_incarnation(&self) -> Result<Option<(Archive, Manifest)>, Error> {
+        let followed = self
+            .follower
+            .as_ref()
+            .map(|own| own.base.lineage.incarnation);
+        let candidates = self.incarnations.candidates.iter();
+        for archive in candidates.filter(|archive| Some(archive.lineage.incarnation) > followed) {
+            if let Some(backup) = newest_backup(archive).await? {
+                return Ok(Some((archive.clone(), backup)));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn load(&mut self, archive: &Archive, backup: &Manifest) -> Result<(), Error> {
+        tracing::info!(lineage = %archive.lineage, backup = %backup.name, "loading a backup");
+        Follower::download(&self.spec.dir, archive, backup, &self.download).await?;
+        self.follower = None;
+        self.follower = Some(Follower::replace(&self.spec.dir, self.log_bytes_max()).await?);
+        Ok(())
+    }
+
+    fn log_bytes_max(&self) -> u64 {
+        self.spec.log_budget_bytes / 2
+    }
+}
+
+fn archive_of(bucket: &Bucket, follower: &Follower) -> Archive {
+    Archive {
+        bucket: bucket.clone(),
+        lineage: follower.base.lineage.clone(),
+    }
+}

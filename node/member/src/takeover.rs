@@ -1,0 +1,313 @@
+//! The primary's side of a takeover. None of it needs the operator, except granting the permission.
+//!
+//! | Member | Action |
+//! |---|---|
+//! | without a clearance | asks a serving leader or the bucket whether there is a successor |
+//! | leader | polls the bucket for a successor, and starts the drain when it finds one |
+//! | leader of a sealed store | ships the log, because the successor is waiting for the seal |
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use taskstore_api::v1;
+use tokio::time::{sleep, timeout};
+
+use super::Member;
+use super::backups::Target;
+use super::running::{AdminError, Running, SILENT_FOR};
+use super::shipping::{Shipping, ShippingSpec};
+use backup::error::{Access, Error};
+use backup::layout::Archive;
+use backup::standby::markers::{self, SuccessorRecord};
+use service::clock::now_ms;
+use service::request;
+use state::commands::{Command, Drain};
+use state::model::{Encoded, TAKEOVER_LEVEL, TakeoverPhase, TakeoverRow};
+
+/// How often the leader looks for a successor.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+const RENEW_INTERVAL: Duration = Duration::from_millis(500);
+/// The bucket's client would retry for minutes, with growing pauses.
+const BUCKET_TIMEOUT: Duration = Duration::from_secs(5);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
+/// After this much silence the leader logs a tick, so that a standby can tell an idle primary from a dead one.
+const HEARTBEAT_MS: u64 = 30_000;
+
+#[derive(Debug, thiserror::Error)]
+pub enum TakeoverError {
+    #[error(transparent)]
+    Admin(#[from] AdminError),
+    #[error(transparent)]
+    Bucket(#[from] Error),
+}
+
+impl Member {
+    /// Allows takeover, or withdraws the permission. The successor check comes first, so that clients notice nothing.
+    pub async fn set_takeover(
+        &self,
+        running: &Running,
+        destination: Option<v1::BackupDestination>,
+    ) -> Result<(), TakeoverError> {
+        running.require_leader()?;
+        if running.state.read(|state| state.feature_level()) < TAKEOVER_LEVEL {
+            let reason = format!("takeover requires feature level {TAKEOVER_LEVEL}");
+            return Err(AdminError::Rejected(reason).into());
+        }
+        if let Some(destination) = &destination {
+            let target = self.takeover_target(destination)?;
+            let asked_at = Instant::now();
+            let check = async {
+                let archive = target.archive(&self.config.member).await?;
+                markers::check_and_mark(&archive).await
+            };
+            if within_timeout(&target, check).await?.is_none() {
+                running.service.clearance().grant(asked_at);
+            }
+        }
+        Ok(running.commit_takeover(destination).await?)
+    }
+
+    fn takeover_target(&self, destination: &v1::BackupDestination) -> Result<Target, Error> {
+        let dir = self.config.backup_credentials_dir.as_deref();
+        match &self.config.standalone_takeover {
+            Some(target) => Ok(target.clone()),
+            None => Target::of(destination.clone(), dir),
+        }
+    }
+
+    /// Makes a standalone store's permission match its arguments, and ships its log if it allows takeover.
+    pub async fn set_standalone_takeover(&self, running: &Arc<Running>) {
+        let target = self.config.standalone_takeover.clone();
+        let destination = target.as_ref().map(|target| v1::BackupDestination {
+            url: target.destination.url.clone(),
+            ..v1::BackupDestination::default()
+        });
+        while let Err(error) = running.commit_takeover(destination.clone()).await {
+            tracing::warn!(%error, "cannot change the takeover permission");
+            if matches!(error, AdminError::Rejected(_)) {
+                break;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        let spec = target.map(unthrottled);
+        self.shipping
+            .configure(running.clone(), &self.backups, spec);
+    }
+
+    pub(super) fn takeover_status(&self, running: &Running) -> Option<v1::TakeoverStatus> {
+        let row = running.takeover()?;
+        Some(v1::TakeoverStatus {
+            phase: row.phase.message().into(),
+            successor: row.phase.successor().unwrap_or_default().into(),
+            destination: Some(row.destination.0),
+            awaits_check: running.service.awaits_check(),
+            problem: self.takeover_problem.borrow().clone(),
+        })
+    }
+}
+
+impl Running {
+    fn takeover(&self) -> Option<TakeoverRow> {
+        self.state.read(|state| state.takeover().cloned())
+    }
+
+    async fn commit_takeover(
+        &self,
+        wanted: Option<v1::BackupDestination>,
+    ) -> Result<(), AdminError> {
+        let is_applied = || self.takeover().map(|row| row.destination.0) == wanted;
+        if !is_applied() {
+            let destination = wanted.clone().map(Encoded).map(Box::new);
+            self.propose(Command::SetTakeover(destination)).await?;
+        }
+        let begun = "a takeover has begun, so the permission and its url cannot change";
+        is_applied()
+            .then_some(())
+            .ok_or_else(|| AdminError::Rejected(begun.into()))
+    }
+
+    fn has_leader(&self) -> bool {
+        self.heard_leader.borrow().is_some() || !self.consensus.has_lost_quorum(SILENT_FOR)
+    }
+}
+
+/// Runs until the store closes. It is idle unless the store allows takeover.
+pub async fn run(member: Arc<Member>, running: Arc<Running>) {
+    let watcher = Watcher {
+        member: &member,
+        running: &running,
+        connected: None,
+        shipping: Shipping::default(),
+    };
+    // A slow bucket must not delay the renewal.
+    tokio::select! {
+        () = watcher.run() => {}
+        () = renew_clearance(&running) => {}
+    }
+}
+
+async fn renew_clearance(running: &Running) {
+    let mut admission = running.state.admission();
+    while admission.wait_for(|it| it.allows_takeover()).await.is_ok() {
+        // Read first: a pause after this line must not count as time with a leader.
+        let now = Instant::now();
+        if running.has_leader() {
+            running.service.clearance().renew(now);
+        }
+        sleep(RENEW_INTERVAL).await;
+    }
+}
+
+struct Watcher<'a> {
+    member: &'a Member,
+    running: &'a Arc<Running>,
+    /// Kept while its requests succeed.
+    connected: Option<(Target, Archive)>,
+    /// Separate from the operator's shipping job, which may be on another member or on none.
+    shipping: Shipping,
+}
+
+impl Watcher<'_> {
+    async fn run(mut self) {
+        let mut admission = self.running.state.admission();
+        let mut role = self.running.consensus.watch_role();
+        loop {
+            if admission.wait_for(|it| it.allows_takeover()).await.is_err() {
+                return;
+            }
+            role.mark_unchanged();
+            self.member.publish_readiness();
+            if let Some(row) = self.running.takeover() {
+                let problem = self.step(row).await.err().map(|error| error.to_string());
+                self.report(problem.unwrap_or_default());
+            }
+            tokio::select! {
+                () = sleep(POLL_INTERVAL) => {}
+                Ok(()) = admission.changed() => {}
+                Ok(()) = role.changed() => {}
+            }
+        }
+    }
+
+    /// Also wakes the status stream, because the clearance may have changed.
+    fn report(&self, problem: String) {
+        let before = self.member.takeover_problem.send_replace(problem.clone());
+        if !problem.is_empty() && problem != before {
+            tracing::warn!(problem, "cannot check for a successor");
+        }
+    }
+
+    async fn step(&mut self, row: TakeoverRow) -> Result<(), Error> {
+        let target = self.member.takeover_target(&row.destination.0)?;
+        let (leads, awaits_check) = (self.running.leads(), self.running.service.awaits_check());
+        match row.phase {
+            TakeoverPhase::Sealed { .. } => {
+                let (running, spec) = (self.running.clone(), leads.then(|| unthrottled(target)));
+                self.shipping.configure(running, &self.member.backups, spec);
+            }
+            TakeoverPhase::Draining { successor, .. } if leads && awaits_check => {
+                self.drain(successor, 0).await;
+            }
+            _ if awaits_check => self.check(target).await?,
+            TakeoverPhase::Allowed if leads => {
+                self.heartbeat().await;
+                if let Some(record) = self.find_successor(target, false).await? {
+                    // The process may have been paused during the request.
+                    let drain_ms = if self.running.service.awaits_check() {
+                        0
+                    } else {
+                        record.drain_ms
+                    };
+                    self.drain(record.successor, drain_ms).await;
+                }
+            }
+            TakeoverPhase::Allowed | TakeoverPhase::Draining { .. } => {}
+        }
+        Ok(())
+    }
+
+    /// The successor check. The successor may already be serving, so there is no time for a drain.
+    async fn check(&mut self, target: Target) -> Result<(), Error> {
+        let (service, asked_at) = (&self.running.service, Instant::now());
+        // Asking the leader first lets members restart during a bucket outage.
+        let deadline = asked_at + LEADER_TIMEOUT;
+        let record = match service.leader_revision(deadline).await {
+            Ok(_) => None,
+            Err(_) => self.find_successor(target, true).await?,
+        };
+        match record {
+            None => service.clearance().grant(asked_at),
+            Some(record) if self.running.leads() => self.drain(record.successor, 0).await,
+            Some(_) => {}
+        }
+        Ok(())
+    }
+
+    async fn find_successor(
+        &mut self,
+        target: Target,
+        is_check: bool,
+    ) -> Result<Option<SuccessorRecord>, Error> {
+        // A check connects again, because a directory that is no longer mounted would look like one without a record.
+        let connected = self.connected.take();
+        let connected = connected.filter(|(before, _)| *before == target && !is_check);
+        let find = async {
+            let archive = match connected {
+                Some((_, archive)) => archive,
+                None => target.archive(&self.member.config.member).await?,
+            };
+            let record = match is_check {
+                true => markers::check_and_mark(&archive).await?,
+                false => markers::successor(&archive.bucket, &archive.lineage.cluster_id).await?,
+            };
+            Ok((archive, record))
+        };
+        let (archive, record) = within_timeout(&target, find).await?;
+        self.connected = Some((target, archive));
+        Ok(record)
+    }
+
+    /// After a failure, this or the next leader finds the record again.
+    async fn drain(&self, successor: String, drain_ms: u64) {
+        tracing::warn!(successor, drain_ms, "a standby is taking over");
+        let drain = Command::Drain(Drain {
+            successor,
+            drain_ms,
+        });
+        log_failure(self.running.propose(drain).await);
+    }
+
+    async fn heartbeat(&self) {
+        let (_, written_ms) = self.running.applied();
+        if now_ms().saturating_sub(written_ms) >= HEARTBEAT_MS {
+            log_failure(self.running.propose(Command::Tick).await);
+        }
+    }
+}
+
+fn log_failure<T>(proposed: Result<T, request::Error>) {
+    if let Err(error) = proposed {
+        tracing::debug!(%error, "the proposal failed and will be retried");
+    }
+}
+
+fn unthrottled(target: Target) -> ShippingSpec {
+    ShippingSpec {
+        target,
+        bytes_per_second_max: 0,
+    }
+}
+
+async fn within_timeout<T>(
+    target: &Target,
+    request: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    timeout(BUCKET_TIMEOUT, request).await.unwrap_or_else(|_| {
+        let reason = format!("no response within {BUCKET_TIMEOUT:?}");
+        Err(Error::unavailable(
+            Access::Read,
+            &target.destination.url,
+            reason,
+        ))
+    })
+}

@@ -1,0 +1,155 @@
+//! `taskstore restore --follow`: a standby in a local data directory.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use clap::{Args, ValueEnum};
+use taskstore_api::v1;
+use tokio::sync::watch;
+
+use super::{RestoreArgs, blank_volume};
+use crate::app::{disk, standby};
+use crate::cli::backup::{BucketArgs, matching_archives, restored};
+use crate::cli::dev;
+use crate::cli::fields::duration;
+use backup::error::Error;
+use backup::layout::lineage;
+use backup::log::replay::RecoveryTarget;
+use backup::restore::RestoreSource;
+use limits::DRAIN_MS_MAX;
+use member::config::RestoreRequest;
+use storage::log::Geometry;
+
+#[derive(Debug, Clone, Args)]
+pub struct FollowArgs {
+    /// Run a standby: keep applying the store's shipped log until interrupted or promoted. Run it again with the same
+    /// data directory to continue.
+    #[arg(long, conflicts_with_all = ["backup", "target_index", "target_time", "incarnation"])]
+    pub follow: bool,
+    /// Take over from the store, which must allow takeover, and then exit. This cannot be undone.
+    #[arg(long, requires = "follow", value_name = "HOW")]
+    promote: Option<Promotion>,
+    /// How long a switchover lets running tasks finish. At most 1h.
+    #[arg(long, requires = "promote", default_value = "30s", value_parser = parse_drain, value_name = "DURATION")]
+    drain: Duration,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Promotion {
+    /// Wait until the store is sealed, so that no write is lost.
+    Switchover,
+    /// Wait 30 s for the seal, then take what the bucket has.
+    Failover,
+}
+
+fn parse_drain(text: &str) -> anyhow::Result<Duration> {
+    let drain = duration::parse(text)?;
+    if duration::ms(drain) > DRAIN_MS_MAX {
+        bail!("must be at most {}", duration::format(DRAIN_MS_MAX));
+    }
+    Ok(drain)
+}
+
+pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
+    let location = &args.bucket_args.location;
+    let request = RestoreRequest {
+        from: location.destination()?,
+        credentials: location.credentials(),
+        wanted: RestoreSource {
+            lineage: lineage(&primary(&args.bucket_args).await?, 1)?,
+            backup: None,
+            upto: RecoveryTarget::Latest,
+        },
+        claims_incarnation: true,
+        is_closed: false,
+        follows: true,
+        allow_takeover: None,
+    };
+    let promotion = match args.standby.promote {
+        None => v1::Promotion::Unspecified,
+        Some(Promotion::Switchover) => v1::Promotion::Switchover,
+        Some(Promotion::Failover) => v1::Promotion::Failover,
+    };
+    let (_, promotion) = watch::channel(v1::PromoteRequest {
+        promotion: promotion.into(),
+        drain_ms: duration::ms(args.standby.drain),
+    });
+    let volume = blank_volume(&args.data_dir)?;
+    dev::ensure_cluster_id(&args.data_dir)?;
+    let mut printed = String::new();
+    let mut report = |status| {
+        if let Some(line) = describe(status).filter(|line| *line != printed) {
+            eprintln!("{line}");
+            printed = line;
+        }
+    };
+    let mut incarnation = 2;
+    let facts = loop {
+        let config = dev::config(&args.data_dir, incarnation);
+        let budget = config.log_budget_bytes;
+        let successor = disk::successor(&config, Geometry::for_budget(budget));
+        match standby::fill(
+            &volume,
+            successor,
+            &request,
+            budget,
+            promotion.clone(),
+            &mut report,
+        )
+        .await
+        {
+            Err(Error::Outlived { highest, .. }) => {
+                let next = highest.checked_add(1);
+                incarnation = next.context("the store has reached the maximum incarnation")?;
+            }
+            filled => break filled?,
+        }
+    };
+    standby::remove_files(&volume)?;
+    if !args.json {
+        match facts.lossless {
+            true => println!("promoted: the old store is sealed, and no write was lost"),
+            false => {
+                println!("promoted without a seal: writes that the old store did not ship are lost")
+            }
+        }
+    }
+    restored(args.json, &facts, &args.data_dir);
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the cluster id of the only store that matches the arguments.
+async fn primary(bucket_args: &BucketArgs) -> anyhow::Result<String> {
+    let archives = matching_archives(bucket_args).await?.into_iter();
+    let mut ids: Vec<String> = archives.map(|archive| archive.lineage.cluster_id).collect();
+    ids.dedup();
+    if ids.len() > 1 {
+        bail!(
+            "several stores have backups: {}; select one with --cluster-id",
+            ids.join(", ")
+        );
+    }
+    ids.pop()
+        .context("the bucket does not contain backups of this store")
+}
+
+/// Returns `None` while there is nothing to report.
+fn describe(status: v1::RestoreStatus) -> Option<String> {
+    let standby = status.standby?;
+    let phase = match standby.phase() {
+        v1::StandbyPhase::Unspecified | v1::StandbyPhase::Following => "following",
+        v1::StandbyPhase::Promoting => "waiting for the seal",
+        v1::StandbyPhase::Finishing => "writing the store",
+    };
+    let position = standby
+        .log_id
+        .map(|last| format!("{phase} at index {}", last.index));
+    match (standby.blocker(), position) {
+        // The command fails with this error.
+        (v1::StandbyBlocker::AnotherSuccessor, _) => None,
+        (v1::StandbyBlocker::Unspecified, position) => position,
+        (_, Some(position)) => Some(format!("{position}; {}", status.problem)),
+        (_, None) => Some(status.problem),
+    }
+}

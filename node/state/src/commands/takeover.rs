@@ -1,0 +1,99 @@
+//! The primary's side of a takeover: the permission, the drain and the seal.
+//!
+//! The state seals itself at the end of the entry that completes the drain, so no leader has to take a further step.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use taskstore_proto::v1;
+
+use super::Command;
+use crate::model::{Encoded, LeaseTime, TAKEOVER_LEVEL, TakeoverPhase, TakeoverRow};
+use crate::store::State;
+
+/// Starts the drain, or brings its deadline forward. Has no effect unless the store allows takeover.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Drain {
+    /// The cluster id of the standby.
+    pub successor: String,
+    /// With 0, this entry seals the store.
+    pub drain_ms: u64,
+}
+
+impl Command {
+    /// Whether a sealed store still executes this. Its members can be replaced, upgraded and reconfigured.
+    pub(super) fn is_maintenance(&self) -> bool {
+        matches!(
+            self,
+            Command::ReserveMembers(_)
+                | Command::SetLevel(_)
+                | Command::SetAccess(_)
+                | Command::SetTakeover(_)
+        )
+    }
+}
+
+impl State {
+    /// Once a takeover has begun, a withdrawal or another URL has no effect.
+    pub(crate) fn set_takeover(&mut self, destination: Option<v1::BackupDestination>) {
+        let mut phase = TakeoverPhase::Allowed;
+        if let Some(row) = self.takeover().filter(|row| row.phase != phase) {
+            if destination.as_ref().map(|to| &to.url) != Some(&row.destination.0.url) {
+                return;
+            }
+            phase = row.phase.clone();
+        }
+        let destination = destination.map(Encoded);
+        let row = destination.map(|destination| TakeoverRow { destination, phase });
+        self.tables.takeover = row.map(Arc::new);
+    }
+
+    /// For the only member of a new incarnation, which must not serve before it has checked for a successor.
+    pub fn allow_takeover(&mut self, destination: v1::BackupDestination) {
+        self.raise_feature_level(TAKEOVER_LEVEL);
+        self.set_takeover(Some(destination));
+    }
+
+    /// For a new store that starts from another's state, even a sealed one.
+    pub fn reset_takeover(&mut self) {
+        self.tables.takeover = None;
+    }
+
+    pub(crate) fn drain(&mut self, drain: Drain) {
+        let requested_ms = self.now().lease_time_ms.after(drain.drain_ms);
+        let Some(row) = &mut self.tables.takeover else {
+            return;
+        };
+        match &mut Arc::make_mut(row).phase {
+            phase @ TakeoverPhase::Allowed => {
+                *phase = TakeoverPhase::Draining {
+                    successor: drain.successor,
+                    deadline_ms: requested_ms,
+                }
+            }
+            TakeoverPhase::Draining { deadline_ms, .. } => {
+                *deadline_ms = requested_ms.min(*deadline_ms);
+            }
+            TakeoverPhase::Sealed { .. } => {}
+        }
+    }
+
+    /// When the drain ends, if the store is draining.
+    pub(crate) fn seals_at(&self) -> Option<LeaseTime> {
+        match self.takeover()?.phase {
+            TakeoverPhase::Draining { .. } if self.index.leases.is_empty() => Some(LeaseTime(0)),
+            TakeoverPhase::Draining { deadline_ms, .. } => Some(deadline_ms),
+            TakeoverPhase::Allowed | TakeoverPhase::Sealed { .. } => None,
+        }
+    }
+
+    pub(crate) fn seal_if_drained(&mut self) {
+        let now = self.now().lease_time_ms;
+        if self.seals_at().is_some_and(|at| at <= now)
+            && let Some(row) = &mut self.tables.takeover
+            && let Some(successor) = row.phase.successor().map(str::to_owned)
+        {
+            Arc::make_mut(row).phase = TakeoverPhase::Sealed { successor };
+        }
+    }
+}
