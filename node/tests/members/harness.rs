@@ -24,6 +24,7 @@ pub const SERVER_NAME: &str = "localhost";
 pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub struct Cluster {
+    pub id: &'static str,
     pub dir: TempDir,
     pub authority: Authority,
     pub members: Vec<Process>,
@@ -32,6 +33,7 @@ pub struct Cluster {
 }
 
 pub struct Process {
+    cluster_id: &'static str,
     pub id: u64,
     pub volume_uid: String,
     /// The number of the member that the volume was formatted for.
@@ -52,18 +54,24 @@ impl Cluster {
 
     /// Starts processes that know each other by another port than the one that they listen on.
     pub fn known_at(peer_port: u16, count: u64) -> Cluster {
-        let dir = tempfile::tempdir().unwrap();
-        let authority = Authority::new(CLUSTER).unwrap();
         let mut cluster = Cluster {
-            dir,
-            authority,
-            members: Vec::new(),
             peer_port,
+            ..Cluster::without_members(CLUSTER)
         };
         for number in 1..=count {
             cluster.add(number);
         }
         cluster
+    }
+
+    pub fn without_members(id: &'static str) -> Cluster {
+        Cluster {
+            id,
+            dir: tempfile::tempdir().unwrap(),
+            authority: Authority::new(id).unwrap(),
+            members: Vec::new(),
+            peer_port: Ports::default().peer,
+        }
     }
 
     pub async fn serving(count: u64) -> Cluster {
@@ -96,11 +104,16 @@ impl Cluster {
 
     /// Starts one more process under a full member id, which may be of a later incarnation.
     pub fn add_member(&mut self, id: u64) -> usize {
+        self.add_member_with(id, &[])
+    }
+
+    pub fn add_member_with(&mut self, id: u64, more: &[String]) -> usize {
         let number = self.members.len() as u64 + 1;
         let (address, volume_uid) = (own_address(), format!("volume-{number}"));
         self.certify(id);
-        let child = self.spawn(id, &volume_uid, number, address, &[]);
+        let child = self.spawn(id, &volume_uid, number, address, more);
         self.members.push(Process {
+            cluster_id: self.id,
             id,
             volume_uid,
             volume: number,
@@ -162,7 +175,7 @@ impl Cluster {
         arguments.push("--backup-credentials-dir".into());
         arguments.push(self.credentials_dir().into());
         let rest = [
-            ["--cluster-id", CLUSTER],
+            ["--cluster-id", self.id],
             ["--incarnation", &incarnation],
             ["--member-id", &id_text],
             ["--volume-uid", volume_uid],
@@ -194,8 +207,12 @@ impl Cluster {
 
     /// Asks the process to stop, with SIGTERM.
     pub fn terminate(&self, index: usize) {
+        self.signal(index, "-TERM");
+    }
+
+    pub fn signal(&self, index: usize, signal: &str) {
         let pid = self.members[index].child.id().to_string();
-        let sent = Command::new("kill").args(["-TERM", &pid]).status();
+        let sent = Command::new("kill").args([signal, &pid]).status();
         assert!(sent.unwrap().success());
     }
 
@@ -244,9 +261,14 @@ impl Cluster {
 
     /// Starts another member, which takes over the volume of the member `from`.
     pub fn rewrite(&mut self, index: usize, from: u64, id: u64) {
+        self.start_as(index, id, &[format!("--rewrite-from={from}")]);
+    }
+
+    /// Starts another member on the same volume.
+    pub fn start_as(&mut self, index: usize, id: u64, more: &[String]) {
         self.certify(id);
         self.members[index].id = id;
-        self.start_with(index, &[format!("--rewrite-from={from}")]);
+        self.start_with(index, more);
     }
 
     pub async fn exit(&mut self, index: usize, limit: Duration) -> ExitStatus {
@@ -308,7 +330,7 @@ impl Process {
     pub fn identity(&self) -> v1::Identity {
         let volume_uid = self.volume_uid.clone();
         v1::Identity {
-            cluster_id: CLUSTER.into(),
+            cluster_id: self.cluster_id.into(),
             incarnation: (self.id >> 32) as u32,
             member_id: self.id,
             volume_uid,

@@ -29,6 +29,7 @@ mod schedules;
 mod search_proxy;
 mod small_disk;
 mod sqs_access;
+mod standby;
 mod stop;
 mod streams;
 mod tasks;

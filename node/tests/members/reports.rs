@@ -4,12 +4,13 @@ use std::fs;
 use std::time::Duration;
 
 use member::config::Ports;
+use raft::transport::tls::member_name;
 use taskstore_api::{Endpoints, Pem, TaskStoreClient, Trust, admin, tls::ClientTls, v1};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
 
-use crate::harness::{Cluster, POLL_INTERVAL, SERVER_NAME, TIMEOUT, member_name};
+use crate::harness::{Cluster, POLL_INTERVAL, SERVER_NAME, TIMEOUT};
 
 impl Cluster {
     pub fn operator(&self) -> ClientTls {
@@ -24,7 +25,7 @@ impl Cluster {
     /// Connects to the member's admin port, and retries until the member listens.
     pub async fn admin(&self, index: usize) -> admin::Client {
         let member = &self.members[index];
-        let (address, name) = (member.admin_address(), member_name(member.id));
+        let (address, name) = (member.admin_address(), member_name(self.id, member.id));
         let deadline = Instant::now() + TIMEOUT;
         loop {
             match admin::connect(&address, &name, self.operator()).await {

@@ -1,0 +1,143 @@
+//! Tests a switchover without the operator, and what a sealed store responds in each protocol.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::time::Instant;
+
+use limits::{PAYLOAD_BYTES_MAX, PAYLOADS_FRESH_BYTES_MAX};
+use member::config::Ports;
+use raft::loopback::own_address;
+use taskstore_api::{Endpoints, TaskStoreClient, Trust, v1};
+use tempfile::TempDir;
+use tokio::time::sleep;
+
+use super::sites::Bucket;
+use crate::command_line::{Store, dev, run};
+use crate::harness::{POLL_INTERVAL, TIMEOUT};
+use crate::tasks::{claim, create};
+
+fn start(dir: TempDir, bucket: &Bucket) -> (Store, TaskStoreClient) {
+    let ip = own_address().to_string();
+    let arguments = [
+        "--listen-ip",
+        &ip,
+        "--allow-takeover",
+        "--url",
+        &bucket.url(),
+    ];
+    let store = Store {
+        child: dev(dir.path(), &arguments),
+        dir,
+        address: format!("{ip}:{}", Ports::default().client),
+    };
+    let endpoints = Endpoints {
+        addresses: vec![store.address.clone()],
+        trust: Trust::Plain,
+    };
+    let client = TaskStoreClient::connect(&endpoints).unwrap();
+    (store, client.with_deadline(TIMEOUT))
+}
+
+/// Sends a request that allows keep-alive.
+fn send(address: &str, head: &str) -> TcpStream {
+    let mut stream = TcpStream::connect(address).unwrap();
+    stream.set_read_timeout(Some(2 * TIMEOUT)).unwrap();
+    write!(stream, "{head}\r\nhost: s\r\n\r\n").unwrap();
+    stream
+}
+
+/// Reads until the store closes the connection.
+fn response(mut stream: TcpStream) -> String {
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_cli_moves_a_store_and_seals_the_old_one() {
+    let bucket = Bucket::new();
+    let (old, client) = start(tempfile::tempdir().unwrap(), &bucket);
+    client.create(create("first")).await.unwrap();
+    let deadline = Instant::now() + TIMEOUT;
+    while !run("", &["backup", "list", "--url", &bucket.url()])
+        .out
+        .contains("chain-")
+    {
+        assert!(Instant::now() < deadline, "{}", old.log());
+        sleep(POLL_INTERVAL).await;
+    }
+    // More than the standby keeps in memory.
+    let large_tasks = PAYLOADS_FRESH_BYTES_MAX / PAYLOAD_BYTES_MAX + 4;
+    for number in 0..large_tasks {
+        let mut large = create(&format!("t-{number}"));
+        large.task.as_mut().unwrap().payload = vec![number as u8; PAYLOAD_BYTES_MAX].into();
+        client.create(large).await.unwrap();
+    }
+
+    let dir = tempfile::tempdir().unwrap();
+    let (data_dir, url) = (dir.path().join("data").display().to_string(), bucket.url());
+    let promote = [
+        "restore",
+        "--follow",
+        "--promote=switchover",
+        "--url",
+        &url,
+        "--data-dir",
+        &data_dir,
+    ];
+    let promoted = run("", &promote);
+    assert!(promoted.out.contains("no write was lost"), "{promoted:?}");
+
+    let (_new, client) = start(dir, &bucket);
+    assert!(client.create(create("first")).await.unwrap().existed);
+    let claimed = client
+        .claim(v1::ClaimRequest {
+            tasks_max: 2,
+            ..claim(0)
+        })
+        .await
+        .unwrap()
+        .tasks;
+    assert_eq!(
+        claimed[1].task.as_ref().unwrap().payload,
+        vec![0; PAYLOAD_BYTES_MAX]
+    );
+    assert_eq!(client.incarnation(), 2);
+
+    let http = "GET /v1/namespaces/shop/tasks/first HTTP/1.1";
+    let sqs = "POST / HTTP/1.1\r\ncontent-type: application/x-amz-json-1.0\r\nx-amz-target: AmazonSQS.ListQueues";
+    for (head, status) in [(http, "HTTP/1.1 421"), (sqs, "HTTP/1.1 503")] {
+        let response = response(send(&old.address, head));
+        assert!(
+            response.starts_with(status) && response.contains("sealed"),
+            "{response}"
+        );
+        assert!(!response.contains("taskstore-incarnation"), "{response}");
+    }
+    let ready = "GET /ready HTTP/1.1\r\nconnection: close";
+    let health = old.address.replace(":7400", ":7403");
+    let deadline = Instant::now() + TIMEOUT;
+    while !response(send(&health, ready)).contains("the member is sealed") {
+        assert!(Instant::now() < deadline, "{}", old.log());
+        sleep(POLL_INTERVAL).await;
+    }
+
+    let other = tempfile::tempdir().unwrap();
+    let data_dir = other.path().display().to_string();
+    let second = run(
+        "",
+        &[
+            "restore",
+            "--follow",
+            "--cluster-id=dev",
+            "--url",
+            &url,
+            "--data-dir",
+            &data_dir,
+        ],
+    );
+    assert!(
+        second.code == Some(1) && second.err.contains("has taken over"),
+        "{second:?}"
+    );
+}

@@ -1,0 +1,131 @@
+//! Tests that a primary which was away or cut off from the bucket stops serving.
+
+use serde_json::json;
+use taskstore_api::v1::{self, Promotion};
+
+use super::sites::{Bucket, Standby, first_member};
+use crate::harness::{CLUSTER, Cluster, TIMEOUT};
+use crate::tasks::{claim_one, create};
+
+/// Checks that the primary serves nobody during an outage of the bucket, and is sealed afterwards.
+async fn assert_fenced(primary: &Cluster, bucket: &Bucket) {
+    primary.assert_rejects(0, "NOT_READY").await;
+    let waiting = primary.until_takeover(0, |it| it.awaits_check && !it.problem.is_empty());
+    assert_eq!(waiting.await.phase(), v1::TakeoverPhase::Allowed);
+    primary.assert_rejects(0, "NOT_READY").await;
+    bucket.toggle_outage();
+    assert_eq!(primary.until_sealed(0).await.successor, "b");
+    primary.assert_rejects(0, "WRONG_INCARNATION").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failover_takes_what_was_shipped_and_the_thawed_primary_grants_no_claim() {
+    let bucket = Bucket::new();
+    let primary = bucket.primary(1).await;
+    let client = primary.client(&[0]).with_deadline(TIMEOUT);
+    client.create(create("running")).await.unwrap();
+    let before = claim_one(&client).await;
+    client.create(create("waiting")).await.unwrap();
+    primary.ship(bucket.destination()).await;
+    primary.signal(0, "-STOP");
+
+    let mut standby = Standby::start("b", vec![bucket.follow(CLUSTER)]);
+    standby.promote(Promotion::Failover, 0).await;
+    assert!(!standby.serve().await.lossless);
+    let client = standby.cluster.client(&[0]).with_deadline(TIMEOUT);
+    let leases = [claim_one(&client).await, claim_one(&client).await];
+    assert!(
+        leases
+            .iter()
+            .all(|lease| lease.lease_token > before.lease_token)
+    );
+
+    bucket.toggle_outage();
+    primary.signal(0, "-CONT");
+    assert_fenced(&primary, &bucket).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_primary_that_returns_by_restart_recovery_or_restore_grants_no_claim() {
+    for way in ["restart", "recovery", "restore"] {
+        let bucket = Bucket::new();
+        let mut primary = Cluster::serving(1).await;
+        let client = primary.client(&[0]).with_deadline(TIMEOUT);
+        client.create(create("t")).await.unwrap();
+        primary.ship(bucket.destination()).await;
+        let spec = json!({"url": bucket.url(), "clusterId": CLUSTER, "incarnation": 1});
+        // A new incarnation takes the permission from its argument.
+        let mode = match way {
+            "recovery" => Some(format!("--rewrite-from={}", first_member(1))),
+            "restore" => Some(format!("--restore={spec}")),
+            _ => None,
+        };
+        if mode.is_none() {
+            primary.allow_takeover(bucket.destination()).await;
+        }
+        primary.kill(0);
+        bucket.elect("b", 30_000).await;
+        if way == "restore" {
+            std::fs::remove_dir_all(primary.data_dir(0)).unwrap();
+        }
+        if let Some(mode) = mode {
+            let allow = format!("--allow-takeover={}", json!({"url": bucket.url()}));
+            primary.start_as(0, first_member(9), &[mode, allow]);
+            primary.until(0, |status| status.raft.is_some()).await;
+            primary.kill(0);
+        }
+        bucket.toggle_outage();
+        primary.start(0);
+        assert_fenced(&primary, &bucket).await;
+        let marker = bucket.path().join(CLUSTER).join("9/primary.json");
+        assert!(!marker.exists(), "{way}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_primary_serves_through_a_bucket_outage_and_seals_when_it_ends() {
+    let bucket = Bucket::new();
+    let mut primary = bucket.primary(3).await;
+    let is_cleared = |takeover: &v1::TakeoverStatus| !takeover.awaits_check;
+    for index in 0..3 {
+        primary.until_takeover(index, is_cleared).await;
+    }
+    bucket.toggle_outage();
+    let leader = primary.leader().await;
+    primary.kill(leader);
+    primary.start(leader);
+    primary.until_takeover(leader, is_cleared).await;
+    bucket.elect("b", 0).await;
+    let client = primary.client(&[leader]).with_deadline(TIMEOUT);
+    client.create(create("t")).await.unwrap();
+
+    bucket.toggle_outage();
+    for index in 0..3 {
+        primary.until_sealed(index).await;
+        primary.assert_rejects(index, "WRONG_INCARNATION").await;
+    }
+    // A sealed store can still be healed.
+    let reserve = v1::ReserveMembersRequest {
+        operation_id: "heal".into(),
+        count: 1,
+    };
+    let mut admin = primary.admin(primary.leader().await).await;
+    admin.reserve_members(reserve).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn withdrawing_the_permission_ends_the_wait_for_the_bucket() {
+    let bucket = Bucket::new();
+    let mut primary = bucket.primary(1).await;
+    primary.kill(0);
+    bucket.toggle_outage();
+    primary.start(0);
+    primary.until_takeover(0, |it| it.awaits_check).await;
+    primary
+        .until_metric(0, "taskstore_awaiting_successor_check 1")
+        .await;
+    primary.set_takeover(None).await.unwrap();
+    let client = primary.client(&[0]).with_deadline(TIMEOUT);
+    client.create(create("t")).await.unwrap();
+    assert_eq!(client.incarnation(), 1);
+}

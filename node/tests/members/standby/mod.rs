@@ -1,0 +1,7 @@
+//! Tests a primary and its standbys, which share a directory as their bucket.
+
+mod command_line;
+mod fencing;
+mod following;
+mod sites;
+mod switchover;
