@@ -24,6 +24,7 @@ use server::net::tls::{CERTIFICATE_FILE, KEY_FILE};
 mod access;
 pub mod backup;
 mod learner;
+mod standby;
 pub mod usage;
 
 const MEMBERS: usize = 3;
@@ -43,6 +44,9 @@ pub struct LocalCluster {
     keep: bool,
     pub has_rbac: bool,
     cluster_id: String,
+    incarnation: u16,
+    /// Added to the command line of each member that starts.
+    arguments: Vec<String>,
     authority: Authority,
     operator: ClientTls,
     members: Vec<Member>,
@@ -59,6 +63,16 @@ impl LocalCluster {
         let dir = options
             .dir
             .join(format!("taskstore-bench-{}", std::process::id()));
+        let mut store = LocalCluster::without_members(dir, INCARNATION)?;
+        (store.keep, store.has_rbac) = (options.keep, options.rbac);
+        for _ in 0..MEMBERS {
+            store.add()?;
+        }
+        store.bootstrap().await.with_context(|| store.log_tails())?;
+        Ok(store)
+    }
+
+    fn without_members(dir: PathBuf, incarnation: u16) -> anyhow::Result<LocalCluster> {
         std::fs::create_dir_all(&dir)
             .with_context(|| format!("cannot create {}", dir.display()))?;
         let cluster_id = Uuid::new_v4().to_string();
@@ -69,20 +83,21 @@ impl LocalCluster {
             cert_pem: operator.certificate_pem,
             key_pem: operator.key_pem,
         };
-        let mut store = LocalCluster {
+        Ok(LocalCluster {
             dir,
-            keep: options.keep,
-            has_rbac: options.rbac,
+            keep: false,
+            has_rbac: false,
             cluster_id,
+            incarnation,
+            arguments: Vec::new(),
             authority,
             operator,
             members: Vec::new(),
-        };
-        for _ in 0..MEMBERS {
-            store.add()?;
-        }
-        store.bootstrap().await.with_context(|| store.log_tails())?;
-        Ok(store)
+        })
+    }
+
+    fn member_id(&self, index: usize) -> u64 {
+        (u64::from(self.incarnation) << 32) + index as u64 + 1
     }
 
     /// Starts another member, and returns its index.
@@ -90,7 +105,7 @@ impl LocalCluster {
         let index = self.members.len();
         let tls_dir = self.tls_dir(index);
         self.authority
-            .member(member_id(index))?
+            .member(self.member_id(index))?
             .write_to(&tls_dir)?;
         let client = self.authority.issue(vec![SERVER_NAME.into()])?;
         client.write_pair(&tls_dir, CERTIFICATE_FILE, KEY_FILE)?;
@@ -136,11 +151,12 @@ impl LocalCluster {
             .arg("--tls-dir")
             .arg(self.tls_dir(index))
             .args(["--cluster-id", &self.cluster_id])
-            .args(["--incarnation", &INCARNATION.to_string()])
-            .args(["--member-id", &member_id(index).to_string()])
+            .args(["--incarnation", &self.incarnation.to_string()])
+            .args(["--member-id", &self.member_id(index).to_string()])
             .args(["--volume-uid", volume_uid])
             .args(["--name", &address.to_string()])
             .args(["--listen-ip", &address.to_string()])
+            .args(&self.arguments)
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log)
@@ -176,7 +192,7 @@ impl LocalCluster {
 
     fn descriptor(&self, index: usize) -> v1::Member {
         v1::Member {
-            id: member_id(index),
+            id: self.member_id(index),
             name: self.members[index].address.to_string(),
         }
     }
@@ -184,8 +200,8 @@ impl LocalCluster {
     async fn format(&self, index: usize) -> anyhow::Result<()> {
         let identity = v1::Identity {
             cluster_id: self.cluster_id.clone(),
-            incarnation: INCARNATION.into(),
-            member_id: member_id(index),
+            incarnation: self.incarnation.into(),
+            member_id: self.member_id(index),
             volume_uid: self.members[index].volume_uid.clone(),
         };
         let request = v1::FormatRequest {
@@ -227,7 +243,7 @@ impl LocalCluster {
 
     async fn connect(&self, index: usize) -> anyhow::Result<admin::Client> {
         let address = &self.addresses(Ports::default().admin)[index];
-        let name = member_name(&self.cluster_id, member_id(index));
+        let name = member_name(&self.cluster_id, self.member_id(index));
         Ok(admin::connect(address, &name, self.operator.clone()).await?)
     }
 
@@ -317,10 +333,6 @@ impl LocalCluster {
         }
         tails
     }
-}
-
-fn member_id(index: usize) -> u64 {
-    (u64::from(INCARNATION) << 32) + index as u64 + 1
 }
 
 /// Retries until success. Returns the last error after the timeout.

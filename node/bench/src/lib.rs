@@ -51,7 +51,7 @@ pub struct Options {
     #[arg(long, alias = "rows", value_delimiter = ',', value_enum,
           default_values_t = [Scenario::Create, Scenario::Cycle, Scenario::Batch, Scenario::Snapshot, Scenario::LeaderKill])]
     pub scenarios: Vec<Scenario>,
-    /// Backlog size in the volume and backup scenarios.
+    /// Backlog size in the volume, backup and standby scenarios.
     #[arg(long, default_value_t = 1_000_000)]
     pub tasks: usize,
     /// Directory that stands in for the bucket in the backup scenario, ideally on another disk or tmpfs. The default is
@@ -99,6 +99,8 @@ pub enum Scenario {
     Steady,
     /// Backup, restore test, restore and log shipping with a large backlog, under load.
     Backup,
+    /// A standby's lag at 1,000 tasks a second, then a switchover and a failover with a large backlog.
+    Standby,
 }
 
 impl Scenario {
@@ -108,7 +110,10 @@ impl Scenario {
 
     /// Whether the scenario must not share a store, because leftover tasks would distort the results.
     fn needs_fresh_store(self) -> bool {
-        matches!(self, Scenario::Volume | Scenario::Steady | Scenario::Backup)
+        matches!(
+            self,
+            Scenario::Volume | Scenario::Steady | Scenario::Backup | Scenario::Standby
+        )
     }
 }
 

@@ -43,11 +43,16 @@ impl Report {
     /// Prints JSON or one line per metric, ending with the total errors of these runs.
     pub fn print(mut self, is_json: bool, loads: &[Measured]) -> anyhow::Result<()> {
         self.add("errors", loads.iter().map(|load| load.errors).sum::<u64>());
+        self.print_metrics(is_json);
+        check(loads)
+    }
+
+    /// Prints JSON or one line per metric.
+    pub fn print_metrics(&self, is_json: bool) {
         match is_json {
             true => self.print_json(),
             false => self.print_lines(),
         }
-        check(loads)
     }
 
     /// Prints JSON or a table row.

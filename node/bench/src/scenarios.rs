@@ -15,6 +15,7 @@ use crate::workload::{Kind, Workload};
 use crate::{ExistingStore, Options, PrintLine, Protocol, Scenario, disk};
 
 mod backup;
+mod standby;
 mod steady;
 mod volume;
 
@@ -97,6 +98,7 @@ impl Runner {
             Scenario::Volume => self.volume().await,
             Scenario::Steady => self.steady().await,
             Scenario::Backup => self.backup().await,
+            Scenario::Standby => self.standby().await,
         }
     }
 

@@ -86,13 +86,13 @@ pub async fn run_on_bucket(arguments: &[&str], bucket: &Path) -> anyhow::Result<
     Ok(())
 }
 
-fn destination(bucket: &Path) -> v1::BackupDestination {
+pub(super) fn destination(bucket: &Path) -> v1::BackupDestination {
     v1::BackupDestination {
         url: url(bucket),
         ..v1::BackupDestination::default()
     }
 }
 
-fn url(bucket: &Path) -> String {
+pub(super) fn url(bucket: &Path) -> String {
     format!("file://{}", bucket.display())
 }

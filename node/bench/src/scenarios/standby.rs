@@ -1,0 +1,184 @@
+//! A standby under load: its lag, memory and disk usage, then a switchover to it and a failover from it.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+use bytes::Bytes;
+use load::queue::Queue;
+use load::work::{Job, Pace, Work};
+use serde::Serialize;
+use taskstore_api::{Endpoints, TaskStoreClient, v1};
+use tokio::time::sleep;
+use uuid::Uuid;
+
+use super::Runner;
+use crate::cluster::LocalCluster;
+use crate::report::Report;
+use crate::workload::{Kind, NAMESPACE};
+use limits::{LOG_BUDGET_BYTES, LOG_BUDGET_BYTES_MIN};
+use service::clock::now_ms;
+
+/// Together with `PACE`, a little over 1,000 tasks a second.
+const CLIENTS: usize = 4;
+const BATCH: usize = 25;
+const PACE: Pace = Pace {
+    producer_rest: Duration::from_millis(90),
+    worker_rest: Duration::ZERO,
+    claim_tasks: BATCH as u32,
+    backlog: usize::MAX,
+};
+const CALL_TIMEOUT: Duration = Duration::from_secs(120);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
+const PARTS: u32 = 6;
+/// Just under two rounds of log shipping, so that the failover loses nearly the most that it can.
+const BEFORE_FAILOVER: Duration = Duration::from_millis(7_800);
+
+struct Batches(Bytes);
+
+impl Job for Batches {
+    fn next(&self) -> Vec<v1::NewTask> {
+        let task = |_| v1::NewTask {
+            id: Uuid::now_v7().to_string(),
+            payload: self.0.clone(),
+            ..Default::default()
+        };
+        (0..BATCH).map(task).collect()
+    }
+
+    fn result(&self, _: &v1::Task) -> Bytes {
+        Bytes::new()
+    }
+}
+
+/// Memory and disk usage at the end of one part of the run.
+#[derive(Serialize)]
+struct Part {
+    primary_resident_bytes: u64,
+    resident_bytes: u64,
+    disk_bytes: u64,
+}
+
+impl Runner {
+    pub(super) async fn standby(&mut self) -> anyhow::Result<()> {
+        let primary = self.store.as_ref().context("no store")?;
+        ensure!(
+            !primary.has_rbac,
+            "the standby scenario does not support --rbac"
+        );
+        let bucket = primary.dir.join("bucket");
+        std::fs::create_dir_all(&bucket)?;
+        let backlog = self.load(Kind::Cycle, 1, 1).await?;
+        backlog.fill(self.options.tasks).await?;
+        primary
+            .allow_takeover(primary.follower().await?, &bucket)
+            .await?;
+        let mut report = Report::new("standby", self.print);
+        report.add("pending_tasks", self.options.tasks);
+        report.add("payload_bytes", self.options.payload_bytes);
+
+        // With the smallest log, this one takes snapshots even in a short run.
+        let sampled = primary.standby(&bucket, LOG_BUDGET_BYTES_MIN).await?;
+        let mut standby = primary.standby(&bucket, LOG_BUDGET_BYTES).await?;
+        let (mut work, queue) = self.work(&primary.endpoints_with(&standby))?;
+        self.follow(primary, sampled, &work, &mut report).await?;
+
+        work.ledger.take_gap();
+        let facts = standby.promote(v1::Promotion::Switchover).await?;
+        let mut progress = work.ledger.progress.subscribe();
+        let created = progress.borrow().created;
+        progress.wait_for(|now| now.created > created).await?;
+        report.add(
+            "switchover_write_pause_ms",
+            work.ledger.take_gap().as_millis() as u64,
+        );
+        tokio::time::timeout(CALL_TIMEOUT, work.finish())
+            .await
+            .context("tasks were lost")??;
+        let (stats, created) = (queue.stats().await?, progress.borrow().created as u64);
+        ensure!(
+            facts.lossless && (stats.created_total, stats.completed_total) == (created, created),
+            "{created} tasks were acknowledged, but the new store has {stats:?}"
+        );
+        report.add("switchover_tasks_checked", created);
+
+        self.fail_over(standby, &bucket, &mut report).await?;
+        report.print_metrics(self.options.json);
+        Ok(())
+    }
+
+    fn work(&self, endpoints: &Endpoints) -> anyhow::Result<(Work, Queue)> {
+        let name = format!("q-{}", Uuid::new_v4().simple());
+        let queue = || {
+            anyhow::Ok(Queue {
+                client: TaskStoreClient::connect(endpoints)?.with_deadline(CALL_TIMEOUT),
+                namespace: NAMESPACE.into(),
+                name: name.clone(),
+            })
+        };
+        let queues = || (0..CLIENTS).map(|_| queue()).collect::<anyhow::Result<_>>();
+        let job = Arc::new(Batches(vec![b'x'; self.options.payload_bytes].into()));
+        Ok((Work::start(job, PACE, queues()?, queues()?), queue()?))
+    }
+
+    async fn follow(
+        &self,
+        primary: &LocalCluster,
+        standby: LocalCluster,
+        work: &Work,
+        report: &mut Report,
+    ) -> anyhow::Result<()> {
+        let (began, began_ms) = (Instant::now(), now_ms());
+        let time = Duration::from_secs(self.options.seconds);
+        let (mut lag_ms_max, mut parts) = (0, Vec::new());
+        for part in 1..=PARTS {
+            while began.elapsed() < time * part / PARTS {
+                sleep(SAMPLE_INTERVAL).await;
+                // The primary was idle before the load began.
+                let applied_ms = standby.standby_status().await?.wall_time_ms.max(began_ms);
+                lag_ms_max = now_ms().saturating_sub(applied_ms).max(lag_ms_max);
+            }
+            parts.push(Part {
+                primary_resident_bytes: primary.memory(0)?.resident_bytes,
+                resident_bytes: standby.memory(0)?.resident_bytes,
+                disk_bytes: standby.standby_disk_bytes()?,
+            });
+        }
+        let completed = work.ledger.progress.borrow().completed;
+        report.add(
+            "cycles_per_second",
+            completed as f64 / began.elapsed().as_secs_f64(),
+        );
+        report.add("lag_ms_max", lag_ms_max);
+        report.add("parts", parts);
+        Ok(())
+    }
+
+    async fn fail_over(
+        &self,
+        mut primary: LocalCluster,
+        bucket: &Path,
+        report: &mut Report,
+    ) -> anyhow::Result<()> {
+        primary.allow_takeover(0, bucket).await?;
+        let mut standby = primary.standby(bucket, LOG_BUDGET_BYTES).await?;
+        let (mut work, queue) = self.work(&primary.endpoints_with(&standby))?;
+        sleep(BEFORE_FAILOVER).await;
+        let killed_ms = now_ms();
+        primary.kill(0).await?;
+        work.stop().await;
+        let requested = Instant::now();
+        let facts = standby.promote(v1::Promotion::Failover).await?;
+        queue.create(Batches(Bytes::new()).next()).await?;
+        report.add(
+            "failover_serving_ms",
+            requested.elapsed().as_millis() as u64,
+        );
+        report.add(
+            "failover_writes_lost_ms",
+            killed_ms.saturating_sub(facts.wall_time_ms),
+        );
+        Ok(())
+    }
+}
