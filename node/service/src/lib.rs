@@ -9,7 +9,8 @@
 //! ```
 //!
 //! The servers call [`authorization`] first. In the background, `ticker` and [`schedules`] propose what is due,
-//! [`clock`] timestamps the entries, and [`snapshots`] compacts the log. [`takeover`] stops a replaced store from serving.
+//! [`clock`] timestamps the entries, and [`snapshots`] compacts the log. [`takeover`] stops a replaced store from
+//! serving.
 //!
 //! A follower retries when nothing was appended, and also when the outcome is unknown, because requests are idempotent:
 //! a create by its task id, a claim by its claim id, a settle by its lease token, and a transaction by its request id.
