@@ -163,7 +163,7 @@ async fn disk_usage_stays_flat_and_a_restart_continues_from_the_volume() {
                 .await
                 .unwrap();
         }
-        if number % 16 == 0 {
+        if number.is_multiple_of(16) {
             primary.ship(bucket.destination()).await;
         }
         let used = disk_bytes(&standby.cluster.data_dir(0));
