@@ -31,6 +31,7 @@ mod schedules;
 mod search_proxy;
 mod small_disk;
 mod sqs_access;
+mod standby;
 mod stop;
 mod streams;
 mod tasks;
