@@ -546,6 +546,13 @@ spec:
                   Backups to object storage. Disabled if unset. Changing the Secrets or the volume of `destination` triggers a
                   rolling update.
                 properties:
+                  allowTakeover:
+                    default: false
+                    description: |-
+                      Allows a standby that follows this bucket to seal this store and take over. Requires `logShipping`, and locks
+                      `destination.url`. After a restart or a leader outage, the store then serves only once it has reached the
+                      bucket. Defaults to false. Mutable.
+                    type: boolean
                   bytesPerSecondMax:
                     anyOf:
                     - type: integer
@@ -713,6 +720,105 @@ spec:
                 required:
                 - destination
                 type: object
+              env:
+                description: |-
+                  Environment variables of the members and restore tests, at most 64, such as `HTTPS_PROXY` and `NO_PROXY` for the
+                  backup bucket. Your containers in sidecar mode do not get them. Optional. Mutable: triggers a rolling update.
+                items:
+                  description: An environment variable, as in a pod.
+                  properties:
+                    name:
+                      description: Name of the environment variable. Required.
+                      maxLength: 253
+                      minLength: 1
+                      pattern: ^[A-Za-z_][0-9A-Za-z_]*$
+                      type: string
+                    value:
+                      description: Literal value. Anyone who can read the cluster can read it, so use `valueFrom` for credentials. Optional.
+                      maxLength: 8192
+                      type: string
+                    valueFrom:
+                      description: Source of the value, such as a key of a Secret or ConfigMap. It is read when the container starts. Optional.
+                      properties:
+                        configMapKeyRef:
+                          description: Selects a key of a ConfigMap.
+                          properties:
+                            key:
+                              description: The key to select.
+                              maxLength: 1024
+                              type: string
+                            name:
+                              description: 'Name of the referent. This field is effectively required, but due to backwards compatibility is allowed to be empty. Instances of this type with an empty value here are almost certainly wrong. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/#names'
+                              maxLength: 1024
+                              type: string
+                            optional:
+                              description: Specify whether the ConfigMap or its key must be defined
+                              type: boolean
+                          required:
+                          - key
+                          - name
+                          type: object
+                        fieldRef:
+                          description: 'Selects a field of the pod: supports metadata.name, metadata.namespace, `metadata.labels[''<KEY>'']`, `metadata.annotations[''<KEY>'']`, spec.nodeName, spec.serviceAccountName, status.hostIP, status.podIP, status.podIPs.'
+                          properties:
+                            apiVersion:
+                              description: Version of the schema the FieldPath is written in terms of, defaults to "v1".
+                              maxLength: 1024
+                              type: string
+                            fieldPath:
+                              description: Path of the field to select in the specified API version.
+                              maxLength: 1024
+                              type: string
+                          required:
+                          - fieldPath
+                          type: object
+                        resourceFieldRef:
+                          description: 'Selects a resource of the container: only resources limits and requests (limits.cpu, limits.memory, limits.ephemeral-storage, requests.cpu, requests.memory and requests.ephemeral-storage) are currently supported.'
+                          properties:
+                            containerName:
+                              description: 'Container name: required for volumes, optional for env vars'
+                              maxLength: 1024
+                              type: string
+                            divisor:
+                              anyOf:
+                              - type: integer
+                              - type: string
+                              description: Specifies the output format of the exposed resources, defaults to "1"
+                              maxLength: 64
+                              minimum: 0
+                              pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                              x-kubernetes-int-or-string: true
+                            resource:
+                              description: 'Required: resource to select'
+                              maxLength: 1024
+                              type: string
+                          required:
+                          - resource
+                          type: object
+                        secretKeyRef:
+                          description: Selects a key of a secret in the pod's namespace
+                          properties:
+                            key:
+                              description: The key of the secret to select from.  Must be a valid secret key.
+                              maxLength: 1024
+                              type: string
+                            name:
+                              description: 'Name of the referent. This field is effectively required, but due to backwards compatibility is allowed to be empty. Instances of this type with an empty value here are almost certainly wrong. More info: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/#names'
+                              maxLength: 1024
+                              type: string
+                            optional:
+                              description: Specify whether the Secret or its key must be defined
+                              type: boolean
+                          required:
+                          - key
+                          - name
+                          type: object
+                      type: object
+                  required:
+                  - name
+                  type: object
+                maxItems: 64
+                type: array
               fenced:
                 description: |-
                   IDs of members to fence, at most 6. A fenced member neither serves clients nor leads, but still votes and
@@ -1667,6 +1773,17 @@ spec:
                       Mutable.
                     maxProperties: 64
                     type: object
+                  ipFamilyPolicy:
+                    description: |-
+                      IP family policy of the client Service: SingleStack, PreferDualStack or RequireDualStack. If unset, the Service
+                      keeps its policy, which for a new one is SingleStack in the Kubernetes cluster's primary family. Optional.
+                      Mutable.
+                    enum:
+                    - SingleStack
+                    - PreferDualStack
+                    - RequireDualStack
+                    - null
+                    type: string
                   labels:
                     additionalProperties:
                       maxLength: 1024
@@ -1686,6 +1803,31 @@ spec:
                     - NodePort
                     - LoadBalancer
                     type: string
+                type: object
+              serviceAccountMetadata:
+                description: |-
+                  Labels and annotations for `NAME-members`, the ServiceAccount that the operator creates. They do not apply to
+                  the one in `serviceAccountName`.
+                properties:
+                  annotations:
+                    additionalProperties:
+                      maxLength: 1024
+                      type: string
+                    description: |-
+                      Annotations, for example for workload identity: at most 64, of up to 1024 characters each. The prefix
+                      `taskstore.dev/` is reserved. Annotations set by others are preserved. Optional. Mutable: triggers a rolling
+                      update, because a pod gets its cloud identity when it is created.
+                    maxProperties: 64
+                    type: object
+                  labels:
+                    additionalProperties:
+                      maxLength: 1024
+                      type: string
+                    description: |-
+                      Labels, at most 64. The prefix `taskstore.dev/` is reserved. Labels set by others are preserved. Optional.
+                      Mutable.
+                    maxProperties: 64
+                    type: object
                 type: object
               serviceAccountName:
                 description: |-
@@ -1708,11 +1850,31 @@ spec:
                     - ReadWriteOnce
                     - ReadWriteOncePod
                     type: string
+                  annotations:
+                    additionalProperties:
+                      maxLength: 1024
+                      type: string
+                    description: |-
+                      Annotations for the PVCs: at most 64, of up to 1024 characters each. The prefix `taskstore.dev/` is reserved.
+                      Annotations set by others are preserved. Optional. Mutable: existing PVCs are updated.
+                    maxProperties: 64
+                    type: object
                   className:
-                    description: Storage class of the volumes. Defaults to the default StorageClass. Immutable once the store is initialized.
+                    description: |-
+                      Storage class of the volumes. Defaults to the default StorageClass. Mutable: members on another class are
+                      replaced one at a time. Unsetting it replaces nobody.
                     maxLength: 253
                     minLength: 1
                     type: string
+                  labels:
+                    additionalProperties:
+                      maxLength: 1024
+                      type: string
+                    description: |-
+                      Labels for the PVCs, at most 64. The prefix `taskstore.dev/` is reserved. Labels set by others are preserved.
+                      Optional. Mutable: existing PVCs are updated.
+                    maxProperties: 64
+                    type: object
                   logBudget:
                     anyOf:
                     - type: integer
@@ -1887,6 +2049,12 @@ spec:
             - fieldPath: .backup.destination.url
               message: backup.destination.url must be s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///backups/path
               rule: '!has(self.backup) || self.backup.destination.url.matches(''^((s3|gs|azure)://(.|\n)+|file:///backups(/[0-9A-Za-z_-][0-9A-Za-z._-]*)*)$'')'
+            - fieldPath: .backup.allowTakeover
+              message: 'backup.allowTakeover requires backup.logShipping: a standby follows the shipped log'
+              rule: '!has(self.backup) || !self.backup.allowTakeover || self.backup.logShipping'
+            - fieldPath: .backup.destination.url
+              message: 'backup.destination.url is immutable while backup.allowTakeover is set: a standby could no longer seal this store'
+              rule: '!has(self.backup) || !has(oldSelf.backup) || !self.backup.allowTakeover || !oldSelf.backup.allowTakeover || self.backup.destination.url == oldSelf.backup.destination.url'
             - fieldPath: .backup.destination.account
               message: backup.destination.account is required for azure:// unless the credentials Secret provides it, and not allowed otherwise
               rule: '!has(self.backup) || (self.backup.destination.url.startsWith(''azure://'') ? has(self.backup.destination.account) || has(self.backup.destination.credentials) : !has(self.backup.destination.account))'
@@ -1988,6 +2156,9 @@ spec:
                               Whether this cluster's incarnation is recorded in the bucket, so that later restores get a higher incarnation
                               and higher lease tokens. False if the bucket is read-only.
                             type: boolean
+                          hadAccessRules:
+                            description: 'Whether the source store had access rules. They are never restored: `spec.access` replaces them.'
+                            type: boolean
                           logId:
                             description: The last log entry that was restored.
                             properties:
@@ -2007,6 +2178,11 @@ spec:
                             - index
                             - term
                             type: object
+                          lossless:
+                            description: |-
+                              Whether the source store was sealed at that entry, so that no acknowledged write was lost. Only a promoted
+                              standby sets this.
+                            type: boolean
                           parent:
                             description: Identity of the store that was backed up.
                             properties:
@@ -2368,6 +2544,9 @@ spec:
                       type: integer
                     maxItems: 16
                     type: array
+                  migration:
+                    description: In a Replace, true if the member is being migrated to another storage class or to other nodes.
+                    type: boolean
                   replaces:
                     description: |-
                       In a Replace, the member being replaced. In a Recover or RecoverClaims, the member whose volume the new member
@@ -2519,6 +2698,9 @@ spec:
                       Whether this cluster's incarnation is recorded in the bucket, so that later restores get a higher incarnation
                       and higher lease tokens. False if the bucket is read-only.
                     type: boolean
+                  hadAccessRules:
+                    description: 'Whether the source store had access rules. They are never restored: `spec.access` replaces them.'
+                    type: boolean
                   logId:
                     description: The last log entry that was restored.
                     properties:
@@ -2538,6 +2720,11 @@ spec:
                     - index
                     - term
                     type: object
+                  lossless:
+                    description: |-
+                      Whether the source store was sealed at that entry, so that no acknowledged write was lost. Only a promoted
+                      standby sets this.
+                    type: boolean
                   parent:
                     description: Identity of the store that was backed up.
                     properties:
@@ -2605,6 +2792,157 @@ spec:
               spreadFailedAt:
                 description: When the operator last failed to separate voters that share a node. It retries a day later.
                 format: date-time
+                type: string
+              standby:
+                description: State of a standby, until it is promoted.
+                properties:
+                  applied:
+                    description: The last log entry applied. Not set until the first backup is loaded.
+                    properties:
+                      index:
+                        description: Index of the entry in the primary's log.
+                        format: int64
+                        maximum: 9007199254740991
+                        minimum: 0
+                        type: integer
+                      time:
+                        description: The primary's time at that entry. An idle primary writes an entry every 30 seconds.
+                        format: date-time
+                        type: string
+                    required:
+                    - index
+                    - time
+                    type: object
+                  follow:
+                    description: |-
+                      A copy of the TaskStoreRestore's `spec.source.follow`, so that a promotion completes even if that object is
+                      deleted.
+                    properties:
+                      clusterId:
+                        description: The primary's `status.identity.clusterId`. Required. Immutable.
+                        maxLength: 63
+                        minLength: 1
+                        pattern: ^[0-9A-Za-z-]+$
+                        type: string
+                      destination:
+                        description: The primary's bucket, with the settings of its `spec.backup.destination`. Promotion needs write permission.
+                        properties:
+                          account:
+                            description: |-
+                              Azure storage account. Defaults to the account in the `credentials` Secret, and is required for `azure://`
+                              without that Secret. Mutable.
+                            maxLength: 64
+                            minLength: 1
+                            type: string
+                          caBundle:
+                            description: PEM bundle of CAs to trust in addition to the public ones, at most 64 KiB. Optional. Mutable.
+                            maxLength: 65536
+                            minLength: 1
+                            type: string
+                          credentials:
+                            description: |-
+                              Secret in the same namespace with the provider's environment variables as keys. S3: `AWS_ACCESS_KEY_ID`,
+                              `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN`. Google: `GOOGLE_SERVICE_ACCOUNT_KEY`. Azure:
+                              `AZURE_STORAGE_ACCOUNT_KEY`, `AZURE_STORAGE_SAS_TOKEN`, `AZURE_CLIENT_ID`, `AZURE_CLIENT_SECRET`,
+                              `AZURE_TENANT_ID`. Others work too, such as `AWS_ENDPOINT_URL`, `AWS_REGION` and
+                              `AZURE_STORAGE_CONNECTION_STRING`. Defaults to the pods' workload identity. Mutable.
+                            properties:
+                              name:
+                                description: Name of the Secret. Required. Mutable.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - name
+                            type: object
+                          encryptionKeys:
+                            description: |-
+                              Enables client-side encryption of backups and the shipped log. A Secret in the same namespace, other than
+                              `credentials`, that maps key IDs to 32-byte Base64 keys (`openssl rand -base64 32`). New data is encrypted with
+                              the key whose ID sorts last, such as `2026-01`. Keep old keys while the bucket holds data encrypted with them.
+                              Optional. Mutable.
+                            properties:
+                              name:
+                                description: Name of the Secret. Required. Mutable.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - name
+                            type: object
+                          endpoint:
+                            description: |-
+                              Endpoint of the object store, as `http(s)://host:port`. With `http`, traffic is not encrypted. Defaults to the
+                              endpoint in the `credentials` Secret, then to the provider's. Mutable.
+                            maxLength: 1024
+                            minLength: 1
+                            type: string
+                          pathStyle:
+                            default: false
+                            description: |-
+                              Uses path-style addressing for the bucket (S3) or account (Azure), which most compatible stores require. It is
+                              always used if `endpoint` is an IP address, or if the S3 bucket has no virtual-hosted name. Defaults to false.
+                              Mutable.
+                            type: boolean
+                          region:
+                            description: |-
+                              Region of the S3 bucket. Defaults to the region in the `credentials` Secret, then to the provider's default.
+                              Mutable.
+                            maxLength: 64
+                            minLength: 1
+                            type: string
+                          url:
+                            description: |-
+                              `s3://bucket/prefix`, `gs://bucket/prefix`, `azure://container/prefix`, or a directory at or below
+                              `file:///backups`, where `volumeClaim` is mounted. Must not contain credentials. Required. Mutable.
+                            maxLength: 1024
+                            minLength: 1
+                            type: string
+                          volumeClaim:
+                            description: |-
+                              PVC in the same namespace that stores the backups. All members mount it, so it must be ReadWriteMany and
+                              writable by group 65532. A member cannot start while it cannot be mounted. Required for `file://`. Mutable.
+                            properties:
+                              name:
+                                description: Name of the PVC. Required. Mutable.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - name
+                            type: object
+                        required:
+                        - url
+                        type: object
+                      drain:
+                        default: 30s
+                        description: |-
+                          How long a switchover waits for running tasks before it seals the primary, at most 1h. No task is claimed in
+                          that time, and tasks that outlast it run again. Defaults to 30s. Immutable.
+                        maxLength: 16
+                        minLength: 1
+                        type: string
+                      promote:
+                        default: Never
+                        description: |-
+                          Promotes the standby. Switchover seals the primary first and loses nothing, but waits for it indefinitely.
+                          Failover waits 30 seconds for the seal, then takes what the bucket has. Defaults to Never. Mutable, but only in
+                          the order Never, Switchover, Failover.
+                        enum:
+                        - Never
+                        - Switchover
+                        - Failover
+                        type: string
+                    required:
+                    - clusterId
+                    - destination
+                    type: object
+                required:
+                - follow
+                type: object
+              successor:
+                description: Cluster ID of the standby that has taken over. Set once the store is sealed, which is final.
+                maxLength: 63
                 type: string
               summary:
                 description: Values for the columns of `kubectl get`.
@@ -2683,9 +3021,6 @@ spec:
         - fieldPath: .spec.storage.size
           message: 'storage.size cannot be decreased: to shrink the volumes, restore a backup into a new cluster'
           rule: '!has(oldSelf.status) || !has(oldSelf.status.identity) || !oldSelf.status.identity.initialized || (!isQuantity(string(self.spec.storage.size)) || !isQuantity(string(oldSelf.spec.storage.size)) || quantity(string(self.spec.storage.size)).compareTo(quantity(string(oldSelf.spec.storage.size))) >= 0)'
-        - fieldPath: .spec.storage.className
-          message: 'storage.className is immutable once the store is initialized: to change it, restore a backup into a new cluster'
-          rule: '!has(oldSelf.status) || !has(oldSelf.status.identity) || !oldSelf.status.identity.initialized || (has(self.spec.storage.className) == has(oldSelf.spec.storage.className) && (!has(self.spec.storage.className) || self.spec.storage.className == oldSelf.spec.storage.className))'
         - fieldPath: .spec.storage.accessMode
           message: 'storage.accessMode is immutable once the store is initialized: to change it, restore a backup into a new cluster'
           rule: '!has(oldSelf.status) || !has(oldSelf.status.identity) || !oldSelf.status.identity.initialized || (self.spec.storage.accessMode == oldSelf.spec.storage.accessMode)'
@@ -2730,6 +3065,10 @@ spec:
       jsonPath: .status.phase
       name: Phase
       type: string
+    - description: Age of the last log entry that a standby has applied
+      jsonPath: .status.standby.time
+      name: Lag
+      type: date
     - description: Point in time that was restored
       jsonPath: .status.restored.restoredTo
       name: Restored-To
@@ -2740,10 +3079,10 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Restores a backup, optionally to a point in time, into a new TaskStoreCluster or in place into an existing one.
+        description: Restores a backup, optionally to a point in time, into a new TaskStoreCluster or in place into an existing one. With source.follow, the new cluster is a standby until it is promoted.
         properties:
           spec:
-            description: What to restore, up to which point, and into which cluster. Immutable.
+            description: What to restore, up to which point, and into which cluster. Immutable, except for `source.follow.promote`.
             properties:
               cluster:
                 description: |-
@@ -2801,7 +3140,7 @@ spec:
                 - name
                 type: object
               source:
-                description: The backup to restore. Set exactly one of `backup` and `bucket`.
+                description: The data to restore. Set exactly one of `backup`, `bucket` and `follow`.
                 properties:
                   backup:
                     description: Name of a completed TaskStoreBackup in the same namespace. Optional. Immutable.
@@ -2934,6 +3273,130 @@ spec:
                     - destination
                     - lineage
                     type: object
+                  follow:
+                    description: |-
+                      Makes the new cluster a standby, which follows a primary's bucket until it is promoted. Not allowed with `upto`
+                      or `cluster.inPlace`.
+                    properties:
+                      clusterId:
+                        description: The primary's `status.identity.clusterId`. Required. Immutable.
+                        maxLength: 63
+                        minLength: 1
+                        pattern: ^[0-9A-Za-z-]+$
+                        type: string
+                      destination:
+                        description: The primary's bucket, with the settings of its `spec.backup.destination`. Promotion needs write permission.
+                        properties:
+                          account:
+                            description: |-
+                              Azure storage account. Defaults to the account in the `credentials` Secret, and is required for `azure://`
+                              without that Secret. Mutable.
+                            maxLength: 64
+                            minLength: 1
+                            type: string
+                          caBundle:
+                            description: PEM bundle of CAs to trust in addition to the public ones, at most 64 KiB. Optional. Mutable.
+                            maxLength: 65536
+                            minLength: 1
+                            type: string
+                          credentials:
+                            description: |-
+                              Secret in the same namespace with the provider's environment variables as keys. S3: `AWS_ACCESS_KEY_ID`,
+                              `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN`. Google: `GOOGLE_SERVICE_ACCOUNT_KEY`. Azure:
+                              `AZURE_STORAGE_ACCOUNT_KEY`, `AZURE_STORAGE_SAS_TOKEN`, `AZURE_CLIENT_ID`, `AZURE_CLIENT_SECRET`,
+                              `AZURE_TENANT_ID`. Others work too, such as `AWS_ENDPOINT_URL`, `AWS_REGION` and
+                              `AZURE_STORAGE_CONNECTION_STRING`. Defaults to the pods' workload identity. Mutable.
+                            properties:
+                              name:
+                                description: Name of the Secret. Required. Mutable.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - name
+                            type: object
+                          encryptionKeys:
+                            description: |-
+                              Enables client-side encryption of backups and the shipped log. A Secret in the same namespace, other than
+                              `credentials`, that maps key IDs to 32-byte Base64 keys (`openssl rand -base64 32`). New data is encrypted with
+                              the key whose ID sorts last, such as `2026-01`. Keep old keys while the bucket holds data encrypted with them.
+                              Optional. Mutable.
+                            properties:
+                              name:
+                                description: Name of the Secret. Required. Mutable.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - name
+                            type: object
+                          endpoint:
+                            description: |-
+                              Endpoint of the object store, as `http(s)://host:port`. With `http`, traffic is not encrypted. Defaults to the
+                              endpoint in the `credentials` Secret, then to the provider's. Mutable.
+                            maxLength: 1024
+                            minLength: 1
+                            type: string
+                          pathStyle:
+                            default: false
+                            description: |-
+                              Uses path-style addressing for the bucket (S3) or account (Azure), which most compatible stores require. It is
+                              always used if `endpoint` is an IP address, or if the S3 bucket has no virtual-hosted name. Defaults to false.
+                              Mutable.
+                            type: boolean
+                          region:
+                            description: |-
+                              Region of the S3 bucket. Defaults to the region in the `credentials` Secret, then to the provider's default.
+                              Mutable.
+                            maxLength: 64
+                            minLength: 1
+                            type: string
+                          url:
+                            description: |-
+                              `s3://bucket/prefix`, `gs://bucket/prefix`, `azure://container/prefix`, or a directory at or below
+                              `file:///backups`, where `volumeClaim` is mounted. Must not contain credentials. Required. Mutable.
+                            maxLength: 1024
+                            minLength: 1
+                            type: string
+                          volumeClaim:
+                            description: |-
+                              PVC in the same namespace that stores the backups. All members mount it, so it must be ReadWriteMany and
+                              writable by group 65532. A member cannot start while it cannot be mounted. Required for `file://`. Mutable.
+                            properties:
+                              name:
+                                description: Name of the PVC. Required. Mutable.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - name
+                            type: object
+                        required:
+                        - url
+                        type: object
+                      drain:
+                        default: 30s
+                        description: |-
+                          How long a switchover waits for running tasks before it seals the primary, at most 1h. No task is claimed in
+                          that time, and tasks that outlast it run again. Defaults to 30s. Immutable.
+                        maxLength: 16
+                        minLength: 1
+                        type: string
+                      promote:
+                        default: Never
+                        description: |-
+                          Promotes the standby. Switchover seals the primary first and loses nothing, but waits for it indefinitely.
+                          Failover waits 30 seconds for the seal, then takes what the bucket has. Defaults to Never. Mutable, but only in
+                          the order Never, Switchover, Failover.
+                        enum:
+                        - Never
+                        - Switchover
+                        - Failover
+                        type: string
+                    required:
+                    - clusterId
+                    - destination
+                    type: object
                 type: object
               upto:
                 default: {}
@@ -2960,10 +3423,20 @@ spec:
             - source
             type: object
             x-kubernetes-validations:
-            - message: 'spec is immutable: create a new TaskStoreRestore instead'
-              rule: self == oldSelf
-            - message: source must have exactly one of backup and bucket
-              rule: has(self.source.backup) != has(self.source.bucket)
+            - message: 'spec is immutable, except for source.follow.promote: create a new TaskStoreRestore instead'
+              rule: 'has(self.source.follow) && has(oldSelf.source.follow) ? self.cluster == oldSelf.cluster && self.source.follow.destination == oldSelf.source.follow.destination && self.source.follow.clusterId == oldSelf.source.follow.clusterId && self.source.follow.drain == oldSelf.source.follow.drain : self == oldSelf'
+            - message: 'source.follow.promote can only change from Never to Switchover to Failover: a promotion cannot be undone'
+              rule: '!has(self.source.follow) || !has(oldSelf.source.follow) || oldSelf.source.follow.promote == ''Never'' || self.source.follow.promote in [oldSelf.source.follow.promote, ''Failover'']'
+            - message: source must have exactly one of backup, bucket and follow
+              rule: '[has(self.source.backup), has(self.source.bucket), has(self.source.follow)].exists_one(set, set)'
+            - message: 'source.follow is not allowed with upto or cluster.inPlace: a standby is a new cluster that follows the whole log'
+              rule: '!has(self.source.follow) || (!has(self.cluster.inPlace) && (!has(self.upto) || (!has(self.upto.index) && !has(self.upto.time))))'
+            - message: 'source.follow.drain must be a duration from 0s to 1h, such as 30s or 5m (units: h, m, s)'
+              rule: '!has(self.source.follow) || (self.source.follow.drain.matches(''^([0-9]{1,5}h)?([0-9]{1,5}m)?([0-9]{1,5}s)?$'') && duration(self.source.follow.drain) <= duration(''1h''))'
+            - message: source.follow.destination.url must be s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///backups/path
+              rule: '!has(self.source.follow) || self.source.follow.destination.url.matches(''^((s3|gs|azure)://(.|\n)+|file:///backups(/[0-9A-Za-z_-][0-9A-Za-z._-]*)*)$'')'
+            - message: source.follow.destination.volumeClaim is required for file:// and not allowed otherwise
+              rule: '!has(self.source.follow) || has(self.source.follow.destination.volumeClaim) == self.source.follow.destination.url.startsWith(''file://'')'
             - message: source.bucket.destination.url must be s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///backups/path
               rule: '!has(self.source.bucket) || self.source.bucket.destination.url.matches(''^((s3|gs|azure)://(.|\n)+|file:///backups(/[0-9A-Za-z_-][0-9A-Za-z._-]*)*)$'')'
             - message: source.bucket.destination.volumeClaim is required for file:// and not allowed otherwise
@@ -2988,7 +3461,9 @@ spec:
                 format: date-time
                 type: string
               conditions:
-                description: 'Ready: the cluster is serving the restored data. Reconciling: the restore is in progress. Stalled: it failed.'
+                description: |-
+                  Ready: the cluster is serving the restored data. Reconciling: the restore is in progress. Stalled: it failed.
+                  TakeoverReady and Unprotected are copied from the cluster.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -3045,11 +3520,14 @@ spec:
                 description: |-
                   Pending, Restoring, Starting, Completed or Failed. The last two are terminal. An in-place restore also passes
                   through BackingUp and Stopping before Starting, and deleting it before Stopping leaves the cluster unchanged.
+                  A standby passes through Following and Promoting before Starting.
                 enum:
                 - Pending
                 - Completed
                 - Failed
                 - Restoring
+                - Following
+                - Promoting
                 - BackingUp
                 - Stopping
                 - Starting
@@ -3066,6 +3544,9 @@ spec:
                     description: |-
                       Whether this cluster's incarnation is recorded in the bucket, so that later restores get a higher incarnation
                       and higher lease tokens. False if the bucket is read-only.
+                    type: boolean
+                  hadAccessRules:
+                    description: 'Whether the source store had access rules. They are never restored: `spec.access` replaces them.'
                     type: boolean
                   logId:
                     description: The last log entry that was restored.
@@ -3086,6 +3567,11 @@ spec:
                     - index
                     - term
                     type: object
+                  lossless:
+                    description: |-
+                      Whether the source store was sealed at that entry, so that no acknowledged write was lost. Only a promoted
+                      standby sets this.
+                    type: boolean
                   parent:
                     description: Identity of the store that was backed up.
                     properties:
@@ -3270,6 +3756,23 @@ spec:
                 required:
                 - destination
                 - lineage
+                type: object
+              standby:
+                description: The last log entry that a standby has applied. Not set after its promotion.
+                properties:
+                  index:
+                    description: Index of the entry in the primary's log.
+                    format: int64
+                    maximum: 9007199254740991
+                    minimum: 0
+                    type: integer
+                  time:
+                    description: The primary's time at that entry. An idle primary writes an entry every 30 seconds.
+                    format: date-time
+                    type: string
+                required:
+                - index
+                - time
                 type: object
               startedAt:
                 description: When the cluster was created, or when its first member started to read the bucket.

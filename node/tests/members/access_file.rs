@@ -215,8 +215,9 @@ async fn a_restored_store_follows_its_own_rules_and_not_those_of_the_backup() {
 
     let dir = tempfile::tempdir().unwrap();
     let mut restore = Command::new(TASKSTORE);
-    restore.args(["restore", "--url", &url, "--data-dir"]);
-    text(&restore.arg(dir.path().join("data")).output().unwrap());
+    restore.args(["restore", "--json", "--url", &url, "--data-dir"]);
+    let summary = text(&restore.arg(dir.path().join("data")).output().unwrap());
+    assert!(summary.contains("had_access_rules"), "{summary}");
     let rules = json!([{"to": [{"token": "guest"}], "may": ["Work"], "namespaces": ["shop"]}]);
     let mut store = begin(dir, &rules);
     let (ip, _) = store.address.split_once(':').unwrap();
