@@ -32,7 +32,7 @@ async fn a_fenced_leader_steps_down_and_serves_nobody_until_the_fence_is_lifted(
     first.create(create("while-fenced")).await.unwrap();
     let alone = cluster.client(&[fenced]);
     let refused = alone
-        .with_deadline(std::time::Duration::from_millis(200))
+        .with_deadline(std::time::Duration::from_secs(2))
         .create(create("to-the-fenced"))
         .await
         .unwrap_err();

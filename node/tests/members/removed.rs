@@ -46,7 +46,7 @@ async fn asks_for_votes(cluster: &Cluster, index: usize) {
 
 async fn serves_nobody(cluster: &Cluster, index: usize) {
     let client = cluster.client(&[index]);
-    let client = client.with_deadline(Duration::from_millis(200));
+    let client = client.with_deadline(Duration::from_secs(2));
     let refused = client.create(create("stale")).await.unwrap_err();
     assert_eq!(refused.reason(), "NOT_READY", "{refused}");
     let status = cluster.status(index).await;

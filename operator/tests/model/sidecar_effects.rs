@@ -50,7 +50,8 @@ async fn respond(
 ) -> (StatusCode, Json<Value>) {
     let mut sent: Value = serde_json::from_slice(&body).unwrap_or_default();
     let path = uri.path();
-    if method != Method::GET {
+    // Events are sent in the background, so they may arrive during any later reconcile.
+    if method != Method::GET && !path.ends_with("/events") {
         let what = format!("{method} {}", uri.path_and_query().unwrap());
         server.writes.lock().unwrap().push((what, sent.clone()));
     }

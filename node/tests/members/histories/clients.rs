@@ -22,6 +22,7 @@ pub struct Client {
     store: TaskStoreClient,
     history: Arc<History>,
     rng: fastrand::Rng,
+    takes_leases: bool,
     /// The latest revision that this client has seen.
     latest: u64,
     /// What this client knows of each record: its revision, and the token of its own lease.
@@ -40,9 +41,15 @@ impl Client {
             store,
             history: Arc::clone(history),
             rng,
+            takes_leases: true,
             latest: 0,
             known: BTreeMap::new(),
         }
+    }
+
+    pub fn without_leases(mut self) -> Client {
+        self.takes_leases = false;
+        self
     }
 
     /// Makes one call after the other, until the test is over.
@@ -123,6 +130,7 @@ impl Client {
                 "OUTCOME_UNKNOWN" => Outcome::Unknown,
                 // The store could not be reached, and nothing was done.
                 _ if error.code == Code::Unavailable => return,
+                "WRONG_INCARNATION" => return,
                 _ => panic!("{write:?} of {key}: {error}"),
             },
         };
@@ -142,7 +150,7 @@ impl Client {
         let (condition, effect) = match (token, self.rng.u8(..16)) {
             (Some(token), 0..7) => (Condition::Held(token), Effect::Release),
             (Some(token), 7..14) => (Condition::Held(token), change),
-            (None, 0) => (Condition::Free, acquire),
+            (None, 0) if self.takes_leases => (Condition::Free, acquire),
             (_, 0..6) => (Condition::Revision(revision), change),
             _ => (Condition::Free, change),
         };

@@ -15,6 +15,7 @@ mod history;
 mod register;
 mod relays;
 mod search;
+mod takeover;
 
 use std::sync::Arc;
 use std::time::Duration;

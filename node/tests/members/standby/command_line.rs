@@ -140,4 +140,21 @@ async fn the_cli_moves_a_store_and_seals_the_old_one() {
         second.code == Some(1) && second.err.contains("has taken over"),
         "{second:?}"
     );
+
+    // If the successor is lost too, an ordinary restore of the sealed log serves.
+    let last = tempfile::tempdir().unwrap();
+    let data_dir = last.path().join("data").display().to_string();
+    let restore = [
+        "restore",
+        "--cluster-id=dev",
+        "--incarnation=1",
+        "--url",
+        &url,
+        "--data-dir",
+        &data_dir,
+    ];
+    let restored = run("", &restore);
+    assert_eq!(restored.code, Some(0), "{restored:?}");
+    let (_restored, client) = start(last, &Bucket::new());
+    assert!(client.create(create("first")).await.unwrap().existed);
 }

@@ -3,5 +3,5 @@
 mod command_line;
 mod fencing;
 mod following;
-mod sites;
+pub mod sites;
 mod switchover;

@@ -9,12 +9,12 @@ use backup::bucket::destination::Destination;
 use backup::standby::markers::{self, SuccessorRecord};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 use serde_json::json;
-use taskstore_api::{CallError, TaskStoreClient, v1};
+use taskstore_api::{CallError, Endpoints, Pem, TaskStoreClient, Trust, v1};
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
 use crate::backup::{applied_index, shipped};
-use crate::harness::{CLUSTER, Cluster, POLL_INTERVAL, TIMEOUT};
+use crate::harness::{CLUSTER, Cluster, POLL_INTERVAL, SERVER_NAME, TIMEOUT};
 
 pub struct Bucket(TempDir);
 
@@ -91,6 +91,20 @@ impl Bucket {
         primary.allow_takeover(self.destination()).await;
         primary
     }
+}
+
+/// Returns a client that knows the addresses and CAs of these sites.
+pub fn connect(sites: &[&Cluster]) -> TaskStoreClient {
+    let members = sites.iter().flat_map(|site| &site.members);
+    let endpoints = Endpoints {
+        addresses: members.map(|member| member.client_address()).collect(),
+        trust: Trust::Tls {
+            ca: Pem::Text(sites.iter().map(|site| site.authority.ca_pem()).collect()),
+            server_name: Some(SERVER_NAME.into()),
+            identity: None,
+        },
+    };
+    TaskStoreClient::connect(&endpoints).unwrap()
 }
 
 pub const fn first_member(incarnation: u64) -> u64 {

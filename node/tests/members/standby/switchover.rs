@@ -8,14 +8,14 @@ use bytes::Bytes;
 use limits::DRAIN_MS_MAX;
 use load::queue::Queue;
 use load::work::{Job, Pace, Work};
+use taskstore_api::v1;
 use taskstore_api::v1::{Promotion, StandbyBlocker, StandbyPhase, TakeoverPhase};
-use taskstore_api::{Endpoints, Pem, TaskStoreClient, Trust, v1};
 use tokio::time::timeout;
 use tonic::Code;
 
-use super::sites::{Bucket, Standby};
+use super::sites::{Bucket, Standby, connect};
 use crate::backup::{ordered, request};
-use crate::harness::{CLUSTER, Cluster, SERVER_NAME, TIMEOUT};
+use crate::harness::{CLUSTER, Cluster, TIMEOUT};
 use crate::tasks::{claim, create};
 
 struct Echo;
@@ -45,19 +45,8 @@ struct Load {
 
 impl Load {
     fn start(sites: &[&Cluster]) -> Load {
-        let members = sites.iter().flat_map(|site| &site.members);
-        let endpoints = Endpoints {
-            addresses: members.map(|member| member.client_address()).collect(),
-            trust: Trust::Tls {
-                ca: Pem::Text(sites.iter().map(|site| site.authority.ca_pem()).collect()),
-                server_name: Some(SERVER_NAME.into()),
-                identity: None,
-            },
-        };
         let queue = || Queue {
-            client: TaskStoreClient::connect(&endpoints)
-                .unwrap()
-                .with_deadline(3 * TIMEOUT),
+            client: connect(sites).with_deadline(3 * TIMEOUT),
             namespace: "shop".into(),
             name: format!("load-{}", sites[0].id),
         };
