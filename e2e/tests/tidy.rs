@@ -171,10 +171,13 @@ fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
         .map(|(at, line)| (at + 1, line.split("//").next().unwrap_or_default()))
 }
 
-/// Whether `word` occurs other than as the suffix of a longer identifier.
+/// Whether `word` occurs other than as a part of a longer identifier.
 fn has_word(code: &str, word: &str) -> bool {
+    let is_name = |char: char| char.is_alphanumeric() || char == '_';
     code.match_indices(word).any(|(at, _)| {
-        !code[..at].ends_with(|before: char| before.is_alphanumeric() || before == '_')
+        let extends_left = word.starts_with(is_name) && code[..at].ends_with(is_name);
+        let extends_right = word.ends_with(is_name) && code[at + word.len()..].starts_with(is_name);
+        !extends_left && !extends_right
     })
 }
 

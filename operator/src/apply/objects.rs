@@ -23,13 +23,13 @@ pub async fn act(scope: &Scope<'_>, action: &ObjectAction) -> Result {
         ObjectAction::Create(singleton) => match service_of(cluster, *singleton) {
             Some(service) => create(scope, "create Service", &service).await,
             None => {
-                let account = resources::service_account(cluster);
+                let account = resources::service_account::build(cluster);
                 create(scope, "create ServiceAccount", &account).await
             }
         },
         ObjectAction::Repair { singleton, version } => {
             let Some(wanted) = service_of(cluster, *singleton) else {
-                let wanted = resources::service_account(cluster);
+                let wanted = resources::service_account::build(cluster);
                 let (context, name) = ("repair ServiceAccount", wanted.name_any());
                 let found = scope.namespace.metadata::<ServiceAccount>(context, &name);
                 let found = found.await?.ok_or(Error::Stale { context })?;

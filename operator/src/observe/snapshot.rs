@@ -94,7 +94,7 @@ pub async fn observe(
         let found = caches.services.read(&own, &wanted.name_any())?;
         Some(objects::singleton(&found, &wanted, cluster))
     };
-    let wanted = resources::service_account(cluster);
+    let wanted = resources::service_account::build(cluster);
     let account = caches.accounts.read(&own, &wanted.name_any());
     let budget = caches.budgets.read(&own, &names::disruption_budget(name));
     Ok(Observed {

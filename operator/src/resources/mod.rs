@@ -16,6 +16,7 @@ pub mod restore_test;
 pub mod revisions;
 pub mod secret;
 pub mod service;
+pub mod service_account;
 pub mod sidecar;
 pub mod spec_hash;
 pub mod spec_metadata;
@@ -27,7 +28,6 @@ use crds::cluster::VolumePolicy;
 use crds::names::label;
 use crds::template::TemplateMetadata;
 use crds::{MemberId, TaskStoreCluster};
-use k8s_openapi::api::core::v1::ServiceAccount;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use kube::Resource;
 use serde::Serialize;
@@ -129,21 +129,6 @@ pub fn add_metadata(metadata: &mut ObjectMeta, more: &TemplateMetadata) {
     };
     add(&mut metadata.labels, &more.labels);
     add(&mut metadata.annotations, &more.annotations);
-}
-
-/// Builds the members' ServiceAccount. It has no permissions, and its token is not mounted.
-pub fn service_account(cluster: &TaskStoreCluster) -> ServiceAccount {
-    let name = crds::names::service_account(cluster_name(cluster));
-    let configured = cluster.spec.service_account_metadata.clone();
-    let from_spec = TemplateMetadata {
-        labels: configured.labels,
-        annotations: configured.annotations,
-    };
-    ServiceAccount {
-        metadata: spec_metadata::with(metadata(cluster, name), &from_spec),
-        automount_service_account_token: Some(false),
-        ..ServiceAccount::default()
-    }
 }
 
 /// Whether `actual` has everything that `wanted` sets, ignoring fields that the API server defaults.

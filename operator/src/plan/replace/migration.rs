@@ -9,7 +9,7 @@
 use crds::MemberId;
 use crds::job::{Job, JoinStep};
 
-use super::is_preempted;
+use super::priority::is_preempted;
 use crate::plan::change::Change;
 use crate::plan::draft::Draft;
 use crate::plan::pod_diff::PodChange;

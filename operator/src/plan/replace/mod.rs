@@ -6,6 +6,7 @@
 //! quorum.
 
 pub mod migration;
+mod priority;
 pub mod spread;
 
 use crds::MemberId;
@@ -79,14 +80,6 @@ pub fn explain_alone(draft: &mut Draft<'_>) {
 /// A voter that still votes is removed only while all others are alive, so that this never costs the quorum.
 fn may_remove(leader: &Leader<'_>, victim: MemberId) -> bool {
     !leader.is_alive(victim) || leader.voters().iter().all(|voter| leader.is_alive(*voter))
-}
-
-/// Whether scaling or another voter's replacement takes priority.
-fn is_preempted(draft: &mut Draft<'_>, leader: &Leader<'_>, victim: MemberId) -> bool {
-    let voters = leader.voters();
-    let mut others = voters.iter().filter(|voter| **voter != victim);
-    draft.replicas() != voters.len()
-        || others.any(|other| draft.is_due_for_replacement(leader, *other))
 }
 
 /// Returns when the hourly limit allows the next replacement. None if it is not reached.

@@ -14,7 +14,7 @@ use crds::{MemberId, TaskStoreClusterStatus};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::is_preempted;
+use super::priority::is_preempted;
 use crate::plan::change::Change;
 use crate::plan::draft::Draft;
 use crate::plan::pod_diff::outdated;

@@ -90,9 +90,15 @@ pub fn plan(draft: &mut Draft<'_>) -> bool {
         return false;
     };
     standby::record_request(draft);
-    if draft.plan.progress.standby.is_none() || standby::maintain(draft, first) {
-        fill(draft, first);
+    if draft.plan.progress.standby.is_some() {
+        standby::maintain(draft, first);
+        if standby::has_lost_volume(draft, first.new) {
+            let next = draft.next_member(first.new.incarnation());
+            record(draft, &draft.identity.cluster_id, next, None);
+            return true;
+        }
     }
+    fill(draft, first);
     true
 }
 

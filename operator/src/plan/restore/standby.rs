@@ -34,26 +34,20 @@ pub fn record_request(draft: &mut Draft<'_>) {
     standby.follow.promote = standby.follow.promote.max(follow.promote);
 }
 
-/// Keeps a standby going. Returns false if its member was replaced, because it lost its volume.
-pub fn maintain(draft: &mut Draft<'_>, step: RestoreTarget) -> bool {
+/// Removes the operation's deadline, and what is left of members that lost their volumes.
+pub fn maintain(draft: &mut Draft<'_>, step: RestoreTarget) {
     // Following never ends by itself, and a switchover waits indefinitely.
     if let Some(operation) = &mut draft.plan.progress.operation {
         operation.deadline = None;
-    }
-    if has_lost_volume(draft, step.new) {
-        let next = draft.next_member(step.new.incarnation());
-        super::record(draft, &draft.identity.cluster_id, next, None);
-        return false;
     }
     let pods = draft.observed.pods.values().map(|pod| pod.member);
     for earlier in pods.filter(|member| *member != step.new && Some(*member) != step.before) {
         draft.delete_certificate(earlier);
         draft.delete_pod(earlier, DeleteReason::Cancelled);
     }
-    true
 }
 
-fn has_lost_volume(draft: &Draft<'_>, member: MemberId) -> bool {
+pub fn has_lost_volume(draft: &Draft<'_>, member: MemberId) -> bool {
     let recorded = draft.recorded_volume(member);
     let volume = draft.observed.volume_of(member);
     volume.is_some_and(|volume| volume.lifecycle == Lifecycle::Deleting)
