@@ -155,6 +155,7 @@ async fn the_cli_moves_a_store_and_seals_the_old_one() {
     ];
     let restored = run("", &restore);
     assert_eq!(restored.code, Some(0), "{restored:?}");
-    let (_restored, client) = start(last, &Bucket::new());
+    let own_bucket = Bucket::new();
+    let (_restored, client) = start(last, &own_bucket);
     assert!(client.create(create("first")).await.unwrap().existed);
 }
