@@ -34,8 +34,9 @@ pub async fn act(scope: &Scope<'_>, action: &VolumeAction) -> Result {
             }
             patch_pvc(scope, "retire PVC", volume, change).await
         }
-        VolumeAction::Delete(volume) => remove(scope, volume, None).await,
-        VolumeAction::DeleteUnused(volume) => remove(scope, volume, Some(&volume.version)).await,
+        VolumeAction::Delete(volume) | VolumeAction::DeleteUnused(volume) => {
+            remove(scope, volume).await
+        }
         VolumeAction::Expand(volume, size) => expand(scope, volume, size).await,
         VolumeAction::SetMetadata { claim, version } => {
             let (context, found) = ("update PVC metadata", scope.observed.volumes.get(claim));
@@ -65,7 +66,9 @@ async fn patch_pvc(
     patch::<Pvc>(scope, context, &name, &volume.version, change).await
 }
 
-async fn remove(scope: &Scope<'_>, volume: &VersionedRef, version: Option<&str>) -> Result {
+/// Fails if the PVC has changed, because it may have been formatted or relabelled since.
+async fn remove(scope: &Scope<'_>, volume: &VersionedRef) -> Result {
+    let version = Some(volume.version.as_str());
     let (namespace, name) = (scope.namespace, name(scope, volume.member));
     let deleted = namespace.delete::<Pvc>("delete PVC", &name, &volume.uid, version);
     deleted.await

@@ -27,7 +27,9 @@ pub fn plan(draft: &mut Draft<'_>) {
         }
     }
     for pod in observed.present_pods() {
-        let is_alone = observed.volume_of(pod.member).is_none();
+        // A terminating PVC waits for its pod.
+        let volume = observed.volume_of(pod.member);
+        let is_alone = volume.is_none_or(|volume| volume.lifecycle == Lifecycle::Deleting);
         if is_alone && has_left(draft, pod.member, &pod.cluster_id) {
             remove_pod(draft, pod);
         }

@@ -196,13 +196,18 @@ impl World {
                     volume.lifecycle = Lifecycle::Deleting;
                 }
             }
-            Action::Volume(VolumeAction::Delete(VersionedRef { member, uid, .. })) => {
+            Action::Volume(VolumeAction::Delete(VersionedRef {
+                member,
+                uid,
+                version,
+            })) => {
                 let volume = self
                     .objects
                     .volumes
                     .values_mut()
                     .find(|volume| volume.uid == *uid);
                 if let Some(volume) = volume {
+                    guarded(&volume.version, version)?;
                     assert!(!volume.is_kept, "{} is to be kept", volume.name);
                     assert_ne!(
                         volume.state,
