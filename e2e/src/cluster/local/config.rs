@@ -43,7 +43,8 @@ pub fn create(binaries: &Kubernetes) -> Result<()> {
         install_binary(&binary, &bin.join(component))?;
     }
     install_binary(&binaries.coredns, &bin.join("coredns"))?;
-    fs::copy(std::env::current_exe()?, bin.join("taskstore-e2e"))?;
+    // A build may have replaced this program's file since it started. The link still reads the running one.
+    fs::copy("/proc/self/exe", bin.join("taskstore-e2e")).context("copy the harness")?;
 
     fs::create_dir_all(home(S3_NAME).join("logs"))?;
 
