@@ -3,9 +3,7 @@
 import json
 import time
 
-import pytest
-
-from harness import operations
+from harness import grpc, operations
 from harness.driver import LONG_MS, Driver, as_json
 from harness.faults import edit
 from harness.proxy import Proxy
@@ -182,12 +180,17 @@ def test_unknown_fields_and_states_are_not_errors(driver: Driver, store: Store, 
     assert task["state"] != "AVAILABLE"
 
 
-@pytest.mark.http_only("the Rust client has no partial update, and its messages drop unknown fields")
 def test_queue_update_keeps_unknown_settings(driver: Driver, proxy: Proxy) -> None:
-    proxy.inject("get_queue", edit(lambda queue: queue["rules"].update(new_setting=7)))
+    unknown = (1_000, 7)
+    rules = (4, grpc.encode(unknown))
+    proxy.inject("get_queue", edit(lambda queue: queue["rules"].update(new_setting=7), rules))
     # This store does not know the setting, and rejects the update.
     driver.response(driver.send("set_queue", running_max=5))
-    assert proxy.seen("set_queue")[0].content["new_setting"] == 7
+    sent = proxy.seen("set_queue")[0].content
+    if isinstance(sent, dict):
+        assert sent["new_setting"] == 7
+    else:
+        assert unknown in grpc.decode(dict(sent)[3])
 
 
 def test_idle_client_lets_the_process_exit(driver: Driver) -> None:

@@ -24,6 +24,7 @@ mod error;
 pub mod frames;
 mod lease;
 mod method;
+mod queues;
 pub mod quiet;
 mod records;
 pub mod tls;

@@ -43,7 +43,7 @@ impl QueueSettings {
             namespace: store.namespace.clone(),
             queue: queue.to_owned(),
         };
-        let before = store.client.get_queue(get).await?;
+        let before = store.client.get_queue(get.clone()).await?;
         let current = current_values(&before);
         let mut desired = current.clone();
         desired.extend(self.0.clone());
@@ -68,7 +68,8 @@ impl QueueSettings {
             store.set_paused(queue, true).await?;
         }
         if after.rules != before.rules {
-            after.rules = store.client.set_queue(set).await?.rules;
+            let change = |rules: &mut v1::QueueRules| *rules = set.rules.unwrap_or_default();
+            after.rules = store.client.update_queue(get, change).await?.rules;
         }
         if before.paused && !paused {
             store.set_paused(queue, false).await?;

@@ -186,16 +186,9 @@ impl Driver {
                 return Ok(names.into());
             }
             "set_queue" => {
-                let get = request!(
-                    self,
-                    GetQueueRequest {
-                        queue: queue.clone()
-                    }
-                );
-                let mut rules = client.get_queue(get).await?.rules;
-                rules.get_or_insert_default().running_max = command.running_max;
+                let get = request!(self, GetQueueRequest { queue });
                 client
-                    .set_queue(request!(self, SetQueueRequest { queue, rules }))
+                    .update_queue(get, |rules| rules.running_max = command.running_max)
                     .await?
             }
             "pause" => {
