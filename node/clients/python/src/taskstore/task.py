@@ -9,7 +9,16 @@ from .protocol.messages import ScheduleOptions as ScheduleOptions
 from .protocol.messages import TaskFields
 from .protocol.messages import TaskOptions as TaskOptions
 from .protocol.tracing import current_trace_fields
-from .protocol.wire import JSON_TYPE, Seconds, encode, milliseconds, new_id, to_base64, to_fields
+from .protocol.wire import (
+    BINARY_TYPES,
+    JSON_TYPE,
+    Seconds,
+    encode,
+    milliseconds,
+    new_id,
+    to_base64,
+    to_fields,
+)
 from .protocol.wire import FailedAttempt as FailedAttempt
 
 if TYPE_CHECKING:
@@ -26,7 +35,7 @@ class NewTask:
 
     def __init__(self, payload: object = None, **options: Unpack[TaskOptions]) -> None:
         data = encode(payload)
-        is_json = not isinstance(payload, bytes | bytearray | memoryview)
+        is_json = not isinstance(payload, BINARY_TYPES)
         self.id = options.get("id") or new_id()
         self.parent = options.get("parent", "")
         self.has_start = "start" in options

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from typing import Any
 
-from kombu.utils.json import dumps, object_hook
+from kombu.utils.json import JSONEncoder, object_hook
+
+_to_json = JSONEncoder(separators=(",", ":"), ensure_ascii=False).encode
 
 
 def encode(message: dict[str, Any]) -> bytes:
     """Return a message as a task's payload."""
-    text: str = dumps(message, separators=(",", ":"), ensure_ascii=False)
+    text: str = _to_json(message)
     return text.encode(errors="backslashreplace")  # A lone surrogate becomes its JSON escape.
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from contextlib import suppress
 from datetime import datetime
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Literal, TypeVar
 from urllib.parse import quote
 
@@ -43,7 +44,7 @@ class TaskOperations(BaseClient):
     def create(self, queue: str, payload: object = None, **options: Unpack[TaskOptions]) -> Flow[Created]:
         """Create a task. The payload is a JSON value or bytes, up to 1 MiB."""
         task = NewTask(payload, **options)
-        response = yield from self._post_traced(f"/queues/{quote(queue, safe='')}/tasks", task.body)
+        response = yield from self._post_traced(_tasks_path(queue), task.body)
         return Created.read(response)
 
     @Operation
@@ -57,7 +58,7 @@ class TaskOperations(BaseClient):
         """
         new = [task if isinstance(task, NewTask) else NewTask(task) for task in tasks]
         requests, held = CreatePlan.plan(new)
-        path = f"/queues/{quote(queue, safe='')}/tasks:batch"
+        path = f"{_tasks_path(queue)}:batch"
         bodies = [task.body for task in new]
         for item in held:
             bodies[item] = {**bodies[item], "not_before_ms": unix_ms(HOLD_SECONDS)}
@@ -278,13 +279,18 @@ class TaskOperations(BaseClient):
             query["states"] = ",".join(_as_list(states))
         if labels:
             query["labels"] = ",".join(_as_list(labels))
-        found = yield from self._paginate(f"/queues/{quote(queue, safe='')}/tasks", query, "tasks", limit)
+        found = yield from self._paginate(_tasks_path(queue), query, "tasks", limit)
         return [Task.read(task) for task in found]
 
 
 def _progress(task: Task) -> dict[str, object]:
     """Omit an empty progress, because older stores reject the field."""
     return {"progress": task.progress} if task.progress else {}
+
+
+@lru_cache(maxsize=256)
+def _tasks_path(queue: str) -> str:
+    return f"/queues/{quote(queue, safe='')}/tasks"
 
 
 def _as_list(given: str | Iterable[str]) -> list[str]:

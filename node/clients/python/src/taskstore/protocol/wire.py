@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 JSON_TYPE = "application/json"
+BINARY_TYPES = (bytes, bytearray, memoryview)
 _to_json, _to_ascii = (
     json.JSONEncoder(ensure_ascii=is_ascii, allow_nan=False, separators=(",", ":")).encode
     for is_ascii in (False, True)
@@ -34,7 +35,7 @@ def encode(value: object) -> bytes:
     """Encode a payload: bytes unchanged, None as empty, and anything else as JSON."""
     if value is None:
         return b""
-    if isinstance(value, bytes | bytearray | memoryview):
+    if isinstance(value, BINARY_TYPES):
         return bytes(value)
     try:
         return _to_json(value).encode()
@@ -75,10 +76,11 @@ def milliseconds(length: Seconds) -> int:
 def to_fields(options: Mapping[str, Any]) -> dict[str, Any]:
     """Convert keyword options to request fields."""
     fields = dict(options)
-    for name in LENGTHS.keys() & fields.keys():
-        fields[LENGTHS[name]] = milliseconds(fields.pop(name))
-    for name in STARTS.keys() & fields.keys():
-        fields[STARTS[name]] = unix_ms(fields.pop(name))
+    for name in options:
+        if name in LENGTHS:
+            fields[LENGTHS[name]] = milliseconds(fields.pop(name))
+        elif name in STARTS:
+            fields[STARTS[name]] = unix_ms(fields.pop(name))
     return fields
 
 

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from functools import lru_cache
+from types import MappingProxyType
 from typing import TYPE_CHECKING, NamedTuple, TypeAlias, TypeVar
 
 from .retry import Attempt, Response
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
+    from collections.abc import Generator, Mapping
 
 T = TypeVar("T")
 
@@ -30,13 +32,25 @@ class ParsedResponse(NamedTuple):
     """True if the connection cannot be reused."""
 
 
+class Head(NamedTuple):
+    """The status line and headers of a response."""
+
+    status: int
+    headers: Mapping[str, str]
+    must_close: bool
+    is_chunked: bool
+    length: int | None
+    """None if the body is chunked or ends with the connection."""
+
+
 def encode_request(attempt: Attempt) -> bytes:
     """Return the request line, headers and body."""
-    lines = [f"{attempt.method} {attempt.path} HTTP/1.1", f"host: {attempt.member.partition('://')[2]}"]
-    lines += [f"{name}: {value}" for name, value in attempt.headers.items()]
-    if attempt.content is not None:
-        lines.append(f"content-length: {len(attempt.content)}")
-    return "\r\n".join([*lines, "", ""]).encode("ascii") + (attempt.content or b"")
+    head = f"{attempt.method} {attempt.path} HTTP/1.1\r\nhost: {attempt.member.partition('://')[2]}\r\n"
+    for name, value in attempt.headers.items():
+        head += f"{name}: {value}\r\n"
+    if attempt.content is None:
+        return f"{head}\r\n".encode("ascii")
+    return f"{head}content-length: {len(attempt.content)}\r\n\r\n".encode("ascii") + attempt.content
 
 
 def parse_response() -> Parser[ParsedResponse]:
@@ -45,26 +59,38 @@ def parse_response() -> Parser[ParsedResponse]:
     status = INFORMATIONAL.start
     while status in INFORMATIONAL:
         head, rest = yield from _read_until(b"\r\n\r\n", rest)
-        first, *lines = head.decode("latin-1").split("\r\n")
-        version, _, status_text = first.partition(" ")
-        if not version.startswith("HTTP/1.") or not status_text[:3].isdecimal():
-            raise ConnectionError(f"the response is not HTTP/1.1: {first[:80]!r}")
-        status = int(status_text[:3])
+        status, headers, must_close, is_chunked, length = _parse_head(head)
+    if length == len(rest):
+        content, rest = rest, b""
+    elif length is not None:
+        content, rest = yield from _read_exactly(length, rest)
+    elif is_chunked:
+        content, rest = yield from _read_chunked(rest)
+    else:
+        content, rest, must_close = (yield from _read_to_eof(rest)), b"", True
+    return ParsedResponse(Response(status, headers, content), must_close or bool(rest))
+
+
+@lru_cache(maxsize=16)
+def _parse_head(head: bytes) -> Head:
+    """Parse a head. Responses to similar requests within one second have the same head."""
+    first, *lines = head.decode("latin-1").split("\r\n")
+    version, _, status_text = first.partition(" ")
+    if not version.startswith("HTTP/1.") or not status_text[:3].isdecimal():
+        raise ConnectionError(f"the response is not HTTP/1.1: {first[:80]!r}")
+    status = int(status_text[:3])
     headers = {}
     for line in lines:
         name, _, value = line.partition(":")
         headers[name.lower()] = value.strip()
     must_close = version != "HTTP/1.1" or "close" in headers.get("connection", "").lower()
-    length = headers.get("content-length")
-    if status in WITHOUT_BODY:
-        content = b""
-    elif "chunked" in headers.get("transfer-encoding", "").lower():
-        content, rest = yield from _read_chunked(rest)
-    elif length is None:
-        content, rest, must_close = (yield from _read_to_eof(rest)), b"", True
-    else:
-        content, rest = yield from _read_exactly(_parse_size(length, 10), rest)
-    return ParsedResponse(Response(status, headers, content), must_close or bool(rest))
+    is_chunked = "chunked" in headers.get("transfer-encoding", "").lower()
+    length = None
+    if status in INFORMATIONAL or status in WITHOUT_BODY:
+        length = 0
+    elif not is_chunked and "content-length" in headers:
+        length = _parse_size(headers["content-length"], 10)
+    return Head(status, MappingProxyType(headers), must_close, is_chunked, length)
 
 
 def _read_until(delimiter: bytes, rest: bytes) -> Parser[tuple[bytes, bytes]]:

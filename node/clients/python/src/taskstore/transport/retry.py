@@ -27,8 +27,11 @@ from .auth import auth_header
 T = TypeVar("T")
 log = logging.getLogger("taskstore")
 to_json = json.JSONEncoder(ensure_ascii=False, allow_nan=False).encode
+from_json = json.JSONDecoder().decode
 
 INCARNATION_HEADER = "taskstore-incarnation"
+SUCCESSFUL = range(200, 300)
+NOT_SERVING = frozenset({HTTPStatus.MISDIRECTED_REQUEST, HTTPStatus.SERVICE_UNAVAILABLE})
 ATTEMPT_SECONDS = 5.0
 """Timeout of one attempt before failing over. Capped at half of the deadline."""
 REQUEST_BYTES_MAX = 8 << 20
@@ -97,7 +100,7 @@ class Response(NamedTuple):
     @property
     def is_not_serving(self) -> bool:
         """Whether to close the connection, so that a Service can route the next one to another member."""
-        return self.status in {HTTPStatus.MISDIRECTED_REQUEST, HTTPStatus.SERVICE_UNAVAILABLE}
+        return self.status in NOT_SERVING
 
 
 class TransportFailure(Enum):
@@ -219,7 +222,7 @@ class Retrier:
         seconds = min(self._seconds, request.seconds)
         deadline = start + seconds + request.wait
         attempt_seconds = min(ATTEMPT_SECONDS, seconds / 2)
-        backoff = Backoff(len(self._urls))
+        backoff: Backoff | None = None
         may_have_applied = has_warned = token_reloaded = False
         tls_failures: set[str] = set()
         while True:
@@ -237,10 +240,10 @@ class Retrier:
             except StoreError as error:
                 raise (_unknown_outcome(error) if may_have_applied else error) from None
             received = yield Attempt(request.method, url, path, content, headers, timeout, deadline)
-            if isinstance(received, Response) and received.status < HTTPStatus.MULTIPLE_CHOICES:
+            if isinstance(received, Response) and received.status in SUCCESSFUL:
                 # Only a success counts: an incarnation that never serves must not fence off one that does.
                 self._incarnation = max(self._incarnation, int(received.headers.get(INCARNATION_HEADER, "0")))
-                return json.loads(received.content)
+                return from_json(received.content.decode())
             if isinstance(received, NoResponse) and received.kind is TransportFailure.TLS:
                 tls_failures.add(url)
             failure = RequestFailure.classify(url, received)
@@ -252,6 +255,7 @@ class Retrier:
             # A concurrent request may have failed over already.
             if failure.decision is RetryDecision.FAIL_OVER and self._current == member:
                 self._current = (member + 1) % len(self._urls)
+            backoff = backoff or Backoff(len(self._urls))
             pause = backoff.after(failure)
             now = time.monotonic()
             is_final = failure.decision is RetryDecision.FINAL or tls_failures.issuperset(self._urls)
