@@ -122,7 +122,7 @@ pub async fn target_dir() -> Result<PathBuf> {
     Ok(serde_json::from_str::<Metadata>(&text)?.target_directory)
 }
 
-async fn host_triple() -> Result<String> {
+pub async fn host_triple() -> Result<String> {
     let text = output(&mut program("rustc", ["--print=host-tuple"])).await?;
     Ok(text.trim().to_owned())
 }

@@ -142,16 +142,15 @@ pub struct Architecture {
 }
 
 impl Architecture {
-    const ALL: [Self; 2] = [
-        Self {
-            rust: "x86_64",
-            oci: "amd64",
-        },
-        Self {
-            rust: "aarch64",
-            oci: "arm64",
-        },
-    ];
+    pub const X86_64: Self = Self {
+        rust: "x86_64",
+        oci: "amd64",
+    };
+    const ARM64: Self = Self {
+        rust: "aarch64",
+        oci: "arm64",
+    };
+    const ALL: [Self; 2] = [Self::X86_64, Self::ARM64];
 
     pub fn here() -> Result<Self> {
         let mut all = Self::ALL.into_iter();
