@@ -41,6 +41,8 @@ impl Servers {
             server
                 .args(["--bind", HOST, "--port", &port.to_string()])
                 .args(["--appendonly", "yes", "--appendfsync", "always"])
+                // By default, the first replication starts after five seconds.
+                .args(["--repl-diskless-sync-delay", "0"])
                 .args(["--save", "", "--loglevel", "warning", "--dir"])
                 .arg(&own);
             if let Some(primary) = ports.first() {

@@ -40,6 +40,9 @@ struct Options {
     /// Compare TaskStore with and without authorization instead, in ten runs.
     #[arg(long, alias = "rules", conflicts_with = "rounds")]
     rbac: bool,
+    /// Compare the binaries with each other instead, with this many tasks per call. Ratios are relative to the first.
+    #[arg(long, conflicts_with = "rbac", value_parser = clap::value_parser!(u32).range(1..))]
+    batch: Option<u32>,
     /// Pipeline each complete with the next claim in both systems, as workers do.
     #[arg(long, alias = "together")]
     pipeline: bool,
@@ -61,7 +64,8 @@ struct Run {
 async fn main() -> Result<()> {
     let options = &Options::parse();
     ensure!(options.rounds > 0, "--rounds must be greater than 0");
-    if !options.rbac {
+    let has_redis = !options.rbac && options.batch.is_none();
+    if has_redis {
         let version = output(Command::new("redis-server").arg("--version")).await;
         version
             .context("redis-server is required; on Debian, run `apt-get install redis-server`")?;
@@ -81,19 +85,23 @@ async fn main() -> Result<()> {
         let mut redis = Vec::new();
         let mut own = vec![Vec::new(); binaries.len()];
         for _ in 0..options.rounds {
-            redis.push(baseline::run(options, *clients).await?);
+            if has_redis {
+                redis.push(baseline::run(options, *clients).await?);
+            }
             for (binary, runs) in binaries.iter().zip(&mut own) {
                 runs.push(taskstore(binary, options, *clients, &[]).await?);
             }
         }
-        let redis = median(&redis);
-        print_row(*clients, "Redis, 2 replicas", redis, redis);
+        let reference = median(if has_redis { &redis } else { &own[0] });
+        if has_redis {
+            print_row(*clients, "Redis, 2 replicas", reference, reference);
+        }
         for (binary, runs) in binaries.iter().zip(&own) {
             let name = match binaries.len() {
                 1 => "TaskStore, three members".to_owned(),
                 _ => binary.display().to_string(),
             };
-            print_row(*clients, &name, median(runs), redis);
+            print_row(*clients, &name, median(runs), reference);
         }
     }
     Ok(())
@@ -118,8 +126,12 @@ fn median(runs: &[Run]) -> Run {
 async fn taskstore(binary: &Path, options: &Options, clients: usize, more: &[&str]) -> Result<Run> {
     let mut bench = Command::new(binary);
     // `--rows`, `--together` and `--rules` are the spellings that every version of `taskstore` accepts.
+    bench.args(["bench", "--json"]);
+    match options.batch {
+        Some(tasks) => bench.args(["--rows=batch", &format!("--batch={tasks}")]),
+        None => bench.arg("--rows=cycle"),
+    };
     bench
-        .args(["bench", "--json", "--rows=cycle"])
         .arg(format!("--clients={clients}"))
         .arg(format!("--seconds={}", options.seconds))
         .arg(format!("--payload-bytes={}", options.payload_bytes))
@@ -132,7 +144,7 @@ async fn taskstore(binary: &Path, options: &Options, clients: usize, more: &[&st
     serde_json::from_str(&text).with_context(|| format!("cannot parse {text:?}"))
 }
 
-/// Builds this checkout with the profile of the release images, and returns the binary.
+/// Builds this checkout with the profile of the release images but without PGO, and returns the binary.
 async fn build_taskstore() -> Result<PathBuf> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.args([
