@@ -18,6 +18,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: sigstore/cosign-installer@v3
       - run: rustup target add aarch64-unknown-linux-gnu
+      - run: rustup component add llvm-tools
       - run: sudo apt-get update && sudo apt-get install --yes buildah gcc-aarch64-linux-gnu
       - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$GH_TOKEN"
       - run: cargo artifacts --registry "ghcr.io/$GITHUB_REPOSITORY_OWNER" --push --tag "$GITHUB_REF_NAME"

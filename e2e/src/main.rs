@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::{Parser, Subcommand};
 use e2e::cluster::{Cluster, install, local};
 use e2e::progress::say;
-use e2e::release::{artifacts, manifest};
+use e2e::release::{artifacts, manifest, pgo};
 use e2e::{demo, operator_only, tests, verify};
 use std::process::ExitCode;
 
@@ -38,6 +38,8 @@ enum Command {
     Images(artifacts::Images),
     /// Regenerate `charts/install.yaml` from both charts
     Manifest,
+    /// Build only the release's `taskstore`, with profile-guided optimisation, and print its path
+    Pgo,
     /// Regenerate the README's screenshot of the web UI
     Screenshot,
     /// Run end-to-end tests on Kubernetes
@@ -99,6 +101,7 @@ async fn run(command: Command) -> Result<ExitCode> {
         Command::Operator(selection) => operator_only::main(&selection).await?,
         Command::Images(settings) => artifacts::push(&settings).await?,
         Command::Manifest => manifest::write().await?,
+        Command::Pgo => println!("{}", pgo::taskstore().await?.display()),
         Command::E2e(selection) => return tests::main(&selection).await,
         Command::Screenshot => e2e::ui::screenshot().await?,
         Command::Verify(selection) => return verify::main(&selection).await,

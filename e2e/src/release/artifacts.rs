@@ -5,7 +5,7 @@ use crate::process::{output, program};
 use crate::programs::{self, Build, NODE, OPERATOR, PLUGIN, RELAY, cargo, workspace};
 use crate::progress::{say, step};
 use crate::release::images::{self, Architecture};
-use crate::release::manifest;
+use crate::release::{manifest, pgo};
 use crate::{binaries, host, python, typescript};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
@@ -132,7 +132,10 @@ async fn binaries_and_images(
 ) -> Result<()> {
     host::ensure_packages(&[("buildah", "buildah")]).await?;
     let names = [NODE, RELAY, OPERATOR, PLUGIN];
-    let built = programs::compile_for(build(settings.how), &names, architectures).await?;
+    let built = match build(settings.how) {
+        Build::Quick => programs::compile_for(Build::Quick, &names, architectures).await?,
+        Build::Image => pgo::compile_release(&names, architectures).await?,
+    };
     let made_for = || architectures.iter().zip(&built);
     for (architecture, built) in made_for() {
         for name in DOWNLOADS {

@@ -5,3 +5,4 @@ pub mod artifacts;
 pub mod charts;
 pub mod images;
 pub mod manifest;
+pub mod pgo;
