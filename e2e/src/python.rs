@@ -1,15 +1,18 @@
 //! Checks the Python package: formatting, lints, types, tests against a real member, and the examples in its docs. They
 //! run concurrently, because the tests mostly wait.
 
+use crate::cache::{self, Key};
 use crate::docs::{Target, rewritten, script};
 use crate::process::{output, program, search_path};
 use crate::programs::{NODE, compile, workspace};
+use crate::progress::step;
 use crate::release::charts;
-use crate::{binaries, host};
+use crate::{binaries, conda, host, skips};
 use anyhow::{Context, Result};
 use std::ffi::OsString;
 use std::fs;
 use std::net::TcpListener;
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
@@ -18,6 +21,18 @@ const PAGE: &str = "docs/python.md";
 /// Timeout of the docs script and its background jobs.
 const SECONDS_MAX: &str = "120";
 const TESTS_AT_A_TIME: &str = "-n8";
+const PYTEST_OPTIONS: [&str; 2] = ["-q", "-pno:cacheprovider"];
+const DJANGO_TESTS: &str = "tests/test_django.py";
+/// Django 6 needs Python 3.12 or later, and Debian 12 has 3.11.
+const NEWER_PYTHON: &str = "python=3.13.16";
+
+/// The Debian packages that run the tests of the SQS SDKs.
+const SQS_SDK_TOOLS: &[(&str, &str)] = &[
+    ("default-jdk-headless", "javac"),
+    ("maven", "mvn"),
+    ("nodejs", "node"),
+    ("npm", "npm"),
+];
 
 /// The package's dependencies and development tools.
 pub struct Tools {
@@ -56,9 +71,12 @@ impl Tools {
     }
 }
 
-/// `is_full_run` adds the comparisons with Redis.
+/// `is_full_run` adds the comparisons with Redis, and installs what other tests would be skipped without.
 pub async fn check(is_full_run: bool) -> Result<()> {
     host::ensure_packages(&[("redis-server", "redis-server")]).await?;
+    if is_full_run {
+        host::ensure_packages(SQS_SDK_TOOLS).await?;
+    }
     let tools = binaries::python().await?;
     let built = compile(&[NODE]).await?;
     let manifest = workspace()
@@ -70,19 +88,81 @@ pub async fn check(is_full_run: bool) -> Result<()> {
     let mut format = tools.run("ruff", &["format", "--no-cache", "--diff"]);
     let mut lint = tools.run("ruff", &["check", "--no-cache"]);
     let mut types = tools.run("mypy", &["--cache-dir=/dev/null", "src"]);
-    let mut tests = tools.run("pytest", &["-q", "-pno:cacheprovider", TESTS_AT_A_TIME]);
-    tests.env("TASKSTORE", built.join(NODE));
+    let mut tests = tools.run("pytest", &PYTEST_OPTIONS);
+    tests
+        .arg(TESTS_AT_A_TIME)
+        .env("TASKSTORE", built.join(NODE));
     if is_full_run {
         tests.env("TASKSTORE_TRIALS", "all");
+        if !tools.libraries().join("django").exists() {
+            tests.arg(format!("--ignore={DJANGO_TESTS}"));
+            django(&built).await?;
+        }
     }
     tokio::try_join!(
         output(&mut format),
         output(&mut lint),
         output(&mut types),
-        output(&mut tests),
+        pytest(&mut tests),
         docs(&tools, built),
     )?;
     Ok(())
+}
+
+/// Runs a pytest command, and reports the tests that it skips.
+pub async fn pytest(command: &mut Command) -> Result<()> {
+    let report = output(command.args(["-ra", "--color=no"])).await?;
+    skipped(&report).for_each(|(tests, reason)| skips::record(tests, reason));
+    Ok(())
+}
+
+/// Returns the location and reason of each skip in pytest's short summary.
+fn skipped(report: &str) -> impl Iterator<Item = (&str, &str)> {
+    let lines = report
+        .lines()
+        .filter_map(|line| line.strip_prefix("SKIPPED "));
+    lines.map(|line| {
+        let line = line.split_once("] ").map_or(line, |(_count, rest)| rest);
+        line.split_once(": ").unwrap_or((line, "no reason given"))
+    })
+}
+
+/// Runs the Django tests on a newer Python from conda-forge.
+async fn django(built: &Path) -> Result<()> {
+    let package = workspace().join(PACKAGE);
+    let project = fs::read_to_string(package.join("pyproject.toml"))?;
+    let pinned = [pin(&project, "django")?, pin(&project, "pytest")?];
+    let key = Key::default().text(NEWER_PYTHON).text(&pinned.join(" "));
+    let dir = cache::entry("conda", "django", &key, async |fresh| {
+        step("Install a newer Python for Django (once)", async {
+            let binaries =
+                conda::install(&fresh.join("environment"), &[NEWER_PYTHON, "pip"]).await?;
+            let python = binaries.join("python3");
+            output(program(&python, ["-m", "pip", "install", "-q"]).args(pinned)).await?;
+            // The link is relative, because the cache renames the directory.
+            Ok(symlink(
+                python.strip_prefix(&fresh)?,
+                fresh.join("python3"),
+            )?)
+        })
+        .await
+    })
+    .await?;
+    let mut tests = program(dir.join("python3"), ["-m", "pytest", DJANGO_TESTS]);
+    tests
+        .args(PYTEST_OPTIONS)
+        .env("PYTHONPATH", package.join("src"))
+        .env("PYTHONDONTWRITEBYTECODE", "1")
+        .env("TASKSTORE", built.join(NODE))
+        .current_dir(package);
+    pytest(&mut tests).await
+}
+
+/// Returns the requirement with which `pyproject.toml` pins a package.
+fn pin<'a>(project: &'a str, name: &str) -> Result<&'a str> {
+    let prefix = format!("{name} ==");
+    let found = project.split('"').find(|text| text.starts_with(&prefix));
+    found.with_context(|| format!("pyproject.toml does not pin {name}"))
 }
 
 /// Runs the examples of the Python docs in a temporary directory.
@@ -118,7 +198,7 @@ fn joined(dirs: impl IntoIterator<Item = PathBuf>) -> OsString {
     std::env::join_paths(dirs).expect("PATH entries contain no separator")
 }
 
-fn free_port() -> Result<u16> {
+pub fn free_port() -> Result<u16> {
     Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.port())
 }
 
@@ -145,4 +225,25 @@ pub async fn install(dir: &Path) -> Result<()> {
         .arg(dir.join("libraries"))
         .args(others);
     output(&mut install).await.map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn skips_are_read_from_the_summary() {
+        let report = "\
+..s.                                                                     [100%]
+=========================== short test summary info ============================
+SKIPPED [1] tests/test_django.py:19: this Python has no Django 6
+SKIPPED [12] tests/test_sqs.py: missing: mvn
+3 passed, 13 skipped in 0.02s
+";
+        let wanted = [
+            ("tests/test_django.py:19", "this Python has no Django 6"),
+            ("tests/test_sqs.py", "missing: mvn"),
+        ];
+        assert_eq!(skipped(report).collect::<Vec<_>>(), wanted);
+    }
 }

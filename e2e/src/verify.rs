@@ -5,8 +5,9 @@ use crate::cluster::{Cluster, Kind};
 use crate::process::{output, program};
 use crate::programs::{Build, NODE, OPERATOR, cargo, workspace};
 use crate::progress::say;
-use crate::release::{charts, images, manifest};
-use crate::{binaries, conformance, go, operator_only, python, tests, typescript, ui};
+use crate::release::{charts, dry_run, images, manifest};
+use crate::skips::{self, Outcome, Policy, Skipped, Verdict};
+use crate::{baseline, binaries, conformance, go, operator_only, python, tests, typescript, ui};
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use futures::future::BoxFuture;
@@ -14,20 +15,40 @@ use std::process::ExitCode;
 use std::time::Instant;
 use tokio::process::Command;
 
+/// The checks that `--no-cluster` skips.
+const NEED_ROOT: &[&str] = &["images", "release", "e2e"];
+/// The checks that run only with `--all` or by name.
+const SLOW: &[&str] = &["upgrade", "release"];
+
 #[derive(Args, Debug)]
 pub struct Selection {
     /// Checks to run [default: all]
     #[arg(value_parser = check_name)]
     pub checks: Vec<String>,
-    /// Run all e2e tests and all iterations of the randomized tests, as before a release
+    /// Run all e2e tests and all iterations of the randomized tests, as before a release. Any skip is a failure
     #[arg(long)]
     pub all: bool,
+    /// Skip the checks that need root: the cluster and its images
+    #[arg(long, conflicts_with = "all")]
+    pub no_cluster: bool,
     /// Seed for the randomized tests and the sample of e2e tests
     #[arg(long)]
     pub seed: Option<String>,
     /// List the checks and exit
     #[arg(long)]
     pub list: bool,
+}
+
+impl Selection {
+    /// Returns why this selection skips one of its checks.
+    fn skips(&self, name: &str) -> Option<Skipped> {
+        if self.no_cluster && NEED_ROOT.contains(&name) {
+            return Some(Skipped("it needs root"));
+        }
+        let is_prebuilt = name == "upgrade" && std::env::var_os(baseline::OVERRIDE).is_some();
+        let is_wanted = self.all || !self.checks.is_empty() || is_prebuilt;
+        (SLOW.contains(&name) && !is_wanted).then_some(Skipped("it runs with --all or by name"))
+    }
 }
 
 /// How much of the randomized and e2e tests to run.
@@ -44,16 +65,6 @@ impl std::fmt::Display for Coverage {
             Self::All => write!(f, "--all"),
             Self::Sample(seed) => write!(f, "--seed {seed}"),
         }
-    }
-}
-
-/// The error with which a check reports that it cannot run here, and why. It counts as neither passed nor failed.
-#[derive(Debug)]
-struct Skipped(&'static str);
-
-impl std::fmt::Display for Skipped {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(self.0)
     }
 }
 
@@ -87,11 +98,12 @@ fn checks() -> Vec<Check> {
         "conformance" "the four clients against real members and a fault proxy" => clients;
         "typescript" "the TypeScript package: lints, types, tests and docs" => |_| typescript::check();
         "azure" "backups against the Azure Storage emulator" => |_| azure();
-        "upgrade" "a rolling update under load, from the older binary in TASKSTORE_EARLIER" => |_| upgrade();
+        "upgrade" "a rolling update under load, from the oldest supported version" => |_| upgrade();
         "ipv6" "three members on the IPv6 loopback address" => |_| ipv6();
-        "workflow" "lints of the release workflow" => |_| workflow();
+        "workflow" "lints of the GitHub workflows" => |_| workflows();
         "charts" "Helm charts, alerts and charts/install.yaml" => |_| charts();
         "images" "both images contain only their binaries and run as non-root; with --all, their size" => image_contents;
+        "release" "a release, pushed to a registry on loopback and pulled again" => |_| release();
         "ui" "the web UI in a real browser" => |_| ui::check();
         "operator" "operator crashes during a create, and its load with 20 clusters, against a real API server" => |_| operator_scenario();
         "e2e" "end-to-end tests on a real Kubernetes cluster" => e2e;
@@ -126,34 +138,46 @@ pub async fn main(selection: &Selection) -> Result<ExitCode> {
         (false, Some(seed)) => Coverage::Sample(seed.clone()),
         (false, None) => Coverage::Sample(format!("{:08x}", fastrand::u32(..))),
     };
-    let mut lines = Vec::new();
-    let (mut passed, mut failed, mut skipped) = (0, 0, 0);
+    let policy = match selection.all {
+        true => Policy::Deny,
+        false => Policy::Allow,
+    };
+    let (mut lines, mut verdicts) = (Vec::new(), Vec::new());
     for check in chosen {
         eprintln!("== {}: {}", check.name, check.what);
         let start = Instant::now();
-        let outcome = (check.run)(coverage.clone()).await;
-        let seconds = start.elapsed().as_secs_f64();
-        let (count, verdict) = match outcome {
-            Ok(()) => (&mut passed, "ok"),
-            Err(reason) if reason.is::<Skipped>() => {
-                eprintln!("{} skipped: {reason}", check.name);
-                (&mut skipped, "skipped")
-            }
-            Err(error) => {
-                eprintln!("{} failed: {error:#}", check.name);
-                eprintln!("To rerun it: cargo verify {} {coverage}", check.name);
-                (&mut failed, "FAILED")
-            }
+        let result = match selection.skips(check.name) {
+            Some(reason) => Err(reason.into()),
+            None => (check.run)(coverage.clone()).await,
         };
-        *count += 1;
-        lines.push(format!("{:<11} {seconds:>7.1} s  {verdict}", check.name));
+        let seconds = start.elapsed().as_secs_f64();
+        let outcome = Outcome::of(&result, skips::take(), policy);
+        match result {
+            Err(reason) if reason.is::<Skipped>() => eprintln!("{} skipped: {reason}", check.name),
+            Err(error) => eprintln!("{} failed: {error:#}", check.name),
+            Ok(()) => {}
+        }
+        if outcome.verdict == Verdict::Failed {
+            if policy == Policy::Deny && !outcome.skipped.is_empty() {
+                eprintln!("{} failed: --all allows no skips", check.name);
+            }
+            eprintln!("To rerun it: cargo verify {} {coverage}", check.name);
+        }
+        lines.push(format!("{:<11} {seconds:>7.1} s  {outcome}", check.name));
+        verdicts.push(outcome.verdict);
     }
     lines.iter().for_each(|line| println!("{line}"));
-    println!("{passed} passed, {failed} failed, {skipped} skipped");
-    Ok(if failed == 0 {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
+    let count = |wanted| verdicts.iter().filter(|one| **one == wanted).count();
+    println!(
+        "{} passed, {} failed, {} skipped, {} partly skipped",
+        count(Verdict::Passed),
+        count(Verdict::Failed),
+        count(Verdict::Skipped),
+        count(Verdict::PartlySkipped)
+    );
+    Ok(match count(Verdict::Failed) {
+        0 => ExitCode::SUCCESS,
+        _ => ExitCode::FAILURE,
     })
 }
 
@@ -210,12 +234,8 @@ async fn azure() -> Result<()> {
 }
 
 async fn upgrade() -> Result<()> {
-    if std::env::var_os("TASKSTORE_EARLIER").is_none() {
-        bail!(Skipped(
-            "set TASKSTORE_EARLIER to the `taskstore` binary of an earlier release"
-        ));
-    }
     let mut test = cargo(&["quick-test", "--workspace", "--test", "members"]);
+    test.env(baseline::OVERRIDE, baseline::binary().await?);
     succeeded(test.args(["--", "--ignored", "upgrade::"])).await
 }
 
@@ -227,12 +247,18 @@ async fn ipv6() -> Result<()> {
     succeeded(test.args(["--", "--ignored", "ipv6::"])).await
 }
 
-async fn workflow() -> Result<()> {
-    let mut lint = program(
-        binaries::actionlint().await?,
-        ["-shellcheck=", ".github/workflows/release.yml"],
-    );
+/// Names the files, because actionlint finds them by itself only in a git checkout.
+async fn workflows() -> Result<()> {
+    let mut lint = program(binaries::actionlint().await?, ["-shellcheck="]);
+    for file in std::fs::read_dir(workspace().join(".github/workflows"))? {
+        lint.arg(file?.path());
+    }
     succeeded(lint.current_dir(workspace())).await
+}
+
+async fn release() -> Result<()> {
+    crate::host::require_root()?;
+    dry_run::check().await
 }
 
 async fn charts() -> Result<()> {
