@@ -1,25 +1,23 @@
-//! `cargo images` pushes both images to a registry. `cargo artifacts` writes all files of a release, and can push the
-//! images too.
+//! `cargo images` pushes both images to a registry. `cargo artifacts` writes all files of a release, and can push and
+//! sign its images and charts too.
 
-use crate::process::{output, program};
-use crate::programs::{self, Build, NODE, OPERATOR, PLUGIN, RELAY, cargo, workspace};
-use crate::progress::{say, step};
+use crate::process::{find, output, program};
+use crate::programs::{self, Build, NODE, OPERATOR, PLUGIN, RELAY, workspace};
+use crate::progress::step;
 use crate::release::images::{self, Architecture};
-use crate::release::manifest;
-use crate::{binaries, host, python, typescript};
-use anyhow::{Context, Result, ensure};
+use crate::release::licenses::{self, LICENSE, NOTICES};
+use crate::release::{VERSION, charts, components, manifest, sbom};
+use crate::{host, python, typescript};
+use anyhow::{Result, ensure};
 use clap::Args;
-use serde_json::json;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Binaries that are published for download.
 const DOWNLOADS: [&str; 2] = [NODE, PLUGIN];
-/// Lists the pushed images with their digests, for signing.
-const PUSHED: &str = "images.txt";
-const CHECKSUMS: &str = "SHA256SUMS";
-const CHARTS: [&str; 2] = ["taskstore-crds", "taskstore"];
+/// Lists the pushed images and charts with their digests.
+pub const PUSHED: &str = "digests.txt";
+pub const CHECKSUMS: &str = "SHA256SUMS";
 
 /// How images are built and pushed.
 #[derive(Args, Clone, Copy, Debug, Default)]
@@ -36,9 +34,9 @@ pub struct BuildOptions {
 pub struct Images {
     /// Registry and optional path, such as `registry.example.com/team`
     #[arg(long = "push", value_name = "REGISTRY")]
-    registry: String,
+    pub registry: String,
     #[command(flatten)]
-    how: BuildOptions,
+    pub how: BuildOptions,
 }
 
 #[derive(Args, Debug)]
@@ -46,9 +44,12 @@ pub struct Artifacts {
     /// Registry that the images are pulled from, such as `registry.example.com/team`
     #[arg(long)]
     pub registry: String,
-    /// Push the images, and list them with their digests in `images.txt`
+    /// Push the images and charts, and list their digests in `digests.txt`
     #[arg(long)]
     pub push: bool,
+    /// Sign the images, the charts and `SHA256SUMS` with keyless cosign
+    #[arg(long, requires = "push")]
+    pub sign: bool,
     /// Output directory. It must be empty or hold an earlier release, which is replaced [default: target/artifacts]
     #[arg(long)]
     pub into: Option<PathBuf>,
@@ -68,11 +69,10 @@ pub async fn push(settings: &Images) -> Result<()> {
     host::ensure_packages(&[("buildah", "buildah")]).await?;
     let here = [Architecture::here()?];
     let built = programs::compile_for(build(settings.how), &[NODE, RELAY, OPERATOR], &here).await?;
-    for name in [NODE, OPERATOR] {
-        let reference = reference(&registry, name);
-        let archive = images::archive(&reference, name, &built[0], here[0]).await?;
-        publish(&reference, &[archive], settings.how).await?;
-    }
+    let licenses = licenses::collect(&components::find(&here).await?)?;
+    let work = tempfile::tempdir()?;
+    write_images(&registry, &built[0], here[0], licenses.path(), work.path()).await?;
+    push_images(&registry, &here, work.path(), settings.how).await?;
     let file = programs::target_dir().await?.join("install.yaml");
     fs::write(&file, install_yaml(&registry)?)?;
     println!("kubectl apply -f {}", file.display());
@@ -89,6 +89,10 @@ pub async fn write(settings: &Artifacts) -> Result<PathBuf> {
             "--tag is {tag}, but the crate version is {VERSION}"
         );
     }
+    ensure!(
+        !settings.sign || find("cosign").is_some(),
+        "--sign needs cosign on the PATH"
+    );
     let architectures = match settings.native_only {
         true => vec![Architecture::here()?],
         false => vec![Architecture::here()?, Architecture::other()?],
@@ -113,14 +117,26 @@ pub async fn write(settings: &Artifacts) -> Result<PathBuf> {
     fs::write(dir.join("install.yaml"), install_yaml(&registry)?)?;
     tokio::try_join!(
         binaries_and_images(settings, &registry, &architectures, &dir),
-        charts(&registry, &dir),
+        charts::package(&registry, &dir),
         wheel(&dir),
         npm_archive(&dir),
-        sbom(&dir),
     )?;
+    // Nothing is published until everything is built.
+    let mut pushed = Vec::new();
+    if settings.push {
+        pushed = push_images(&registry, &architectures, &dir, settings.how).await?;
+        for chart in charts::NAMES {
+            let push = charts::push(chart, &dir, &registry, settings.how.plain_http);
+            pushed.push(step(&format!("Push the chart {chart}"), push).await?);
+        }
+        fs::write(dir.join(PUSHED), pushed.join("\n") + "\n")?;
+    }
     let mut sums = program("sh", ["-c", "sha256sum -- *"]);
     let sums = output(sums.current_dir(&dir)).await?;
     fs::write(dir.join(CHECKSUMS), sums)?;
+    if settings.sign {
+        step("Sign the release", sign(&pushed, &dir)).await?;
+    }
     Ok(dir)
 }
 
@@ -133,116 +149,95 @@ async fn binaries_and_images(
     host::ensure_packages(&[("buildah", "buildah")]).await?;
     let names = [NODE, RELAY, OPERATOR, PLUGIN];
     let built = programs::compile_for(build(settings.how), &names, architectures).await?;
-    let made_for = || architectures.iter().zip(&built);
-    for (architecture, built) in made_for() {
+    let components = components::find(architectures).await?;
+    fs::write(dir.join(sbom::FILE), sbom::render(&components))?;
+    let licenses = licenses::collect(&components)?;
+    for (architecture, built) in architectures.iter().zip(&built) {
         for name in DOWNLOADS {
-            let file = format!("{name}-{VERSION}-linux-{}", architecture.oci);
-            fs::copy(built.join(name), dir.join(file))?;
+            let file = dir.join(format!(
+                "{name}-{VERSION}-linux-{}.tar.gz",
+                architecture.oci
+            ));
+            let mut tar = program("tar", ["--owner=0", "--group=0", "-czf"]);
+            tar.arg(file).arg("-C").arg(built).arg(name);
+            output(tar.arg("-C").arg(licenses.path()).args([LICENSE, NOTICES])).await?;
         }
+        write_images(registry, built, *architecture, licenses.path(), dir).await?;
     }
-    let mut pushed = String::new();
+    Ok(())
+}
+
+/// Writes both images of one architecture to `dir`, as OCI archives.
+async fn write_images(
+    registry: &str,
+    binaries: &Path,
+    architecture: Architecture,
+    licenses: &Path,
+    dir: &Path,
+) -> Result<()> {
+    for name in [NODE, OPERATOR] {
+        // Without the registry in its name, the cached image serves every release of these binaries.
+        let base =
+            images::archive(&reference("localhost", name), name, binaries, architecture).await?;
+        let file = image_file(dir, name, architecture);
+        licenses::add_to_image(&base, licenses, &reference(registry, name), &file).await?;
+    }
+    Ok(())
+}
+
+/// Pushes both images from `dir`, and returns their names with their digests.
+async fn push_images(
+    registry: &str,
+    architectures: &[Architecture],
+    dir: &Path,
+    how: BuildOptions,
+) -> Result<Vec<String>> {
+    let mut pushed = Vec::new();
     for name in [NODE, OPERATOR] {
         let reference = reference(registry, name);
-        let mut archives = Vec::new();
-        for (architecture, built) in made_for() {
-            let archive = images::archive(&reference, name, built, *architecture).await?;
-            let file = format!("{name}-image-{VERSION}-linux-{}.tar", architecture.oci);
-            fs::copy(&archive, dir.join(file))?;
-            archives.push(archive);
-        }
-        if settings.push {
-            pushed += &publish(&reference, &archives, settings.how).await?;
-            pushed += "\n";
-        }
+        let archives = architectures.iter().map(|one| image_file(dir, name, *one));
+        let archives: Vec<PathBuf> = archives.collect();
+        let push = images::push(&reference, &archives, how.plain_http);
+        pushed.push(step(&format!("Push {reference}"), push).await?);
     }
-    if settings.push {
-        fs::write(dir.join(PUSHED), pushed)?;
-    }
-    Ok(())
+    Ok(pushed)
 }
 
-async fn publish(reference: &str, archives: &[PathBuf], how: BuildOptions) -> Result<String> {
-    let push = images::push(reference, archives, how.plain_http);
-    step(&format!("Push {reference}"), push).await
+fn image_file(dir: &Path, name: &str, architecture: Architecture) -> PathBuf {
+    dir.join(format!(
+        "{name}-image-{VERSION}-linux-{}.tar",
+        architecture.oci
+    ))
 }
 
-/// Packages both charts with these images as their defaults.
-async fn charts(registry: &str, dir: &Path) -> Result<()> {
-    let helm = binaries::helm().await?;
-    let work = tempfile::tempdir()?;
-    for chart in CHARTS {
-        let source = workspace().join("charts").join(chart);
-        output(program("cp", ["--recursive"]).arg(source).arg(work.path())).await?;
-        let copy = work.path().join(chart);
-        let values = copy.join("values.yaml");
-        if chart == CHARTS[1] {
-            let mut text = fs::read_to_string(&values)?;
-            for name in [NODE, OPERATOR] {
-                let own = format!("repository: {name}\n");
-                ensure!(text.contains(&own), "{chart} does not contain {own:?}");
-                text = text.replace(&own, &format!("repository: {registry}/{name}\n"));
-            }
-            fs::write(&values, text)?;
-        }
-        let mut package = program(&helm, ["package", "--destination"]);
-        output(package.arg(dir).arg(copy)).await?;
+/// Inherits stdout and stderr, because outside a CI job cosign asks the user to log in.
+async fn sign(pushed: &[String], dir: &Path) -> Result<()> {
+    let mut in_registry = program("cosign", ["sign", "--yes"]);
+    in_registry.args(pushed);
+    let bundle = format!("--bundle={CHECKSUMS}.bundle");
+    let files = program("cosign", ["sign-blob", "--yes", &bundle, CHECKSUMS]);
+    for mut cosign in [in_registry, files] {
+        let status = cosign.current_dir(dir).status().await?;
+        ensure!(status.success(), "cosign failed: see above");
     }
     Ok(())
 }
 
+/// Builds from a copy, because a wheel can only include a license that is in the package's directory.
 async fn wheel(dir: &Path) -> Result<()> {
     host::ensure_packages(&[("python3-pip", "pip")]).await?;
+    let copy = tempfile::tempdir()?;
+    let source = workspace().join(python::PACKAGE).join(".");
+    output(program("cp", ["--recursive"]).arg(source).arg(copy.path())).await?;
+    licenses::copy_own(copy.path())?;
     let mut wheel = program("pip", ["wheel", "--quiet", "--no-deps", "--wheel-dir"]);
-    wheel.arg(dir).arg(workspace().join(python::PACKAGE));
-    output(&mut wheel).await.map(drop)
+    output(wheel.arg(dir).arg(copy.path())).await.map(drop)
 }
 
 /// The archive is renamed, because npm gives it the same file name as Helm gives the chart.
 async fn npm_archive(dir: &Path) -> Result<()> {
     let file = dir.join(format!("taskstore-npm-{VERSION}.tgz"));
     fs::copy(typescript::archive().await?, file)?;
-    Ok(())
-}
-
-/// Writes a CycloneDX SBOM of the binaries.
-async fn sbom(dir: &Path) -> Result<()> {
-    let mut tree = cargo(&["tree", "--locked", "--edges=normal", "--target=all"]);
-    tree.args(["--package=taskstore-node", "--package=taskstore-operator"]);
-    tree.arg("--package=taskstore-relay");
-    let text = output(tree.args(["--prefix=none", "--format={p}|{l}"])).await?;
-    let mut lines: Vec<&str> = text.lines().filter(|line| line.contains('|')).collect();
-    lines.sort_unstable();
-    lines.dedup();
-    let mut components = Vec::new();
-    for line in lines {
-        let (package, license) = line.split_once('|').context("the format has a bar")?;
-        let mut words = package.split_whitespace();
-        let (name, version) = (words.next(), words.next());
-        let (name, version) = name.zip(version).context("a package has a version")?;
-        let version = version.trim_start_matches('v');
-        // cargo marks a repeated package with `(*)`.
-        let license = license.trim_end_matches(" (*)").replace('/', " OR ");
-        let component = json!({
-            "type": "library",
-            "bom-ref": format!("{name}@{version}"),
-            "name": name,
-            "version": version,
-            "purl": format!("pkg:cargo/{name}@{version}"),
-            "licenses": [{"expression": license}],
-        });
-        if !components.contains(&component) {
-            components.push(component);
-        }
-    }
-    let list = json!({
-        "bomFormat": "CycloneDX",
-        "specVersion": "1.6",
-        "version": 1,
-        "metadata": {"component": {"type": "application", "name": NODE, "version": VERSION}},
-        "components": components,
-    });
-    fs::write(dir.join("sbom.cdx.json"), format!("{list:#}\n"))?;
-    say(&format!("The SBOM lists {} packages", components.len()));
     Ok(())
 }
 

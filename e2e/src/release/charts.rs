@@ -1,10 +1,12 @@
-//! Lints and renders both charts with every values file in their `ci` directories, and parses the output as strictly as
-//! the API server.
+//! Checks, packages and pushes both Helm charts.
+//!
+//! The check lints and renders them with every values file in their `ci` directories, and parses the output as strictly
+//! as the API server.
 
 use crate::binaries;
 use crate::process::{output, program};
-use crate::programs::workspace;
-use crate::release::alerts;
+use crate::programs::{NODE, OPERATOR, workspace};
+use crate::release::{VERSION, alerts, licenses};
 use anyhow::{Context, Result, bail, ensure};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, Service, ServiceAccount};
@@ -16,7 +18,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_norway::{Deserializer, Value, from_value};
+use std::fs;
 use std::path::{Path, PathBuf};
+
+const OPERATOR_CHART: &str = "taskstore";
+pub const NAMES: [&str; 2] = ["taskstore-crds", OPERATOR_CHART];
 
 /// Release names and namespaces: the usual ones, and unusual but valid ones. YAML reads an unquoted `1e3` as a number.
 const RELEASES: [(&str, &str); 2] = [("taskstore", "taskstore-system"), ("2.store", "1e3")];
@@ -49,7 +55,7 @@ const WANTED: &[(&str, &[&str])] = &[
 
 pub async fn check() -> Result<()> {
     let helm = binaries::helm().await?;
-    for chart in ["taskstore-crds", "taskstore"] {
+    for chart in NAMES {
         let dir = workspace().join("charts").join(chart);
         for values in values(&dir)? {
             let given = values
@@ -76,9 +82,51 @@ pub async fn check() -> Result<()> {
     Ok(())
 }
 
+/// Packages both charts into `dir`, with the images in `registry` as their defaults.
+pub async fn package(registry: &str, dir: &Path) -> Result<()> {
+    let helm = binaries::helm().await?;
+    let work = tempfile::tempdir()?;
+    for chart in NAMES {
+        let source = workspace().join("charts").join(chart);
+        output(program("cp", ["--recursive"]).arg(source).arg(work.path())).await?;
+        let copy = work.path().join(chart);
+        licenses::copy_own(&copy)?;
+        if chart == OPERATOR_CHART {
+            let values = copy.join("values.yaml");
+            let mut text = fs::read_to_string(&values)?;
+            for name in [NODE, OPERATOR] {
+                let own = format!("repository: {name}\n");
+                ensure!(text.contains(&own), "{chart} does not contain {own:?}");
+                text = text.replace(&own, &format!("repository: {registry}/{name}\n"));
+            }
+            fs::write(&values, text)?;
+        }
+        let mut package = program(&helm, ["package", "--destination"]);
+        output(package.arg(dir).arg(copy)).await?;
+    }
+    Ok(())
+}
+
+/// Pushes a chart that is packaged in `dir`, and returns its name with its digest.
+///
+/// Charts go below `charts/`, because one has the same name and tag as the member image.
+pub async fn push(chart: &str, dir: &Path, registry: &str, plain_http: bool) -> Result<String> {
+    let mut push = program(binaries::helm().await?, ["push"]);
+    push.arg(dir.join(format!("{chart}-{VERSION}.tgz")))
+        .arg(format!("oci://{registry}/charts"))
+        .arg(format!("--plain-http={plain_http}"));
+    // Helm prints the digest on stdout or stderr, depending on its version.
+    let done = push.output().await.context("start helm")?;
+    let text = String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into_owned();
+    ensure!(done.status.success(), "`helm push` failed:\n{text}");
+    let digest = text.lines().find_map(|line| line.strip_prefix("Digest: "));
+    let digest = digest.with_context(|| format!("`helm push` printed no digest:\n{text}"))?;
+    Ok(format!("{registry}/charts/{chart}@{digest}"))
+}
+
 /// Returns each file of values, and `None` for the defaults.
 fn values(chart: &Path) -> Result<Vec<Option<PathBuf>>> {
-    let entries = std::fs::read_dir(chart.join("ci"))?;
+    let entries = fs::read_dir(chart.join("ci"))?;
     let files = entries.map(|entry| Ok(Some(entry?.path())));
     let mut files = files.collect::<Result<Vec<_>>>()?;
     files.push(None);
