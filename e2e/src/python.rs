@@ -131,14 +131,15 @@ fn skipped(report: &str) -> impl Iterator<Item = (&str, &str)> {
 async fn django(built: &Path) -> Result<()> {
     let package = workspace().join(PACKAGE);
     let project = fs::read_to_string(package.join("pyproject.toml"))?;
-    let pinned = [pin(&project, "django")?, pin(&project, "pytest")?];
+    let pinned = ["django", "flit_core", "pytest"].map(|name| pin(&project, name));
+    let pinned = pinned.into_iter().collect::<Result<Vec<_>>>()?;
     let key = Key::default().text(NEWER_PYTHON).text(&pinned.join(" "));
     let dir = cache::entry("conda", "django", &key, async |fresh| {
         step("Install a newer Python for Django (once)", async {
             let binaries =
                 conda::install(&fresh.join("environment"), &[NEWER_PYTHON, "pip"]).await?;
             let python = binaries.join("python3");
-            output(program(&python, ["-m", "pip", "install", "-q"]).args(pinned)).await?;
+            output(program(&python, ["-m", "pip", "install", "-q"]).args(&pinned)).await?;
             // The link is relative, because the cache renames the directory.
             Ok(symlink(
                 python.strip_prefix(&fresh)?,

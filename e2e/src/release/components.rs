@@ -122,6 +122,8 @@ struct DependencyKind {
 }
 
 /// Follows normal dependencies from the released crates. Macros run only in the compiler, so they are left out.
+///
+/// The result has a few crates too many, because Cargo also reports optional dependencies that a weak feature names.
 fn linked(metadata: Metadata) -> Vec<Crate> {
     let nodes = metadata.resolve.nodes.into_iter();
     let edges: HashMap<_, _> = nodes.map(|node| (node.id, node.deps)).collect();
