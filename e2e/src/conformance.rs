@@ -37,7 +37,7 @@ pub async fn check(seed: Option<String>) -> Result<()> {
     for (client, words) in drivers {
         cases.env(format!("TASKSTORE_DRIVER_{client}"), command_line(&words));
     }
-    output(&mut cases).await.map(drop)
+    crate::python::pytest(&mut cases).await
 }
 
 /// Quotes the words as a shell would read them.

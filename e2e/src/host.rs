@@ -44,7 +44,7 @@ pub async fn ensure_packages(packages: &[(&str, &str)]) -> Result<()> {
         return Ok(());
     }
     let list = missing.join(" ");
-    if !is_debian() {
+    if !is_debian() || require_root().is_err() {
         bail!("missing packages (Debian names): {list}\nInstall them and try again");
     }
     say(&format!("Installing missing Debian packages: {list}"));

@@ -10,9 +10,12 @@
 //! [`verify`] runs all checks, including those that need no cluster. [`docs`] turns the manual's examples into test
 //! scripts. Third-party tools come from [`binaries`] and [`host`], and build results are kept in [`cache`].
 
+pub mod advisories;
+pub mod baseline;
 pub mod binaries;
 pub mod cache;
 pub mod cluster;
+pub mod conda;
 pub mod conformance;
 pub mod demo;
 pub mod docs;
@@ -25,6 +28,7 @@ pub mod programs;
 pub mod progress;
 pub mod python;
 pub mod release;
+pub mod skips;
 pub mod tests;
 pub mod typescript;
 pub mod ui;

@@ -20,8 +20,12 @@ struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Command {
+    /// Check the dependencies for known vulnerabilities
+    Advisories(e2e::advisories::Options),
     /// Build a release: images, binaries, charts, `install.yaml`, the Python package and checksums
     Artifacts(artifacts::Artifacts),
+    /// Build the earlier binary of the upgrade test, and print its path
+    Baseline,
     /// Manage a local Kubernetes cluster with an S3 server
     ///
     /// Pods reach the S3 server at https://s3.bucket.svc:7070, and this machine at https://198.18.0.3:7070, with
@@ -91,9 +95,11 @@ async fn main() -> ExitCode {
 
 async fn run(command: Command) -> Result<ExitCode> {
     match command {
+        Command::Advisories(options) => e2e::advisories::check(&options).await?,
         Command::Artifacts(settings) => {
             println!("{}", artifacts::write(&settings).await?.display())
         }
+        Command::Baseline => println!("{}", e2e::baseline::binary().await?.display()),
         Command::Cluster(command) => cluster(command).await?,
         Command::Demo(settings) => return demo::main(&settings).await,
         Command::Operator(selection) => operator_only::main(&selection).await?,

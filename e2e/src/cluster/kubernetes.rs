@@ -3,7 +3,8 @@
 
 use crate::binaries::{FAST_BUILD_FLAGS, go, go_version};
 use crate::cache::{self, Key};
-use crate::process::{find, output, program};
+use crate::conda;
+use crate::process::output;
 use crate::programs::harness;
 use crate::progress::{say, step};
 use anyhow::{Context, Result, bail};
@@ -17,7 +18,6 @@ const PACKAGED: &str = "1.34";
 const BUILT: &str = "1.35";
 const BUILT_EXACTLY: &str = "v1.35.4";
 
-const TOOLS: [&str; 4] = ["micromamba", "mamba", "conda", "pixi"];
 const PACKAGES: [&str; 6] = [
     "kubernetes-server=1.34.3",
     "kubernetes-node=1.34.3",
@@ -73,7 +73,7 @@ pub async fn components() -> Result<PathBuf> {
             return Ok(dir);
         }
         if chosen.is_some() {
-            let tools = TOOLS.join(", ");
+            let tools = conda::TOOLS.join(", ");
             bail!("Kubernetes {PACKAGED} comes from conda-forge, which requires one of {tools}");
         }
     }
@@ -92,13 +92,13 @@ pub async fn components() -> Result<PathBuf> {
 pub async fn packages() -> Option<PathBuf> {
     static DIR: OnceCell<Option<PathBuf>> = OnceCell::const_new();
     let dir = DIR.get_or_init(async || {
-        let tool = TOOLS.into_iter().find(|tool| find(tool).is_some())?;
+        let tool = conda::tool()?;
         let key = PACKAGES
             .iter()
             .fold(Key::default(), |key, name| key.text(name));
         let fetched = cache::entry("conda", "kubernetes", &key, async |fresh| {
             let title = format!("Fetch Kubernetes {PACKAGED} with {tool} (once)");
-            step(&title, fetch(tool, &fresh)).await
+            step(&title, fetch(&fresh)).await
         });
         match fetched.await {
             Ok(dir) => Some(dir),
@@ -113,21 +113,9 @@ pub async fn packages() -> Option<PathBuf> {
     dir.await.clone()
 }
 
-async fn fetch(tool: &str, dir: &Path) -> Result<()> {
+async fn fetch(dir: &Path) -> Result<()> {
     let whole = dir.join("environment");
-    let programs = match tool {
-        "pixi" => {
-            let mut pixi = program(tool, ["global", "install", "--environment=kubernetes"]);
-            output(pixi.args(PACKAGES).env("PIXI_HOME", &whole)).await?;
-            whole.join("envs/kubernetes/bin")
-        }
-        _ => {
-            let mut create = program(tool, ["create", "--yes", "--quiet", "--override-channels"]);
-            create.args(["--channel=conda-forge", "--prefix"]);
-            output(create.arg(&whole).args(PACKAGES)).await?;
-            whole.join("bin")
-        }
-    };
+    let programs = conda::install(&whole, &PACKAGES).await?;
     for program in fs::read_dir(programs)? {
         let program = program?;
         fs::rename(program.path(), dir.join(program.file_name()))?;

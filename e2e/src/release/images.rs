@@ -167,14 +167,14 @@ impl Architecture {
 }
 
 /// Runs buildah with a temporary directory for its images, which is removed when this is dropped.
-struct Buildah(tempfile::TempDir);
+pub(super) struct Buildah(tempfile::TempDir);
 
 impl Buildah {
-    fn new() -> Result<Self> {
+    pub(super) fn new() -> Result<Self> {
         Ok(Self(tempfile::tempdir()?))
     }
 
-    async fn run(&self, arguments: &[&str]) -> Result<String> {
+    pub(super) async fn run(&self, arguments: &[&str]) -> Result<String> {
         let mut command = program("buildah", ["--storage-driver=vfs"]);
         command
             .arg(format!("--root={}", self.0.path().join("root").display()))

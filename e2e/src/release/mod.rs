@@ -3,5 +3,12 @@
 pub mod alerts;
 pub mod artifacts;
 pub mod charts;
+mod components;
+pub mod dry_run;
 pub mod images;
+mod licenses;
 pub mod manifest;
+pub mod registry;
+mod sbom;
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");

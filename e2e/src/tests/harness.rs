@@ -4,7 +4,6 @@ use super::TestContext;
 use crate::cluster::bucket;
 use crate::cluster::local::{self, Buckets, layout};
 use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT};
-use crate::progress::say;
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, ListParams};
@@ -60,7 +59,10 @@ pub async fn volumes(test: TestContext) -> Result<()> {
     test.measurements
         .add("two_pods_ready_seconds", start.elapsed().as_secs_f64());
     if !local::may_grow_volumes()? {
-        say("harness-volumes: skipping expansion, because root lacks CAP_SYS_RESOURCE");
+        crate::skips::record(
+            "expansion in harness-volumes",
+            "root lacks CAP_SYS_RESOURCE",
+        );
         return Ok(());
     }
     test.kubectl(&[

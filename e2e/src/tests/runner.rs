@@ -169,14 +169,11 @@ fn is_named(selection: &Selection, name: &str) -> bool {
 fn usable(entry: TestCase, cluster: &Cluster, asked: Selected) -> bool {
     let usable = entry.needs.met_by(cluster.kind, asked);
     if !usable {
-        say(&format!(
-            "{}: skipped, {}",
-            entry.name,
-            match cluster.kind {
-                Kind::External => "it needs the local cluster",
-                Kind::Local(_) => "it would destroy a cluster that this run did not create",
-            }
-        ));
+        let reason = match cluster.kind {
+            Kind::External => "it needs the local cluster",
+            Kind::Local(_) => "it would destroy a cluster that this run did not create",
+        };
+        crate::skips::record(entry.name, reason);
     }
     usable
 }

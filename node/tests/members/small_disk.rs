@@ -34,7 +34,7 @@ if [ ! -e "$go" ]; then
     wait $pid
     echo "ended with code $?"
     diff -rq "$prepared" "$volume" && echo "everything is as before"
-    mount -o remount,size=$((bytes + (64 << 20))) "$volume"
+    mount --options-mode ignore -o remount,size=$((bytes + (64 << 20))) "$volume"
     "$@" "$from" & pid=$!
     while [ ! -e "$go" ]; do sleep 0.05; done
 fi
@@ -110,6 +110,9 @@ async fn rewritten(cluster: &mut Cluster, prepared: &Path, is_too_small: bool) {
     let from = cluster.members[0].id;
     let (volume, go) = (cluster.data_dir(0), cluster.dir.path().join("go"));
     let mut command = Command::new("unshare");
+    if !rustix::process::geteuid().is_root() {
+        command.arg("--map-root-user");
+    }
     command
         .args(["--mount", "--propagation", "private"])
         .args(["--pid", "--fork", "--kill-child", "bash", "-c", SCRIPT])
