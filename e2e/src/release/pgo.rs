@@ -2,13 +2,15 @@
 //! a build that uses its profile.
 
 use crate::cache::{self, Key};
-use crate::process::{find, output, program};
+use crate::conda;
+use crate::process::{output, program};
 use crate::programs::{self, Build, NODE, cargo};
 use crate::progress::{say, step};
 use crate::release::images::Architecture;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
@@ -31,7 +33,6 @@ const OPTIMISE: [&str; 2] = [
 const UNMATCHED: [&str; 2] = ["no profile data available for function", "(hash mismatch)"];
 /// Some functions always lack a profile, because the linker leaves out libraries that nothing calls.
 const UNMATCHED_PERCENT_MAX: usize = 20;
-const CONDA_TOOLS: [&str; 3] = ["micromamba", "mamba", "conda"];
 
 /// Compiles a release's binaries, and returns the directory of each architecture. The first must be this machine's.
 pub async fn compile_release(
@@ -136,20 +137,20 @@ async fn llvm_profdata() -> Result<PathBuf> {
     if component.is_file() {
         return Ok(component);
     }
-    let tool = CONDA_TOOLS.into_iter().find(|tool| find(tool).is_some());
-    let tool = tool.context("llvm-profdata is missing: run `rustup component add llvm-tools`")?;
+    conda::tool().context("llvm-profdata is missing: run `rustup component add llvm-tools`")?;
     let rustc = output(&mut program("rustc", ["--version", "--verbose"])).await?;
     let package = format!("llvm-tools={}", field(&rustc, "LLVM version")?);
     let key = Key::default().text(&package);
     let dir = cache::entry("conda", "llvm-tools", &key, async |fresh| {
-        let mut create = program(tool, ["create", "--yes", "--quiet", "--override-channels"]);
-        create.args(["--channel=conda-forge", &package, "--prefix"]);
-        let create = output(create.arg(fresh.join("environment")));
-        let title = format!("Fetch {package} with {tool} (once)");
-        step(&title, create).await.map(drop)
+        let (environment, packages) = (fresh.join("environment"), [package.as_str()]);
+        let install = conda::install(&environment, &packages);
+        let binaries = step(&format!("Fetch {package} (once)"), install).await?;
+        // The link is relative, because the cache renames the directory.
+        let relative = binaries.strip_prefix(&fresh)?;
+        Ok(symlink(relative, fresh.join("bin"))?)
     })
     .await?;
-    Ok(dir.join("environment").join(BINARY))
+    Ok(dir.join(BINARY))
 }
 
 /// Returns the value in the line `name: value`.
