@@ -1,0 +1,53 @@
+//! Frees memory at the leader's request, by deleting finished tasks and tombstones early. The command carries its
+//! cutoffs, so every member deletes the same rows, whatever its own memory use.
+
+use serde::{Deserialize, Serialize};
+
+use crate::index::first_until;
+use crate::model::{Seq, WallTime};
+use crate::store::State;
+
+pub const EVICTION_LEVEL: u32 = 6;
+/// Tasks that one command deletes, and likewise tombstones. Changing it requires a new feature level.
+const ROWS_MAX: usize = 2_000;
+
+/// Spares dead letters that can be retried, and results that an unfinished parent may read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Evict {
+    /// Tasks that finished at or before this wall time are deleted, oldest first.
+    pub finished_until_ms: u64,
+    /// The memory that the newest tombstones may keep.
+    pub tombstone_bytes_max: u64,
+}
+
+impl State {
+    /// Whether the command would delete anything.
+    pub fn can_evict(&self, evict: Evict) -> bool {
+        self.next_to_evict(evict).is_some() || self.has_excess_tombstones(evict)
+    }
+
+    pub(crate) fn evict(&mut self, evict: Evict) {
+        for _ in 0..ROWS_MAX {
+            let Some(seq) = self.next_to_evict(evict) else {
+                break;
+            };
+            self.delete(seq);
+        }
+        for _ in 0..ROWS_MAX {
+            let oldest = self.record_index.tombstones.first().cloned();
+            let Some(oldest) = oldest.filter(|_| self.has_excess_tombstones(evict)) else {
+                break;
+            };
+            self.take_row(&oldest);
+            self.set_compacted(oldest.namespace, oldest.revision);
+        }
+    }
+
+    fn next_to_evict(&self, evict: Evict) -> Option<Seq> {
+        first_until(&self.index.finished, WallTime(evict.finished_until_ms))
+    }
+
+    fn has_excess_tombstones(&self, evict: Evict) -> bool {
+        self.record_index.tombstone_bytes > evict.tombstone_bytes_max
+    }
+}
