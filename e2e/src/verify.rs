@@ -89,6 +89,7 @@ fn checks() -> Vec<Check> {
         "azure" "backups against the Azure Storage emulator" => |_| azure();
         "upgrade" "a rolling update under load, from the older binary in TASKSTORE_EARLIER" => |_| upgrade();
         "ipv6" "three members on the IPv6 loopback address" => |_| ipv6();
+        "memory" "members under a real memory limit" => |_| memory();
         "workflow" "lints of the release workflow" => |_| workflow();
         "charts" "Helm charts, alerts and charts/install.yaml" => |_| charts();
         "images" "both images contain only their binaries and run as non-root; with --all, their size" => image_contents;
@@ -225,6 +226,14 @@ async fn ipv6() -> Result<()> {
     }
     let mut test = cargo(&["quick-test", "--workspace", "--test", "members"]);
     succeeded(test.args(["--", "--ignored", "ipv6::"])).await
+}
+
+async fn memory() -> Result<()> {
+    if !rustix::process::geteuid().is_root() {
+        bail!(Skipped("creating cgroups needs root"));
+    }
+    let mut test = cargo(&["quick-test", "--workspace", "--test", "members"]);
+    succeeded(test.args(["--", "--ignored", "memory::"])).await
 }
 
 async fn workflow() -> Result<()> {

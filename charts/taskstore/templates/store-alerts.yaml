@@ -52,6 +52,23 @@ spec:
             summary: {{ include "taskstore.store" "is rejecting new tasks because the disk of {{ $labels.pod }} is nearly full." }}
             description: Increase spec.storage.size of the TaskStoreCluster, or settle tasks.
             runbook_url: {{ include "taskstore.page" (list . "monitoring.md#disk") }}
+        # Only the leader rejects creates. A slowly draining store reopens for moments, hence the range.
+        - alert: TaskStoreMemoryFull
+          expr: max by (namespace, taskstore_dev_cluster) (max_over_time(taskstore_memory_full[2m]) and taskstore_raft_leads == 1) > 0
+          for: 3m
+          labels: {severity: critical}
+          annotations:
+            summary: {{ include "taskstore.store" "is rejecting new tasks because its memory is full." }}
+            description: Raise spec.resources.limits.memory of the TaskStoreCluster, add workers, or delete tasks or records.
+            runbook_url: {{ include "taskstore.page" (list . "monitoring.md#memory") }}
+        - alert: TaskStoreMemoryNearlyFull
+          expr: max by (namespace, taskstore_dev_cluster) (taskstore_memory_data_bytes / (taskstore_memory_budget_bytes > 0)) > 0.8
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: {{ include "taskstore.store" "uses {{ $value | humanizePercentage }} of its memory budget." }}
+            description: Near the budget, completed tasks are deleted early, and then new tasks are rejected. Raise spec.resources.limits.memory, or shorten retention.
+            runbook_url: {{ include "taskstore.page" (list . "monitoring.md#memory") }}
         - alert: TaskStoreNearlyFull
           expr: max by (namespace, taskstore_dev_cluster) (sum by (namespace, taskstore_dev_cluster, pod) (taskstore_tasks)) / 4e6 > 0.9 or max by (namespace, taskstore_dev_cluster) (taskstore_payload_bytes) / 2 ^ 32 > 0.9 or max by (namespace, taskstore_dev_cluster) (taskstore_records) / 2e6 > 0.9 or max by (namespace, taskstore_dev_cluster) (taskstore_record_bytes) / 2 ^ 28 > 0.9
           for: 5m

@@ -118,6 +118,29 @@ tests:
               description: No worker is claiming from the queue, or higher-priority tasks are starving this one.
               runbook_url: https://docs.example.com/taskstore/docs/monitoring.md#growing-backlog
 
+  - name: memory alerts need a full leader, or a budget
+    interval: 1m
+    input_series:
+      - {series: taskstore_operator_leads, values: 1x10}
+      # It reopens between scrapes.
+      - {series: 'taskstore_memory_full{namespace="shop",taskstore_dev_cluster="full",pod="full-1"}', values: 1 0 1 0 1 0 1 0 1 0 1}
+      - {series: 'taskstore_raft_leads{namespace="shop",taskstore_dev_cluster="full",pod="full-1"}', values: 1x10}
+      # Only a follower is full.
+      - {series: 'taskstore_memory_full{namespace="shop",taskstore_dev_cluster="near",pod="near-2"}', values: 1x10}
+      - {series: 'taskstore_raft_leads{namespace="shop",taskstore_dev_cluster="near",pod="near-2"}', values: 0x10}
+      - {series: 'taskstore_memory_data_bytes{namespace="shop",taskstore_dev_cluster="near",pod="near-1"}', values: 81x10}
+      - {series: 'taskstore_memory_budget_bytes{namespace="shop",taskstore_dev_cluster="near",pod="near-1"}', values: 100x10}
+      - {series: 'taskstore_memory_data_bytes{namespace="shop",taskstore_dev_cluster="roomy",pod="roomy-1"}', values: 80x10}
+      - {series: 'taskstore_memory_budget_bytes{namespace="shop",taskstore_dev_cluster="roomy",pod="roomy-1"}', values: 100x10}
+      - {series: 'taskstore_memory_data_bytes{namespace="shop",taskstore_dev_cluster="unlimited",pod="unlimited-1"}', values: 81x10}
+      - {series: 'taskstore_memory_budget_bytes{namespace="shop",taskstore_dev_cluster="unlimited",pod="unlimited-1"}', values: 0x10}
+    promql_expr_test:
+      - expr: count by (alertname, taskstore_dev_cluster) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - {labels: '{alertname="TaskStoreMemoryFull", taskstore_dev_cluster="full"}', value: 1}
+          - {labels: '{alertname="TaskStoreMemoryNearlyFull", taskstore_dev_cluster="near"}', value: 1}
+
   - name: a queue alerts at 80 % of its length or size limit
     interval: 1m
     input_series:

@@ -81,6 +81,8 @@ pub struct Config {
     pub raft: Timings,
     /// Disk space reserved for the log.
     pub log_budget_bytes: u64,
+    /// Overrides the cgroup's memory limit. 0 means no limit.
+    pub memory_limit_bytes: Option<u64>,
     /// Contains one subdirectory for each set of credentials that a backup may name.
     pub backup_credentials_dir: Option<PathBuf>,
     /// Whether to open the volume read-only, report on it and serve nothing else.
@@ -121,6 +123,7 @@ impl Config {
             ports: Ports::default(),
             raft: Timings::default(),
             log_budget_bytes: 1 << 30,
+            memory_limit_bytes: None,
             backup_credentials_dir: None,
             inspect: false,
             rewrite_from: None,

@@ -10,6 +10,7 @@
 //! parts once the volume is accepted.
 
 pub mod backups;
+pub mod cgroup;
 pub mod changes;
 pub mod config;
 mod level;

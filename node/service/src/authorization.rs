@@ -225,6 +225,7 @@ impl Requirements {
             | Command::SetAccess(_)
             | Command::SetTakeover(_)
             | Command::Drain(_)
+            | Command::Evict(_)
             | Command::Schedule(ScheduleChange::Tick(_) | ScheduleChange::TickAll(_)) => {
                 self.require(permission, Scope::Store)
             }

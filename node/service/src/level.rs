@@ -75,6 +75,7 @@ pub fn of_command(command: &Command) -> u32 {
         Command::CreateLinked(_) | Command::Schedule(_) => 3,
         Command::SetAccess(_) => 5,
         Command::SetTakeover(_) | Command::Drain(_) => TAKEOVER_LEVEL,
+        Command::Evict(_) => state::commands::EVICTION_LEVEL,
         Command::WithCaller(inner) => of_command(&inner.command).max(5),
     }
 }

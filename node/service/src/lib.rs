@@ -24,6 +24,7 @@ mod handlers;
 pub mod legacy;
 pub mod level;
 mod long_poll;
+pub mod memory;
 pub mod metrics;
 pub mod proposer;
 pub mod recent_stats;
@@ -84,6 +85,7 @@ pub struct Service {
     access_rules: AccessRules,
     admission: watch::Receiver<Admission>,
     clearance: Clearance,
+    memory: memory::MemoryGuard,
     is_leaving: AtomicBool,
     recent: Arc<RecentStats>,
     /// Wall time of the newest state that this member has uploaded to a bucket.
@@ -151,6 +153,7 @@ impl Service {
             access_rules: state.rules(),
             admission: state.admission(),
             clearance: Clearance::default(),
+            memory: memory::MemoryGuard::default(),
             consensus,
             state,
             clock,

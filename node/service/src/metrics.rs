@@ -64,6 +64,10 @@ gauges! {
     log_shipped_index: "log_shipped_index", "Index of the last entry shipped to the bucket; 0 if this member is not shipping";
     log_unshipped_ms: "log_unshipped_milliseconds", "Log shipping lag (the current RPO) by the store's clock; until the bucket responds, the whole log counts as unshipped";
     resident_bytes: "resident_bytes", "Resident memory of the process";
+    memory_limit_bytes: "memory_limit_bytes", "Memory limit of this member; 0 if it has none";
+    memory_budget_bytes: "memory_budget_bytes", "Size of the data at which the store is full; 0 without a memory limit";
+    memory_data_bytes: "memory_data_bytes", "Estimated memory of tasks, records and schedules, excluding payloads";
+    memory_full: "memory_full", "1 while this member's memory is full; the leader then rejects creates";
     disk_high_water: "disk_high_water", "1 while this member's disk is nearly full";
     clock_jump_ignored_ms: "clock_step_refused_milliseconds", "Size of the forward jump of the system clock that this member is ignoring";
     feature_level: "feature_level", "Active feature level of the cluster";

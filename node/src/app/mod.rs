@@ -153,6 +153,11 @@ async fn run_lifecycle(
         metrics.clone(),
     ));
     tokio::spawn(schedules::run(Arc::downgrade(&service)));
+    tokio::spawn(crate::background::memory::run(
+        Arc::downgrade(&service),
+        member.config.memory_limit_bytes,
+        metrics.clone(),
+    ));
     let (rules, client_tls) = (opened.store.rules(), ports.client_tls.clone());
     tokio::spawn(access::run(rules, ports.gate.clone(), client_tls));
     let snapshots = Snapshots::start(

@@ -6,5 +6,6 @@ pub mod disk_usage;
 pub mod fence;
 pub mod lagging_leader;
 pub mod lost_log;
+pub mod memory;
 pub mod reload;
 pub mod removal;

@@ -59,6 +59,7 @@ pub fn run(args: DevArgs) -> anyhow::Result<ExitCode> {
     config.client_tls = false;
     config.hosts = args.host.clone();
     config.standalone = true;
+    config.memory_limit_bytes = args.memory.memory_limit;
     if let Some(file) = &args.access {
         (config.access, config.tokens_dir) = access::read(file)?;
     }

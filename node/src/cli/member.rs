@@ -41,6 +41,7 @@ pub fn run(args: MemberArgs) -> anyhow::Result<ExitCode> {
         health: args.listen.health_port,
     };
     config.log_budget_bytes = args.log_budget_bytes;
+    config.memory_limit_bytes = args.memory.memory_limit;
     config.backup_credentials_dir = args.backup_credentials_dir;
     config.shutdown_delay_ms = args.shutdown_delay_ms;
     config.inspect = args.inspect;

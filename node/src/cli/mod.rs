@@ -20,6 +20,7 @@ pub mod dev;
 mod fields;
 pub mod lock;
 pub mod member;
+pub mod memory;
 mod output;
 pub mod queue;
 pub mod record;
@@ -219,6 +220,8 @@ pub struct MemberArgs {
     #[arg(long, default_value_t = 0)]
     pub shutdown_delay_ms: u64,
     #[command(flatten)]
+    pub memory: memory::MemoryLimit,
+    #[command(flatten)]
     pub listen: Listen,
 }
 
@@ -257,6 +260,8 @@ pub struct DevArgs {
     /// YAML file with access rules (RBAC); see docs/access.md. Without it, authorization is disabled.
     #[arg(long, value_name = "FILE")]
     pub access: Option<PathBuf>,
+    #[command(flatten)]
+    pub memory: memory::MemoryLimit,
     /// Client port (gRPC and HTTP).
     #[arg(long, default_value_t = Ports::default().client)]
     pub client_port: u16,

@@ -18,6 +18,7 @@ mod ipv6;
 mod levels;
 mod lists;
 mod lock_command;
+mod memory;
 mod proxy;
 mod queue_command;
 mod queue_limits;

@@ -58,6 +58,9 @@ impl Service {
         if may_grow && self.disk_high_water() {
             return Err(AttemptError::Final(Error::DiskHighWater));
         }
+        if may_grow && self.memory.is_full() {
+            Box::pin(self.admit_while_full(command, deadline)).await?;
+        }
         let encoded = self.proposer.encode(command, encoded)?;
         if may_grow && !self.consensus.budget().try_acquire(encoded.len()) {
             Box::pin(self.throttle(encoded.len(), deadline)).await?;
@@ -219,7 +222,7 @@ impl Service {
     }
 }
 
-fn commit_timeout(_: Elapsed) -> AttemptError {
+pub(crate) fn commit_timeout(_: Elapsed) -> AttemptError {
     AttemptError::Unknown("timed out waiting for the commit".into())
 }
 

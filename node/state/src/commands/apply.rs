@@ -99,6 +99,10 @@ impl State {
                 self.set_takeover(destination.map(|destination| destination.0));
                 Outcome::Done
             }
+            Command::Evict(evict) => {
+                self.evict(evict);
+                Outcome::Done
+            }
             Command::Drain(drain) => {
                 self.drain(drain);
                 Outcome::Done

@@ -82,6 +82,7 @@ pub enum Command {
     /// Allows a standby to take over. `None` withdraws the permission.
     SetTakeover(Option<Box<Encoded<v1::BackupDestination>>>),
     Drain(Drain),
+    Evict(super::Evict),
 }
 
 impl Command {

@@ -1,6 +1,7 @@
 //! Reads: get, list, watch and statistics. Nothing here changes the state.
 
 mod authorization;
+mod memory;
 mod queues;
 mod records;
 mod schedules;
@@ -8,6 +9,7 @@ mod selection;
 mod task_view;
 mod tasks;
 
+pub use self::memory::*;
 pub use self::queues::*;
 pub use self::records::*;
 pub use self::selection::*;

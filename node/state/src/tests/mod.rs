@@ -28,6 +28,7 @@ mod ids;
 mod incarnations;
 mod links;
 mod members;
+mod memory;
 mod model;
 mod namespaces;
 mod queues;
