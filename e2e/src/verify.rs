@@ -16,9 +16,9 @@ use std::time::Instant;
 use tokio::process::Command;
 
 /// The checks that `--no-cluster` skips.
-const NEED_ROOT: &[&str] = &["images", "release", "e2e"];
+const NEED_ROOT: &[&str] = &["memory", "images", "release", "e2e"];
 /// The checks that run only with `--all` or by name.
-const SLOW: &[&str] = &["upgrade", "release"];
+const SLOW: &[&str] = &["upgrade", "memory", "release"];
 
 #[derive(Args, Debug)]
 pub struct Selection {
@@ -100,6 +100,7 @@ fn checks() -> Vec<Check> {
         "azure" "backups against the Azure Storage emulator" => |_| azure();
         "upgrade" "a rolling update under load, from the oldest supported version" => |_| upgrade();
         "ipv6" "three members on the IPv6 loopback address" => |_| ipv6();
+        "memory" "members under a real memory limit" => |_| memory();
         "workflow" "lints of the GitHub workflows" => |_| workflows();
         "charts" "Helm charts, alerts and charts/install.yaml" => |_| charts();
         "images" "both images contain only their binaries and run as non-root; with --all, their size" => image_contents;
@@ -245,6 +246,14 @@ async fn ipv6() -> Result<()> {
     }
     let mut test = cargo(&["quick-test", "--workspace", "--test", "members"]);
     succeeded(test.args(["--", "--ignored", "ipv6::"])).await
+}
+
+async fn memory() -> Result<()> {
+    if !rustix::process::geteuid().is_root() {
+        bail!(Skipped("creating cgroups needs root"));
+    }
+    let mut test = cargo(&["quick-test", "--workspace", "--test", "members"]);
+    succeeded(test.args(["--", "--ignored", "memory::"])).await
 }
 
 /// Names the files, because actionlint finds them by itself only in a git checkout.
