@@ -11,7 +11,7 @@ use backup::bucket::destination::Destination;
 use backup::restore::RestoreSource;
 use limits::{LOG_BUDGET_BYTES_MIN, SHUTDOWN_DELAY_MS_MAX};
 use raft::config::Timings;
-use state::model::AccessRow;
+use state::model::{AccessRow, Namespaces};
 use storage::identity::Identity;
 use storage::types::MemberName;
 
@@ -48,6 +48,8 @@ pub struct RestoreRequest {
     pub is_closed: bool,
     /// Whether this is a standby, which follows the latest incarnation of the wanted store until it is promoted.
     pub follows: bool,
+    /// What a standby takes over.
+    pub namespaces: Namespaces,
     /// Where the restored store looks for a successor, if it allows takeover from its start.
     pub allow_takeover: Option<v1::BackupDestination>,
 }

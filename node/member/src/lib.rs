@@ -368,6 +368,9 @@ impl Member {
             restore: self.restore_status(),
             stamped: inspected.and_then(|found| found.stamped.as_ref().map(identity_message)),
             unknown_key: self.unknown_key.borrow().clone(),
+            ownership: running
+                .as_ref()
+                .and_then(|running| running.state.read(|state| state.ownership_status())),
             takeover: running.and_then(|running| self.takeover_status(&running)),
         }
     }

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | without a clearance | asks a serving leader or the bucket whether there is a successor |
 //! | leader | polls the bucket for a successor, and starts the drain when it finds one |
-//! | leader of a sealed store | ships the log, because the successor is waiting for the seal |
+//! | leader, after a seal | ships the log, because the successor is waiting for the seal |
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,9 +18,10 @@ use super::running::{AdminError, Running, SILENT_FOR};
 use super::shipping::{Shipping, ShippingSpec};
 use backup::error::{Access, Error};
 use backup::layout::Archive;
-use backup::standby::markers::{self, SuccessorRecord};
+use backup::standby::markers::{self, Records, SuccessorRecord};
 use service::clock::now_ms;
 use service::request;
+use state::State;
 use state::commands::{Command, Drain};
 use state::model::{Encoded, TAKEOVER_LEVEL, TakeoverPhase, TakeoverRow};
 
@@ -58,9 +59,9 @@ impl Member {
             let asked_at = Instant::now();
             let check = async {
                 let archive = target.archive(&self.config.member).await?;
-                markers::check_and_mark(&archive).await
+                markers::check_and_mark(&archive, running.last_record()).await
             };
-            if within_timeout(&target, check).await?.is_none() {
+            if within_timeout(&target, check).await?.is_empty() {
                 running.service.clearance().grant(asked_at);
             }
         }
@@ -111,6 +112,18 @@ impl Running {
         self.state.read(|state| state.takeover().cloned())
     }
 
+    fn last_record(&self) -> u32 {
+        self.state.read(|state| state.last_successor_record())
+    }
+
+    /// The log index at which this store's own latest split was sealed, or 0.
+    fn last_seal_index(&self) -> u64 {
+        let row = self.state.read(|state| state.ownership().cloned());
+        let row = row.filter(|row| row.last_record > 0);
+        row.and_then(|row| Some(row.splits.last()?.seal_index))
+            .unwrap_or(0)
+    }
+
     async fn commit_takeover(
         &self,
         wanted: Option<v1::BackupDestination>,
@@ -138,6 +151,7 @@ pub async fn run(member: Arc<Member>, running: Arc<Running>) {
         running: &running,
         connected: None,
         shipping: Shipping::default(),
+        shipped_index: 0,
     };
     // A slow bucket must not delay the renewal.
     tokio::select! {
@@ -165,6 +179,8 @@ struct Watcher<'a> {
     connected: Option<(Target, Archive)>,
     /// Separate from the operator's shipping job, which may be on another member or on none.
     shipping: Shipping,
+    /// How far that has got.
+    shipped_index: u64,
 }
 
 impl Watcher<'_> {
@@ -172,13 +188,22 @@ impl Watcher<'_> {
         let mut admission = self.running.state.admission();
         let mut role = self.running.consensus.watch_role();
         loop {
+            if !admission.borrow().allows_takeover() {
+                self.shipping.stop();
+            }
             if admission.wait_for(|it| it.allows_takeover()).await.is_err() {
                 return;
             }
             role.mark_unchanged();
             self.member.publish_readiness();
-            if let Some(row) = self.running.takeover() {
-                let problem = self.step(row).await.err().map(|error| error.to_string());
+            let read =
+                |state: &State| Some((state.takeover()?.clone(), state.last_successor_record()));
+            if let Some((row, last_record)) = self.running.state.read(read) {
+                let problem = self
+                    .step(row, last_record)
+                    .await
+                    .err()
+                    .map(|error| error.to_string());
                 self.report(problem.unwrap_or_default());
             }
             tokio::select! {
@@ -197,28 +222,32 @@ impl Watcher<'_> {
         }
     }
 
-    async fn step(&mut self, row: TakeoverRow) -> Result<(), Error> {
+    async fn step(&mut self, row: TakeoverRow, last_record: u32) -> Result<(), Error> {
         let target = self.member.takeover_target(&row.destination.0)?;
         let (leads, awaits_check) = (self.running.leads(), self.running.service.awaits_check());
+        self.ship_seal(&row.phase, &target);
         match row.phase {
-            TakeoverPhase::Sealed { .. } => {
-                let (running, spec) = (self.running.clone(), leads.then(|| unthrottled(target)));
-                self.shipping.configure(running, &self.member.backups, spec);
-            }
-            TakeoverPhase::Draining { successor, .. } if leads && awaits_check => {
-                self.drain(successor, 0).await;
+            TakeoverPhase::Sealed { .. } => {}
+            TakeoverPhase::Draining {
+                successor,
+                namespaces,
+                ..
+            } if leads && awaits_check => {
+                let record = SuccessorRecord {
+                    successor,
+                    drain_ms: 0,
+                    namespaces,
+                };
+                self.drain(last_record + 1, record).await;
             }
             _ if awaits_check => self.check(target).await?,
-            TakeoverPhase::Allowed if leads => {
+            phase if leads && phase.successor().is_none() => {
                 self.heartbeat().await;
-                if let Some(record) = self.find_successor(target, false).await? {
-                    // The process may have been paused during the request.
-                    let drain_ms = if self.running.service.awaits_check() {
-                        0
-                    } else {
-                        record.drain_ms
-                    };
-                    self.drain(record.successor, drain_ms).await;
+                let records = self.find_successors(target, false).await?;
+                // The process may have been paused during the request.
+                let is_late = self.running.service.awaits_check();
+                if phase == TakeoverPhase::Allowed || records.len() > 1 {
+                    self.drain_each(records, is_late).await;
                 }
             }
             TakeoverPhase::Allowed | TakeoverPhase::Draining { .. } => {}
@@ -226,28 +255,36 @@ impl Watcher<'_> {
         Ok(())
     }
 
-    /// The successor check. The successor may already be serving, so there is no time for a drain.
+    /// A sealed store ships for good. After a split, each leader ships until it knows that the bucket has the seal.
+    fn ship_seal(&mut self, phase: &TakeoverPhase, target: &Target) {
+        let shipped = self.shipping.shipped().and_then(|it| it.shipped_to);
+        self.shipped_index = shipped.map_or(self.shipped_index, |last| last.index);
+        let is_awaited = matches!(phase, TakeoverPhase::Sealed { .. })
+            || self.shipped_index < self.running.last_seal_index();
+        let spec = (is_awaited && self.running.leads()).then(|| unthrottled(target.clone()));
+        self.shipping
+            .configure(self.running.clone(), &self.member.backups, spec);
+    }
+
+    /// The successor check. A successor may already be serving, so there is no time for a drain.
     async fn check(&mut self, target: Target) -> Result<(), Error> {
         let (service, asked_at) = (&self.running.service, Instant::now());
         // Asking the leader first lets members restart during a bucket outage.
         let deadline = asked_at + LEADER_TIMEOUT;
-        let record = match service.leader_revision(deadline).await {
-            Ok(_) => None,
-            Err(_) => self.find_successor(target, true).await?,
+        let records = match service.leader_revision(deadline).await {
+            Ok(_) => Records::new(),
+            Err(_) => self.find_successors(target, true).await?,
         };
-        match record {
-            None => service.clearance().grant(asked_at),
-            Some(record) if self.running.leads() => self.drain(record.successor, 0).await,
-            Some(_) => {}
+        if records.is_empty() {
+            service.clearance().grant(asked_at);
+        } else if self.running.leads() {
+            self.drain_each(records, true).await;
         }
         Ok(())
     }
 
-    async fn find_successor(
-        &mut self,
-        target: Target,
-        is_check: bool,
-    ) -> Result<Option<SuccessorRecord>, Error> {
+    /// Returns the records that the state does not include yet.
+    async fn find_successors(&mut self, target: Target, is_check: bool) -> Result<Records, Error> {
         // A check connects again, because a directory that is no longer mounted would look like one without a record.
         let connected = self.connected.take();
         let connected = connected.filter(|(before, _)| *before == target && !is_check);
@@ -256,23 +293,41 @@ impl Watcher<'_> {
                 Some((_, archive)) => archive,
                 None => target.archive(&self.member.config.member).await?,
             };
-            let record = match is_check {
-                true => markers::check_and_mark(&archive).await?,
-                false => markers::successor(&archive.bucket, &archive.lineage.cluster_id).await?,
+            let (cluster_id, last) = (&archive.lineage.cluster_id, self.running.last_record());
+            let records = match is_check {
+                true => markers::check_and_mark(&archive, last).await?,
+                false => markers::records_after(&archive.bucket, cluster_id, last).await?,
             };
-            Ok((archive, record))
+            Ok((archive, records))
         };
-        let (archive, record) = within_timeout(&target, find).await?;
+        let (archive, records) = within_timeout(&target, find).await?;
         self.connected = Some((target, archive));
-        Ok(record)
+        Ok(records)
+    }
+
+    /// Only the last record gets its drain, because the standby of a later one may be a failover that will not wait.
+    async fn drain_each(&self, mut records: Records, is_late: bool) {
+        while let Some((number, mut record)) = records.pop_first() {
+            if is_late || !records.is_empty() {
+                record.drain_ms = 0;
+            }
+            self.drain(number, record).await;
+        }
     }
 
     /// After a failure, this or the next leader finds the record again.
-    async fn drain(&self, successor: String, drain_ms: u64) {
-        tracing::warn!(successor, drain_ms, "a standby is taking over");
+    async fn drain(&self, number: u32, record: SuccessorRecord) {
+        let SuccessorRecord {
+            successor,
+            drain_ms,
+            namespaces,
+        } = record;
+        tracing::warn!(successor, %namespaces, drain_ms, "a standby is taking over");
         let drain = Command::Drain(Drain {
             successor,
             drain_ms,
+            record: number,
+            namespaces,
         });
         log_failure(self.running.propose(drain).await);
     }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use crate::request::{Error, Request, Response, UnavailableCause};
 use crate::{AttemptError, Service, Standing, lock, unavailable};
-use state::model::Admission;
+use state::model::{Admission, Ownership};
 
 /// Half the time that a failover waits for the seal, so a member that was away for less still finds the successor in
 /// time.
@@ -71,10 +71,8 @@ impl Service {
     }
 
     /// Rejects a request that this member must not start as the leader.
-    pub(crate) fn admit_as_leader(&self) -> Result<(), AttemptError> {
-        if self.admission().is_sealed() {
-            return Err(Error::sealed().into());
-        }
+    pub(crate) fn admit_as_leader(&self, request: &Request) -> Result<(), AttemptError> {
+        self.check_serves(request)?;
         if self.awaits_check() {
             let reason = "the leader must first check the bucket for a standby that has taken over";
             return Err(unavailable(UnavailableCause::NotReady, reason).into());
@@ -92,22 +90,31 @@ impl Service {
         }
     }
 
-    /// Returns a future that ends a long poll when the store is sealed, since nothing else would wake it.
-    pub(crate) fn end_on_seal(
-        &self,
+    /// Returns a future that ends a long poll when the store or the namespace is sealed, since nothing else would wake
+    /// it.
+    pub(crate) fn end_on_seal<'a>(
+        &'a self,
         request: &Request,
-    ) -> impl Future<Output = Result<Response, Error>> + use<> {
+    ) -> impl Future<Output = Result<Response, Error>> + use<'a> {
         // The leases of a claim do not survive the takeover, but a transaction's writes do.
-        let may_have_written = matches!(request.content().0, Request::WriteRecords { .. });
+        let may_write = matches!(request.content().0, Request::WriteRecords { .. });
+        let namespace = request.namespace().cloned();
         let mut admission = self.admission.clone();
         async move {
-            // The wait cannot fail, because the service keeps the store open.
-            let _ = admission.wait_for(Admission::is_sealed).await;
-            Err(match may_have_written {
+            let check = |row: &Ownership| namespace.iter().try_for_each(|name| row.check(name));
+            let error = loop {
+                let current = *admission.borrow_and_update();
+                if let Err(error) = self.check_admission(current, check) {
+                    break error;
+                }
+                // The wait cannot fail, because the service keeps the store open.
+                let _ = admission.changed().await;
+            };
+            Err(match may_write {
                 true => Error::OutcomeUnknown {
-                    reason: Error::sealed().to_string(),
+                    reason: error.to_string(),
                 },
-                false => Error::sealed(),
+                false => error,
             })
         }
     }

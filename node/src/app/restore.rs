@@ -26,6 +26,7 @@ use backup::layout::lineage;
 use backup::progress::ProgressReporter;
 use backup::restore::reservations::{begin_reading, has_read, reserve};
 use backup::restore::{RestoreSummary, restore};
+use backup::standby::markers::add_splits;
 use member::config::RestoreRequest;
 use member::{Member, Phase, log_id};
 use state::State;
@@ -156,13 +157,20 @@ pub async fn fill(
     let identity = &successor.identity;
     let new_lineage = lineage(&identity.cluster_id, identity.incarnation)?;
     let is_claimed = request.claims_incarnation && reserve(&bucket, store, &new_lineage).await?;
+    // A copy for inspection is another store, even under the same cluster id.
+    let is_in_place = request.claims_incarnation && identity.cluster_id == *store;
     let reading = match request.claims_incarnation {
         true => None,
         false => begin_reading(&bucket, store).await,
     };
     let filled = async {
         let mut restored = restore(&bucket, &request.wanted, &dir, reporter).await?;
-        configure(&mut restored.rescued.state, request);
+        let state = &mut restored.rescued.state;
+        match is_in_place {
+            true => add_splits(&bucket, store, state).await?,
+            false => state.reset_successor_records(),
+        }
+        configure(state, request);
         tracing::info!(facts = ?restored.facts, is_claimed, "downloaded the backup");
         let facts = restored.facts.clone();
         write_receipt(volume, facts.clone(), is_claimed)?;

@@ -155,6 +155,7 @@ impl FormerMember {
         );
         if member.config.rewrite_any {
             rescued.state.reset_takeover();
+            rescued.state.reset_successor_records();
         }
         if let Some(destination) = &member.config.allow_takeover {
             rescued.state.allow_takeover(destination.clone());

@@ -32,6 +32,7 @@ pub async fn fill(
     let spec = StandbySpec {
         primary: request.wanted.lineage.cluster_id.clone(),
         own: successor.identity.lineage(),
+        namespaces: request.namespaces.clone(),
         dir: dir(volume),
         log_budget_bytes,
     };

@@ -4,7 +4,7 @@
 pub mod duration;
 pub mod flags;
 pub mod names;
-mod size;
+pub mod size;
 
 use anyhow::anyhow;
 use base64::Engine;

@@ -20,6 +20,7 @@ pub mod dev;
 mod fields;
 pub mod lock;
 pub mod member;
+pub mod namespace;
 mod output;
 pub mod queue;
 pub mod record;
@@ -83,6 +84,9 @@ pub enum Command {
     /// Configure, pause, inspect and delete queues.
     #[command(after_help = EXIT_CODES)]
     Queue(ClientArgs<queue::Action>),
+    /// Compare the load of namespaces, and delete those that a split has moved.
+    #[command(after_help = EXIT_CODES)]
+    Namespace(ClientArgs<namespace::Action>),
     /// List running tasks by worker.
     #[command(after_help = EXIT_CODES)]
     Workers(workers::WorkersArgs),
@@ -127,6 +131,7 @@ fn run(command: Command) -> ExitCode {
         Command::Dev(args) => dev::run(args),
         Command::Task(args) => member::block_on(args.run(task::execute)),
         Command::Queue(args) => member::block_on(args.run(queue::execute)),
+        Command::Namespace(args) => member::block_on(args.run(namespace::execute)),
         Command::Workers(args) => member::block_on(workers::run(args)),
         Command::Apply(args) => member::block_on(apply::run(args)),
         Command::Record(args) => member::block_on(record::run(args)),

@@ -92,7 +92,7 @@ async fn delete_until_empty(
     }
 }
 
-fn task_count(stats: &v1::QueueStatsResponse) -> u64 {
+pub(super) fn task_count(stats: &v1::QueueStatsResponse) -> u64 {
     let waiting = stats.scheduled + stats.pending + stats.available + stats.retryable;
     waiting + stats.running + stats.completed + stats.discarded + stats.cancelled
 }

@@ -26,6 +26,7 @@ use backup::progress::ProgressReporter;
 use backup::restore::RestoreSource;
 use backup::restore::reservations::highest;
 use member::config::RestoreRequest;
+use state::model::Namespaces;
 use storage::identity::{Content, Volume};
 use storage::log::Geometry;
 
@@ -77,6 +78,7 @@ pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
         claims_incarnation: false,
         is_closed: false,
         follows: false,
+        namespaces: Namespaces::default(),
         allow_takeover: None,
     };
     let volume = blank_volume(&args.data_dir)?;
@@ -95,6 +97,10 @@ fn blank_volume(data_dir: &Path) -> anyhow::Result<Arc<Volume>> {
         bail!("{} already contains a store", data_dir.display());
     }
     Ok(volume)
+}
+
+fn namespaces(patterns: &[String]) -> Result<Namespaces, Error> {
+    Namespaces::parse(patterns).map_err(|reason| Error::invalid("namespaces", reason.0))
 }
 
 fn recovery_target(index: Option<u64>, time_ms: Option<i64>) -> Result<RecoveryTarget, Error> {
@@ -168,6 +174,9 @@ pub struct RestoreSpec {
     /// Runs a standby, which finds the primary's latest incarnation itself.
     #[serde(default)]
     follow: bool,
+    /// Makes the standby a split of these namespaces.
+    #[serde(default)]
+    namespaces: Vec<String>,
 }
 
 impl FromStr for RestoreSpec {
@@ -189,7 +198,11 @@ impl RestoreSpec {
                 "must not be combined with backup or upto",
             ));
         }
+        if !self.follow && !self.namespaces.is_empty() {
+            return Err(Error::invalid("namespaces", "requires follow"));
+        }
         Ok(RestoreRequest {
+            namespaces: namespaces(&self.namespaces)?,
             credentials: Credentials::referred(dir, &self.credentials)?,
             from: Destination {
                 url: self.url,
@@ -256,6 +269,14 @@ mod tests {
             (
                 r#"{"url": "s3://b", "clusterId": "c", "incarnation": 1, "follow": true, "uptoIndex": 1}"#,
                 "follow",
+            ),
+            (
+                r#"{"url": "s3://b", "clusterId": "c", "incarnation": 1, "namespaces": ["a"]}"#,
+                "namespaces requires follow",
+            ),
+            (
+                r#"{"url": "s3://b", "clusterId": "c", "incarnation": 1, "follow": true, "namespaces": ["*"]}"#,
+                "namespaces must be namespace names",
             ),
         ];
         for (json, reason) in rows {

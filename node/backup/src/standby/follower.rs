@@ -11,6 +11,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use super::StandbySpec;
 use crate::download::download;
 use crate::error::Error;
 use crate::layout::{Archive, BackupName};
@@ -20,6 +21,7 @@ use crate::log::ship::read;
 use crate::manifest::Manifest;
 use crate::progress::ProgressReporter;
 use crate::restore::reservations::begin_reading;
+use state::model::Split;
 use storage::background::blocking;
 use storage::files::if_exists;
 use storage::identity::Lineage;
@@ -46,12 +48,15 @@ pub struct Follower {
     pub is_aligned: bool,
     /// The hash of that segment, if known.
     hash: Option<Hash>,
+    /// The standby's own cluster id.
+    successor: String,
 }
 
 impl Follower {
-    /// Loads the replica in `dir`. Returns `None` if there is none, or if it is unusable: the bucket can replace it.
-    pub async fn open(dir: &Path, log_bytes_max: u64) -> Option<Follower> {
-        let dir = dir.join(CURRENT);
+    /// Loads the standby's replica. Returns `None` if there is none, or if it is unusable: the bucket can replace it.
+    pub async fn open(spec: &StandbySpec) -> Option<Follower> {
+        let (dir, successor) = (spec.dir.join(CURRENT), spec.own.cluster_id.clone());
+        let log_bytes_max = spec.log_budget_bytes / 2;
         let opened = blocking(move || {
             let Some(base) = if_exists(fs::read(dir.join(BASE_FILE)))? else {
                 return io::Result::Ok(None);
@@ -62,6 +67,7 @@ impl Follower {
                 base,
                 is_aligned: false,
                 hash: None,
+                successor,
             }))
         });
         opened.await.unwrap_or_else(|error| {
@@ -102,19 +108,25 @@ impl Follower {
         Ok(fs::write(dir.join(BASE_FILE), base)?)
     }
 
-    /// Replaces the replica in `dir`, which must be closed, with the downloaded backup. After a crash in here, the
+    /// Replaces the standby's replica, which must be closed, with the downloaded backup. After a crash in here, the
     /// backup is downloaded again.
-    pub async fn replace(dir: &Path, log_bytes_max: u64) -> Result<Follower, Error> {
+    pub async fn replace(spec: &StandbySpec) -> Result<Follower, Error> {
+        let dir = &spec.dir;
         if_exists(fs::remove_dir_all(dir.join(CURRENT)))?;
         fs::rename(dir.join(NEXT), dir.join(CURRENT))?;
-        let opened = Follower::open(dir, log_bytes_max).await;
+        let opened = Follower::open(spec).await;
         Ok(opened.ok_or_else(|| io::Error::other("cannot load the downloaded backup"))?)
+    }
+
+    /// The standby's own split, once the primary has sealed it. The follower applies nothing after that.
+    pub fn sealed_split(&self) -> Option<&Split> {
+        self.replica.state().ownership()?.split_to(&self.successor)
     }
 
     /// Reads the segments that follow by name, without a listing. A deleted segment looks like an unwritten one here.
     /// Calls `each` after every segment.
     pub async fn poll(&mut self, archive: &Archive, each: impl Fn(&Follower)) -> Result<(), Error> {
-        loop {
+        while self.sealed_split().is_none() {
             let first_index = self.replica.last().index + 1;
             let segment = match read(archive, first_index).await {
                 Err(Error::Missing { .. }) => return Ok(()),
@@ -132,6 +144,7 @@ impl Follower {
             (self.is_aligned, self.hash) = (true, Some(segment.hash));
             each(self);
         }
+        Ok(())
     }
 
     /// Lists the log and reads it to the end of its chain. Returns whether another chain follows after a gap. Calls
@@ -155,6 +168,9 @@ impl Follower {
     }
 
     fn apply(&mut self, archive: &Archive, first_index: u64, entry: Entry) -> Result<(), Error> {
+        if self.sealed_split().is_some() {
+            return Ok(());
+        }
         (self.is_aligned, self.hash) = (false, None);
         let index = entry.log_id.index;
         self.replica.apply(entry).map_err(|error| {

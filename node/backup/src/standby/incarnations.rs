@@ -2,7 +2,7 @@
 
 use object_store::path::Path;
 
-use super::markers::is_marked;
+use super::markers::marker;
 use crate::bucket::Bucket;
 use crate::error::Error;
 use crate::layout::{Archive, lineage};
@@ -20,7 +20,13 @@ pub struct Incarnations {
     pub has_unmarked_later: bool,
 }
 
-pub async fn list(bucket: &Bucket, cluster_id: &str) -> Result<Incarnations, Error> {
+/// Ignores incarnations that began after the standby's own record. They never served its namespaces, and their copy of
+/// them may have been rolled back.
+pub async fn list(
+    bucket: &Bucket,
+    cluster_id: &str,
+    own_record: Option<u32>,
+) -> Result<Incarnations, Error> {
     let names = bucket.dirs(&Path::from(cluster_id)).await?;
     let lineages = names
         .iter()
@@ -31,19 +37,25 @@ pub async fn list(bucket: &Bucket, cluster_id: &str) -> Result<Incarnations, Err
     };
     let mut all: Vec<Archive> = lineages.map(archive).collect();
     all.sort_by_key(|archive| std::cmp::Reverse(archive.lineage.incarnation));
-    let mut has_unmarked_later = false;
+    let (mut unmarked, mut has_unmarked_later) = (Vec::new(), false);
     for (position, archive) in all.iter().enumerate() {
-        if is_marked(archive).await? {
-            return Ok(Incarnations {
-                marked: archive.lineage.incarnation,
-                candidates: all.split_off(position),
-                has_unmarked_later,
-            });
+        match marker(archive).await? {
+            Some(marker) if own_record.is_some_and(|own| own <= marker.last_record) => {}
+            Some(_) => {
+                return Ok(Incarnations {
+                    marked: archive.lineage.incarnation,
+                    candidates: all.split_off(position),
+                    has_unmarked_later,
+                });
+            }
+            None => {
+                has_unmarked_later |= !bucket.dirs(&archive.backups()).await?.is_empty();
+                unmarked.push(archive.clone());
+            }
         }
-        has_unmarked_later |= !bucket.dirs(&archive.backups()).await?.is_empty();
     }
     Ok(Incarnations {
-        candidates: all,
+        candidates: unmarked,
         ..Incarnations::default()
     })
 }

@@ -8,11 +8,14 @@
 //!
 //! A failover stops waiting for the seal after a while. The bucket records every step, so a standby may crash at any
 //! point, or even lose its volume.
+//!
+//! A split is the takeover of some namespaces. The standby follows the whole log, and drops the others at the end.
 
 mod follower;
 mod incarnations;
 pub mod markers;
 mod promotion;
+mod split;
 mod status;
 mod survey;
 
@@ -20,13 +23,13 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use taskstore_api::v1::{PromoteRequest, StandbyBlocker, StandbyPhase};
+use taskstore_api::v1::{PromoteRequest, StandbyBlocker, StandbyPhase, TakeoverPhase};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use self::follower::Follower;
 use self::incarnations::Incarnations;
-use self::markers::SuccessorRecord;
+use self::markers::{Records, SuccessorRecord};
 use self::promotion::{Facts, Step, next_step};
 use self::status::Obstacle;
 pub use self::status::StatusReporter;
@@ -35,6 +38,8 @@ use crate::error::Error;
 use crate::progress::ProgressReporter;
 use crate::restore::RestoreSummary;
 use crate::restore::reservations::{has_read, reserve};
+use state::State;
+use state::model::Namespaces;
 use storage::identity::Lineage;
 use storage::rewrite::RecoveredState;
 use storage::tiers::Tiers;
@@ -72,6 +77,7 @@ pub struct StandbySpec {
     pub primary: String,
     /// The store that this standby becomes.
     pub own: Lineage,
+    pub namespaces: Namespaces,
     /// The standby's files, which it continues from after a restart.
     pub dir: PathBuf,
     pub log_budget_bytes: u64,
@@ -90,8 +96,9 @@ pub struct Standby {
     download: ProgressReporter,
     follower: Option<Follower>,
     incarnations: Incarnations,
-    /// The successor record, once it names this standby.
-    record: Option<SuccessorRecord>,
+    records: Records,
+    /// The record that names this standby, and its number.
+    record: Option<(u32, SuccessorRecord)>,
     /// `None` makes the next round survey the bucket.
     surveyed_at: Option<Instant>,
     /// Whether the permission to write was tested since the last survey.
@@ -109,6 +116,7 @@ impl Standby {
             download,
             follower: None,
             incarnations: Incarnations::default(),
+            records: Records::new(),
             record: None,
             surveyed_at: None,
             can_write: false,
@@ -117,8 +125,9 @@ impl Standby {
         }
     }
 
-    /// Follows the primary until the promotion in `requests` is complete. Fails only if another standby was elected
-    /// (`Taken`), or if the incarnation is too low (`Outlived`). Applying entries blocks the thread.
+    /// Follows the primary until the promotion in `requests` is complete. Fails only if another standby has taken
+    /// the store (`Taken`), the split is impossible (`Invalid`) or the incarnation is too low (`Outlived`). Applying
+    /// entries blocks the thread.
     pub async fn run(
         mut self,
         connect: impl AsyncFn() -> Result<Bucket, Error>,
@@ -140,9 +149,8 @@ impl Standby {
                 Ok(Some(promoted)) => return Ok(promoted),
                 Ok(None) => Default::default(),
                 Err(Obstacle::Blocked(blocker, problem)) => (blocker, problem),
-                Err(Obstacle::Final(error)) => {
-                    if matches!(error, Error::Taken { .. }) {
-                        let blocker = StandbyBlocker::AnotherSuccessor;
+                Err(Obstacle::Final(blocker, error)) => {
+                    if blocker != StandbyBlocker::Unspecified {
                         self.status.set_blocker(blocker, error.to_string());
                     }
                     return Err(error);
@@ -150,9 +158,9 @@ impl Standby {
             };
             let pause = match blocker {
                 StandbyBlocker::Unspecified => self.pace().poll,
-                StandbyBlocker::TakeoverNotAllowed | StandbyBlocker::PrimarySilent => {
-                    FOLLOWING.poll
-                }
+                StandbyBlocker::TakeoverNotAllowed
+                | StandbyBlocker::PrimarySilent
+                | StandbyBlocker::NamespaceNotFound => FOLLOWING.poll,
                 _ => {
                     // New credentials take effect with a new connection.
                     connected = None;
@@ -192,11 +200,19 @@ impl Standby {
             );
         };
         let state = follower.replica.state();
+        let phase = match follower.sealed_split() {
+            Some(own) if own.has_deletions => return Err(split::deleted(&own.namespaces)),
+            Some(_) => TakeoverPhase::Sealed,
+            None => state.admission().takeover,
+        };
+        if self.record.is_none() {
+            split::check(&self.spec.namespaces, state, &self.records)?;
+        }
         let now_ms = jiff::Timestamp::now().as_millisecond().unsigned_abs();
         let step = next_step(Facts {
             request,
             is_elected: self.record.is_some(),
-            phase: state.admission().takeover,
+            phase,
             entry_age_ms: now_ms.saturating_sub(state.wall_time_ms()),
             is_superseded: self.incarnations.marked > follower.base.lineage.incarnation,
             has_unmarked_later: self.incarnations.has_unmarked_later,
@@ -227,15 +243,18 @@ impl Standby {
                 blocked(StandbyBlocker::PrimarySilent, problem.into())
             }
             Step::Elect { drain_ms } => {
-                let successor = own.cluster_id.clone();
                 let record = SuccessorRecord {
-                    successor,
+                    successor: own.cluster_id.clone(),
                     drain_ms,
+                    namespaces: self.spec.namespaces.clone(),
                 };
+                let numbers = self.records.keys().copied();
+                let number = numbers.fold(state.last_successor_record(), u32::max) + 1;
                 // The incarnations must be listed after the record exists, even if the response is lost.
                 self.surveyed_at = None;
-                self.accept(bucket, markers::elect(bucket, primary, &record).await?)?;
-                tracing::info!(drain_ms, "elected as the successor");
+                markers::elect(bucket, primary, number, &record).await?;
+                // If another standby won the number, the next round tries again.
+                self.read_records(bucket).await?;
                 Ok(None)
             }
             Step::Finish { lossless } => {
@@ -264,7 +283,7 @@ impl Standby {
             .into_iter()
             .try_for_each(fs::remove_file)?;
         let state = replica.state();
-        let facts = RestoreSummary {
+        let mut facts = RestoreSummary {
             lineage: base.lineage,
             backup: base.backup,
             log_id: replica.last(),
@@ -278,10 +297,27 @@ impl Standby {
         let (mut recovered, payloads) = replica.finish();
         recovered.state.reset_access();
         recovered.state.reset_takeover();
+        self.take_ownership(&mut recovered.state);
+        facts.tasks = recovered.state.task_rows();
         Ok(Promoted {
             facts,
             recovered,
             payloads,
         })
+    }
+
+    fn take_ownership(&self, state: &mut State) {
+        // After a failover, the state may lack the seals of earlier splits.
+        for (number, record) in self.records.range(state.last_successor_record() + 1..) {
+            if self.record.as_ref().is_some_and(|(own, _)| number < own) {
+                state.add_split(*number, record.split());
+            }
+        }
+        match &self.record {
+            Some((_, own)) if !own.namespaces.is_all() => {
+                state.keep_only(&own.successor, &own.namespaces);
+            }
+            _ => state.reset_successor_records(),
+        }
     }
 }

@@ -10,14 +10,15 @@ use crate::error::{Access, Error};
 pub enum Obstacle {
     /// The standby keeps trying.
     Blocked(StandbyBlocker, String),
-    /// Another standby was elected, or this member's incarnation is taken.
-    Final(Error),
+    /// The restore is rejected. The blocker is unspecified if only this member's incarnation is taken.
+    Final(StandbyBlocker, Error),
 }
 
 impl From<Error> for Obstacle {
     fn from(error: Error) -> Obstacle {
         let blocker = match &error {
-            Error::Taken { .. } | Error::Outlived { .. } => return Obstacle::Final(error),
+            Error::Taken { .. } => return Obstacle::Final(StandbyBlocker::AnotherSuccessor, error),
+            Error::Outlived { .. } => return Obstacle::Final(StandbyBlocker::Unspecified, error),
             Error::Newer { .. } => StandbyBlocker::MemberTooOld,
             Error::Local(_) => StandbyBlocker::Volume,
             Error::Forbidden { access, .. } | Error::Unsupported { access, .. }

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use super::Standby;
 use super::follower::Follower;
 use super::incarnations::{self, newest_backup};
-use super::markers::{self, SuccessorRecord};
+use super::markers;
 use super::promotion::failover_wait;
 use crate::bucket::Bucket;
 use crate::error::Error;
@@ -23,7 +23,7 @@ impl Standby {
         request: PromoteRequest,
     ) -> Result<bool, Error> {
         let now = Instant::now();
-        if let (Some(record), Promotion::Failover) = (&self.record, request.promotion()) {
+        if let (Some((_, record)), Promotion::Failover) = (&self.record, request.promotion()) {
             self.failover_at
                 .get_or_insert(now + failover_wait(record.drain_ms));
         }
@@ -58,27 +58,29 @@ impl Standby {
     /// With `is_last`, the result includes every write that the bucket has.
     async fn survey(&mut self, bucket: &Bucket, is_last: bool) -> Result<(), Error> {
         self.can_write = false;
-        // The record must be read first: an incarnation that is marked later has found it.
-        if let Some(record) = markers::successor(bucket, &self.spec.primary).await? {
-            self.accept(bucket, record)?;
-        }
-        self.incarnations = incarnations::list(bucket, &self.spec.primary).await?;
+        // The records must be read first: an incarnation that is marked later has found them.
+        self.read_records(bucket).await?;
+        let own_record = self.record.as_ref().map(|(number, _)| *number);
+        self.incarnations = incarnations::list(bucket, &self.spec.primary, own_record).await?;
         self.check_incarnation(bucket).await?;
         if self.follower.is_none() {
-            let opened = Follower::open(&self.spec.dir, self.log_bytes_max()).await;
+            let opened = Follower::open(&self.spec).await;
             self.follower = opened.filter(|own| own.base.lineage.cluster_id == self.spec.primary);
         }
         if let Some((archive, backup)) = self.later_incarnation().await? {
             self.load(&archive, &backup).await?;
         }
         let stall = self.pace().stall;
-        while let Some(follower) = &mut self.follower {
+        while let Some(follower) = &mut self.follower
+            && follower.sealed_split().is_none()
+        {
             let (archive, before) = (archive_of(bucket, follower), follower.replica.last());
             let each = |follower: &Follower| self.status.set_position(follower);
             let replayed = follower.replay(&archive, each).await;
             let last = follower.replica.last();
             let is_stalled = last == before && self.compared_at.elapsed() >= stall;
             match &replayed {
+                _ if follower.sealed_split().is_some() => break,
                 Ok(has_gap) if *has_gap || is_stalled || is_last => {}
                 Err(error) if error.is_final() => {}
                 _ => return replayed.map(drop),
@@ -100,15 +102,24 @@ impl Standby {
         Ok(())
     }
 
-    /// Fails unless the record names this standby.
-    pub(super) fn accept(&mut self, bucket: &Bucket, record: SuccessorRecord) -> Result<(), Error> {
-        if record.successor != self.spec.own.cluster_id {
+    /// Fails if another standby took the whole store before this one had a record.
+    pub(super) async fn read_records(&mut self, bucket: &Bucket) -> Result<(), Error> {
+        markers::list_records(bucket, &self.spec.primary, &mut self.records).await?;
+        let is_own = |successor: &str| successor == self.spec.own.cluster_id;
+        let mut records = self.records.iter();
+        let found = records.find(|(_, it)| is_own(&it.successor) || it.namespaces.is_all());
+        let Some((number, record)) = found else {
+            return Ok(());
+        };
+        if !is_own(&record.successor) {
             return Err(Error::Taken {
-                object: bucket.name_of(&markers::record_path(&self.spec.primary)),
+                object: bucket.name_of(&markers::record_path(&self.spec.primary, *number)),
                 reason: format!("the store {} has taken over", record.successor),
             });
         }
-        self.record = Some(record);
+        if self.record.replace((*number, record.clone())).is_none() {
+            tracing::info!(number, ?record, "elected as a successor");
+        }
         self.status.update(|status| {
             status.set_phase(StandbyPhase::Promoting);
             status.set_requested(Promotion::Switchover);
@@ -119,12 +130,10 @@ impl Standby {
     /// Fails early if the incarnation could not be reserved, so that it is replaced before writes pause.
     async fn check_incarnation(&self, bucket: &Bucket) -> Result<(), Error> {
         let (primary, incarnation) = (&self.spec.primary, self.spec.own.incarnation);
-        let highest = match self.record {
-            None => highest(bucket, primary).await?,
-            // The highest reservation may be this standby's own.
-            Some(_) => self.incarnations.marked,
-        };
-        match highest < incarnation {
+        let highest = highest(bucket, primary).await?;
+        // Once it is elected, the highest reservation may be this standby's own.
+        let may_be_own = self.record.is_some() && self.incarnations.marked < incarnation;
+        match highest < incarnation || highest == incarnation && may_be_own {
             true => Ok(()),
             false => Err(Error::Outlived {
                 object: bucket.name_of(&primary.as_str().into()),
@@ -153,12 +162,8 @@ impl Standby {
         tracing::info!(lineage = %archive.lineage, backup = %backup.name, "loading a backup");
         Follower::download(&self.spec.dir, archive, backup, &self.download).await?;
         self.follower = None;
-        self.follower = Some(Follower::replace(&self.spec.dir, self.log_bytes_max()).await?);
+        self.follower = Some(Follower::replace(&self.spec).await?);
         Ok(())
-    }
-
-    fn log_bytes_max(&self) -> u64 {
-        self.spec.log_budget_bytes / 2
     }
 }
 

@@ -23,16 +23,17 @@ impl LocalCluster {
         self.ship_log(shipper, bucket).await.map(drop)
     }
 
-    /// Starts a standby of this store, and waits until it has caught up.
+    /// Starts a standby of these namespaces, or of the whole store, and waits until it has caught up.
     pub async fn standby(
         &self,
         bucket: &Path,
         log_budget_bytes: u64,
+        namespaces: &[&str],
     ) -> anyhow::Result<LocalCluster> {
         let dir = self.dir.join(format!("standby-{log_budget_bytes}"));
         let mut standby =
             LocalCluster::without_members(self.binary.clone(), dir, self.incarnation + 1)?;
-        let spec = json!({"url": url(bucket), "clusterId": self.cluster_id, "incarnation": 1, "follow": true});
+        let spec = json!({"url": url(bucket), "clusterId": self.cluster_id, "incarnation": 1, "follow": true, "namespaces": namespaces});
         standby.arguments = vec![
             format!("--log-budget-bytes={log_budget_bytes}"),
             format!("--restore={spec}"),

@@ -1,6 +1,7 @@
-//! A standby under load: its lag, memory and disk usage, then a switchover to it and a failover from it.
+//! A standby under load: its lag, memory and disk usage, then a switchover to it and a failover from it. Also a
+//! split under load.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -61,12 +62,10 @@ struct Part {
 }
 
 impl Runner {
-    pub(super) async fn standby(&mut self) -> anyhow::Result<()> {
+    /// Fills the store, and lets it allow takeover. Returns it with its bucket.
+    async fn primary(&self, report: &mut Report) -> anyhow::Result<(&LocalCluster, PathBuf)> {
         let primary = self.store.as_ref().context("no store")?;
-        ensure!(
-            !primary.has_rbac,
-            "the standby scenario does not support --rbac"
-        );
+        ensure!(!primary.has_rbac, "this scenario does not support --rbac");
         let bucket = primary.dir.join("bucket");
         std::fs::create_dir_all(&bucket)?;
         let backlog = self.load(Kind::Cycle, 1, 1).await?;
@@ -74,46 +73,58 @@ impl Runner {
         primary
             .allow_takeover(primary.follower().await?, &bucket)
             .await?;
-        let mut report = Report::new("standby", self.print);
         report.add("pending_tasks", self.options.tasks);
         report.add("payload_bytes", self.options.payload_bytes);
+        Ok((primary, bucket))
+    }
+
+    pub(super) async fn standby(&mut self) -> anyhow::Result<()> {
+        let mut report = Report::new("standby", self.print);
+        let (primary, bucket) = self.primary(&mut report).await?;
 
         // With the smallest log, this one takes snapshots even in a short run.
-        let sampled = primary.standby(&bucket, LOG_BUDGET_BYTES_MIN).await?;
-        let mut standby = primary.standby(&bucket, LOG_BUDGET_BYTES).await?;
-        let (mut work, queue) = self.work(&primary.endpoints_with(&standby))?;
+        let sampled = primary.standby(&bucket, LOG_BUDGET_BYTES_MIN, &[]).await?;
+        let mut standby = primary.standby(&bucket, LOG_BUDGET_BYTES, &[]).await?;
+        let (work, queue) = self.work(NAMESPACE, &primary.endpoints_with(&standby))?;
         self.follow(primary, sampled, &work, &mut report).await?;
 
-        work.ledger.take_gap();
-        let facts = standby.promote(v1::Promotion::Switchover).await?;
-        let mut progress = work.ledger.progress.subscribe();
-        let created = progress.borrow().created;
-        progress.wait_for(|now| now.created > created).await?;
-        report.add(
-            "switchover_write_pause_ms",
-            work.ledger.take_gap().as_millis() as u64,
-        );
-        tokio::time::timeout(CALL_TIMEOUT, work.finish())
-            .await
-            .context("tasks were lost")??;
-        let (stats, created) = (queue.stats().await?, progress.borrow().created as u64);
-        ensure!(
-            facts.lossless && (stats.created_total, stats.completed_total) == (created, created),
-            "{created} tasks were acknowledged, but the new store has {stats:?}"
-        );
-        report.add("switchover_tasks_checked", created);
+        let pause_ms = switch_over(&mut standby, &work).await?;
+        report.add("switchover_write_pause_ms", pause_ms);
+        report.add("switchover_tasks_checked", finish(work, &queue).await?);
 
         self.fail_over(standby, &bucket, &mut report).await?;
         report.print_metrics(self.options.json);
         Ok(())
     }
 
-    fn work(&self, endpoints: &Endpoints) -> anyhow::Result<(Work, Queue)> {
+    pub(super) async fn split(&mut self) -> anyhow::Result<()> {
+        let mut report = Report::new("split", self.print);
+        let (primary, bucket) = self.primary(&mut report).await?;
+        let standby = primary.standby(&bucket, LOG_BUDGET_BYTES, &[NAMESPACE]);
+        let mut standby = standby.await?;
+        let (moving, moved) = self.work(NAMESPACE, &primary.endpoints_with(&standby))?;
+        let (staying, stayed) = self.work("staying", &primary.endpoints().await?)?;
+        sleep(Duration::from_secs(self.options.seconds)).await;
+
+        let gap_ms = || staying.ledger.take_gap().as_millis() as u64;
+        report.add("staying_write_gap_before_ms", gap_ms());
+        report.add(
+            "moved_write_pause_ms",
+            switch_over(&mut standby, &moving).await?,
+        );
+        report.add("staying_write_gap_ms", gap_ms());
+        let checked = finish(moving, &moved).await? + finish(staying, &stayed).await?;
+        report.add("tasks_checked", checked);
+        report.print_metrics(self.options.json);
+        Ok(())
+    }
+
+    fn work(&self, namespace: &str, endpoints: &Endpoints) -> anyhow::Result<(Work, Queue)> {
         let name = format!("q-{}", Uuid::new_v4().simple());
         let queue = || {
             anyhow::Ok(Queue {
                 client: TaskStoreClient::connect(endpoints)?.with_deadline(CALL_TIMEOUT),
-                namespace: NAMESPACE.into(),
+                namespace: namespace.into(),
                 name: name.clone(),
             })
         };
@@ -162,8 +173,8 @@ impl Runner {
         report: &mut Report,
     ) -> anyhow::Result<()> {
         primary.allow_takeover(0, bucket).await?;
-        let mut standby = primary.standby(bucket, LOG_BUDGET_BYTES).await?;
-        let (mut work, queue) = self.work(&primary.endpoints_with(&standby))?;
+        let mut standby = primary.standby(bucket, LOG_BUDGET_BYTES, &[]).await?;
+        let (mut work, queue) = self.work(NAMESPACE, &primary.endpoints_with(&standby))?;
         sleep(BEFORE_FAILOVER).await;
         let killed_ms = now_ms();
         primary.kill(0).await?;
@@ -181,4 +192,29 @@ impl Runner {
         );
         Ok(())
     }
+}
+
+/// Promotes the standby, and returns the longest pause in the work's writes in milliseconds.
+async fn switch_over(standby: &mut LocalCluster, work: &Work) -> anyhow::Result<u64> {
+    work.ledger.take_gap();
+    let facts = standby.promote(v1::Promotion::Switchover).await?;
+    ensure!(facts.lossless, "the primary was not sealed");
+    let mut progress = work.ledger.progress.subscribe();
+    let created = progress.borrow().created;
+    progress.wait_for(|now| now.created > created).await?;
+    Ok(work.ledger.take_gap().as_millis() as u64)
+}
+
+/// Checks that the store has completed exactly the acknowledged tasks, and returns their number.
+async fn finish(mut work: Work, queue: &Queue) -> anyhow::Result<u64> {
+    tokio::time::timeout(CALL_TIMEOUT, work.finish())
+        .await
+        .context("tasks were lost")??;
+    let created = work.ledger.progress.borrow().created as u64;
+    let stats = queue.stats().await?;
+    ensure!(
+        (stats.created_total, stats.completed_total) == (created, created),
+        "{created} tasks were acknowledged, but the store has {stats:?}"
+    );
+    Ok(created)
 }

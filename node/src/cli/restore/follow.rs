@@ -1,5 +1,7 @@
 //! `taskstore restore --follow`: a standby in a local data directory.
 
+use std::fs;
+use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -8,7 +10,7 @@ use clap::{Args, ValueEnum};
 use taskstore_api::v1;
 use tokio::sync::watch;
 
-use super::{RestoreArgs, blank_volume};
+use super::{RestoreArgs, blank_volume, namespaces};
 use crate::app::{disk, standby};
 use crate::cli::backup::{BucketArgs, matching_archives, restored};
 use crate::cli::dev;
@@ -19,7 +21,11 @@ use backup::log::replay::RecoveryTarget;
 use backup::restore::RestoreSource;
 use limits::DRAIN_MS_MAX;
 use member::config::RestoreRequest;
+use state::model::Namespaces;
+use storage::files::if_exists;
 use storage::log::Geometry;
+
+const NAMESPACES_FILE: &str = "namespaces";
 
 #[derive(Debug, Clone, Args)]
 pub struct FollowArgs {
@@ -27,6 +33,14 @@ pub struct FollowArgs {
     /// data directory to continue.
     #[arg(long, conflicts_with_all = ["backup", "target_index", "target_time", "incarnation"])]
     pub follow: bool,
+    /// Split the store: take over only these comma-separated namespaces, such as `billing,eu-*`.
+    #[arg(
+        long,
+        requires = "follow",
+        value_delimiter = ',',
+        value_name = "PATTERN"
+    )]
+    namespaces: Vec<String>,
     /// Take over from the store, which must allow takeover, and then exit. This cannot be undone.
     #[arg(long, requires = "follow", value_name = "HOW")]
     promote: Option<Promotion>,
@@ -54,6 +68,7 @@ fn parse_drain(text: &str) -> anyhow::Result<Duration> {
 pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
     let location = &args.bucket_args.location;
     let request = RestoreRequest {
+        namespaces: namespaces(&args.standby.namespaces)?,
         from: location.destination()?,
         credentials: location.credentials(),
         wanted: RestoreSource {
@@ -77,6 +92,7 @@ pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
     });
     let volume = blank_volume(&args.data_dir)?;
     dev::ensure_cluster_id(&args.data_dir)?;
+    remember(&args.data_dir, &request.namespaces)?;
     let mut printed = String::new();
     let mut report = |status| {
         if let Some(line) = describe(status).filter(|line| *line != printed) {
@@ -109,7 +125,12 @@ pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
     standby::remove_files(&volume)?;
     if !args.json {
         match facts.lossless {
-            true => println!("promoted: the old store is sealed, and no write was lost"),
+            true if request.namespaces.is_all() => {
+                println!("promoted: the old store is sealed, and no write was lost")
+            }
+            true => println!(
+                "promoted: the old store has sealed these namespaces, and no write was lost"
+            ),
             false => {
                 println!("promoted without a seal: writes that the old store did not ship are lost")
             }
@@ -117,6 +138,18 @@ pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
     }
     restored(args.json, &facts, &args.data_dir);
     Ok(ExitCode::SUCCESS)
+}
+
+/// Keeps a forgotten flag from turning a split into a takeover of the whole store.
+fn remember(data_dir: &Path, namespaces: &Namespaces) -> anyhow::Result<()> {
+    let path = data_dir.join(NAMESPACES_FILE);
+    if !namespaces.is_all() {
+        fs::write(path, namespaces.texts().join(","))?;
+    } else if let Some(before) = if_exists(fs::read_to_string(path))? {
+        let dir = data_dir.display();
+        bail!("{dir} is the standby of a split; repeat --namespaces '{before}'");
+    }
+    Ok(())
 }
 
 /// Returns the cluster id of the only store that matches the arguments.
@@ -136,6 +169,7 @@ async fn primary(bucket_args: &BucketArgs) -> anyhow::Result<String> {
 
 /// Returns `None` while there is nothing to report.
 fn describe(status: v1::RestoreStatus) -> Option<String> {
+    use v1::StandbyBlocker::{AnotherSuccessor, NamespaceDeleted, NamespaceMoved, TooManySplits};
     let standby = status.standby?;
     let phase = match standby.phase() {
         v1::StandbyPhase::Unspecified | v1::StandbyPhase::Following => "following",
@@ -147,7 +181,7 @@ fn describe(status: v1::RestoreStatus) -> Option<String> {
         .map(|last| format!("{phase} at index {}", last.index));
     match (standby.blocker(), position) {
         // The command fails with this error.
-        (v1::StandbyBlocker::AnotherSuccessor, _) => None,
+        (AnotherSuccessor | NamespaceMoved | TooManySplits | NamespaceDeleted, _) => None,
         (v1::StandbyBlocker::Unspecified, position) => position,
         (_, Some(position)) => Some(format!("{position}; {}", status.problem)),
         (_, None) => Some(status.problem),

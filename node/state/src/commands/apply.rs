@@ -39,11 +39,14 @@ impl State {
         let mut outcomes = Vec::with_capacity(entry.commands.len());
         for command in entry.commands {
             self.next_revision(at);
-            outcomes.push(self.execute(command, None));
+            outcomes.push(match self.ownership() {
+                Some(row) if command.check_owner(row).is_err() => Outcome::Sealed,
+                _ => self.execute(command, None),
+            });
             // The command may have created a task that has already expired.
             self.expire_tasks(&mut expirations_left);
         }
-        self.seal_if_drained();
+        self.seal_if_drained(at);
         self.new_token = Token::default();
         std::mem::swap(&mut self.effects, effects);
         Ok(outcomes)
@@ -62,6 +65,7 @@ impl State {
             Command::Settle(settles) => {
                 let settled = settles.into_iter().map(|settle| {
                     let Lease { namespace, id, .. } = &settle.lease;
+                    self.check_owner(namespace)?;
                     self.check_task(by, Permission::Work, namespace, id)?;
                     let plan = settle.check(self)?;
                     Ok(Settle::act(self, plan))
@@ -102,6 +106,9 @@ impl State {
             Command::Drain(drain) => {
                 self.drain(drain);
                 Outcome::Done
+            }
+            Command::DeleteNamespace(namespace) => {
+                Outcome::NamespaceDeleted(self.delete_namespace(namespace))
             }
         }
     }

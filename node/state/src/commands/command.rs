@@ -9,7 +9,7 @@ use super::{
 };
 use crate::legacy::{LegacyCreate, LegacyCreateCommand};
 use crate::model::{
-    AccessRow, Caller, CreateTasks, Encoded, Links, NewTask, TaskOptions, UniqueKey,
+    AccessRow, Caller, CreateTasks, Encoded, Links, Name, NewTask, TaskOptions, UniqueKey,
 };
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -82,6 +82,8 @@ pub enum Command {
     /// Allows a standby to take over. `None` withdraws the permission.
     SetTakeover(Option<Box<Encoded<v1::BackupDestination>>>),
     Drain(Drain),
+    /// Deletes some rows of a namespace that has moved.
+    DeleteNamespace(Name),
 }
 
 impl Command {

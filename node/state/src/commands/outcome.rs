@@ -29,8 +29,10 @@ pub enum Outcome {
     Queue(Result<Encoded<v1::Queue>, Rejection>),
     /// The schedule that was set, or the one that was deleted if it existed.
     Schedule(Result<Option<ScheduleRow>, Rejection>),
-    /// The store is sealed, so the command had no effect. Never sent to another member.
+    /// The store is sealed or does not serve the namespace, so the command had no effect. Never sent to another member.
     Sealed,
+    /// Whether nothing is left of the namespace.
+    NamespaceDeleted(Result<bool, Rejection>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

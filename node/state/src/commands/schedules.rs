@@ -116,6 +116,9 @@ impl State {
     }
 
     fn tick_schedule(&mut self, tick: ScheduleTick) {
+        if self.check_owner(&tick.create.namespace).is_err() {
+            return;
+        }
         let found = self.schedule(&tick.create.namespace, &tick.name);
         let Some(row) = found.filter(|row| row.revision == tick.revision) else {
             return;

@@ -1,6 +1,7 @@
 //! The primary's side of a takeover: the permission, the drain and the seal.
 //!
 //! The state seals itself at the end of the entry that completes the drain, so no leader has to take a further step.
+//! A split drains and seals only its namespaces, and the store then allows the next takeover.
 
 use std::sync::Arc;
 
@@ -8,16 +9,22 @@ use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
 use super::Command;
-use crate::model::{Encoded, LeaseTime, TAKEOVER_LEVEL, TakeoverPhase, TakeoverRow};
+use crate::model::{
+    Encoded, LeaseTime, LogPosition, Namespaces, Split, TAKEOVER_LEVEL, TakeoverPhase, TakeoverRow,
+};
 use crate::store::State;
 
-/// Starts the drain, or brings its deadline forward. Has no effect unless the store allows takeover.
+/// Starts the drain, or brings its deadline forward. Has no effect unless the store allows takeover, and has
+/// completed exactly the records before this one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Drain {
     /// The cluster id of the standby.
     pub successor: String,
-    /// With 0, this entry seals the store.
+    /// With 0, this entry completes the drain.
     pub drain_ms: u64,
+    /// The number of the successor record.
+    pub record: u32,
+    pub namespaces: Namespaces,
 }
 
 impl Command {
@@ -61,7 +68,8 @@ impl State {
 
     pub(crate) fn drain(&mut self, drain: Drain) {
         let requested_ms = self.now().lease_time_ms.after(drain.drain_ms);
-        let Some(row) = &mut self.tables.takeover else {
+        let is_next = drain.record == self.last_successor_record() + 1;
+        let Some(row) = self.tables.takeover.as_mut().filter(|_| is_next) else {
             return;
         };
         match &mut Arc::make_mut(row).phase {
@@ -69,6 +77,7 @@ impl State {
                 *phase = TakeoverPhase::Draining {
                     successor: drain.successor,
                     deadline_ms: requested_ms,
+                    namespaces: drain.namespaces,
                 }
             }
             TakeoverPhase::Draining { deadline_ms, .. } => {
@@ -80,20 +89,38 @@ impl State {
 
     /// When the drain ends, if the store is draining.
     pub(crate) fn seals_at(&self) -> Option<LeaseTime> {
-        match self.takeover()?.phase {
-            TakeoverPhase::Draining { .. } if self.index.leases.is_empty() => Some(LeaseTime(0)),
-            TakeoverPhase::Draining { deadline_ms, .. } => Some(deadline_ms),
-            TakeoverPhase::Allowed | TakeoverPhase::Sealed { .. } => None,
+        let TakeoverPhase::Draining { deadline_ms, .. } = self.takeover()?.phase else {
+            return None;
+        };
+        let mut running = self.index.running_namespaces();
+        match running.any(|namespace| self.is_draining(namespace)) {
+            true => Some(deadline_ms),
+            false => Some(LeaseTime(0)),
         }
     }
 
-    pub(crate) fn seal_if_drained(&mut self) {
+    pub(crate) fn seal_if_drained(&mut self, at: LogPosition) {
         let now = self.now().lease_time_ms;
-        if self.seals_at().is_some_and(|at| at <= now)
-            && let Some(row) = &mut self.tables.takeover
-            && let Some(successor) = row.phase.successor().map(str::to_owned)
+        let is_drained = self.seals_at().is_some_and(|at| at <= now);
+        let Some(row) = self.tables.takeover.as_mut().filter(|_| is_drained) else {
+            return;
+        };
+        let phase = &mut Arc::make_mut(row).phase;
+        if let TakeoverPhase::Draining {
+            successor,
+            namespaces,
+            ..
+        } = std::mem::replace(phase, TakeoverPhase::Allowed)
         {
-            Arc::make_mut(row).phase = TakeoverPhase::Sealed { successor };
+            if namespaces.is_all() {
+                *phase = TakeoverPhase::Sealed { successor };
+                return;
+            }
+            let split = Split {
+                seal_index: at.index(),
+                ..Split::new(successor, namespaces)
+            };
+            self.add_split(self.last_successor_record() + 1, split);
         }
     }
 }

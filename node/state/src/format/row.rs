@@ -7,9 +7,9 @@ use std::io;
 use serde::{Deserialize, Serialize};
 
 use crate::model::{
-    AccessRow, DetailsRow, ErrorsRow, LinksRow, Name, NamespaceId, ParentRow, PayloadFacts,
-    QueueRow, RecordRow, ScheduleRow, SettingsRow, TakeoverRow, TaskRow, TurnRow, UniqueKeyRow,
-    WriteRow, payload_hash,
+    AccessRow, DetailsRow, ErrorsRow, LinksRow, Name, NamespaceId, Ownership, ParentRow,
+    PayloadFacts, QueueRow, RecordRow, ScheduleRow, SettingsRow, TakeoverRow, TaskRow, TurnRow,
+    UniqueKeyRow, WriteRow, payload_hash,
 };
 
 /// Persisted as postcard: only append variants. Rows are loaded in variant order, and by key within a table.
@@ -40,6 +40,7 @@ pub enum Row<'a> {
     // From feature level 6 on:
     Takeover(Cow<'a, TakeoverRow>),
     AwaitsAccess,
+    Ownership(Cow<'a, Ownership>),
 }
 
 impl Row<'_> {

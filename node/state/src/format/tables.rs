@@ -8,8 +8,9 @@ use imbl::OrdMap;
 
 use super::{RecordTables, Row, RowCounts, RowsHash, Table, TaskTable};
 use crate::model::{
-    AccessRow, DetailsRow, ErrorsRow, LinksRow, Meta, Name, NamespaceId, ParentRow, PayloadFacts,
-    QueueId, QueueRow, ScheduleRow, Seq, SettingsRow, TakeoverRow, TurnRow, UniqueKeyRow,
+    AccessRow, DetailsRow, ErrorsRow, LinksRow, Meta, Name, NamespaceId, Ownership, ParentRow,
+    PayloadFacts, QueueId, QueueRow, ScheduleRow, Seq, SettingsRow, TakeoverRow, TurnRow,
+    UniqueKeyRow,
 };
 
 #[derive(Debug, Clone, Default)]
@@ -41,6 +42,8 @@ pub struct Tables {
     pub takeover: Option<Arc<TakeoverRow>>,
     /// Set in a promoted standby until its access rules are set.
     pub awaits_access: bool,
+    /// `None` if the store has never taken part in a split.
+    pub ownership: Option<Arc<Ownership>>,
 }
 
 impl Tables {
@@ -65,10 +68,12 @@ impl Tables {
     fn store_rows(&self) -> impl Iterator<Item = Row<'_>> {
         let access = self.access.as_deref().map(Cow::Borrowed);
         let takeover = self.takeover.as_deref().map(Cow::Borrowed);
+        let ownership = self.ownership.as_deref().map(Cow::Borrowed);
         let rows = [
             access.map(Row::Access),
             takeover.map(Row::Takeover),
             self.awaits_access.then_some(Row::AwaitsAccess),
+            ownership.map(Row::Ownership),
         ];
         rows.into_iter().flatten()
     }

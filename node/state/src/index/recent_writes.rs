@@ -97,6 +97,9 @@ fn text_bytes(rejection: &Rejection) -> usize {
         | Rejection::ScheduleNotFound { .. }
         | Rejection::QueueFull { .. }
         | Rejection::PayloadOverQueueLimit { .. }
+        | Rejection::NamespaceMoved { .. }
+        | Rejection::NamespaceNotServed { .. }
+        | Rejection::NamespaceNotMoved { .. }
         | Rejection::NotAllowed(_) => 0,
     }
 }

@@ -151,6 +151,15 @@ impl TaskIndex {
             .collect()
     }
 
+    /// The namespaces that have running tasks.
+    pub fn running_namespaces(&self) -> impl Iterator<Item = NamespaceId> {
+        let first_from = |id: u32| {
+            let first = (NamespaceId(id), Arc::default(), 0, Seq::MIN);
+            self.claims.range(first..).next().map(|(id, ..)| *id)
+        };
+        std::iter::successors(first_from(0), move |id| first_from(id.0 + 1))
+    }
+
     /// Indexes a new task, which has no group yet.
     pub fn add(&mut self, row: &TaskRow) {
         let queue = &mut self.queues[row.queue];

@@ -12,6 +12,10 @@ impl LogPosition {
         LogPosition(Token::new(incarnation, index))
     }
 
+    pub fn index(self) -> u64 {
+        self.0.0 & !Token::new(u16::MAX, 0).0
+    }
+
     /// The token of the task leases that this entry grants.
     pub fn token(self) -> Token {
         self.0

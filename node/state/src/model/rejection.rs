@@ -74,6 +74,16 @@ pub enum Rejection {
         "a payload of {bytes} bytes can never fit into queue {queue}: its max_bytes is {limit}"
     )]
     PayloadOverQueueLimit { queue: Name, bytes: u64, limit: u64 },
+    #[error("namespace {namespace} has moved to the store {successor}")]
+    NamespaceMoved {
+        namespace: Name,
+        successor: Box<str>,
+    },
+    /// The store came from a split of other namespaces.
+    #[error("namespace {namespace} is not served by this store")]
+    NamespaceNotServed { namespace: Name },
+    #[error("namespace {namespace} has not moved to another store, so it cannot be deleted")]
+    NamespaceNotMoved { namespace: Name },
 }
 
 impl Rejection {

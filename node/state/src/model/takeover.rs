@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
-use super::{Encoded, LeaseTime};
+use super::{Encoded, LeaseTime, Namespaces};
 
 /// The feature level that takeover requires.
 pub const TAKEOVER_LEVEL: u32 = 6;
@@ -16,14 +16,15 @@ pub struct TakeoverRow {
     pub phase: TakeoverPhase,
 }
 
-/// Phases only advance, in this order. `successor` is the cluster id of the standby.
+/// Phases advance in this order, except that a split returns from its drain to `Allowed`. `successor` is the cluster id of the standby.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TakeoverPhase {
     Allowed,
-    /// Queues act as paused until no task is running or the deadline passes.
+    /// The queues of these namespaces act as paused until none of their tasks is running or the deadline passes.
     Draining {
         successor: String,
         deadline_ms: LeaseTime,
+        namespaces: Namespaces,
     },
     /// Tasks, records, schedules and clocks never change again.
     Sealed {
@@ -32,20 +33,25 @@ pub enum TakeoverPhase {
 }
 
 impl TakeoverPhase {
+    /// The standby that takes over the whole store.
     pub fn successor(&self) -> Option<&str> {
         match self {
+            TakeoverPhase::Draining {
+                successor,
+                namespaces,
+                ..
+            } => namespaces.is_all().then_some(successor),
+            TakeoverPhase::Sealed { successor } => Some(successor),
             TakeoverPhase::Allowed => None,
-            TakeoverPhase::Draining { successor, .. } | TakeoverPhase::Sealed { successor } => {
-                Some(successor)
-            }
         }
     }
 
+    /// The phase of the store as a whole, which a split does not change.
     pub fn message(&self) -> v1::TakeoverPhase {
         match self {
-            TakeoverPhase::Allowed => v1::TakeoverPhase::Allowed,
-            TakeoverPhase::Draining { .. } => v1::TakeoverPhase::Draining,
             TakeoverPhase::Sealed { .. } => v1::TakeoverPhase::Sealed,
+            _ if self.successor().is_some() => v1::TakeoverPhase::Draining,
+            _ => v1::TakeoverPhase::Allowed,
         }
     }
 }
@@ -57,6 +63,8 @@ pub struct Admission {
     pub takeover: v1::TakeoverPhase,
     /// The store is a promoted standby whose access rules are not set yet.
     pub awaits_access: bool,
+    /// Changes whenever namespaces move. `None` if the store has never taken part in a split, and so serves them all.
+    pub ownership_version: Option<u32>,
 }
 
 impl Admission {

@@ -1,6 +1,7 @@
 //! Reads: get, list, watch and statistics. Nothing here changes the state.
 
 mod authorization;
+mod ownership;
 mod queues;
 mod records;
 mod schedules;

@@ -38,7 +38,7 @@ pub struct QueuePage {
 /// Totals over all queues. They are collected in steps, because apply is blocked while a step reads the state.
 #[derive(Debug, Default)]
 pub struct Survey {
-    /// Indexed by `TaskState`.
+    /// Indexed by `TaskState`. Only this includes moved namespaces, whose tasks still count against the store's limits.
     pub tasks: [u64; TaskState::COUNT],
     pub oldest_available_ms: u64,
     ranks: Vec<QueueRank>,
@@ -114,6 +114,9 @@ impl State {
             if scanned == LIST_SCAN_ROWS_MAX {
                 let next = Some(cursor(""));
                 return QueuePage { queues, next };
+            }
+            if !self.owns(id) {
+                continue;
             }
             let first = match namespace.as_str() == from.namespace {
                 true => &*from.queue,
@@ -200,7 +203,9 @@ impl State {
         let queues = self.index.queues.get(from..).unwrap_or_default();
         survey.scanned += STEP_QUEUES;
         for (at, queue) in queues.iter().take(STEP_QUEUES).enumerate() {
-            if queue.is_none() {
+            let counts = survey.tasks.iter_mut().zip(queue.counts);
+            counts.for_each(|(sum, count)| *sum += count);
+            if queue.is_none() || !self.owns(queue.namespace) {
                 continue;
             }
             let oldest_available_ms = queue.oldest_available_ms(&self.tables.tasks, now_ms);
@@ -210,8 +215,6 @@ impl State {
                 oldest_available_ms,
             });
             survey.oldest_available_ms = survey.oldest_available_ms.max(oldest_available_ms);
-            let counts = survey.tasks.iter_mut().zip(queue.counts);
-            counts.for_each(|(sum, count)| *sum += count);
         }
         queues.len() > STEP_QUEUES
     }

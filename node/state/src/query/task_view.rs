@@ -117,7 +117,7 @@ impl State {
 
     fn available_wait_reason(&self, row: &TaskRow) -> (Wait, WallTime) {
         let queue = &self.index.queues[row.queue];
-        if queue.settings.paused || self.successor().is_some() {
+        if queue.settings.paused || self.is_draining(queue.namespace) {
             return (Wait::Pause, WallTime::NONE);
         }
         if self.start_capacity(row.queue) == 0 {

@@ -49,6 +49,10 @@ impl Loader {
                 }
             }
             Row::AwaitsAccess => state.tables.awaits_access = true,
+            Row::Ownership(_) if tables.ownership.is_some() => {
+                bail_invalid!("the ownership row is duplicated");
+            }
+            Row::Ownership(row) => state.set_ownership(row.into_owned()),
             Row::Key(row) => {
                 tables.keys.check_next(&row, has_task(row.seq))?;
                 state.insert_key(row.into_owned());

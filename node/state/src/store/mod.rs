@@ -8,6 +8,7 @@ mod expiration;
 mod links;
 mod load;
 mod namespaces;
+mod ownership;
 mod queue_settings;
 mod rate_limit;
 mod recent_writes;

@@ -89,7 +89,7 @@ impl State {
     }
 
     /// An empty namespace may still have tombstones.
-    fn remove_namespace(&mut self, id: NamespaceId) {
+    pub(super) fn remove_namespace(&mut self, id: NamespaceId) {
         self.remove_tombstones(id);
         self.tables.meta.namespace_removed_at = self.revision();
         if let Some(name) = self.tables.namespaces.remove(&id) {
@@ -103,7 +103,7 @@ impl State {
             return;
         }
         let is_used = self.has_records(namespace)
-            || self.has_schedules(namespace)
+            || self.first_schedule(namespace).is_some()
             || self.index.queues_from(namespace, "").next().is_some();
         if !is_used {
             self.index.empty.insert(namespace);

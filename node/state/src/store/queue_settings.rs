@@ -35,7 +35,7 @@ impl State {
     /// How many more tasks the queue's pause, concurrency limit and rate limit allow to start now.
     pub(crate) fn start_capacity(&self, queue: QueueId) -> u64 {
         let index = &self.index.queues[queue];
-        if index.settings.paused || self.successor().is_some() {
+        if index.settings.paused || self.is_draining(index.namespace) {
             return 0;
         }
         let running = index.counts[TaskState::Running as usize];

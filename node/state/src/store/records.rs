@@ -110,7 +110,7 @@ impl State {
         }
     }
 
-    fn take_row(&mut self, of_key: &RecordRow) -> Option<Arc<RecordRow>> {
+    pub(super) fn take_row(&mut self, of_key: &RecordRow) -> Option<Arc<RecordRow>> {
         let records = &mut self.tables.records;
         let row = records.live.remove(of_key);
         let row = row.or_else(|| records.tombstones.remove(of_key))?;

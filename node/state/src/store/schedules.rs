@@ -7,10 +7,10 @@ use super::state::State;
 use crate::model::{DelayTime, Name, NamespaceId, ScheduleRow, WallTime, queue_of_schedule};
 
 impl State {
-    pub(crate) fn has_schedules(&self, namespace: NamespaceId) -> bool {
+    pub(crate) fn first_schedule(&self, namespace: NamespaceId) -> Option<&Name> {
         let first = (namespace, Name::unchecked(""));
-        let mut rows = self.tables.schedules.range(first..);
-        rows.next().is_some_and(|((of, _), _)| *of == namespace)
+        let ((of, name), _) = self.tables.schedules.range(first..).next()?;
+        (*of == namespace).then_some(name)
     }
 
     pub fn schedule(&self, namespace: &Name, name: &Name) -> Option<&Arc<ScheduleRow>> {
@@ -30,6 +30,13 @@ impl State {
             names.insert(row.name.clone());
         }
         self.tables.schedules.set(row, &mut self.scratch);
+    }
+
+    /// Schedules in other stores' namespaces keep their rows, but are never due.
+    pub(crate) fn index_due_schedules(&mut self) {
+        let rows = self.tables.schedules.values();
+        let due = rows.filter(|row| row.next_ms != WallTime::NONE && self.owns(row.namespace));
+        self.schedule_index.due = due.map(|row| due_entry(row)).collect();
     }
 
     pub(crate) fn take_schedule(

@@ -1,7 +1,7 @@
 //! Reads the takeover row.
 
 use super::state::State;
-use crate::model::{Admission, TakeoverPhase, TakeoverRow};
+use crate::model::{Admission, NamespaceId, TakeoverPhase, TakeoverRow};
 
 impl State {
     /// `None` if the store does not allow takeover.
@@ -14,12 +14,20 @@ impl State {
         Admission {
             takeover: takeover.unwrap_or_default(),
             awaits_access: self.tables.awaits_access,
+            ownership_version: self.ownership().map(|row| row.last_record),
         }
     }
 
-    /// The cluster id of the standby that is taking over, or has taken over.
-    pub fn successor(&self) -> Option<&str> {
-        self.takeover()?.phase.successor()
+    /// Whether a takeover makes the namespace's queues act as paused.
+    pub(crate) fn is_draining(&self, namespace: NamespaceId) -> bool {
+        match self.takeover().map(|row| &row.phase) {
+            None | Some(TakeoverPhase::Allowed) => false,
+            Some(TakeoverPhase::Draining { namespaces, .. }) => {
+                let name = self.tables.namespaces.get(&namespace);
+                name.is_some_and(|name| namespaces.covers(name)) && self.owns(namespace)
+            }
+            Some(TakeoverPhase::Sealed { .. }) => true,
+        }
     }
 
     pub(crate) fn is_sealed(&self) -> bool {

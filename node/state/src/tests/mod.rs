@@ -38,6 +38,7 @@ mod retries;
 mod rows;
 mod schedules;
 mod settles;
+mod split;
 mod takeover;
 mod transitions;
 mod unique_keys;

@@ -18,7 +18,7 @@ fn world(limits: Limits) -> World {
 }
 
 /// An hourly schedule whose tasks have this payload.
-fn hourly(payload: &str) -> v1::Schedule {
+pub fn hourly(payload: &str) -> v1::Schedule {
     let task = v1::NewTask {
         payload: payload.to_owned().into(),
         ..Default::default()
@@ -31,7 +31,7 @@ fn hourly(payload: &str) -> v1::Schedule {
     }
 }
 
-fn set(name: &str, schedule: v1::Schedule, next_ms: u64) -> Command {
+pub fn set(name: &str, schedule: v1::Schedule, next_ms: u64) -> Command {
     Command::Schedule(ScheduleChange::Set(SetSchedule {
         namespace: super::name("ns"),
         name: super::name(name),
@@ -41,7 +41,7 @@ fn set(name: &str, schedule: v1::Schedule, next_ms: u64) -> Command {
 }
 
 /// The tick that a leader would propose for this row.
-fn tick(row: &ScheduleRow, next_ms: u64) -> ScheduleTick {
+pub fn tick(row: &ScheduleRow, next_ms: u64) -> ScheduleTick {
     let task = NewTask {
         id: row.task_id(row.next_ms),
         ..task("payload")

@@ -4,7 +4,7 @@ use taskstore_proto::v1::{self, TakeoverPhase as Phase};
 
 use super::*;
 use crate::commands::{Deadlines, Drain, ReserveMembers};
-use crate::model::{Encoded, TAKEOVER_LEVEL, TakeoverPhase, TakeoverRow};
+use crate::model::{Encoded, Namespaces, TAKEOVER_LEVEL, TakeoverPhase, TakeoverRow};
 use crate::testing::golden::Golden;
 
 fn destination(url: &str) -> v1::BackupDestination {
@@ -22,6 +22,8 @@ pub fn drain(drain_ms: u64) -> Command {
     Command::Drain(Drain {
         successor: "s".into(),
         drain_ms,
+        record: 1,
+        namespaces: Namespaces::default(),
     })
 }
 
@@ -131,6 +133,7 @@ fn the_encodings_are_pinned() {
     let phase = TakeoverPhase::Draining {
         successor: "s".into(),
         deadline_ms: LeaseTime(300),
+        namespaces: Namespaces::default(),
     };
     let destination = Encoded(destination("u"));
     golden.line("row", TakeoverRow { destination, phase });
@@ -140,5 +143,5 @@ fn the_encodings_are_pinned() {
             successor: "s".into(),
         },
     );
-    golden.check("allow 1101030a0175\ndrain 120173ac02\nrow 030a0175010173ac02\nsealed 020173\n");
+    golden.check("allow 1101030a0175\ndrain 120173ac0201010000\nrow 030a0175010173ac02010000\nsealed 020173\n");
 }

@@ -1,4 +1,4 @@
-//! Tests a switchover without the operator, and what a sealed store responds in each protocol.
+//! Tests a switchover and a split without the operator, and what a sealed store responds in each protocol.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -11,7 +11,7 @@ use taskstore_api::{Endpoints, TaskStoreClient, Trust, v1};
 use tempfile::TempDir;
 use tokio::time::sleep;
 
-use super::sites::Bucket;
+use super::sites::{Bucket, create_in};
 use crate::command_line::{Store, dev, run};
 use crate::harness::{POLL_INTERVAL, TIMEOUT};
 use crate::tasks::{claim, create};
@@ -38,6 +38,17 @@ fn start(dir: TempDir, bucket: &Bucket) -> (Store, TaskStoreClient) {
     (store, client.with_deadline(TIMEOUT))
 }
 
+async fn until_backed_up(store: &Store, bucket: &Bucket) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !run("", &["backup", "list", "--url", &bucket.url()])
+        .out
+        .contains("chain-")
+    {
+        assert!(Instant::now() < deadline, "{}", store.log());
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
 /// Sends a request that allows keep-alive.
 fn send(address: &str, head: &str) -> TcpStream {
     let mut stream = TcpStream::connect(address).unwrap();
@@ -58,14 +69,7 @@ async fn the_cli_moves_a_store_and_seals_the_old_one() {
     let bucket = Bucket::new();
     let (old, client) = start(tempfile::tempdir().unwrap(), &bucket);
     client.create(create("first")).await.unwrap();
-    let deadline = Instant::now() + TIMEOUT;
-    while !run("", &["backup", "list", "--url", &bucket.url()])
-        .out
-        .contains("chain-")
-    {
-        assert!(Instant::now() < deadline, "{}", old.log());
-        sleep(POLL_INTERVAL).await;
-    }
+    until_backed_up(&old, &bucket).await;
     // More than the standby keeps in memory.
     let large_tasks = PAYLOADS_FRESH_BYTES_MAX / PAYLOAD_BYTES_MAX + 4;
     for number in 0..large_tasks {
@@ -158,4 +162,62 @@ async fn the_cli_moves_a_store_and_seals_the_old_one() {
     let own_bucket = Bucket::new();
     let (_restored, client) = start(last, &own_bucket);
     assert!(client.create(create("first")).await.unwrap().existed);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_cli_splits_a_store_and_deletes_the_old_copy() {
+    let bucket = Bucket::new();
+    let (old, client) = start(tempfile::tempdir().unwrap(), &bucket);
+    for namespace in ["shop", "us"] {
+        client.create(create_in(namespace, "t")).await.unwrap();
+    }
+    let names = |store: &Store| {
+        let table = store.done(&["namespace", "list", "--interval=1ms"]);
+        let names = table.lines().filter_map(|line| line.split(' ').next());
+        names.skip(1).collect::<Vec<_>>().join(" ")
+    };
+    assert_eq!(names(&old), "shop us");
+    let early = old.run(&["namespace", "delete", "shop"]);
+    assert!(early.err.contains("has not moved"), "{early:?}");
+    until_backed_up(&old, &bucket).await;
+
+    let watch =
+        "GET /v1/namespaces/shop/records:changes?wait_ms=60000 HTTP/1.1\r\nconnection: close";
+    let watch = send(&old.address, watch);
+    let dir = tempfile::tempdir().unwrap();
+    let data_dir = format!("--data-dir={}", dir.path().join("data").display());
+    let url = format!("--url={}", bucket.url());
+    let follow = ["restore", "--follow", &url, &data_dir];
+    let split = ["--namespaces=shop", "--promote=switchover"];
+    let promoted = run("", &[&follow[..], &split].concat());
+    assert!(promoted.out.contains("no write was lost"), "{promoted:?}");
+    let (new, client) = start(dir, &bucket);
+    assert!(client.create(create("t")).await.unwrap().existed);
+    assert_eq!([names(&old), names(&new)], ["us", "shop"]);
+
+    let get = "GET /v1/namespaces/us/tasks/t HTTP/1.1\r\nconnection: close";
+    for (stream, text) in [
+        (watch, "namespace shop has moved to the store"),
+        (send(&new.address, get), "namespace us is not served"),
+    ] {
+        let response = response(stream);
+        assert!(response.starts_with("HTTP/1.1 421"), "{response}");
+        assert!(response.contains(text), "{response}");
+        assert!(!response.contains("taskstore-incarnation"), "{response}");
+    }
+    for _ in 0..2 {
+        let deleted = old.done(&["namespace", "delete", "shop"]);
+        assert_eq!(deleted.trim(), "deleted namespace shop");
+    }
+
+    let other = tempfile::tempdir().unwrap();
+    let data_dir = format!("--data-dir={}", other.path().display());
+    let follow = ["restore", "--follow", "--cluster-id=dev", &url, &data_dir];
+    let again = run("", &[&follow[..], &split].concat());
+    assert!(again.err.contains("has already moved"), "{again:?}");
+    let forgotten = run("", &[&follow[..], &split[1..]].concat());
+    assert!(
+        forgotten.err.contains("repeat --namespaces 'shop'"),
+        "{forgotten:?}"
+    );
 }

@@ -3,5 +3,9 @@
 mod command_line;
 mod fencing;
 mod following;
+mod kills;
+mod load;
 pub mod sites;
+mod split;
+mod split_races;
 mod switchover;

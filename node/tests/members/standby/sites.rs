@@ -67,8 +67,9 @@ impl Bucket {
         let record = SuccessorRecord {
             successor: successor.into(),
             drain_ms,
+            namespaces: Default::default(),
         };
-        markers::elect(&bucket, CLUSTER, &record).await.unwrap();
+        markers::elect(&bucket, CLUSTER, 1, &record).await.unwrap();
     }
 
     pub fn has_successor(&self) -> bool {
@@ -80,8 +81,18 @@ impl Bucket {
 
     /// The argument of a standby of this store.
     pub fn follow(&self, primary: &str) -> String {
-        let spec =
-            json!({"url": self.url(), "clusterId": primary, "incarnation": 1, "follow": true});
+        self.split(primary, &[])
+    }
+
+    /// The argument of a standby that takes over these namespaces.
+    pub fn split(&self, primary: &str, namespaces: &[&str]) -> String {
+        let spec = json!({
+            "url": self.url(),
+            "clusterId": primary,
+            "incarnation": 1,
+            "follow": true,
+            "namespaces": namespaces,
+        });
         format!("--restore={spec}")
     }
 
@@ -105,6 +116,24 @@ pub fn connect(sites: &[&Cluster]) -> TaskStoreClient {
         },
     };
     TaskStoreClient::connect(&endpoints).unwrap()
+}
+
+pub fn create_in(namespace: &str, id: &str) -> v1::CreateRequest {
+    v1::CreateRequest {
+        namespace: namespace.into(),
+        ..crate::tasks::create(id)
+    }
+}
+
+/// Checks that each namespace is served only by its store, which has its task `t`.
+pub async fn assert_owners(owners: &[(&str, &Cluster)]) {
+    for (namespace, owner) in owners {
+        for (_, store) in owners {
+            let expected = (store.id == owner.id).then_some(true);
+            let found = store.has_task(namespace).await;
+            assert_eq!(found, expected, "{namespace} in {}", store.id);
+        }
+    }
 }
 
 pub const fn first_member(incarnation: u64) -> u64 {
@@ -174,6 +203,38 @@ impl Standby {
             .await;
     }
 
+    /// Requests the promotion until the bucket names this standby, even if it has to change its incarnation.
+    pub async fn elect(&mut self, promotion: v1::Promotion, drain_ms: u64) {
+        let is_elected = |it: &v1::StandbyStatus| it.phase() >= v1::StandbyPhase::Promoting;
+        self.request_until(promotion, drain_ms, is_elected).await;
+    }
+
+    /// Like `serve`, but repeats the request whenever a restart has discarded it.
+    pub async fn take_over(&mut self, promotion: v1::Promotion) -> v1::RestoredFacts {
+        self.request_until(promotion, 0, |_| false).await;
+        self.serve().await
+    }
+
+    /// Also returns once the restore is complete.
+    async fn request_until(
+        &mut self,
+        promotion: v1::Promotion,
+        drain_ms: u64,
+        wanted: impl Fn(&v1::StandbyStatus) -> bool,
+    ) {
+        let needs_request = |it: &v1::StandbyStatus| it.requested() < promotion;
+        loop {
+            let has_news = |status: &v1::RestoreStatus| {
+                let mut standby = status.standby.iter();
+                status.facts.is_some() || standby.any(|it| wanted(it) || needs_request(it))
+            };
+            match self.until(has_news).await.standby {
+                Some(standby) if !wanted(&standby) => self.promote(promotion, drain_ms).await,
+                _ => return,
+            }
+        }
+    }
+
     /// Waits until the promotion is complete, and starts the new store.
     pub async fn serve(&mut self) -> v1::RestoredFacts {
         let restored = self.until(|status| status.facts.is_some()).await;
@@ -236,6 +297,44 @@ impl Cluster {
     pub async fn until_sealed(&self, index: usize) -> v1::TakeoverStatus {
         self.until_takeover(index, |it| it.phase() == v1::TakeoverPhase::Sealed)
             .await
+    }
+
+    /// Waits until the first member has sealed this many splits.
+    pub async fn until_split(&self, count: usize) -> v1::Ownership {
+        let is_sealed =
+            |it: &v1::Ownership| it.splits.get(count - 1).is_some_and(|it| !it.draining);
+        let status = self.until(0, |status| status.ownership.as_ref().is_some_and(is_sealed));
+        status.await.ownership.unwrap()
+    }
+
+    /// Creates the task `t` in each namespace, and ships the log.
+    pub async fn fill(&self, bucket: &Bucket, namespaces: &[&str]) {
+        let client = self.client(&[0]).with_deadline(TIMEOUT);
+        for namespace in namespaces {
+            client.create(create_in(namespace, "t")).await.unwrap();
+        }
+        self.ship(bucket.destination()).await;
+    }
+
+    /// Whether the store has the task `t`, or `None` if it does not serve the namespace.
+    async fn has_task(&self, namespace: &str) -> Option<bool> {
+        let request = v1::GetRequest {
+            namespace: namespace.into(),
+            id: "t".into(),
+            ..Default::default()
+        };
+        // A client retries a rejection until its deadline, so that starts short.
+        let mut deadline = Duration::from_millis(100);
+        loop {
+            let client = self.client(&[0]).with_deadline(deadline);
+            match client.get(request.clone()).await {
+                Ok(_) => return Some(true),
+                Err(error) if error.reason() == "TASK_NOT_FOUND" => return Some(false),
+                Err(error) if error.reason() == "WRONG_INCARNATION" => return None,
+                Err(error) => assert!(deadline < TIMEOUT, "{error}\n{}", self.log_tails()),
+            }
+            deadline *= 2;
+        }
     }
 
     /// Claims until the store gives this reason. Fails if a claim succeeds, or if the store reveals its incarnation.

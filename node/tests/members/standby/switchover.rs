@@ -1,97 +1,15 @@
-//! Tests that a switchover under load loses nothing, whichever process is killed at whichever step.
+//! Tests a switchover under load, racing standbys, and promotions that are blocked.
 
-use std::fs;
-use std::sync::Arc;
-use std::time::Duration;
-
-use bytes::Bytes;
 use limits::DRAIN_MS_MAX;
-use load::queue::Queue;
-use load::work::{Job, Pace, Work};
 use taskstore_api::v1;
-use taskstore_api::v1::{Promotion, StandbyBlocker, StandbyPhase, TakeoverPhase};
-use tokio::time::timeout;
+use taskstore_api::v1::{Promotion, StandbyBlocker, StandbyPhase};
 use tonic::Code;
 
-use super::sites::{Bucket, Standby, connect};
+use super::load::Load;
+use super::sites::{Bucket, Standby};
 use crate::backup::{ordered, request};
 use crate::harness::{CLUSTER, Cluster, TIMEOUT};
-use crate::tasks::{claim, create};
-
-struct Echo;
-
-impl Job for Echo {
-    fn next(&self) -> Vec<v1::NewTask> {
-        let id = uuid::Uuid::now_v7().to_string();
-        vec![v1::NewTask {
-            payload: id.clone().into(),
-            id,
-            // A claim whose response is lost in a kill delays the drain by this much.
-            lease_ms: 5_000,
-            ..Default::default()
-        }]
-    }
-
-    fn result(&self, task: &v1::Task) -> Bytes {
-        task.payload.clone()
-    }
-}
-
-/// Producers and workers that know the addresses of all sites.
-struct Load {
-    work: Work,
-    queue: Queue,
-}
-
-impl Load {
-    fn start(sites: &[&Cluster]) -> Load {
-        let queue = || Queue {
-            client: connect(sites).with_deadline(3 * TIMEOUT),
-            namespace: "shop".into(),
-            name: format!("load-{}", sites[0].id),
-        };
-        let pace = Pace {
-            producer_rest: Duration::from_millis(50),
-            worker_rest: Duration::from_millis(50),
-            claim_tasks: 10,
-            backlog: usize::MAX,
-        };
-        let work = Work::start(
-            Arc::new(Echo),
-            pace,
-            vec![queue(), queue()],
-            vec![queue(), queue()],
-        );
-        Load {
-            work,
-            queue: queue(),
-        }
-    }
-
-    async fn advance(&self) {
-        let mut progress = self.work.ledger.progress.subscribe();
-        let wanted = progress.borrow().completed + 10;
-        let advanced = timeout(TIMEOUT, progress.wait_for(|now| now.completed >= wanted));
-        advanced.await.expect("the load advances").unwrap();
-    }
-
-    /// Checks that the serving store has every acknowledged task, and that each was completed once.
-    async fn finish(mut self) {
-        self.advance().await;
-        timeout(TIMEOUT, self.work.finish())
-            .await
-            .expect("no task is lost")
-            .unwrap();
-        let mut tasks = self.queue.tasks().await.unwrap();
-        tasks.sort_by(|one, other| one.id.cmp(&other.id));
-        let seen = self.work.ledger.seen();
-        assert!(tasks.iter().map(|task| &task.id).eq(seen.created.keys()));
-        for task in tasks {
-            assert_eq!(task.result, task.id.as_bytes(), "{task:?}");
-        }
-        assert_eq!(seen.completed_twice().next(), None);
-    }
-}
+use crate::tasks::create;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_follow_a_switchover_and_a_failback_and_lose_nothing() {
@@ -99,7 +17,7 @@ async fn clients_follow_a_switchover_and_a_failback_and_lose_nothing() {
     let primary = bucket.primary(1).await;
     let mut standby = Standby::start("b", vec![bucket.follow(CLUSTER)]);
     let mut back = Standby::start("c", vec![bucket.follow("b")]);
-    let load = Load::start(&[&primary, &standby.cluster, &back.cluster]);
+    let load = Load::start("shop", &[&primary, &standby.cluster, &back.cluster]);
     standby.until_following().await;
     load.advance().await;
 
@@ -135,127 +53,6 @@ async fn clients_follow_a_switchover_and_a_failback_and_lose_nothing() {
     assert!(back.serve().await.lossless);
     assert_eq!(back.cluster.members[0].identity().incarnation, 3);
     load.finish().await;
-}
-
-#[derive(Debug, Clone, Copy, PartialEq)]
-enum Step {
-    Following,
-    Elected,
-    Draining,
-    Sealed,
-    Finishing,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq)]
-enum Victim {
-    Standby,
-    StandbyAndVolume,
-    Leader,
-    AllPrimaryMembers,
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_kill_at_any_step_of_a_switchover_loses_nothing() {
-    use {Step::*, Victim::*};
-    let seed = trials::seed("--test members a_kill_at_any_step_of_a_switchover");
-    let mut rng = fastrand::Rng::with_seed(seed);
-    for victims in [[Standby, StandbyAndVolume], [Leader, AllPrimaryMembers]] {
-        let steps = [Following, Elected, Draining, Sealed, Finishing];
-        let mut cases = steps
-            .map(|step| victims.map(|victim| (step, victim)))
-            .concat();
-        rng.shuffle(&mut cases);
-        cases.truncate(trials::count(1, cases.len()));
-        for (step, victim) in cases {
-            println!("killing {victim:?} at {step:?}");
-            switch_over_with_kill(step, victim).await;
-        }
-    }
-}
-
-async fn switch_over_with_kill(kill_at: Step, victim: Victim) {
-    let bucket = Bucket::new();
-    let mut primary = bucket.primary(3).await;
-    let mut standby = Standby::start("b", vec![bucket.follow(CLUSTER)]);
-    let load = Load::start(&[&primary, &standby.cluster]);
-    // The drain lasts until this task is completed.
-    let client = primary.client(&[0, 1, 2]).with_deadline(TIMEOUT);
-    client.create(create("running")).await.unwrap();
-    let long = v1::ClaimRequest {
-        lease_ms: DRAIN_MS_MAX,
-        ..claim(30_000)
-    };
-    let running = v1::CompleteRequest {
-        lease: Some(v1::Lease {
-            namespace: "shop".into(),
-            id: "running".into(),
-            lease_token: client.claim(long).await.unwrap().tasks[0].lease_token,
-            ..Default::default()
-        }),
-        ..Default::default()
-    };
-    let client = client.with_deadline(Duration::from_secs(1));
-    for step in [
-        Step::Following,
-        Step::Elected,
-        Step::Draining,
-        Step::Sealed,
-        Step::Finishing,
-    ] {
-        let has_reached = |phase: StandbyPhase| {
-            move |status: &v1::RestoreStatus| {
-                let standby = status.standby.as_ref();
-                status.facts.is_some() || standby.is_some_and(|it| it.phase() >= phase)
-            }
-        };
-        match step {
-            Step::Following => load.advance().await,
-            Step::Elected => {
-                standby.promote(Promotion::Switchover, DRAIN_MS_MAX).await;
-                standby.until(has_reached(StandbyPhase::Promoting)).await;
-            }
-            Step::Draining => drop(
-                primary
-                    .until_takeover(0, |it| it.phase() >= TakeoverPhase::Draining)
-                    .await,
-            ),
-            Step::Sealed => {
-                // A primary that restarts seals without a drain.
-                let complete = async { while client.complete(running.clone()).await.is_err() {} };
-                tokio::select! {
-                    () = complete => {}
-                    _ = primary.until_sealed(0) => {}
-                }
-                primary.until_sealed(0).await;
-            }
-            Step::Finishing => drop(standby.until(has_reached(StandbyPhase::Finishing)).await),
-        }
-        if step == kill_at {
-            kill(victim, &mut primary, &mut standby).await;
-        }
-        if step == Step::Following {
-            // Later steps must work without the regular shipper.
-            primary.ship(bucket.destination()).await;
-        }
-    }
-    assert!(standby.serve().await.lossless);
-    load.finish().await;
-}
-
-async fn kill(victim: Victim, primary: &mut Cluster, standby: &mut Standby) {
-    let killed = match victim {
-        Victim::Leader => vec![primary.leader().await],
-        Victim::AllPrimaryMembers => vec![0, 1, 2],
-        Victim::Standby | Victim::StandbyAndVolume => {
-            standby.cluster.kill(0);
-            if victim == Victim::StandbyAndVolume {
-                fs::remove_dir_all(standby.cluster.data_dir(0)).unwrap();
-            }
-            return standby.resume();
-        }
-    };
-    killed.iter().for_each(|index| primary.kill(*index));
-    killed.iter().for_each(|index| primary.start(*index));
 }
 
 #[tokio::test(flavor = "multi_thread")]

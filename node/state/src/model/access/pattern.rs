@@ -57,7 +57,7 @@ impl Pattern {
         }
     }
 
-    fn covers_all_of(&self, other: &Pattern) -> bool {
+    pub(crate) fn covers_all_of(&self, other: &Pattern) -> bool {
         match self.is_exact {
             true => self == other,
             false => other.text.starts_with(&self.text),

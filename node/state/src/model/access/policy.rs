@@ -108,6 +108,28 @@ impl AccessPolicy {
         }
     }
 
+    /// Requires the permission on every queue and every record of a namespace.
+    pub fn check_namespace(
+        &self,
+        caller: &Caller,
+        permission: Permission,
+        namespace: &Name,
+    ) -> Result<(), Box<Denial>> {
+        let lacks = |of| self.common(caller, permission, namespace, of, "") != Pattern::ALL;
+        let scope = if lacks(ResourceKind::Queues) {
+            Scope::Queues(Some(namespace.clone()), String::new())
+        } else if lacks(ResourceKind::Records) {
+            Scope::Records(namespace.clone(), String::new())
+        } else {
+            return Ok(());
+        };
+        Err(Box::new(Denial {
+            caller: caller.clone(),
+            permission,
+            scope,
+        }))
+    }
+
     /// The names with this prefix that the caller's rules cover, as sorted, disjoint patterns.
     pub fn common(
         &self,

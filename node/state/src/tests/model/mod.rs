@@ -10,6 +10,7 @@ pub mod history;
 mod outcome;
 mod properties;
 mod settle;
+mod split;
 mod time;
 
 use std::collections::BTreeMap;

@@ -11,11 +11,12 @@ use super::history::{
 };
 use super::outcome::Expected;
 use super::{Model, Takeover, Task};
-use crate::commands::Entry;
+use crate::State;
+use crate::commands::{Command, Entry};
 use crate::model::{FEATURE_LEVEL, Limits, LogPosition, TaskState};
 use crate::testing::{World, name, reload};
 
-type Checked = Result<(), TestCaseError>;
+pub(super) type Checked = Result<(), TestCaseError>;
 
 #[test]
 fn plain_tasks_match_the_model_at_every_feature_level() {
@@ -68,7 +69,7 @@ fn the_same_entries_give_the_same_hash_on_every_member() {
     });
 }
 
-fn check<S: Strategy>(test: &str, histories: S, property: impl Fn(S::Value) -> Checked) {
+pub(super) fn check<S: Strategy>(test: &str, histories: S, property: impl Fn(S::Value) -> Checked) {
     let mut runner = TestRunner::new(ProptestConfig {
         cases: trials::count(400, 20_000),
         max_shrink_iters: 4_000,
@@ -82,51 +83,90 @@ fn check<S: Strategy>(test: &str, histories: S, property: impl Fn(S::Value) -> C
 }
 
 fn run(payloads_bytes_max: u64, entries: Vec<Vec<Step>>) -> Checked {
-    let limits = Limits {
-        finished_rows_max: 3,
-        finished_age_ms_max: 40_000,
-        discarded_age_ms_max: 90_000,
-        payloads_bytes_max,
-        ..Limits::default()
-    };
-    let (mut world, mut model) = (World::with(limits), Model::new(limits));
-    let (mut tokens, mut last_claim) = (BTreeMap::new(), 0);
-    let mut claimable = [0; QUEUES.len()];
-    for steps in entries {
-        for step in &steps {
-            step.set_clocks(&mut world);
+    let mut pair = Pair::new(payloads_bytes_max);
+    entries.iter().try_for_each(|steps| pair.apply_steps(steps))
+}
+
+/// A state and the model of its namespace `ns`.
+pub(super) struct Pair {
+    pub world: World,
+    pub model: Model,
+    tokens: BTreeMap<u64, u64>,
+    last_claim: u64,
+    /// How many tasks each queue offered after the last entry.
+    pub claimable: [u64; QUEUES.len()],
+}
+
+impl Pair {
+    pub fn new(payloads_bytes_max: u64) -> Pair {
+        let limits = Limits {
+            finished_rows_max: 3,
+            finished_age_ms_max: 40_000,
+            discarded_age_ms_max: 90_000,
+            payloads_bytes_max,
+            ..Limits::default()
+        };
+        Pair {
+            world: World::with(limits),
+            model: Model::new(limits),
+            tokens: BTreeMap::new(),
+            last_claim: 0,
+            claimable: [0; QUEUES.len()],
+        }
+    }
+
+    /// Applies the steps as one entry.
+    pub fn apply_steps(&mut self, steps: &[Step]) -> Checked {
+        for step in steps {
+            step.set_clocks(&mut self.world);
             if let Step::Reload = step {
-                world.state = reload(&world.state);
+                self.world.state = reload(&self.world.state);
             }
         }
-        let commands = steps.iter().enumerate();
-        let commands = commands.map(|(position, step)| step.command(&world, last_claim, position));
-        let entry = Entry {
-            lease_time_ms: world.lease_time_ms,
-            wall_time_ms: world.wall_time_ms,
-            commands: commands.collect(),
-        };
-        check_timers(&world, &model, &entry)?;
+        let command =
+            |(position, step): (usize, &Step)| step.command(&self.world, self.last_claim, position);
+        let commands = steps.iter().enumerate().map(command).collect();
+        self.apply(commands)
+    }
+
+    pub fn entry(&self, commands: Vec<Command>) -> Entry {
+        Entry {
+            lease_time_ms: self.world.lease_time_ms,
+            wall_time_ms: self.world.wall_time_ms,
+            commands,
+        }
+    }
+
+    pub fn apply(&mut self, commands: Vec<Command>) -> Checked {
+        let entry = self.entry(commands);
+        let Pair { world, model, .. } = self;
+        check_timers(world, model, &entry)?;
         world.state.take_ready_queues();
 
         let outcomes = world.apply(entry.commands.clone());
         let expected = model.apply(LogPosition::new(1, world.index), &entry, &outcomes);
         if outcomes.iter().any(has_claimed) {
-            last_claim = world.index;
+            self.last_claim = world.index;
         }
         prop_assert_eq!(
             Vec::from_iter(outcomes.into_iter().map(Expected::from)),
             expected
         );
-        world.check();
-        compare_tasks(&world, &model)?;
-        compare_queues(&mut world, &model, &mut claimable)?;
-        for task in &model.tasks {
-            let before = tokens.insert(task.seq, task.token).unwrap_or(0);
+        self.compare()
+    }
+
+    pub fn compare(&mut self) -> Checked {
+        self.world.check();
+        compare_tasks(&self.world, &self.model)?;
+        if self.world.state.check_owner(&name("ns")).is_ok() {
+            compare_queues(&mut self.world, &self.model, &mut self.claimable)?;
+        }
+        for task in &self.model.tasks {
+            let before = self.tokens.insert(task.seq, task.token).unwrap_or(0);
             prop_assert!(task.token >= before, "the token of {} went back", task.id);
         }
+        Ok(())
     }
-    Ok(())
 }
 
 /// An idle leader writes an entry only at a deadline of the state. So if time alone changes a task or lets a claim
@@ -155,7 +195,11 @@ fn check_timers(world: &World, model: &Model, entry: &Entry) -> Checked {
 }
 
 fn compare_tasks(world: &World, model: &Model) -> Checked {
-    prop_assert_eq!(world.state.task_rows(), model.tasks.len() as u64);
+    let State { tables, index, .. } = &world.state;
+    let namespace = index.namespace(&name("ns"));
+    let rows = tables.tasks.values();
+    let rows = rows.filter(|row| Some(index.queues[row.queue].namespace) == namespace);
+    prop_assert_eq!(rows.count(), model.tasks.len());
     for task in &model.tasks {
         let Some(view) = world.get(&task.id) else {
             return Err(TestCaseError::fail(format!("{} is missing", task.id)));

@@ -1,0 +1,208 @@
+//! Random histories with splits. The model knows only `ns`, which must behave the same whatever happens to the other
+//! namespaces and whichever store it is in.
+
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use super::Takeover;
+use super::history::{Step, featured_step};
+use super::properties::{Checked, Pair, check};
+use crate::State;
+use crate::commands::{Command, Drain, Outcome, ScheduleChange};
+use crate::format::Row;
+use crate::model::{FEATURE_LEVEL, LogPosition, Name, Namespaces, QueueId, Split, TakeoverPhase};
+use crate::testing::records::{acquire, delete, put, put_for, write};
+use crate::testing::{START_MS, World, name, reload};
+use crate::tests::schedules::{hourly, set};
+
+const NAMESPACES: [&str; 3] = ["ns", "eu-1", "eu-2"];
+/// The modelled namespace never shares a drain, whose end would then depend on the others.
+const PATTERNS: [&str; 5] = ["ns", "n*", "eu-1", "eu-2", "eu-*"];
+
+#[derive(Debug, Clone)]
+enum Event {
+    /// An entry in `ns`.
+    Entry(Vec<Step>),
+    Elsewhere(&'static str, Step),
+    /// Changes a record or a schedule.
+    Row(&'static str, u8),
+    /// Ends the current drain instead, if there is one.
+    Split(&'static str, u64),
+    Delete(&'static str),
+}
+
+fn event() -> impl Strategy<Value = Event> {
+    let others = || select(&NAMESPACES[1..]);
+    prop_oneof![
+        10 => vec(featured_step(), 1..4).prop_map(Event::Entry),
+        10 => (others(), featured_step()).prop_map(|(name, step)| Event::Elsewhere(name, step)),
+        4 => (select(&NAMESPACES), 0..5u8).prop_map(|(name, kind)| Event::Row(name, kind)),
+        2 => (select(&PATTERNS), select(&[0, 1_000, 60_000])).prop_map(|(it, ms)| Event::Split(it, ms)),
+        1 => others().prop_map(Event::Delete),
+    ]
+}
+
+#[test]
+fn each_side_of_a_split_is_the_old_state_restricted_to_its_namespaces() {
+    check("each_side_of_a_split", vec(event(), 1..60), |events| {
+        let mut pair = Pair::new(1 << 20);
+        pair.apply_steps(&[Step::RaiseLevel(FEATURE_LEVEL), Step::AllowTakeover(true)])?;
+        for event in events {
+            let before = pair.world.state.last_successor_record();
+            apply(&mut pair, event)?;
+            if pair.world.state.last_successor_record() > before {
+                promote(&mut pair)?;
+            }
+        }
+        Ok(())
+    });
+}
+
+fn apply(pair: &mut Pair, event: Event) -> Checked {
+    let world = &pair.world;
+    let (namespace, command) = match event {
+        Event::Entry(steps) => return pair.apply_steps(&steps),
+        Event::Elsewhere(namespace, step) => (namespace, step.command(world, 0, 0)),
+        Event::Row(namespace, kind) => (namespace, row_command(world.index, kind)),
+        Event::Delete(namespace) => {
+            let had_moved = world.state.ownership_or_all().split_of(&name(namespace));
+            let outcome = unmodelled(pair, Command::DeleteNamespace(name(namespace)))?;
+            let is_gone = outcome == Outcome::NamespaceDeleted(Ok(true));
+            prop_assert_eq!(is_gone, had_moved.is_some());
+            prop_assert!(!is_gone || rows(&pair.world.state, namespace).is_empty());
+            return Ok(());
+        }
+        Event::Split(pattern, drain_ms) => {
+            let drain = next_drain(world, pattern, drain_ms);
+            return match drain.namespaces.covers(&name("ns")) {
+                true => pair.apply(vec![Command::Drain(drain)]),
+                false => unmodelled(pair, Command::Drain(drain)).map(drop),
+            };
+        }
+    };
+    let Some(command) = move_to(command, name(namespace)) else {
+        return Ok(());
+    };
+    let is_owned = world.state.check_owner(&name(namespace)).is_ok();
+    prop_assert_eq!(unmodelled(pair, command)? != Outcome::Sealed, is_owned);
+    Ok(())
+}
+
+/// To the model, such a command only passes time and uses up sequence numbers.
+fn unmodelled(pair: &mut Pair, command: Command) -> Result<Outcome, TestCaseError> {
+    let outcome = pair.world.one(command);
+    let at = LogPosition::new(1, pair.world.index);
+    let tick = pair.entry(vec![Command::Tick]);
+    pair.model.apply(at, &tick, &[Outcome::Done]);
+    pair.model.last_seq = pair.world.state.tables().meta.last_seq;
+    pair.compare().map(|()| outcome)
+}
+
+fn next_drain(world: &World, pattern: &str, drain_ms: u64) -> Drain {
+    let (namespaces, drain_ms) = match world.state.takeover().map(|row| &row.phase) {
+        Some(TakeoverPhase::Draining { namespaces, .. }) => (namespaces.clone(), 0),
+        _ => (Namespaces::parse(&[pattern]).unwrap(), drain_ms),
+    };
+    Drain {
+        successor: format!("s{}", world.index),
+        drain_ms,
+        record: world.state.last_successor_record() + 1,
+        namespaces,
+    }
+}
+
+fn row_command(index: u64, kind: u8) -> Command {
+    let effect = match kind {
+        0 => put("a", "v"),
+        1 => put_for("b", "v", 2_000),
+        2 => delete("a"),
+        3 => acquire("c", "holder", true),
+        _ => return set("s", hourly(""), START_MS),
+    };
+    Command::Write(write(&format!("r{index}"), Vec::new(), vec![effect]))
+}
+
+/// Returns `None` for a command without a namespace.
+fn move_to(mut command: Command, namespace: Name) -> Option<Command> {
+    *match &mut command {
+        Command::CreateTasks(create) => &mut create.namespace,
+        Command::Claim(claim) => &mut claim.namespace,
+        Command::Settle(settles) => &mut settles[0].lease.namespace,
+        Command::Extend(extend) => &mut extend.lease.namespace,
+        Command::Act(act) => &mut act.namespace,
+        Command::Write(write) => &mut write.namespace,
+        Command::ConfigureQueue(set) => &mut set.namespace,
+        Command::Schedule(ScheduleChange::Set(set)) => &mut set.namespace,
+        _ => return None,
+    } = namespace;
+    Some(command)
+}
+
+/// Starts the successor of the split that was just sealed, and continues in the store that has `ns`.
+fn promote(pair: &mut Pair) -> Checked {
+    let old = &pair.world.state;
+    let ownership = old.ownership_or_all();
+    let position = ownership.splits.len() - 1;
+    let Split {
+        successor,
+        namespaces,
+        ..
+    } = &ownership.splits[position];
+    let mut new = reload(old);
+    new.keep_only(successor, namespaces);
+    let mut rows_kept = 0;
+    for namespace in NAMESPACES {
+        let has_moved = ownership.split_of(&name(namespace)) == Some(position)
+            && ownership.namespaces.covers(&name(namespace));
+        prop_assert_eq!(new.check_owner(&name(namespace)).is_ok(), has_moved);
+        prop_assert!(!has_moved || old.check_owner(&name(namespace)).is_err());
+        let expected = Vec::from_iter(rows(old, namespace).into_iter().filter(|_| has_moved));
+        rows_kept += expected.len();
+        prop_assert_eq!(rows(&new, namespace), expected);
+    }
+    let store_wide =
+        |row: &Row<'_>| matches!(row, Row::Write(_) | Row::Takeover(_) | Row::Ownership(_));
+    let all = new.tables().rows().filter(|row| !store_wide(row));
+    prop_assert_eq!(all.count(), rows_kept, "no row is orphaned");
+    prop_assert_eq!(&new.tables().records.writes, &old.tables().records.writes);
+
+    if namespaces.covers(&name("ns")) {
+        prop_assert!(pair.model.takeover == Takeover::Sealed);
+        let payloads = &mut pair.world.payloads;
+        payloads.retain(|seq, _| new.tables().payload(*seq).is_some());
+        (pair.world.state, pair.model.takeover) = (new, Takeover::Allowed);
+        // No claim is waiting in a new store.
+        pair.claimable.fill(u64::MAX);
+    }
+    pair.compare()
+}
+
+/// All rows of a namespace, as text.
+fn rows(state: &State, namespace: &str) -> Vec<String> {
+    let Some(id) = state.index.namespace(&name(namespace)) else {
+        return Vec::new();
+    };
+    let has_queue = |queue: QueueId| state.index.queues[queue].namespace == id;
+    let has_task = |seq| has_queue(state.tables().tasks.get(seq).unwrap().queue);
+    let rows = state.tables().rows().filter(|row| match row {
+        Row::Namespace(of, _) | Row::Compacted(of, _) => *of == id,
+        Row::Queue(row) => row.namespace == id,
+        Row::Record(row) => row.namespace == id,
+        Row::Schedule(row) => row.namespace == id,
+        Row::Task(row) => has_queue(row.queue),
+        Row::Settings(row) => has_queue(row.queue),
+        Row::Turn(row) => has_queue(row.queue),
+        Row::Key(row) => has_task(row.seq),
+        Row::Links(row) => has_task(row.seq),
+        Row::Parent(row) => has_task(row.seq),
+        Row::Errors(row) => has_task(row.seq),
+        Row::Details(row) => has_task(row.seq),
+        Row::Write(_)
+        | Row::Access(_)
+        | Row::Takeover(_)
+        | Row::AwaitsAccess
+        | Row::Ownership(_) => false,
+    });
+    rows.map(|row| format!("{row:?}")).collect()
+}
