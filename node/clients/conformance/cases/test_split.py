@@ -63,6 +63,9 @@ def test_clients_follow_a_split(case: Case, store: Store, clients: list[str], tm
         with dev(tmp_path / "new", new):
             until_done("during", during)
             for client, worker in workers.items():
-                assert producers[client].call("tasks", queue=client) == [f"{client}-before", f"{client}-during"]
+                assert producers[client].call("tasks", queue=client) == [
+                    f"{client}-before",
+                    f"{client}-during",
+                ]
                 assert len(worker.events("started")) == 2
                 assert not worker.events("response"), "the worker has stopped"

@@ -147,8 +147,12 @@ pub struct Standby {
 
 impl Standby {
     pub fn start(id: &'static str, arguments: Vec<String>) -> Standby {
+        Standby::start_at(2, id, arguments)
+    }
+
+    pub fn start_at(incarnation: u64, id: &'static str, arguments: Vec<String>) -> Standby {
         let mut cluster = Cluster::without_members(id);
-        cluster.add_member_with(first_member(2), &arguments);
+        cluster.add_member_with(first_member(incarnation), &arguments);
         Standby { cluster, arguments }
     }
 

@@ -147,7 +147,7 @@ async fn both_stores_are_backed_up_and_restored_with_their_ownership() {
             .await
             .unwrap();
         let spec = json!({"url": bucket.url(), "clusterId": store.id, "incarnation": incarnation});
-        let mut copy = Standby::start(copy, vec![format!("--restore={spec}")]);
+        let mut copy = Standby::start_at(incarnation + 1, copy, vec![format!("--restore={spec}")]);
         copy.serve().await;
         let before = store.status(0).await.ownership;
         assert_eq!(copy.cluster.status(0).await.ownership, before);

@@ -178,8 +178,8 @@ fn promote(pair: &mut Pair) -> Checked {
     pair.compare()
 }
 
-/// All rows of a namespace, as text.
-fn rows(state: &State, namespace: &str) -> Vec<String> {
+/// All rows of a namespace, as a snapshot stores them.
+fn rows(state: &State, namespace: &str) -> Vec<Vec<u8>> {
     let Some(id) = state.index.namespace(&name(namespace)) else {
         return Vec::new();
     };
@@ -204,5 +204,5 @@ fn rows(state: &State, namespace: &str) -> Vec<String> {
         | Row::AwaitsAccess
         | Row::Ownership(_) => false,
     });
-    rows.map(|row| format!("{row:?}")).collect()
+    rows.map(|row| postcard::to_stdvec(&row).unwrap()).collect()
 }
