@@ -33,7 +33,13 @@ impl LocalCluster {
         let dir = self.dir.join(format!("standby-{log_budget_bytes}"));
         let mut standby =
             LocalCluster::without_members(self.binary.clone(), dir, self.incarnation + 1)?;
-        let spec = json!({"url": url(bucket), "clusterId": self.cluster_id, "incarnation": 1, "follow": true, "namespaces": namespaces});
+        let spec = json!({
+            "url": url(bucket),
+            "clusterId": self.cluster_id,
+            "incarnation": 1,
+            "follow": true,
+            "namespaces": namespaces,
+        });
         standby.arguments = vec![
             format!("--log-budget-bytes={log_budget_bytes}"),
             format!("--restore={spec}"),

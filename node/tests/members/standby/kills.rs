@@ -118,7 +118,7 @@ async fn switch_over_with_kill(kill_at: Step, victim: Victim, namespaces: &[&str
         };
         match step {
             Step::Following => {
-                for load in &moving {
+                for load in &mut moving {
                     load.advance().await;
                 }
             }
@@ -139,7 +139,7 @@ async fn switch_over_with_kill(kill_at: Step, victim: Victim, namespaces: &[&str
             Step::Finishing => drop(standby.until(has_reached(StandbyPhase::Finishing)).await),
         }
         // Neither the drain nor the wait for the new store can end before this does.
-        if let Some(load) = &staying {
+        if let Some(load) = &mut staying {
             load.advance().await;
         }
         if step == kill_at {

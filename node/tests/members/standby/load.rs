@@ -45,7 +45,7 @@ impl Load {
             name: format!("load-{}", sites[0].id),
         };
         let pace = Pace {
-            producer_rest: Duration::from_millis(50),
+            producer_rest: Duration::from_millis(150),
             worker_rest: Duration::from_millis(50),
             claim_tasks: 10,
             backlog: usize::MAX,
@@ -62,11 +62,15 @@ impl Load {
         }
     }
 
-    pub async fn advance(&self) {
+    pub async fn advance(&mut self) {
         let mut progress = self.work.ledger.progress.subscribe();
         let wanted = progress.borrow().completed + 10;
         let advanced = timeout(TIMEOUT, progress.wait_for(|now| now.completed >= wanted));
-        advanced.await.expect("the load advances").unwrap();
+        let namespace = &self.queue.namespace;
+        tokio::select! {
+            advanced = advanced => assert!(advanced.is_ok(), "the load in {namespace} is stuck"),
+            ended = self.work.done() => panic!("the load in {namespace} has ended: {ended:?}"),
+        }
     }
 
     /// Checks that the serving store has every acknowledged task, and that each was completed once.

@@ -1,4 +1,4 @@
-//! Tests that a namespace has one owner, in every order of a split and another split, a failover or an in-place restore.
+//! Tests that a namespace has one owner, however a split races another split, a failover or an in-place restore.
 //!
 //! A failover without a seal waits 30 s, so those orders run only with all trials.
 

@@ -17,7 +17,7 @@ async fn clients_follow_a_switchover_and_a_failback_and_lose_nothing() {
     let primary = bucket.primary(1).await;
     let mut standby = Standby::start("b", vec![bucket.follow(CLUSTER)]);
     let mut back = Standby::start("c", vec![bucket.follow("b")]);
-    let load = Load::start("shop", &[&primary, &standby.cluster, &back.cluster]);
+    let mut load = Load::start("shop", &[&primary, &standby.cluster, &back.cluster]);
     standby.until_following().await;
     load.advance().await;
 
