@@ -16,7 +16,8 @@ pub struct TakeoverRow {
     pub phase: TakeoverPhase,
 }
 
-/// Phases advance in this order, except that a split returns from its drain to `Allowed`. `successor` is the cluster id of the standby.
+/// Phases advance in this order, except that a split returns from its drain to `Allowed`. `successor` is the
+/// cluster id of the standby.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TakeoverPhase {
     Allowed,
