@@ -51,7 +51,7 @@ pub struct Options {
     #[arg(long, alias = "rows", value_delimiter = ',', value_enum,
           default_values_t = [Scenario::Create, Scenario::Cycle, Scenario::Batch, Scenario::Snapshot, Scenario::LeaderKill])]
     pub scenarios: Vec<Scenario>,
-    /// Backlog size in the volume, backup and standby scenarios.
+    /// Backlog size in the volume, backup, standby and split scenarios.
     #[arg(long, default_value_t = 1_000_000)]
     pub tasks: usize,
     /// Directory that stands in for the bucket in the backup scenario, ideally on another disk or tmpfs. The default is
@@ -101,6 +101,8 @@ pub enum Scenario {
     Backup,
     /// A standby's lag at 1,000 tasks a second, then a switchover and a failover with a large backlog.
     Standby,
+    /// The write pause while a namespace with a large backlog moves to a new store, and in a namespace that stays.
+    Split,
 }
 
 impl Scenario {
@@ -112,7 +114,11 @@ impl Scenario {
     fn needs_fresh_store(self) -> bool {
         matches!(
             self,
-            Scenario::Volume | Scenario::Steady | Scenario::Backup | Scenario::Standby
+            Scenario::Volume
+                | Scenario::Steady
+                | Scenario::Backup
+                | Scenario::Standby
+                | Scenario::Split
         )
     }
 }

@@ -99,6 +99,7 @@ impl Runner {
             Scenario::Steady => self.steady().await,
             Scenario::Backup => self.backup().await,
             Scenario::Standby => self.standby().await,
+            Scenario::Split => self.split().await,
         }
     }
 

@@ -218,9 +218,12 @@ pub const BACKUP_URL_CHARS_MAX: usize = 1_024;
 pub const BACKUP_CA_BYTES_MAX: usize = 256 << 10;
 pub const BACKUP_CREDENTIAL_BYTES_MAX: u64 = 64 << 10;
 /// Size of an object that reserves an incarnation or names a successor in a bucket.
-pub const BACKUP_CLAIM_BYTES_MAX: u64 = 4 << 10;
+pub const BACKUP_CLAIM_BYTES_MAX: u64 = 8 << 10;
 /// How long a switchover may let the primary's running tasks finish.
 pub const DRAIN_MS_MAX: u64 = 3_600_000;
+/// Splits of one store, and namespace patterns of one split. Together they must fit into a row and a status message.
+pub const SPLITS_MAX: usize = 100;
+pub const SPLIT_PATTERNS_MAX: usize = 64;
 /// An encryption key's id is also a key in a Secret.
 pub const BACKUP_KEY_ID_CHARS_MAX: usize = 253;
 /// Names in one listing of a bucket.

@@ -59,6 +59,9 @@ pub struct MemberStatus {
     /// Set only if Raft is running and the store allows takeover, as far as this member has applied the log.
     #[prost(message, optional, tag = "17")]
     pub takeover: ::core::option::Option<TakeoverStatus>,
+    /// Set only if Raft is running and the store has taken part in a split, as far as this member has applied the log.
+    #[prost(message, optional, tag = "18")]
+    pub ownership: ::core::option::Option<Ownership>,
 }
 impl ::prost::Name for MemberStatus {
     const NAME: &'static str = "MemberStatus";
@@ -1081,6 +1084,55 @@ impl ::prost::Name for TakeoverStatus {
         "/taskstore.v1.TakeoverStatus".into()
     }
 }
+/// The namespaces that a store serves: those that match `namespaces`, unless a completed split names them.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Ownership {
+    /// Names, or prefixes that end in `*`. Only `*` unless the store came from a split.
+    #[prost(string, repeated, tag = "1")]
+    pub namespaces: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Oldest first, including those of the stores that this one came from. The first to name a namespace has it.
+    #[prost(message, repeated, tag = "2")]
+    pub splits: ::prost::alloc::vec::Vec<Split>,
+}
+impl ::prost::Name for Ownership {
+    const NAME: &'static str = "Ownership";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.Ownership".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.Ownership".into()
+    }
+}
+/// Namespaces that have moved to another store, or are about to.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Split {
+    /// Names, or prefixes that end in `*`.
+    #[prost(string, repeated, tag = "1")]
+    pub namespaces: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Cluster id of the store that took them over.
+    #[prost(string, tag = "2")]
+    pub successor: ::prost::alloc::string::String,
+    /// The split is not complete: this store still serves the namespaces, but grants no claims in them.
+    #[prost(bool, tag = "3")]
+    pub draining: bool,
+    /// Index of the log entry that sealed the namespaces. 0 while draining, or if this store's history lacks that entry.
+    #[prost(uint64, tag = "4")]
+    pub seal_index: u64,
+    /// Moved namespaces of which this store still has a copy, which DeleteNamespace removes. Only the first 20.
+    #[prost(string, repeated, tag = "5")]
+    pub undeleted: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for Split {
+    const NAME: &'static str = "Split";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.Split".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.Split".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PromoteRequest {
     #[prost(enumeration = "Promotion", tag = "1")]
@@ -1268,7 +1320,7 @@ impl BackupPhase {
 #[repr(i32)]
 pub enum TakeoverPhase {
     Unspecified = 0,
-    /// A standby may take over.
+    /// A standby may take over. A split does not leave this phase.
     Allowed = 1,
     /// A standby is taking over. No task is claimed, and running tasks may finish.
     Draining = 2,
@@ -1365,7 +1417,7 @@ impl StandbyPhase {
         }
     }
 }
-/// Why a standby cannot follow, or could not be promoted now. It keeps trying, except after ANOTHER_SUCCESSOR.
+/// Why a standby cannot follow, or could not be promoted now. It keeps trying, unless the restore is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum StandbyBlocker {
@@ -1384,8 +1436,16 @@ pub enum StandbyBlocker {
     Volume = 7,
     /// A switchover is requested, but the last entry is over a minute old.
     PrimarySilent = 8,
-    /// Another standby was promoted. The restore is rejected.
+    /// Another standby has taken over the whole store. The restore is rejected.
     AnotherSuccessor = 9,
+    /// A pattern of the split matches none of the primary's namespaces.
+    NamespaceNotFound = 10,
+    /// A pattern of the split names only namespaces that belong to another store. The restore is rejected.
+    NamespaceMoved = 11,
+    /// The primary has reached the limit on splits. The restore is rejected.
+    TooManySplits = 12,
+    /// The primary deleted a namespace of the split before the standby had read it. The restore is rejected.
+    NamespaceDeleted = 13,
 }
 impl StandbyBlocker {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1404,6 +1464,10 @@ impl StandbyBlocker {
             Self::Volume => "STANDBY_BLOCKER_VOLUME",
             Self::PrimarySilent => "STANDBY_BLOCKER_PRIMARY_SILENT",
             Self::AnotherSuccessor => "STANDBY_BLOCKER_ANOTHER_SUCCESSOR",
+            Self::NamespaceNotFound => "STANDBY_BLOCKER_NAMESPACE_NOT_FOUND",
+            Self::NamespaceMoved => "STANDBY_BLOCKER_NAMESPACE_MOVED",
+            Self::TooManySplits => "STANDBY_BLOCKER_TOO_MANY_SPLITS",
+            Self::NamespaceDeleted => "STANDBY_BLOCKER_NAMESPACE_DELETED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1419,6 +1483,10 @@ impl StandbyBlocker {
             "STANDBY_BLOCKER_VOLUME" => Some(Self::Volume),
             "STANDBY_BLOCKER_PRIMARY_SILENT" => Some(Self::PrimarySilent),
             "STANDBY_BLOCKER_ANOTHER_SUCCESSOR" => Some(Self::AnotherSuccessor),
+            "STANDBY_BLOCKER_NAMESPACE_NOT_FOUND" => Some(Self::NamespaceNotFound),
+            "STANDBY_BLOCKER_NAMESPACE_MOVED" => Some(Self::NamespaceMoved),
+            "STANDBY_BLOCKER_TOO_MANY_SPLITS" => Some(Self::TooManySplits),
+            "STANDBY_BLOCKER_NAMESPACE_DELETED" => Some(Self::NamespaceDeleted),
             _ => None,
         }
     }
@@ -3228,6 +3296,37 @@ impl ::prost::Name for DeleteQueueRequest {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/taskstore.v1.DeleteQueueRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteNamespaceRequest {
+    #[prost(string, tag = "1")]
+    pub namespace: ::prost::alloc::string::String,
+}
+impl ::prost::Name for DeleteNamespaceRequest {
+    const NAME: &'static str = "DeleteNamespaceRequest";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.DeleteNamespaceRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.DeleteNamespaceRequest".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteNamespaceResponse {
+    /// Whether nothing is left. A request deletes at most 10,000 rows, so repeat it until this is set.
+    #[prost(bool, tag = "1")]
+    pub done: bool,
+}
+impl ::prost::Name for DeleteNamespaceResponse {
+    const NAME: &'static str = "DeleteNamespaceResponse";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.DeleteNamespaceResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.DeleteNamespaceResponse".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -259,6 +259,10 @@ impl From<Rejection> for Problem {
                 problem(Reason::RequestIdReused).with("request_id", request_id)
             }
             Rejection::QueueInUse { queue, .. } => problem(Reason::WrongState).with("queue", queue),
+            Rejection::NamespaceMoved { .. } | Rejection::NamespaceNotServed { .. } => {
+                problem(Reason::WrongIncarnation)
+            }
+            Rejection::NamespaceNotMoved { .. } => problem(Reason::WrongState),
             Rejection::ScheduleNotFound { name } => {
                 problem(Reason::ScheduleNotFound).with("name", name)
             }

@@ -15,7 +15,7 @@ use tonic::Status;
 
 use crate::auth::Token;
 use crate::auth::origin_check::OriginCheck;
-use crate::error::{ApiResult, Problem};
+use crate::error::{ApiResult, Problem, Reason};
 use crate::grpc::{self, stream};
 use crate::handlers::dispatch::Dispatcher;
 use crate::handlers::operations::Operation;
@@ -55,6 +55,7 @@ impl ClientPort {
         let standing = self.dispatcher.standing();
         let precheck = port::check_standing(standing)
             .and_then(|()| port::check_incarnation_header(self.incarnation, request.headers()));
+        let is_admitted = precheck.is_ok();
         let result = match precheck.and_then(|()| self.origin_check.check(&request)) {
             Ok(()) if protocol == Protocol::Grpc && request.uri().path() == frames::PATH => {
                 stream::connect(&self, request, standing)
@@ -62,6 +63,8 @@ impl ClientPort {
             Ok(()) => self.serve_unary(protocol, request).await,
             Err(problem) => Err(problem),
         };
+        let is_elsewhere =
+            is_admitted && matches!(&result, Err(it) if it.reason == Reason::WrongIncarnation);
         let mut response = result.unwrap_or_else(|problem| match protocol {
             Protocol::Grpc => Status::from(problem).into_http(),
             Protocol::Http => problem.into_response(),
@@ -70,6 +73,8 @@ impl ClientPort {
         let headers = response.headers_mut();
         let standing = self.dispatcher.standing();
         match standing {
+            // This store's incarnation means nothing to clients of another store's namespace.
+            Standing::Confirmed if is_elsewhere => {}
             Standing::Confirmed => {
                 drop(headers.insert(INCARNATION_HEADER, self.incarnation.into()))
             }

@@ -19,6 +19,9 @@ pub fn authorize(
     permission: Permission,
     request: Request,
 ) -> Result<Request, Box<Denial>> {
+    if let Request::Write(Command::DeleteNamespace(namespace)) = &request {
+        access.check_namespace(caller, permission, namespace)?;
+    }
     let mut required = Requirements {
         permission,
         all: Vec::new(),
@@ -209,9 +212,8 @@ impl Requirements {
                     self.require(Permission::Create, scope);
                 }
             }
-            Command::Schedule(ScheduleChange::Delete { namespace, .. }) => {
-                self.some_queue(permission, namespace)
-            }
+            Command::Schedule(ScheduleChange::Delete { namespace, .. })
+            | Command::DeleteNamespace(namespace) => self.some_queue(permission, namespace),
             Command::Write(write) => self.of_write(write),
             Command::Claim(claim) => {
                 let queues = claim.queues.iter();

@@ -74,7 +74,7 @@ pub fn of_command(command: &Command) -> u32 {
         Command::Write(write) => write.level(),
         Command::CreateLinked(_) | Command::Schedule(_) => 3,
         Command::SetAccess(_) => 5,
-        Command::SetTakeover(_) | Command::Drain(_) => TAKEOVER_LEVEL,
+        Command::SetTakeover(_) | Command::Drain(_) | Command::DeleteNamespace(_) => TAKEOVER_LEVEL,
         Command::WithCaller(inner) => of_command(&inner.command).max(5),
     }
 }

@@ -25,6 +25,7 @@ pub mod legacy;
 pub mod level;
 mod long_poll;
 pub mod metrics;
+mod ownership;
 pub mod proposer;
 pub mod recent_stats;
 pub mod request;
@@ -84,6 +85,7 @@ pub struct Service {
     access_rules: AccessRules,
     admission: watch::Receiver<Admission>,
     clearance: Clearance,
+    ownership: ownership::OwnershipCache,
     is_leaving: AtomicBool,
     recent: Arc<RecentStats>,
     /// Wall time of the newest state that this member has uploaded to a bucket.
@@ -151,6 +153,7 @@ impl Service {
             access_rules: state.rules(),
             admission: state.admission(),
             clearance: Clearance::default(),
+            ownership: Default::default(),
             consensus,
             state,
             clock,

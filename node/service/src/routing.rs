@@ -82,7 +82,7 @@ impl Service {
             }
             let attempt_started = Instant::now();
             let failure = match seen {
-                _ if self.admission().is_sealed() => Err(Error::sealed().into()),
+                _ if let Err(error) = self.check_serves(&request) => Err(error.into()),
                 Role::Leads { .. } => self.serve_as_leader(&request, None, deadline).await,
                 Role::Follows { leader } => tokio::select! {
                     response = self.forward(self.leader(leader, rejections), &request, deadline) => response,
@@ -141,7 +141,7 @@ impl Service {
         command: Option<Bytes>,
         deadline: Instant,
     ) -> Result<Response, AttemptError> {
-        self.admit_as_leader()?;
+        self.admit_as_leader(request)?;
         let response = match (request, command) {
             (Request::Write(command), Some(encoded)) => {
                 let outcome = self.write_forwarded(command, encoded, deadline).await;

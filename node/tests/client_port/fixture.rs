@@ -277,6 +277,9 @@ pub fn success(request: &Request) -> Response {
         Request::Write(Command::Schedule(_)) => {
             Response::Outcome(Outcome::Schedule(Ok(Some(schedule()))))
         }
+        Request::Write(Command::DeleteNamespace(_)) => {
+            Response::Outcome(Outcome::NamespaceDeleted(Ok(true)))
+        }
         Request::Write(_) => Response::Outcome(Outcome::Done),
         Request::Claim { .. } => Response::Claimed(vec![Claimed {
             task: task_view("a"),

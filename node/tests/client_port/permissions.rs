@@ -58,6 +58,7 @@ enum Resource {
     /// A task, a schedule or a list of them. The server does not know their queue.
     SomeQueue,
     SomeRecord,
+    Namespace,
     QueuesOfAllNamespaces,
     Store,
 }
@@ -73,6 +74,7 @@ impl Resource {
             Resource::Record => [A, N, N, A, N, N],
             Resource::SomeQueue => [A, P, P, N, N, N],
             Resource::SomeRecord => [A, N, N, P, P, N],
+            Resource::Namespace => [A, N, N, N, N, N],
             Resource::QueuesOfAllNamespaces => [P, P, P, N, N, P],
             Resource::Store => [A; 6],
         }
@@ -101,6 +103,7 @@ fn needs(operation: &str, path: &str) -> Needs {
         "set_queue" | "pause_queue" | "resume_queue" | "delete_queue" => {
             &[("Manage", Resource::Queue)]
         }
+        "delete_namespace" => &[("Manage", Resource::Namespace)],
         "set_schedule" => &[
             ("Manage", Resource::Queue),
             ("Create", Resource::Queue),

@@ -129,6 +129,7 @@ impl Written {
             claims_incarnation: true,
             is_closed: false,
             follows: false,
+            namespaces: Default::default(),
             allow_takeover: None,
         }
     }

@@ -12,6 +12,7 @@ from harness.proxy import Proxy
 from harness.store import QUEUE, Store, parsed
 
 OMITTED = {
+    "delete_namespace": "for operators, who have the CLI",
     "list_members": "for operators, who have the CLI",
     "list_queues_of_all": "a client belongs to one namespace",
     "settle_batch": "optional: it counts as the operations of its items",

@@ -3519,6 +3519,32 @@ pub mod queues_client {
                 .insert(GrpcMethod::new("taskstore.v1.Queues", "Delete"));
             self.inner.unary(req, path, codec).await
         }
+        /// Deletes this store's copy of a namespace that a split has moved to another store: its tasks, queues, records and
+        /// schedules. Rejected with WRONG_STATE for any other namespace. Requires Manage on the whole namespace.
+        pub async fn delete_namespace(
+            &mut self,
+            request: impl tonic::IntoRequest<crate::v1::DeleteNamespaceRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::DeleteNamespaceResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/taskstore.v1.Queues/DeleteNamespace",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("taskstore.v1.Queues", "DeleteNamespace"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -3561,6 +3587,15 @@ pub mod queues_server {
             &self,
             request: tonic::Request<crate::v1::DeleteQueueRequest>,
         ) -> std::result::Result<tonic::Response<crate::v1::Queue>, tonic::Status>;
+        /// Deletes this store's copy of a namespace that a split has moved to another store: its tasks, queues, records and
+        /// schedules. Rejected with WRONG_STATE for any other namespace. Requires Manage on the whole namespace.
+        async fn delete_namespace(
+            &self,
+            request: tonic::Request<crate::v1::DeleteNamespaceRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::DeleteNamespaceResponse>,
+            tonic::Status,
+        >;
     }
     /// Every call is idempotent.
     #[derive(Debug)]
@@ -3849,6 +3884,51 @@ pub mod queues_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeleteSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/taskstore.v1.Queues/DeleteNamespace" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeleteNamespaceSvc<T: Queues>(pub Arc<T>);
+                    impl<
+                        T: Queues,
+                    > tonic::server::UnaryService<crate::v1::DeleteNamespaceRequest>
+                    for DeleteNamespaceSvc<T> {
+                        type Response = crate::v1::DeleteNamespaceResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<crate::v1::DeleteNamespaceRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Queues>::delete_namespace(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeleteNamespaceSvc(inner);
                         let codec = crate::codec::BoundedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -5160,6 +5240,11 @@ impl crate::method::Method for DeleteQueueRequest {
     const PATH: &str = "/taskstore.v1.Queues/Delete";
     const CHANGES: bool = true;
 }
+impl crate::method::Method for DeleteNamespaceRequest {
+    type Answer = DeleteNamespaceResponse;
+    const PATH: &str = "/taskstore.v1.Queues/DeleteNamespace";
+    const CHANGES: bool = true;
+}
 impl crate::method::Method for GetRecordsRequest {
     type Answer = GetRecordsResponse;
     const PATH: &str = "/taskstore.v1.Records/Get";
@@ -5290,6 +5375,10 @@ impl crate::TaskStoreClient {
     }
     /// Deletes a queue with its settings and finished tasks. An interrupted delete keeps the settings and the pause; repeat it to finish. A queue without settings is removed automatically when it is empty.
     pub async fn delete_queue(&self, request: DeleteQueueRequest) -> Result<Queue, crate::CallError> {
+        self.call(request).await
+    }
+    /// Deletes this store's copy of a namespace that a split has moved to another store: its tasks, queues, records and schedules. Rejected with WRONG_STATE for any other namespace. Requires Manage on the whole namespace.
+    pub async fn delete_namespace(&self, request: DeleteNamespaceRequest) -> Result<DeleteNamespaceResponse, crate::CallError> {
         self.call(request).await
     }
     /// Returns the records with these keys, from one consistent snapshot. Missing keys are omitted.

@@ -3,6 +3,7 @@
 
 mod create;
 pub mod dispatch;
+mod namespaces;
 pub mod operations;
 mod page_token;
 mod queues;

@@ -15,6 +15,7 @@ use taskstore_api::{frames, v1};
 
 use super::create;
 use super::dispatch::{Deadline, Dispatcher};
+use super::namespaces;
 use super::queues;
 use super::records::{self, single};
 use super::responses;
@@ -147,6 +148,9 @@ operations! {
     DeleteQueueRequest -> Queue, Manage,
         DELETE "/v1/namespaces/{namespace}/queues/{queue}"
         => |request, _| (queues::delete(&request)?, queues::queue);
+    DeleteNamespaceRequest -> DeleteNamespaceResponse, Manage,
+        DELETE "/v1/namespaces/{namespace}"
+        => |request, _| (namespaces::delete(&request)?, namespaces::deleted);
     GetRecordsRequest -> GetRecordsResponse, Read,
         POST "/v1/namespaces/{namespace}/records:get"
         => |request, _| records::get(request)?;

@@ -16,6 +16,8 @@ use state::query::QueuePage;
 impl Service {
     /// Reads local state. For a linearizable read, call `confirm` first.
     pub(crate) async fn read(&self, request: &Request) -> Result<Response, AttemptError> {
+        // The namespace may have moved while the leadership was being confirmed.
+        self.check_serves(request)?;
         let (request, by) = request.content();
         match request {
             Request::Get {

@@ -22,6 +22,7 @@ impl Service {
         let until = |wait_ms| deadline.min(Instant::now() + Duration::from_millis(wait_ms));
         match local {
             LocalRequest::Changes { query, wait_ms, by } => {
+                self.check_serves_namespace(&query.namespace)?;
                 let until = until(wait_ms);
                 self.long_polls
                     .applied(query.after_revision, deadline)
@@ -126,6 +127,9 @@ impl Service {
         deadline: Instant,
     ) -> Result<Response, AttemptError> {
         let writes = commands.iter().map(|command| async {
+            if let Err(rejection) = self.check_item(command) {
+                return Ok(Outcome::Settled(vec![Err(rejection)]));
+            }
             let outcome = self
                 .write(&with_caller(command.clone(), by), deadline)
                 .await?;

@@ -254,6 +254,12 @@ impl Bounded for v1::DeleteQueueRequest {
     }
 }
 
+impl Bounded for v1::DeleteNamespaceRequest {
+    fn check(&self, at: Fields) -> Result<(), Invalid> {
+        Ok(())
+    }
+}
+
 impl Bounded for v1::GetRecordsRequest {
     fn check(&self, at: Fields) -> Result<(), Invalid> {
         at.items("keys", self.keys.len(), GET_RECORDS_KEYS_MAX)?;

@@ -487,6 +487,14 @@ type DeleteQueueRequest struct {
 	WithTasks bool   `json:"with_tasks,omitzero"`
 }
 
+type DeleteNamespaceRequest struct {
+	Namespace string `json:"namespace,omitzero"`
+}
+
+type DeleteNamespaceResponse struct {
+	Done bool `json:"done,omitzero"`
+}
+
 type Record struct {
 	Key        string   `json:"key,omitzero"`
 	Value      []byte   `json:"value,omitzero"`
