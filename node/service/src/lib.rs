@@ -26,6 +26,7 @@ pub mod level;
 mod long_poll;
 pub mod memory;
 pub mod metrics;
+mod ownership;
 pub mod proposer;
 pub mod recent_stats;
 pub mod request;
@@ -86,6 +87,7 @@ pub struct Service {
     admission: watch::Receiver<Admission>,
     clearance: Clearance,
     memory: memory::MemoryGuard,
+    ownership: ownership::OwnershipCache,
     is_leaving: AtomicBool,
     recent: Arc<RecentStats>,
     /// Wall time of the newest state that this member has uploaded to a bucket.
@@ -154,6 +156,7 @@ impl Service {
             admission: state.admission(),
             clearance: Clearance::default(),
             memory: memory::MemoryGuard::default(),
+            ownership: Default::default(),
             consensus,
             state,
             clock,

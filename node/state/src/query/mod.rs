@@ -2,6 +2,7 @@
 
 mod authorization;
 mod memory;
+mod ownership;
 mod queues;
 mod records;
 mod schedules;
