@@ -281,16 +281,7 @@ pub const RULES: &[Rule] = &[
         message: "resources.requests: ephemeral-storage must not exceed resources.limits",
         is_valid: |new, _| resources::is_within_limit(&new.spec.resources, "ephemeral-storage"),
     },
-    Rule {
-        scope: Scope::Spec,
-        field: "spec.backup.destination.url",
-        cel: "!has(self.backup) || self.backup.destination.url.matches('^((s3|gs|azure)://(.|\\n)+|file:///backups(/[0-9A-Za-z_-][0-9A-Za-z._-]*)*)$')",
-        message: "backup.destination.url must be s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///backups/path",
-        is_valid: |new, _| {
-            let url = backup::of(new).map(|policy| policy.destination.url.as_str());
-            url.is_none_or(backup::is_url)
-        },
-    },
+    backup::url_rule!("backup", backup::of, scope: Scope::Spec),
     Rule {
         scope: Scope::Spec,
         field: "spec.backup.allowTakeover",
@@ -319,15 +310,7 @@ pub const RULES: &[Rule] = &[
             backup::of(new).is_none_or(|policy| backup::has_valid_account(&policy.destination))
         },
     },
-    Rule {
-        scope: Scope::Spec,
-        field: "spec.backup.destination.volumeClaim",
-        cel: "!has(self.backup) || has(self.backup.destination.volumeClaim) == self.backup.destination.url.startsWith('file://')",
-        message: "backup.destination.volumeClaim is required for file:// and not allowed otherwise",
-        is_valid: |new, _| {
-            backup::of(new).is_none_or(|policy| backup::has_valid_volume(&policy.destination))
-        },
-    },
+    backup::volume_rule!("backup", backup::of, scope: Scope::Spec),
     Rule {
         scope: Scope::Spec,
         field: "spec.backup.destination.endpoint",

@@ -1,5 +1,6 @@
 //! Runs `validate::cases` against the Rust rules, and checks the examples.
 
+use crds::standby::DRAIN_SECONDS_MAX;
 use crds::validate::cases::{Case, Verdict, cases};
 use crds::validate::{backup_violations, blocking_violations, restore};
 use crds::{TaskStoreCluster, TaskStoreRestore, Violation, validate};
@@ -112,6 +113,17 @@ fn cel_limits_match_the_constants() {
     assert!(text.contains(&format!("keep.days <= {days}")));
     let max = crds::validate::REPLACEMENTS_PER_HOUR_MAX;
     assert!(text.contains(&format!("maxPerHour <= {max}")));
+}
+
+/// Otherwise the API server would accept a promotion that the member rejects.
+#[test]
+fn standby_limits_match_the_members() {
+    assert_eq!(DRAIN_SECONDS_MAX * 1_000, limits::DRAIN_MS_MAX);
+    let text: String = restore::RULES.iter().map(|rule| rule.cel).collect();
+    let drain = text.split("drain) <= duration('").nth(1).unwrap();
+    let drain = drain.split('\'').next().and_then(crds::duration::seconds);
+    assert_eq!(drain, Some(DRAIN_SECONDS_MAX));
+    assert!(text.contains(&format!("drain.matches('{}')", crds::duration::PATTERN)));
 }
 
 #[test]

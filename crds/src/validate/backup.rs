@@ -7,6 +7,44 @@ use crate::schedule::ScheduleError;
 
 const BUCKETS: [&str; 3] = ["s3://", "gs://", "azure://"];
 
+/// Builds the caller's `Rule` for the URL in `spec.$path.destination`. `$of` returns the object at that path, and any
+/// further arguments are fields of the rule.
+macro_rules! url_rule {
+    ($path:literal, $of:path $(, $field:ident: $value:expr)*) => {
+        Rule {
+            $($field: $value,)*
+            field: concat!("spec.", $path, ".destination.url"),
+            cel: concat!(
+                "!has(self.", $path, ") || self.", $path,
+                ".destination.url.matches('^((s3|gs|azure)://(.|\\n)+|file:///backups(/[0-9A-Za-z_-][0-9A-Za-z._-]*)*)$')",
+            ),
+            message: concat!(
+                $path,
+                ".destination.url must be s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///backups/path",
+            ),
+            is_valid: |new, _| $of(new).is_none_or(|it| $crate::validate::backup::is_url(&it.destination.url)),
+        }
+    };
+}
+
+/// Like `url_rule`, for the destination's volume.
+macro_rules! volume_rule {
+    ($path:literal, $of:path $(, $field:ident: $value:expr)*) => {
+        Rule {
+            $($field: $value,)*
+            field: concat!("spec.", $path, ".destination.volumeClaim"),
+            cel: concat!(
+                "!has(self.", $path, ") || has(self.", $path, ".destination.volumeClaim) == self.", $path,
+                ".destination.url.startsWith('file://')",
+            ),
+            message: concat!($path, ".destination.volumeClaim is required for file:// and not allowed otherwise"),
+            is_valid: |new, _| $of(new).is_none_or(|it| $crate::validate::backup::has_valid_volume(&it.destination)),
+        }
+    };
+}
+
+pub(super) use {url_rule, volume_rule};
+
 pub fn of(cluster: &TaskStoreCluster) -> Option<&BackupPolicy> {
     cluster.spec.backup.as_ref()
 }
