@@ -292,7 +292,7 @@ string_enum! {
         TakeoverAllowed,
         /// `spec.backup.allowTakeover` is set, but not in effect yet.
         TakeoverPending,
-        /// A standby is taking over, and the primary waits for its running tasks.
+        /// A standby is taking over the store or some namespaces, and the primary waits for their running tasks.
         Draining,
         /// A standby has taken over. The store is frozen and rejects all clients.
         Sealed,
@@ -312,6 +312,16 @@ string_enum! {
         PrimarySilent,
         /// An object in the bucket is missing, corrupt or encrypted with an unknown key.
         LogUnreadable,
+        /// Another standby has taken over the whole primary.
+        AnotherSuccessor,
+        /// An entry of `source.follow.namespaces` matches no namespace of the primary.
+        NamespaceNotFound,
+        /// An entry of `source.follow.namespaces` names only namespaces that belong to another store.
+        NamespaceMoved,
+        /// The primary deleted a namespace of the split before the standby had read all of it.
+        NamespaceDeleted,
+        /// The primary has reached the limit on splits.
+        TooManySplits,
 
         // Unprotected.
         /// The source store had access rules, and the spec has none.

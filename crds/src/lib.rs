@@ -30,6 +30,7 @@ pub mod restore;
 pub mod schedule;
 pub mod schema;
 pub mod service;
+pub mod split;
 pub mod standby;
 pub mod status;
 pub mod template;

@@ -87,7 +87,10 @@ impl TaskStoreRestoreSpec {
             |name: &Option<String>| name.as_ref().is_none_or(|name| *name == restored.backup);
         let is_source = match (&self.source.bucket, &self.source.follow) {
             (Some(bucket), _) => bucket.lineage == restored.parent && is_backup(&bucket.backup),
-            (_, Some(follow)) => follow.cluster_id == restored.parent.cluster_id,
+            (_, Some(follow)) => {
+                follow.cluster_id == restored.parent.cluster_id
+                    && follow.namespaces == restored.namespaces
+            }
             (None, None) => is_backup(&self.source.backup),
         };
         is_source && self.upto.recorded() == restored.upto

@@ -5,6 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::destination::Destination;
+use crate::split::PATTERNS_MAX;
 
 pub const DRAIN_SECONDS_MAX: u64 = 3600;
 
@@ -19,6 +20,12 @@ pub struct FollowSource {
     #[schemars(length(min = 1, max = 63), regex(pattern = r"^[0-9A-Za-z-]+$"))]
     pub cluster_id: String,
 
+    /// Splits the primary: the standby takes over only these store namespaces, and the primary keeps the others. 1 to
+    /// 64 names. A trailing `*` matches any suffix. Defaults to the whole store. Immutable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = PATTERNS_MAX), inner(length(max = 64)))]
+    pub namespaces: Option<Vec<String>>,
+
     /// Promotes the standby. Switchover seals the primary first and loses nothing, but waits for it indefinitely.
     /// Failover waits 30 seconds for the seal, then takes what the bucket has. Defaults to Never. Mutable, but only in
     /// the order Never, Switchover, Failover.
@@ -26,15 +33,19 @@ pub struct FollowSource {
     pub promote: Promote,
 
     /// How long a switchover waits for running tasks before it seals the primary, at most 1h. No task is claimed in
-    /// that time, and tasks that outlast it run again. Defaults to 30s. Immutable.
+    /// that time, and tasks that outlast it run again. A split drains only its own namespaces. Defaults to 30s.
+    /// Immutable.
     #[serde(default = "default_drain")]
     #[schemars(length(min = 1, max = 16))]
     pub drain: String,
 }
 
 impl FollowSource {
-    pub fn has_same_primary(&self, other: &Self) -> bool {
-        self.cluster_id == other.cluster_id && self.destination == other.destination
+    /// Whether both take over the same namespaces of the same primary.
+    pub fn takes_same_data(&self, other: &Self) -> bool {
+        self.cluster_id == other.cluster_id
+            && self.destination == other.destination
+            && self.namespaces == other.namespaces
     }
 }
 

@@ -13,6 +13,7 @@ use crate::destination::Lineage;
 use crate::names::MemberId;
 use crate::operation::{self, StoredOperation};
 use crate::restore::RestoreUpto;
+use crate::split::{Ownership, PATTERNS_MAX};
 use crate::standby::StandbyStatus;
 
 pub use crate::job::{OperationKind, Step};
@@ -61,10 +62,14 @@ pub struct TaskStoreClusterStatus {
     /// State of a standby, until it is promoted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<StandbyStatus>,
-    /// Cluster ID of the standby that has taken over. Set once the store is sealed, which is final.
+    /// Cluster ID of the standby that has taken over the whole store. Set once the store is sealed, which is final.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub successor: Option<String>,
+    /// The store namespaces that this store serves, and where the others have moved. Set once it has taken part in a
+    /// split.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespaces: Option<Ownership>,
     /// After quorum loss: the surviving members, and the code that confirms recovery. Not set while there is a leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryOffer>,
@@ -276,6 +281,10 @@ pub struct Restored {
     /// The `spec.upto` of the TaskStoreRestore, if it had one.
     #[serde(default, skip_serializing_if = "RestoreUpto::is_none")]
     pub upto: RestoreUpto,
+    /// The `spec.source.follow.namespaces` of the TaskStoreRestore, if it had them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = PATTERNS_MAX), inner(length(max = 64)))]
+    pub namespaces: Option<Vec<String>>,
     /// Name of the TaskStoreRestore. Set only for an in-place restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]

@@ -124,6 +124,7 @@ fn standby_limits_match_the_members() {
     let drain = drain.split('\'').next().and_then(crds::duration::seconds);
     assert_eq!(drain, Some(DRAIN_SECONDS_MAX));
     assert!(text.contains(&format!("drain.matches('{}')", crds::duration::PATTERN)));
+    assert!(text.contains(&format!("name.matches('{}')", crds::split::PATTERN)));
 }
 
 #[test]

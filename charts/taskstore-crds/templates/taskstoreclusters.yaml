@@ -1834,6 +1834,13 @@ spec:
                               Whether the source store was sealed at that entry, so that no acknowledged write was lost. Only a promoted
                               standby sets this.
                             type: boolean
+                          namespaces:
+                            description: The `spec.source.follow.namespaces` of the TaskStoreRestore, if it had them.
+                            items:
+                              maxLength: 64
+                              type: string
+                            maxItems: 64
+                            type: array
                           parent:
                             description: Identity of the store that was backed up.
                             properties:
@@ -2152,6 +2159,65 @@ spec:
                 required:
                 - logId
                 type: object
+              namespaces:
+                description: |-
+                  The store namespaces that this store serves, and where the others have moved. Set once it has taken part in a
+                  split.
+                properties:
+                  owned:
+                    description: Names, or prefixes that end in `*`. Only `*` unless this store came from a split.
+                    items:
+                      maxLength: 64
+                      type: string
+                    maxItems: 128
+                    type: array
+                  splits:
+                    description: Splits that took namespaces away, oldest first. A namespace belongs to the first one that names it.
+                    items:
+                      description: Namespaces that have moved to another store, or are about to.
+                      properties:
+                        namespaces:
+                          description: The `source.follow.namespaces` of the split.
+                          items:
+                            maxLength: 64
+                            type: string
+                          maxItems: 128
+                          type: array
+                        phase:
+                          description: 'Draining: this store still serves them, but grants no claims. Moved: it rejects them permanently.'
+                          enum:
+                          - Draining
+                          - Moved
+                          type: string
+                        sealIndex:
+                          description: Index of the log entry that sealed them. Not set while draining, or if this store's history lacks that entry.
+                          format: int64
+                          maximum: 9007199254740991
+                          minimum: 0
+                          type: integer
+                        successor:
+                          description: Cluster ID of the store that takes them over.
+                          maxLength: 63
+                          type: string
+                        undeleted:
+                          description: |-
+                            Moved namespaces of which this store still has a copy, which `taskstore namespace delete` removes. Only the
+                            first 20 are listed.
+                          items:
+                            maxLength: 63
+                            type: string
+                          maxItems: 128
+                          type: array
+                      required:
+                      - namespaces
+                      - phase
+                      - successor
+                      type: object
+                    maxItems: 128
+                    type: array
+                required:
+                - owned
+                type: object
               observedGeneration:
                 description: The generation of the spec that this status describes.
                 format: int64
@@ -2376,6 +2442,13 @@ spec:
                       Whether the source store was sealed at that entry, so that no acknowledged write was lost. Only a promoted
                       standby sets this.
                     type: boolean
+                  namespaces:
+                    description: The `spec.source.follow.namespaces` of the TaskStoreRestore, if it had them.
+                    items:
+                      maxLength: 64
+                      type: string
+                    maxItems: 64
+                    type: array
                   parent:
                     description: Identity of the store that was backed up.
                     properties:
@@ -2569,10 +2642,20 @@ spec:
                         default: 30s
                         description: |-
                           How long a switchover waits for running tasks before it seals the primary, at most 1h. No task is claimed in
-                          that time, and tasks that outlast it run again. Defaults to 30s. Immutable.
+                          that time, and tasks that outlast it run again. A split drains only its own namespaces. Defaults to 30s.
+                          Immutable.
                         maxLength: 16
                         minLength: 1
                         type: string
+                      namespaces:
+                        description: |-
+                          Splits the primary: the standby takes over only these store namespaces, and the primary keeps the others. 1 to
+                          64 names. A trailing `*` matches any suffix. Defaults to the whole store. Immutable.
+                        items:
+                          maxLength: 64
+                          type: string
+                        maxItems: 64
+                        type: array
                       promote:
                         default: Never
                         description: |-
@@ -2592,7 +2675,7 @@ spec:
                 - follow
                 type: object
               successor:
-                description: Cluster ID of the standby that has taken over. Set once the store is sealed, which is final.
+                description: Cluster ID of the standby that has taken over the whole store. Set once the store is sealed, which is final.
                 maxLength: 63
                 type: string
               summary:

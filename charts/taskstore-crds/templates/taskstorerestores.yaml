@@ -339,10 +339,20 @@ spec:
                         default: 30s
                         description: |-
                           How long a switchover waits for running tasks before it seals the primary, at most 1h. No task is claimed in
-                          that time, and tasks that outlast it run again. Defaults to 30s. Immutable.
+                          that time, and tasks that outlast it run again. A split drains only its own namespaces. Defaults to 30s.
+                          Immutable.
                         maxLength: 16
                         minLength: 1
                         type: string
+                      namespaces:
+                        description: |-
+                          Splits the primary: the standby takes over only these store namespaces, and the primary keeps the others. 1 to
+                          64 names. A trailing `*` matches any suffix. Defaults to the whole store. Immutable.
+                        items:
+                          maxLength: 64
+                          type: string
+                        maxItems: 64
+                        type: array
                       promote:
                         default: Never
                         description: |-
@@ -385,7 +395,7 @@ spec:
             type: object
             x-kubernetes-validations:
             - message: 'spec is immutable, except for source.follow.promote: create a new TaskStoreRestore instead'
-              rule: 'has(self.source.follow) && has(oldSelf.source.follow) ? self.cluster == oldSelf.cluster && self.source.follow.destination == oldSelf.source.follow.destination && self.source.follow.clusterId == oldSelf.source.follow.clusterId && self.source.follow.drain == oldSelf.source.follow.drain : self == oldSelf'
+              rule: 'has(self.source.follow) && has(oldSelf.source.follow) ? self.cluster == oldSelf.cluster && self.source.follow.destination == oldSelf.source.follow.destination && self.source.follow.clusterId == oldSelf.source.follow.clusterId && self.source.follow.drain == oldSelf.source.follow.drain && has(self.source.follow.namespaces) == has(oldSelf.source.follow.namespaces) && (!has(self.source.follow.namespaces) || self.source.follow.namespaces == oldSelf.source.follow.namespaces) : self == oldSelf'
             - message: 'source.follow.promote can only change from Never to Switchover to Failover: a promotion cannot be undone'
               rule: '!has(self.source.follow) || !has(oldSelf.source.follow) || oldSelf.source.follow.promote == ''Never'' || self.source.follow.promote in [oldSelf.source.follow.promote, ''Failover'']'
             - message: source must have exactly one of backup, bucket and follow
@@ -394,6 +404,10 @@ spec:
               rule: '!has(self.source.follow) || (!has(self.cluster.inPlace) && (!has(self.upto) || (!has(self.upto.index) && !has(self.upto.time))))'
             - message: 'source.follow.drain must be a duration from 0s to 1h, such as 30s or 5m (units: h, m, s)'
               rule: '!has(self.source.follow) || (self.source.follow.drain.matches(''^([0-9]{1,5}h)?([0-9]{1,5}m)?([0-9]{1,5}s)?$'') && duration(self.source.follow.drain) <= duration(''1h''))'
+            - message: 'source.follow.namespaces must have 1 to 64 entries: omit it to take over the whole store'
+              rule: '!has(self.source.follow) || !has(self.source.follow.namespaces) || size(self.source.follow.namespaces) > 0'
+            - message: 'source.follow.namespaces must be names such as billing or prefixes such as eu-*: 1 to 63 characters of A-Z, a-z, 0-9, ''_'', ''.'' and ''-'', not starting with ''.'' or ''-'', and an optional ''*'' at the end'
+              rule: '!has(self.source.follow) || !has(self.source.follow.namespaces) || self.source.follow.namespaces.all(name, name.matches(''^[0-9A-Za-z_][0-9A-Za-z._-]{0,62}[*]?$''))'
             - message: source.follow.destination.url must be s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///backups/path
               rule: '!has(self.source.follow) || self.source.follow.destination.url.matches(''^((s3|gs|azure)://(.|\n)+|file:///backups(/[0-9A-Za-z_-][0-9A-Za-z._-]*)*)$'')'
             - message: source.follow.destination.volumeClaim is required for file:// and not allowed otherwise
@@ -533,6 +547,13 @@ spec:
                       Whether the source store was sealed at that entry, so that no acknowledged write was lost. Only a promoted
                       standby sets this.
                     type: boolean
+                  namespaces:
+                    description: The `spec.source.follow.namespaces` of the TaskStoreRestore, if it had them.
+                    items:
+                      maxLength: 64
+                      type: string
+                    maxItems: 64
+                    type: array
                   parent:
                     description: Identity of the store that was backed up.
                     properties:

@@ -6,6 +6,7 @@ use super::Violation;
 use super::backup::{url_rule, volume_rule};
 use crate::duration;
 use crate::restore::{BucketSource, TaskStoreRestoreSpec};
+use crate::split::{PATTERNS_MAX, is_pattern};
 use crate::standby::{DRAIN_SECONDS_MAX, FollowSource, Promote};
 
 pub use cases::cases;
@@ -29,6 +30,8 @@ pub const RULES: &[Rule] = &[
             ? self.cluster == oldSelf.cluster && self.source.follow.destination == oldSelf.source.follow.destination \
               && self.source.follow.clusterId == oldSelf.source.follow.clusterId \
               && self.source.follow.drain == oldSelf.source.follow.drain \
+              && has(self.source.follow.namespaces) == has(oldSelf.source.follow.namespaces) \
+              && (!has(self.source.follow.namespaces) || self.source.follow.namespaces == oldSelf.source.follow.namespaces) \
             : self == oldSelf",
         message: "spec is immutable, except for source.follow.promote: create a new TaskStoreRestore instead",
         is_valid: |spec, old| old.is_none_or(|old| without_promote(spec) == without_promote(old)),
@@ -74,6 +77,22 @@ pub const RULES: &[Rule] = &[
             })
         },
     },
+    // A template that yields an empty list must not take over the whole store.
+    Rule {
+        field: "spec.source.follow.namespaces",
+        cel: "!has(self.source.follow) || !has(self.source.follow.namespaces) || size(self.source.follow.namespaces) > 0",
+        message: "source.follow.namespaces must have 1 to 64 entries: omit it to take over the whole store",
+        is_valid: |spec, _| {
+            namespaces(spec).is_none_or(|all| (1..=PATTERNS_MAX).contains(&all.len()))
+        },
+    },
+    Rule {
+        field: "spec.source.follow.namespaces",
+        cel: "!has(self.source.follow) || !has(self.source.follow.namespaces) \
+            || self.source.follow.namespaces.all(name, name.matches('^[0-9A-Za-z_][0-9A-Za-z._-]{0,62}[*]?$'))",
+        message: "source.follow.namespaces must be names such as billing or prefixes such as eu-*: 1 to 63 characters of A-Z, a-z, 0-9, '_', '.' and '-', not starting with '.' or '-', and an optional '*' at the end",
+        is_valid: |spec, _| namespaces(spec).is_none_or(|all| all.iter().all(|it| is_pattern(it))),
+    },
     url_rule!("source.follow", follow),
     volume_rule!("source.follow", follow),
     url_rule!("source.bucket", bucket),
@@ -104,6 +123,10 @@ pub const RULES: &[Rule] = &[
 
 fn follow(spec: &TaskStoreRestoreSpec) -> Option<&FollowSource> {
     spec.source.follow.as_ref()
+}
+
+fn namespaces(spec: &TaskStoreRestoreSpec) -> Option<&[String]> {
+    follow(spec)?.namespaces.as_deref()
 }
 
 fn bucket(spec: &TaskStoreRestoreSpec) -> Option<&BucketSource> {

@@ -140,7 +140,38 @@ fn standby_cases(new: &Value, in_place: &Value) -> Vec<Case> {
         json!({"name": "demo", "spec": {"replicas": 5}}),
     );
     let destination = |url: &str| follow("destination", json!({ "url": url }));
+    let split = |namespaces: &[&str]| follow("namespaces", json!(namespaces));
+    let pattern = rejected("spec.source.follow.namespaces", "prefixes such as eu-*");
+    let mut promoted_split = split(&["a"]);
+    promoted_split["follow"]["promote"] = json!("Switchover");
     vec![
+        create("a split", split(&["billing", "eu-*"]), Accepted),
+        create(
+            "a split of no namespace",
+            split(&[]),
+            rejected("spec.source.follow.namespaces", "1 to 64 entries"),
+        ),
+        create("a split of every namespace", split(&["*"]), pattern),
+        create("a split by suffix", split(&["billing", "*-eu"]), pattern),
+        update("a promoted split", split(&["a"]), promoted_split, Accepted),
+        update(
+            "a wider split",
+            split(&["a"]),
+            split(&["a", "b"]),
+            immutable,
+        ),
+        update(
+            "a split becomes a standby",
+            split(&["a"]),
+            never.clone(),
+            immutable,
+        ),
+        update(
+            "a standby becomes a split",
+            never.clone(),
+            split(&["a"]),
+            immutable,
+        ),
         create(
             "a standby without a drain",
             follow("drain", json!("0s")),
