@@ -160,17 +160,25 @@ fn needs_attention((condition, status, reason): &ConditionKey) -> bool {
 
 /// Returns how old a cluster's newest recoverable state is, and whether its log should be shipped. With log shipping,
 /// `recoverableTo` in status lags behind the bucket, so the age counts from `unshippedSince`, and there is none while
-/// shipping works. Returns none for a cluster that is hibernated or whose backups are suspended.
+/// shipping works. Returns none for a standby, and for a cluster that is hibernated or whose backups are suspended.
 fn backup_age(cluster: &TaskStoreCluster, now: Timestamp) -> Option<(bool, Duration)> {
     let policy = cluster.spec.backup.as_ref()?;
-    if policy.suspend || cluster.spec.hibernated {
+    let status = recorded(cluster);
+    if policy.suspend || cluster.spec.hibernated || status.standby.is_some() {
         return None;
     }
-    let backup = recorded(cluster).backup.as_ref();
+    // A promoted standby is older than its first write.
+    let restored_to = status.restored.as_ref().map(|it| &it.restored_to);
+    let first_write = cluster
+        .metadata
+        .creation_timestamp
+        .as_ref()
+        .max(restored_to);
+    let backup = status.backup.as_ref();
     let newest = backup.and_then(|backup| backup.recoverable_to.as_ref());
     let since = match policy.log_shipping && newest.is_some() {
         true => backup?.unshipped_since.as_ref()?,
-        false => newest.or(cluster.metadata.creation_timestamp.as_ref())?,
+        false => newest.or(first_write)?,
     };
     let age = now.duration_since(since.0).try_into().ok()?;
     Some((policy.log_shipping, age))
@@ -218,6 +226,29 @@ mod tests {
             cluster.spec.hibernated = true;
             assert_eq!(age(&cluster), None, "{backup}");
         }
+    }
+
+    #[test]
+    fn a_standby_has_no_loss_window_until_it_is_promoted() {
+        let age = |status: serde_json::Value| {
+            let cluster = serde_json::from_value(serde_json::json!({
+                "metadata": {"name": "a", "creationTimestamp": "2026-01-01T00:00:00Z"},
+                "spec": {"backup": {"destination": {"url": "s3://b"}}},
+                "status": status,
+            }));
+            let now = "2026-01-09T00:00:10Z".parse().expect("a time");
+            backup_age(&cluster.expect("a cluster"), now).map(|(_, age)| age.as_secs())
+        };
+        let follow = serde_json::json!({"destination": {"url": "s3://b"}, "clusterId": "primary"});
+        assert_eq!(
+            age(serde_json::json!({"standby": {"follow": follow}})),
+            None
+        );
+        let promoted = serde_json::json!({"restored": {
+            "parent": {"clusterId": "primary", "incarnation": 1}, "backup": "b", "logId": {"term": 1, "index": 9},
+            "restoredTo": "2026-01-09T00:00:00Z", "stateHash": "5a", "tasks": 0,
+        }});
+        assert_eq!(age(promoted), Some(10));
     }
 
     #[test]
