@@ -58,7 +58,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: {{ include "taskstore.store" "is at {{ $value | humanizePercentage }} of its capacity for tasks, payloads or records. A full store rejects new ones." }}
-            description: Settle tasks or delete records, or spread them across several clusters.
+            description: Settle tasks, delete records, or split the store. After a split, delete the old copy of the moved namespaces.
             runbook_url: {{ include "taskstore.page" (list . "tasks.md#limits") }}
         - alert: TaskStoreStandbyLagging
           expr: max by (namespace, taskstore_dev_cluster) (taskstore_standby_lag_seconds) > 120

@@ -13,6 +13,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use taskstore_api::v1;
 
+use super::standby::{has_final_blocker, ownership};
 use crate::world::backups::{BackupProgress, Shipping};
 use crate::world::standby::{StandbyReport, TakeoverReport};
 use crate::world::{LogPosition, Phase, Raft, Report, RestoreProgress, quorum};
@@ -36,6 +37,7 @@ impl Report {
                 .as_ref()
                 .map(TakeoverReport::read)
                 .map(Box::new),
+            ownership: status.ownership.as_ref().map(ownership).map(Box::new),
             is_disk_high_water: status.disk_high_water,
             is_fenced: status.fenced,
             bundle: status.bundle_sha256.clone(),
@@ -54,7 +56,9 @@ fn filled(restore: &v1::RestoreStatus) -> RestoreProgress {
         None if restore.outlived_by > 0 => RestoreProgress::IncarnationTaken(
             u16::try_from(restore.outlived_by).unwrap_or(u16::MAX),
         ),
-        None if restore.refused => RestoreProgress::Rejected(problem),
+        None if restore.refused && !restore.standby.as_ref().is_some_and(has_final_blocker) => {
+            RestoreProgress::Rejected(problem)
+        }
         None if let Some(standby) = &restore.standby => {
             RestoreProgress::Standby(Box::new(StandbyReport::read(standby, problem)))
         }
@@ -84,6 +88,7 @@ fn restored(facts: &v1::RestoredFacts) -> Restored {
         lossless: facts.lossless,
         had_access_rules: facts.had_access_rules,
         upto: RestoreUpto::default(),
+        namespaces: None,
         restore: None,
     }
 }

@@ -1,5 +1,6 @@
-//! Converts members' takeover messages to `world` types.
+//! Converts members' takeover and split messages to `world` types.
 
+use crds::split::{Ownership, STATUS_ITEMS_MAX, Split, SplitPhase};
 use crds::standby::{Promote, StandbyPosition};
 use crds::status::whole_seconds;
 use taskstore_api::v1;
@@ -33,8 +34,7 @@ impl StandbyReport {
 fn blocker(reported: v1::StandbyBlocker) -> Option<Blocker> {
     use v1::StandbyBlocker as Reported;
     Some(match reported {
-        // Another successor rejects the whole restore.
-        Reported::Unspecified | Reported::AnotherSuccessor => return None,
+        Reported::Unspecified => return None,
         Reported::ClusterNotFound => Blocker::ClusterNotFound,
         Reported::BucketUnavailable => Blocker::BucketUnavailable,
         Reported::Unreadable => Blocker::Unreadable,
@@ -43,7 +43,38 @@ fn blocker(reported: v1::StandbyBlocker) -> Option<Blocker> {
         Reported::NoWriteAccess => Blocker::NoWriteAccess,
         Reported::Volume => Blocker::Volume,
         Reported::PrimarySilent => Blocker::PrimarySilent,
+        Reported::AnotherSuccessor => Blocker::AnotherSuccessor,
+        Reported::NamespaceNotFound => Blocker::NamespaceNotFound,
+        Reported::NamespaceMoved => Blocker::NamespaceMoved,
+        Reported::NamespaceDeleted => Blocker::NamespaceDeleted,
+        Reported::TooManySplits => Blocker::TooManySplits,
     })
+}
+
+pub(super) fn has_final_blocker(standby: &v1::StandbyStatus) -> bool {
+    blocker(standby.blocker()).is_some_and(Blocker::is_final)
+}
+
+pub(super) fn ownership(reported: &v1::Ownership) -> Ownership {
+    let split = |split: &v1::Split| Split {
+        namespaces: tail(&split.namespaces).to_vec(),
+        successor: split.successor.clone(),
+        phase: match split.draining {
+            true => SplitPhase::Draining,
+            false => SplitPhase::Moved,
+        },
+        seal_index: Some(split.seal_index).filter(|index| *index > 0),
+        undeleted: tail(&split.undeleted).to_vec(),
+    };
+    Ownership {
+        owned: tail(&reported.namespaces).to_vec(),
+        splits: tail(&reported.splits).iter().map(split).collect(),
+    }
+}
+
+/// Returns the last items, as many as fit in status.
+fn tail<T>(items: &[T]) -> &[T] {
+    &items[items.len().saturating_sub(STATUS_ITEMS_MAX)..]
 }
 
 impl TakeoverReport {
@@ -71,5 +102,66 @@ impl TakeoverReport {
             },
             failed_check: has_failed.then(|| takeover.problem.clone()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::world::{Report, RestoreProgress};
+
+    #[test]
+    fn a_rejected_standby_keeps_only_a_final_blocker() {
+        let progress = |blocker: v1::StandbyBlocker, outlived_by| {
+            let restore = v1::RestoreStatus {
+                refused: true,
+                outlived_by,
+                problem: "why".into(),
+                standby: Some(v1::StandbyStatus {
+                    blocker: blocker.into(),
+                    ..Default::default()
+                }),
+                ..Default::default()
+            };
+            let status = v1::MemberStatus {
+                restore: Some(restore),
+                ..Default::default()
+            };
+            Report::read(&status).restore_progress
+        };
+        let moved = progress(v1::StandbyBlocker::NamespaceMoved, 0);
+        let Some(RestoreProgress::Standby(moved)) = moved else {
+            panic!("{moved:?}");
+        };
+        assert_eq!(moved.blocker, Some((Blocker::NamespaceMoved, "why".into())));
+        assert_eq!(
+            progress(v1::StandbyBlocker::Volume, 0),
+            Some(RestoreProgress::Rejected("why".into()))
+        );
+        assert_eq!(
+            progress(v1::StandbyBlocker::NamespaceNotFound, 3),
+            Some(RestoreProgress::IncarnationTaken(3))
+        );
+    }
+
+    #[test]
+    fn status_keeps_the_newest_splits() {
+        let split = |number: usize| v1::Split {
+            namespaces: vec![format!("shard-{number}")],
+            successor: format!("store-{number}"),
+            draining: number == STATUS_ITEMS_MAX,
+            ..Default::default()
+        };
+        let read = ownership(&v1::Ownership {
+            namespaces: vec!["*".into()],
+            splits: (0..=STATUS_ITEMS_MAX).map(split).collect(),
+        });
+        assert_eq!(read.splits.len(), STATUS_ITEMS_MAX);
+        let first = &read.splits[0];
+        assert_eq!(
+            (first.successor.as_str(), first.phase, first.seal_index),
+            ("store-1", SplitPhase::Moved, None)
+        );
+        assert_eq!(read.draining(), read.splits.last());
     }
 }

@@ -130,6 +130,7 @@ fn restored(facts: Facts) -> Restored {
         claimed: false,
         lossless: false,
         had_access_rules: false,
+        namespaces: None,
         upto: RestoreUpto::default(),
         restore: None,
     }

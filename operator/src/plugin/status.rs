@@ -2,6 +2,7 @@
 //! replication lag.
 
 use anyhow::Result;
+use crds::split::Ownership;
 use crds::status::{MemberStatus, TaskStoreClusterStatus};
 use crds::{MemberId, TaskStoreCluster};
 use taskstore_api::v1;
@@ -60,6 +61,7 @@ pub fn render(
         )),
         Err(error) => text += &format!("Replication lag is unknown: {error:#}\n"),
     }
+    text.extend(status.namespaces.as_ref().map(namespaces));
     text.push_str(&match &status.operation {
         Some(operation) => format!("\nOperation: {}\n", plan::operation(operation)),
         None => "\nNo operation in progress.\n".to_owned(),
@@ -94,6 +96,32 @@ fn members(status: &TaskStoreClusterStatus, live: Option<&(MemberId, v1::RaftSta
         ]
     });
     table(header, rows)
+}
+
+fn namespaces(Ownership { owned, splits }: &Ownership) -> String {
+    let owned = owned.join(", ");
+    if splits.is_empty() {
+        return format!("\nNamespaces: {owned}\n");
+    }
+    let header = [
+        "NAMESPACES",
+        "PHASE",
+        "SUCCESSOR",
+        "SEAL INDEX",
+        "UNDELETED",
+    ];
+    let rows = splits.iter().map(|split| {
+        [
+            split.namespaces.join(","),
+            format!("{:?}", split.phase),
+            split.successor.clone(),
+            split
+                .seal_index
+                .map_or("-".to_owned(), |index| index.to_string()),
+            split.undeleted.join(","),
+        ]
+    });
+    format!("\nNamespaces: {owned}, except:\n{}", table(header, rows))
 }
 
 /// Returns how many log entries a member is behind. The leader rounds the number up to a power of two.

@@ -22,7 +22,9 @@ use super::secret::{CA_CERTIFICATE, CLIENT_CERTIFICATE, CLIENT_KEY, PEER_CERTIFI
 use super::spec_hash::{self, RENDERER_REVISION};
 use super::template::{SHUTDOWN_DELAY_MS, template};
 use super::{add_metadata, member_labels, metadata, restore, sidecar, string_map};
-use crate::world::{BackupAccess, RestoreRequest, StartMode, cluster_name, job, namespace};
+use crate::world::{
+    BackupAccess, RestoreRequest, StartMode, cluster_name, job, namespace, recorded,
+};
 
 const DATA_DIR: &str = "/data";
 const TLS_DIR: &str = "/tls";
@@ -229,7 +231,7 @@ fn arguments(cluster: &TaskStoreCluster, identity: &Identity<'_>, start: StartMo
             {
                 let (from, lineage) = (&source.destination, &source.lineage);
                 let request = match follow {
-                    Some(_) => restore::follow_argument(from, lineage),
+                    Some(follow) => restore::follow_argument(follow, lineage),
                     None => restore::argument(from, lineage, source.backup.as_deref(), upto),
                 };
                 arguments.push(format!("--restore={request}"));
@@ -243,8 +245,11 @@ fn arguments(cluster: &TaskStoreCluster, identity: &Identity<'_>, start: StartMo
     // A new incarnation of a store may start from a state that predates the permission.
     let is_new_incarnation = matches!(start, StartMode::Rewrite { .. } | StartMode::RewriteAny)
         || (start == StartMode::Restore && matches!(job(cluster), Some(Job::RestoreInPlace(_))));
-    let policy = cluster.spec.backup.as_ref();
-    if let Some(policy) = policy.filter(|policy| policy.allow_takeover && is_new_incarnation) {
+    // It may also predate a split. The permission makes it check the bucket, and seal again, before it serves.
+    let ownership = recorded(cluster).namespaces.as_ref();
+    let was_split = ownership.is_some_and(|ownership| !ownership.splits.is_empty());
+    let policy = cluster.spec.backup.as_ref().filter(|_| is_new_incarnation);
+    if let Some(policy) = policy.filter(|policy| policy.allow_takeover || was_split) {
         let bucket = restore::takeover_argument(&policy.destination);
         arguments.push(format!("--allow-takeover={bucket}"));
     }

@@ -2,14 +2,20 @@
 
 use crds::destination::{Destination, Lineage};
 use crds::restore::RestoreUpto;
+use crds::standby::FollowSource;
 use serde_json::{Value, json};
 
 use super::backup::{CREDENTIALS, ENCRYPTION_KEYS};
 
 /// The argument of a standby.
-pub fn follow_argument(from: &Destination, lineage: &Lineage) -> String {
-    let fields = json!({"clusterId": lineage.cluster_id, "incarnation": lineage.incarnation, "follow": true});
-    with_bucket(from, fields)
+pub fn follow_argument(follow: &FollowSource, lineage: &Lineage) -> String {
+    let fields = json!({
+        "clusterId": lineage.cluster_id,
+        "incarnation": lineage.incarnation,
+        "follow": true,
+        "namespaces": follow.namespaces,
+    });
+    with_bucket(&follow.destination, fields)
 }
 
 /// The argument that allows a standby to take over from a new incarnation.

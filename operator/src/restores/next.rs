@@ -159,7 +159,7 @@ fn was_requested_earlier(restore: &TaskStoreRestore, cluster: &TaskStoreCluster)
         && restored(cluster).is_none_or(|restored| restore.spec.is_satisfied_by(restored))
         && recorded(cluster).standby.as_ref().is_none_or(|standby| {
             let follow = restore.spec.source.follow.as_ref();
-            follow.is_some_and(|follow| follow.has_same_primary(&standby.follow))
+            follow.is_some_and(|follow| follow.takes_same_data(&standby.follow))
         })
 }
 

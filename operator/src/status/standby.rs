@@ -1,10 +1,11 @@
 //! The conditions of a standby and of a sealed store. Neither serves, and neither is an outage.
 
-use crds::conditions::{State, remove};
+use crds::conditions::{State, get, remove};
 use crds::{ConditionType, Reason, TaskStoreClusterStatus};
 
 use super::view::View;
 use crate::plan::reports::{Condition, no, unknown};
+use crate::world::Restore;
 
 /// Adds TakeoverReady, and corrects the conditions that would report such a store as failed.
 pub fn adjust(
@@ -17,6 +18,13 @@ pub fn adjust(
     let takeover = view.plan.takeover.clone();
     let takeover = if status.standby.is_some() {
         standby(view, updates);
+        let known = get(&status.conditions, ConditionType::TakeoverReady);
+        if view.observed.restore == Some(Restore::Ended)
+            && known.is_some_and(|it| it.status == "False")
+        {
+            // The pod of a rejected standby is deleted, but the reason still holds.
+            return;
+        }
         let message = "the standby's member has not reported; see the Progressing condition";
         Some(takeover.unwrap_or_else(|| unknown(Reason::NotObserved, message)))
     } else if let Some(successor) = &status.successor {

@@ -1,8 +1,9 @@
 //! Describes the status changes that an on-call engineer wants to see as Events: a new leader, the start and end of an
-//! operation, and problems that begin or end.
+//! operation or a split, and problems that begin or end.
 
 use crds::conditions::{get, is_true};
 use crds::job::Job;
+use crds::split::{Split, SplitPhase};
 use crds::status::{Operation, TaskStoreClusterStatus as Status};
 use crds::{ConditionType, Reason};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -30,6 +31,7 @@ pub fn between(old: &Status, new: &Status) -> Vec<Transition> {
     use ConditionType::{TakeoverReady, Unprotected};
     let mut all = operations(old, new);
     all.extend(leader(old, new));
+    all.extend(splits(old, new));
     let kinds = [
         Ready,
         Stalled,
@@ -56,6 +58,26 @@ fn leader(old: &Status, new: &Status) -> Option<Transition> {
         None => format!("{leader} is now the leader"),
     };
     Some(normal("LeaderChanged", message))
+}
+
+fn splits(old: &Status, new: &Status) -> Vec<Transition> {
+    let before = old.namespaces.as_ref();
+    // A restored store inherits the splits of its source, and reports them before it is first Ready.
+    if before.is_none() && new.restored.is_some() && !is_true(&old.conditions, ConditionType::Ready)
+    {
+        return Vec::new();
+    }
+    let splits = new.namespaces.iter().flat_map(|now| &now.splits);
+    let changed = splits.filter(|split| before.is_none_or(|before| !before.has_reached(split)));
+    let describe = |split: &Split| {
+        let (reason, verb) = match split.phase {
+            SplitPhase::Draining => ("SplitStarted", "is taking over"),
+            SplitPhase::Moved => ("NamespacesMoved", "has taken over"),
+        };
+        let (successor, namespaces) = (&split.successor, split.namespaces.join(", "));
+        normal(reason, format!("cluster {successor} {verb} {namespaces}"))
+    };
+    changed.map(describe).collect()
 }
 
 fn operations(old: &Status, new: &Status) -> Vec<Transition> {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crds::MemberId;
 use crds::destination::Lineage;
+use crds::split::Ownership;
 use crds::status::{Health, LogId, Membership, Restored};
 
 use super::standby::{StandbyReport, TakeoverReport};
@@ -60,6 +61,8 @@ pub struct Report {
     pub stamped: Option<Lineage>,
     pub restore_progress: Option<RestoreProgress>,
     pub takeover: Option<Box<TakeoverReport>>,
+    /// Set once the store has taken part in a split.
+    pub ownership: Option<Box<Ownership>>,
     pub is_disk_high_water: bool,
     /// A fenced member serves no clients and never becomes leader.
     pub is_fenced: bool,

@@ -14,7 +14,7 @@ pub struct StandbyReport {
     pub blocker: Option<(Blocker, String)>,
 }
 
-/// Why a standby cannot follow, or could not be promoted now. The member keeps retrying.
+/// Why a standby cannot follow, or could not be promoted now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Blocker {
     ClusterNotFound,
@@ -25,6 +25,24 @@ pub enum Blocker {
     NoWriteAccess,
     Volume,
     PrimarySilent,
+    AnotherSuccessor,
+    NamespaceNotFound,
+    NamespaceMoved,
+    NamespaceDeleted,
+    TooManySplits,
+}
+
+impl Blocker {
+    /// Whether the member has given up. Otherwise it keeps retrying.
+    pub fn is_final(self) -> bool {
+        matches!(
+            self,
+            Self::AnotherSuccessor
+                | Self::NamespaceMoved
+                | Self::NamespaceDeleted
+                | Self::TooManySplits
+        )
+    }
 }
 
 /// Reported only by a store that allows takeover.

@@ -2,6 +2,7 @@
 
 use crds::MemberId;
 use crds::cluster::{OnDrain, VolumePolicy};
+use crds::split::SplitPhase;
 use crds::standby::Promote;
 use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
@@ -58,6 +59,15 @@ fn lose_pods_when_sealed(world: &mut World) {
     world.allow_takeover();
     world.run();
     world.seal();
+    lose_pods(world);
+}
+
+fn lose_pods_during_a_split(world: &mut World) {
+    world.allow_takeover();
+    world.run();
+    world.split(SplitPhase::Draining);
+    world.run();
+    world.split(SplitPhase::Moved);
     lose_pods(world);
 }
 
@@ -442,6 +452,7 @@ pub static CASES: &[Case] = &[
     Case { name: "failover", from: 0, happens: fail_over },
     Case { name: "takeover allowed", from: 3, happens: World::allow_takeover },
     Case { name: "pods lost when sealed", from: 3, happens: lose_pods_when_sealed },
+    Case { name: "pods lost during a split", from: 3, happens: lose_pods_during_a_split },
     Case { name: "gone back in place", from: 3, happens: restore_in_place },
     Case { name: "gone back in place by the log", from: 3, happens: restore_in_place_from_log },
     Case { name: "in-place restore rejected", from: 3, happens: restore_in_place_rejected },

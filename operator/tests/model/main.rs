@@ -28,6 +28,7 @@ mod scenarios;
 mod sidecar;
 mod sidecar_effects;
 mod spec_changes;
+mod split;
 mod stale_views;
 mod standby;
 mod streams;

@@ -79,6 +79,7 @@ fn fill(cluster: &mut TaskStoreCluster) {
         claimed: true,
         lossless: false,
         had_access_rules: false,
+        namespaces: None,
         upto: Default::default(),
         restore: None,
     });
@@ -382,6 +383,34 @@ async fn the_end_of_a_restore_into_a_new_cluster_is_an_event() {
     let words = ["reason", "type"].map(|field| event[field].as_str().unwrap().to_owned());
     assert_eq!(words, ["FailRestore", "Warning"]);
     assert_eq!(event["regarding"]["name"], "r");
+}
+
+#[test]
+fn a_recreated_split_with_other_namespaces_is_not_reported_as_completed() {
+    let split = |namespaces: &[&str]| {
+        let destination = json!({"url": "s3://bucket"});
+        restore(
+            json!({"follow": {"destination": destination, "clusterId": "old", "namespaces": namespaces}}),
+        )
+    };
+    let mut cluster = made_before();
+    fill(&mut cluster);
+    says(
+        &mut cluster,
+        ConditionType::Ready,
+        State::True,
+        Reason::Serving,
+    );
+    let restored = cluster.status.as_mut().unwrap().restored.as_mut().unwrap();
+    restored.parent.cluster_id = "old".into();
+    restored.namespaces = Some(vec!["a".into()]);
+    let phase = |namespaces| {
+        ask(&split(namespaces), Some(cluster.clone()), None)
+            .status
+            .phase
+    };
+    assert_eq!(phase(&["a"][..]), RestorePhase::Completed);
+    assert_eq!(phase(&["a", "b"][..]), RestorePhase::Failed);
 }
 
 /// Returns the cluster that an earlier TaskStoreRestore of the same name has made.

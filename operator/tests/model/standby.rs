@@ -14,11 +14,11 @@ use serde_json::json;
 
 use crate::world::{World, m};
 
-fn status(world: &World) -> TaskStoreClusterStatus {
+pub fn status(world: &World) -> TaskStoreClusterStatus {
     world.cluster.clone().unwrap().status.unwrap()
 }
 
-fn condition(world: &World, kind: ConditionType) -> String {
+pub fn condition(world: &World, kind: ConditionType) -> String {
     let status = status(world);
     let known = get(&status.conditions, kind);
     known.map_or("absent".into(), |it| format!("{} {}", it.status, it.reason))
@@ -31,20 +31,20 @@ fn following() -> World {
     world
 }
 
-fn primary() -> World {
+pub fn primary() -> World {
     let mut world = World::settled_with(3);
     world.allow_takeover();
     world.run();
     world
 }
 
-fn only_member(world: &World) -> MemberId {
+pub fn only_member(world: &World) -> MemberId {
     let pods = Vec::from_iter(world.objects.pods.values());
     assert_eq!(pods.len(), 1, "{pods:?}");
     pods[0].member
 }
 
-fn assert_promoted(world: &World) {
+pub fn assert_promoted(world: &World) {
     assert_eq!(
         condition(world, ConditionType::Ready),
         "True Serving",
@@ -59,7 +59,7 @@ fn assert_promoted(world: &World) {
 }
 
 /// Returns the phase and conditions that the TaskStoreRestore of this standby shows.
-fn restore_status(world: &World) -> (RestorePhase, Vec<String>) {
+pub fn restore_status(world: &World) -> (RestorePhase, Vec<String>) {
     let mut cluster = world.cluster.clone().unwrap();
     cluster.metadata.labels = Some([(label::RESTORE_UID.into(), "r-uid".into())].into());
     let restore: TaskStoreRestore = serde_json::from_value(json!({
@@ -144,13 +144,15 @@ fn a_promotion_survives_the_loss_of_its_restore_pod_and_operator() {
 }
 
 #[test]
-fn a_second_standby_fails_and_names_the_first() {
+fn a_second_standby_fails() {
     let mut world = following();
-    let rejection = RestoreProgress::Rejected("cluster west has taken over".into());
-    world.restore_response = Some(rejection);
+    world.takeover.blocker = Some(Blocker::AnotherSuccessor);
     world.promote(Promote::Failover);
     world.run();
-    assert!(world.waits()[0].contains("cluster west"));
+    assert_eq!(
+        condition(&world, ConditionType::TakeoverReady),
+        "False AnotherSuccessor"
+    );
     assert_eq!(restore_status(&world).0, RestorePhase::Failed);
     assert!(world.raft.config.is_none());
 }

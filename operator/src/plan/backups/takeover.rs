@@ -1,8 +1,10 @@
-//! The primary's side of a standby: keeps the store's takeover permission in line with `spec.backup.allowTakeover`.
+//! The primary's side of a standby: keeps the store's takeover permission in line with `spec.backup.allowTakeover`,
+//! and records a seal or a split in status.
 //!
 //! The permission is replicated, so the members drain and seal without the operator.
 
 use crds::Reason;
+use crds::split::Ownership;
 
 use super::scope::BackupScope;
 use crate::actions::MemberAction;
@@ -20,6 +22,9 @@ pub fn plan(draft: &mut Draft<'_>) {
     let reported = draft.observed.takeover(leader.id);
     let scope = BackupScope::of(draft.cluster, draft.identity);
     let scope = scope.filter(|scope| scope.policy.allow_takeover);
+    let is_behind = record_ownership(draft, &leader);
+    let ownership = draft.plan.progress.namespaces.as_ref();
+    let split = ownership.and_then(Ownership::draining).cloned();
     draft.plan.takeover = match (reported.map(|it| &it.phase), scope) {
         (Some(TakeoverPhase::Sealed { successor }), _) => {
             draft.plan.progress.successor = Some(successor.clone());
@@ -31,7 +36,24 @@ pub fn plan(draft: &mut Draft<'_>) {
                 "cluster {successor} is taking over; no task is claimed, and running tasks may finish"
             ),
         )),
+        // The permission cannot change during a drain.
+        (Some(TakeoverPhase::Allowed), _) if let Some(split) = split.filter(|_| !is_behind) => {
+            let (successor, namespaces) = (split.successor, split.namespaces.join(", "));
+            Some(yes(
+                Reason::Draining,
+                format!(
+                    "cluster {successor} is taking over {namespaces}; no task is claimed there, and running tasks may \
+                     finish"
+                ),
+            ))
+        }
         (_, Some(scope)) => Some(allow(draft, &leader, &scope)),
+        // Without the permission the leader would stop checking, and serve namespaces that have moved.
+        (Some(TakeoverPhase::Allowed), None) if is_behind => Some(no(
+            Reason::TakeoverPending,
+            "the store's data predates a split in status.namespaces, so takeover stays allowed until the leader has \
+             read that split from the bucket",
+        )),
         (Some(TakeoverPhase::Allowed), None) => {
             draft.act(MemberAction::SetTakeover {
                 leader: leader.id,
@@ -41,6 +63,21 @@ pub fn plan(draft: &mut Draft<'_>) {
         }
         (None, None) => None,
     };
+}
+
+/// Copies the leader's ownership to status, unless that would forget a split. Returns whether the leader is behind,
+/// which happens while it replays its log, and after a recovery or restore from older data.
+fn record_ownership(draft: &mut Draft<'_>, leader: &Leader<'_>) -> bool {
+    let report = draft.observed.report_of(leader.id);
+    let reported = report.and_then(|report| report.ownership.as_deref());
+    // Splits are ordered, so the last one is enough.
+    let recorded = draft.recorded.namespaces.as_ref();
+    let last = recorded.and_then(|recorded| recorded.splits.last());
+    let is_behind = last.is_some_and(|last| reported.is_none_or(|it| !it.has_reached(last)));
+    if reported.is_some() && !is_behind {
+        draft.plan.progress.namespaces = reported.cloned();
+    }
+    is_behind
 }
 
 fn allow(draft: &mut Draft<'_>, leader: &Leader<'_>, scope: &BackupScope<'_>) -> Condition {

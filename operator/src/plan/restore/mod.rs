@@ -173,7 +173,11 @@ fn record_restored(draft: &mut Draft<'_>, report: &Report) {
             Some(Restore::Resolved(request)) => request.upto.recorded(),
             _ => RestoreUpto::default(),
         };
-        let restored = (**restored).clone();
-        draft.plan.progress.restored = Some(Restored { upto, ..restored });
+        let standby = draft.plan.progress.standby.as_ref();
+        draft.plan.progress.restored = Some(Restored {
+            upto,
+            namespaces: standby.and_then(|it| it.follow.namespaces.clone()),
+            ..(**restored).clone()
+        });
     }
 }

@@ -13,7 +13,7 @@ use crate::plan::loss;
 use crate::plan::reports::{no, yes};
 use crate::plan::waiting::Waiting;
 use crate::world::standby::{Blocker, StandbyReport};
-use crate::world::{Lifecycle, Restore};
+use crate::world::{Lifecycle, Restore, RestoreProgress};
 
 /// Copies the request to status. A promotion is never taken back, even if the TaskStoreRestore is recreated without it.
 pub fn record_request(draft: &mut Draft<'_>) {
@@ -66,9 +66,11 @@ pub fn follow(draft: &mut Draft<'_>, member: MemberId, report: &StandbyReport) {
         promote,
         drain,
         cluster_id,
+        namespaces,
         ..
     } = standby.follow.clone();
-    if report.requested < promote {
+    let is_rejected = report.blocker.as_ref().is_some_and(|(it, _)| it.is_final());
+    if report.requested < promote && !is_rejected {
         draft.act(MemberAction::Promote {
             member,
             promote,
@@ -82,11 +84,19 @@ pub fn follow(draft: &mut Draft<'_>, member: MemberId, report: &StandbyReport) {
         }
         (None, None) => no(Reason::Restoring, "loading the primary's newest backup"),
         (None, Some(_)) if promote == Promote::Never => {
-            yes(Reason::Following, format!("following cluster {cluster_id}"))
+            let part = namespaces.map(|all| format!(" to take over {}", all.join(", ")));
+            let part = part.unwrap_or_default();
+            yes(
+                Reason::Following,
+                format!("following cluster {cluster_id}{part}"),
+            )
         }
         (None, Some(_)) => yes(Reason::Promoting, promotion(promote, report.is_elected)),
     };
-    if reason != Reason::Following {
+    if is_rejected {
+        let rejection = RestoreProgress::Rejected(message.clone());
+        draft.wait(Waiting::Restore(member, Some(rejection)));
+    } else if reason != Reason::Following {
         draft.wait(Waiting::Standby(reason, message.clone()));
     }
     draft.plan.takeover = Some((state, reason, message));
@@ -133,6 +143,26 @@ fn explain(blocker: Blocker) -> (Reason, &'static str) {
         Blocker::PrimarySilent => (
             Reason::PrimarySilent,
             "if the primary is lost, set source.follow.promote to Failover",
+        ),
+        Blocker::AnotherSuccessor => (
+            Reason::AnotherSuccessor,
+            "delete this standby, and follow the successor instead",
+        ),
+        Blocker::NamespaceNotFound => (
+            Reason::NamespaceNotFound,
+            "compare source.follow.namespaces with the output of `taskstore namespace list` on the primary",
+        ),
+        Blocker::NamespaceMoved => (
+            Reason::NamespaceMoved,
+            "delete this standby; the primary's status.namespaces shows what it serves",
+        ),
+        Blocker::NamespaceDeleted => (
+            Reason::NamespaceDeleted,
+            "restore the primary's log into a new cluster, with upto.index just before the split's sealIndex",
+        ),
+        Blocker::TooManySplits => (
+            Reason::TooManySplits,
+            "delete this standby; a standby of the whole store still works",
         ),
     }
 }

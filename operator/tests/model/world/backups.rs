@@ -271,6 +271,7 @@ impl World {
                     claimed: false,
                     lossless: false,
                     had_access_rules: false,
+                    namespaces: None,
                     upto: Default::default(),
                     restore: None,
                 }),

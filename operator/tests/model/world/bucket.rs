@@ -114,6 +114,7 @@ impl World {
                     claimed: true,
                     lossless: is_standby && !self.takeover.is_primary_lost,
                     had_access_rules: self.bucket.has_access_rules,
+                    namespaces: None,
                     upto: Default::default(),
                     restore: None,
                 }),

@@ -227,6 +227,7 @@ impl World {
                 let report = known.report.as_mut().expect("it reports");
                 report.bundle = bundle;
                 report.takeover = self.takeover.row.clone().map(Box::new);
+                report.ownership = self.takeover.ownership.clone().map(Box::new);
             }
             if let Some(status) = self.cluster.as_ref().and_then(|it| it.status.as_ref()) {
                 observed.infer_sealed_readiness(status);

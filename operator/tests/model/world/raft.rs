@@ -471,6 +471,7 @@ impl Raft {
                 .clone()
                 .filter(|_| pod.start == StartMode::Restore),
             takeover: None,
+            ownership: None,
             is_disk_high_water: false,
             is_fenced: disk.is_fenced,
             bundle: Vec::new(),

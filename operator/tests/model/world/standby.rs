@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crds::split::{Ownership, Split, SplitPhase};
 use crds::standby::{FollowSource, Promote, StandbyPosition};
 use crds::status::whole_seconds;
 use crds::{MemberId, TaskStoreCluster};
@@ -23,6 +24,9 @@ pub struct Takeover {
     pub is_primary_lost: bool,
     /// The replicated row of a primary.
     pub row: Option<TakeoverReport>,
+    /// The `source.follow.namespaces` of a standby.
+    namespaces: Option<Vec<String>>,
+    pub ownership: Option<Ownership>,
 }
 
 impl Takeover {
@@ -38,12 +42,21 @@ impl World {
         self.promote(promote);
     }
 
+    pub fn create_split(&mut self, promote: Promote) {
+        let owned = vec!["billing".to_owned(), "eu-*".to_owned()];
+        self.takeover.namespaces = Some(owned.clone());
+        let splits = Vec::new();
+        self.takeover.ownership = Some(Ownership { owned, splits });
+        self.create_standby(promote);
+    }
+
     /// Sets `source.follow.promote` of the TaskStoreRestore.
     pub fn promote(&mut self, promote: Promote) {
         let source = super::bucket::order().source;
         let request = RestoreRequest::following(&FollowSource {
             destination: source.destination,
             cluster_id: source.lineage.cluster_id,
+            namespaces: self.takeover.namespaces.clone(),
             promote,
             drain: "30s".into(),
         });
@@ -61,6 +74,21 @@ impl World {
         let row = self.takeover.row.as_mut().expect("takeover is allowed");
         let successor = "west".to_owned();
         row.phase = TakeoverPhase::Sealed { successor };
+    }
+
+    /// Lets a standby take over some namespaces of this store.
+    pub fn split(&mut self, phase: SplitPhase) {
+        let split = Split {
+            namespaces: vec!["billing".into(), "eu-*".into()],
+            successor: "west".into(),
+            phase,
+            seal_index: (phase == SplitPhase::Moved).then_some(70),
+            undeleted: Vec::from_iter((phase == SplitPhase::Moved).then(|| "eu-1".into())),
+        };
+        self.takeover.ownership = Some(Ownership {
+            owned: vec!["*".into()],
+            splits: vec![split],
+        });
     }
 
     pub fn arguments_of(&self, member: MemberId) -> Vec<String> {
@@ -118,6 +146,10 @@ impl World {
     ) -> Outcome {
         if self.raft.leader != Some(leader) || self.takeover.is_sealed() {
             return Err(Rejected("another one leads, or the store is sealed"));
+        }
+        let ownership = self.takeover.ownership.as_ref();
+        if ownership.and_then(Ownership::draining).is_some() {
+            return Err(Rejected("a split is draining"));
         }
         assert!(
             self.raft.feature_level >= 6,

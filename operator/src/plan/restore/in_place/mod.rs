@@ -20,7 +20,7 @@ use crds::restore::RestorePhase;
 
 use crate::plan::draft::Draft;
 use crate::world::{InPlaceRestore, cluster_name};
-use progress::{current, missing_target_error, set_phase, write_status};
+use progress::{current, set_phase, source_error, write_status};
 
 /// Starts the oldest pending restore if no other operation is running.
 pub fn begin(draft: &mut Draft<'_>) {
@@ -117,7 +117,7 @@ fn validate(draft: &Draft<'_>, restore: &InPlaceRestore) -> Option<String> {
             "cluster {name} is sealed, because cluster {successor} has taken over: restore into a new cluster instead"
         ));
     }
-    if let Some(message) = missing_target_error(draft, restore) {
+    if let Some(message) = source_error(draft, restore) {
         return Some(message);
     }
     let lacks_destination = restore.safety_backup && draft.cluster.spec.backup.is_none();

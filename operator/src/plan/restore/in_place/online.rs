@@ -6,9 +6,7 @@ use crds::restore::RestorePhase;
 use crds::status::Restored;
 use crds::{MemberId, TaskStoreRestoreStatus, names};
 
-use super::progress::{
-    current, missing_target_error, report_waits, set_phase, set_status, staged_volume,
-};
+use super::progress::{current, report_waits, set_phase, set_status, source_error, staged_volume};
 use crate::actions::{BackupAction, DeleteReason, PodAction, VolumeAction};
 use crate::plan::draft::Draft;
 use crate::plan::maintenance::healing;
@@ -112,8 +110,8 @@ fn prepare_cutover(
     if draft.leader.is_some() {
         draft.extend_deadline();
     }
-    // The cluster may have started serving while the bucket was being read.
-    if let Some(message) = missing_target_error(draft, restore) {
+    // The cluster may have started serving, or been split, while the bucket was being read.
+    if let Some(message) = source_error(draft, restore) {
         return set_phase(draft, restore, RestorePhase::Failed, message);
     }
     let restored = match &report.restore_progress {

@@ -27,8 +27,24 @@ pub fn staged_volume<'a>(draft: &Draft<'a>, new: MemberId) -> Option<&'a Volume>
     volume.filter(|it| it.lifecycle == Lifecycle::Present && it.state == VolumeState::Unformatted)
 }
 
+/// Returns why the store must not be restored from this source. The answer can change while the bucket is being read.
+pub fn source_error(draft: &Draft<'_>, restore: &InPlaceRestore) -> Option<String> {
+    foreign_backup_error(draft, restore).or_else(|| missing_target_error(draft, restore))
+}
+
+/// Rejects another store's backups after a split: they have that store's namespaces, which would get two owners.
+fn foreign_backup_error(draft: &Draft<'_>, restore: &InPlaceRestore) -> Option<String> {
+    let source = &restore.request.as_ref()?.source.lineage.cluster_id;
+    (draft.recorded.namespaces.is_some() && *source != draft.identity.cluster_id).then(|| {
+        format!(
+            "the cluster has taken part in a split, so it restores in place only from its own backups, not from those \
+             of cluster {source}: restore into a new cluster instead"
+        )
+    })
+}
+
 /// Rejects restoring a serving store to the end of its own log, which could only lose data.
-pub fn missing_target_error(draft: &Draft<'_>, restore: &InPlaceRestore) -> Option<String> {
+fn missing_target_error(draft: &Draft<'_>, restore: &InPlaceRestore) -> Option<String> {
     let request = restore.request.as_ref()?;
     let is_to_the_end =
         request.source.lineage == restore.identity && request.upto == RestoreUpto::default();
