@@ -61,6 +61,11 @@ pub async fn standby(test: TestContext) -> Result<()> {
     run_page(&test, "docs/standby.md").await
 }
 
+pub async fn scaling_out(test: TestContext) -> Result<()> {
+    bucket::make().await?;
+    run_page(&test, "docs/scaling-out.md").await
+}
+
 pub async fn recovery(test: TestContext) -> Result<()> {
     run_page(&test, "docs/recovery.md").await
 }

@@ -48,6 +48,8 @@ pub fn all() -> Vec<TestCase> {
 
         Product LocalCluster "standby-switchover-and-failover" => backup::standby::switchover_and_failover;
         Product LocalCluster "docs-standby" => docs::standby;
+        Product LocalCluster "split-under-load" => backup::split::under_load;
+        Product LocalCluster "docs-scaling-out" => docs::scaling_out;
         Product LocalCluster "backup-destination-check" => backup::destination_check::against_s3;
         Product LocalCluster "leader-killed" => failover::pods::leader_killed;
         Product LocalCluster "volume-damaged-member-replaced" => failover::replace::volume_damaged;

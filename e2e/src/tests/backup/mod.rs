@@ -5,5 +5,6 @@ pub mod in_place;
 pub mod in_place_partition;
 pub mod restore;
 pub mod s3;
+pub mod split;
 pub mod standby;
 pub mod volume;
