@@ -72,7 +72,7 @@ reasons! {
     LeaseHeld: FailedPrecondition, 409, "LEASE_HELD", "the record is leased by another holder";
     ScheduleNotFound: NotFound, 404, "SCHEDULE_NOT_FOUND", "schedule not found";
     /// The client has seen a later incarnation than this member's, or a standby has taken over.
-    WrongIncarnation: FailedPrecondition, 421, "WRONG_INCARNATION", "the member belongs to an earlier incarnation";
+    WrongIncarnation: FailedPrecondition, 421, "WRONG_INCARNATION", "the member belongs to an earlier incarnation, or the namespace to another store";
     /// A cross-site or DNS rebinding request from a browser.
     OtherSite: PermissionDenied, 403, "OTHER_SITE", "cross-site request rejected";
     TokenMissing: Unauthenticated, 401, "TOKEN_MISSING", "authentication required";

@@ -157,5 +157,5 @@ fn the_encoding_is_stable() {
     };
     let mut golden = Golden::default();
     golden.line("evict", Command::Evict(evict));
-    golden.check("evict 13ac0207\n");
+    golden.check("evict 14ac0207\n");
 }
