@@ -1,0 +1,124 @@
+//! Proxies the connections between local members and can partition them, dropping traffic silently.
+//!
+//! Members know each other by the relays' ports. All loopback connections come from one address, so a relay identifies
+//! the calling member by the process that owns the socket.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::{fs, io};
+
+use tokio::io::copy_bidirectional;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+
+/// Two members, by index.
+pub type Pair = (usize, usize);
+
+#[derive(Default)]
+pub struct Relays {
+    cut: watch::Sender<Vec<Pair>>,
+    processes: watch::Sender<BTreeMap<usize, u32>>,
+    listeners: BTreeMap<usize, JoinHandle<()>>,
+}
+
+impl Relays {
+    /// Listens at `relay`, and forwards to the member's peer port at `target`.
+    pub async fn add(
+        &mut self,
+        member: usize,
+        relay: SocketAddr,
+        target: SocketAddr,
+    ) -> io::Result<()> {
+        let listener = TcpListener::bind(relay).await?;
+        let (cut, processes) = (self.cut.subscribe(), self.processes.subscribe());
+        let accept = async move {
+            while let Ok((near, _)) = listener.accept().await {
+                let processes = processes.borrow().clone();
+                // A caller that has already gone has no process.
+                if let Some(from) = caller(&near, &processes) {
+                    tokio::spawn(carry(near, target, (from, member), cut.clone()));
+                }
+            }
+        };
+        self.listeners.insert(member, tokio::spawn(accept));
+        Ok(())
+    }
+
+    /// Closes the relay of a member that is gone for good.
+    pub fn remove(&mut self, member: usize) {
+        self.processes.send_modify(|all| {
+            all.remove(&member);
+        });
+        if let Some(listener) = self.listeners.remove(&member) {
+            listener.abort();
+        }
+    }
+
+    /// Call this whenever a member starts. Until then, its connections are closed.
+    pub fn set_process(&self, member: usize, pid: u32) {
+        self.processes.send_modify(|all| {
+            all.insert(member, pid);
+        });
+    }
+
+    /// Partitions these pairs of members, and heals all others.
+    pub fn cut(&self, pairs: Vec<Pair>) {
+        self.cut.send_replace(pairs);
+    }
+}
+
+async fn carry(
+    mut near: TcpStream,
+    to: SocketAddr,
+    (from, into): Pair,
+    mut cut: watch::Receiver<Vec<Pair>>,
+) {
+    let is_cut = |cut: &Vec<Pair>| cut.contains(&(from, into)) || cut.contains(&(into, from));
+    let mut now = cut.clone();
+    if now.wait_for(|cut| !is_cut(cut)).await.is_err() {
+        return;
+    }
+    let Ok(mut far) = TcpStream::connect(to).await else {
+        return;
+    };
+    // Nagle's algorithm would add up to 40 ms to a commit.
+    if near.set_nodelay(true).and(far.set_nodelay(true)).is_err() {
+        return;
+    }
+    let mut copy = std::pin::pin!(copy_bidirectional(&mut near, &mut far));
+    loop {
+        let silence = async { cut.wait_for(is_cut).await.is_ok() };
+        tokio::select! {
+            _ = &mut copy => return,
+            is_silent = silence => if !is_silent { return },
+        }
+        if now.wait_for(|cut| !is_cut(cut)).await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Returns the member at the other end of a connection.
+fn caller(near: &TcpStream, processes: &BTreeMap<usize, u32>) -> Option<usize> {
+    let (here, there) = (near.local_addr().ok()?, near.peer_addr().ok()?);
+    let ends = format!("{} {}", in_table(there)?, in_table(here)?);
+    let table = fs::read_to_string("/proc/net/tcp").ok()?;
+    let socket = table.lines().find(|line| line.contains(&ends))?;
+    let socket = format!("socket:[{}]", socket.split_whitespace().nth(9)?);
+    let owner = processes.iter().find(|(_, pid)| {
+        let files = fs::read_dir(format!("/proc/{pid}/fd"));
+        let mut files = files.into_iter().flatten().flatten();
+        files.any(|file| fs::read_link(file.path()).is_ok_and(|to| to.as_os_str() == &*socket))
+    });
+    owner.map(|(member, _)| *member)
+}
+
+/// Formats an address as in `/proc/net/tcp`.
+fn in_table(address: SocketAddr) -> Option<String> {
+    let SocketAddr::V4(address) = address else {
+        return None;
+    };
+    let ip = u32::from_ne_bytes(address.ip().octets());
+    Some(format!("{ip:08X}:{:04X}", address.port()))
+}

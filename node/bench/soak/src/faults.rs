@@ -1,0 +1,96 @@
+//! Injects one fault, holds it, and ends it.
+
+use anyhow::{Context, Result, bail, ensure};
+use rustix::process::Signal;
+use taskstore_api::v1;
+use tokio::time::{sleep, timeout};
+
+use crate::cluster::Cluster;
+use crate::maintenance::backups::Bucket;
+use crate::schedule::{Fault, SLOTS, Step};
+use crate::store::{NAMESPACE, Store, unique_id};
+use crate::wait::{STALL_LIMIT, eventually};
+use crate::workload::features::QUEUE_PREFIX;
+
+pub async fn inject(
+    step: Step,
+    cluster: &mut Cluster,
+    bucket: &Bucket,
+    store: &Store,
+) -> Result<()> {
+    let Step { target, hold, .. } = step;
+    let members = cluster.members;
+    let link = |distance: usize| (members[target], members[(target + distance) % SLOTS.len()]);
+    match step.fault {
+        Fault::Kill => {
+            cluster.kill(target).await?;
+            sleep(hold).await;
+            cluster.start(target)
+        }
+        Fault::Restart => {
+            cluster.signal(target, Signal::TERM)?;
+            let exit = timeout(STALL_LIMIT, cluster.local.process(members[target]).wait());
+            let status = exit.await.context("the member ignored SIGTERM")??;
+            ensure!(
+                status.success(),
+                "the member did not exit cleanly ({status})"
+            );
+            cluster.start(target)
+        }
+        Fault::Pause => {
+            cluster.signal(target, Signal::STOP)?;
+            sleep(hold).await;
+            cluster.signal(target, Signal::CONT)
+        }
+        Fault::Partition | Fault::PartialPartition => {
+            cluster.relays.cut(match step.fault {
+                Fault::Partition => vec![link(1), link(2)],
+                _ => vec![link(1)],
+            });
+            sleep(hold).await;
+            cluster.relays.cut(Vec::new());
+            Ok(())
+        }
+        Fault::FullDisk => fill_disk(step, cluster, store).await,
+        Fault::BucketOutage => {
+            bucket.toggle_outage()?;
+            sleep(hold).await;
+            bucket.toggle_outage()
+        }
+        Fault::Replace => {
+            cluster.kill(target).await?;
+            sleep(hold).await;
+            cluster.replace(target).await?;
+            store.reconnect(&cluster.endpoints())
+        }
+    }
+}
+
+/// The store must reject creates, and the member must survive a snapshot that does not fit.
+async fn fill_disk(step: Step, cluster: &Cluster, store: &Store) -> Result<()> {
+    let volume = cluster.small_volume.as_ref().context("no small volume")?;
+    let create = v1::CreateRequest {
+        namespace: NAMESPACE.into(),
+        // The scenarios delete this queue.
+        queue: format!("{QUEUE_PREFIX}full-disk"),
+        task: None,
+    };
+    let rejected = async || {
+        // The member may free space, so fill it again.
+        volume.fill()?;
+        let mut create = create.clone();
+        create.task.get_or_insert_default().id = unique_id();
+        match store.client().create(create).await {
+            Err(error) if error.reason() == "DISK_HIGH_WATER" => Ok(()),
+            other => bail!("the response was {other:?}"),
+        }
+    };
+    eventually("creates to be rejected", rejected).await?;
+    let snapshot = async {
+        let mut admin = cluster.admin(step.target).await?;
+        anyhow::Ok(admin.snapshot(v1::SnapshotRequest {}).await?)
+    };
+    // Whether it fits depends on what the member can delete.
+    let _ = tokio::join!(timeout(step.hold, snapshot), sleep(step.hold));
+    volume.expand()
+}

@@ -1,0 +1,328 @@
+//! One short scenario for each task feature, run in turn.
+//!
+//! A fault can expire any lease, and can deliver an abandoned attempt of a request long after its retry. So every
+//! scenario has a queue and ids of its own, and asserts only what holds despite both.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use taskstore_api::v1::effect::Effect;
+use taskstore_api::v1::{self, TaskState};
+
+use super::queue::{Queue, unless_lease_lost};
+use super::records::transaction;
+use super::{Workload, now_ms};
+use crate::journal::Counter;
+use crate::store::{NAMESPACE, Store, unique_id};
+use crate::verdict::Violation;
+use crate::wait::eventually;
+
+/// Queues with this prefix are deleted after each pass.
+pub const QUEUE_PREFIX: &str = "scenario-";
+const INTERVAL: Duration = Duration::from_millis(300);
+
+#[derive(Clone, Copy, Debug)]
+enum Scenario {
+    RetryAndRedrive,
+    Checkpoint,
+    LeaseExpiration,
+    Timeout,
+    Expiration,
+    Dependencies,
+    Deduplication,
+    Pause,
+    Limits,
+    FollowUp,
+}
+
+const SCENARIOS: [Scenario; 10] = [
+    Scenario::RetryAndRedrive,
+    Scenario::Checkpoint,
+    Scenario::LeaseExpiration,
+    Scenario::Timeout,
+    Scenario::Expiration,
+    Scenario::Dependencies,
+    Scenario::Deduplication,
+    Scenario::Pause,
+    Scenario::Limits,
+    Scenario::FollowUp,
+];
+
+pub async fn run(workload: Workload<'_>) -> Result<()> {
+    loop {
+        for scenario in SCENARIOS {
+            let queue = &Queue::new(workload.store, format!("{QUEUE_PREFIX}{}", unique_id()));
+            let ended = match scenario {
+                Scenario::RetryAndRedrive => retry_and_redrive(queue).await,
+                Scenario::Checkpoint => checkpoint(queue).await,
+                Scenario::LeaseExpiration => lease_expiration(queue).await,
+                Scenario::Timeout => timeout(queue).await,
+                Scenario::Expiration => expiration(queue).await,
+                Scenario::Dependencies => dependencies(queue).await,
+                Scenario::Deduplication => deduplication(queue).await,
+                Scenario::Pause => pause(queue).await,
+                Scenario::Limits => limits(queue).await,
+                Scenario::FollowUp => follow_up(queue).await,
+            };
+            ended.with_context(|| format!("{scenario:?}"))?;
+            workload.journal.count(Counter::Scenarios, 1);
+            if !workload.rest(INTERVAL).await {
+                return Ok(());
+            }
+        }
+        delete_queues(workload.store).await?;
+    }
+}
+
+async fn delete_queues(store: &Store) -> Result<()> {
+    let list = v1::ListQueuesRequest {
+        namespace: NAMESPACE.into(),
+        prefix: QUEUE_PREFIX.into(),
+        ..Default::default()
+    };
+    for listed in store.call(list).await?.queues {
+        let delete = v1::DeleteQueueRequest {
+            namespace: listed.namespace,
+            queue: listed.queue,
+            with_tasks: true,
+        };
+        store.call(delete).await.context("delete a queue")?;
+    }
+    Ok(())
+}
+
+fn new_task() -> v1::NewTask {
+    v1::NewTask {
+        id: unique_id(),
+        kind: "scenario".into(),
+        payload: "{}".into(),
+        content_type: "application/json".into(),
+        traceparent: format!("00-{}-00f067aa0ba902b7-01", unique_id()),
+        ..Default::default()
+    }
+}
+
+async fn retry_and_redrive(queue: &Queue<'_>) -> Result<()> {
+    let settings = v1::QueueRules {
+        attempts_max: 3,
+        crashes_max: 1_000,
+        retry_ms_first: 20,
+        ..Default::default()
+    };
+    queue.set(settings).await?;
+    let id = queue.create(&new_task()).await?.id;
+    let fail = async |_: v1::Task, lease: v1::Lease| {
+        let request = v1::FailRequest {
+            lease: Some(lease),
+            error: "planned failure".into(),
+            ..Default::default()
+        };
+        unless_lease_lost(queue.store.call(request).await).map(drop)
+    };
+    let dead = queue.work_until(&id, TaskState::Discarded, fail).await?;
+    ensure!(dead.attempts == 3, "wrong number of attempts: {dead:?}");
+    queue.act(v1::Action::Run).await?;
+    complete(queue, &id).await.map(drop)
+}
+
+async fn complete(queue: &Queue<'_>, id: &str) -> Result<v1::Task> {
+    let complete = async |_: v1::Task, lease: v1::Lease| queue.complete(lease).await.map(drop);
+    queue.work_until(id, TaskState::Completed, complete).await
+}
+
+async fn checkpoint(queue: &Queue<'_>) -> Result<()> {
+    let id = queue.create(&new_task()).await?.id;
+    let mut is_saved = false;
+    let resume = async |task: v1::Task, lease: v1::Lease| {
+        if task.progress == "half" {
+            return queue.complete(lease).await.map(drop);
+        }
+        let lost = Violation::LostWrite(format!("the checkpoint of task {}", task.id));
+        ensure!(!is_saved, lost);
+        let extend = v1::ExtendRequest {
+            lease: Some(lease.clone()),
+            progress: "half".into(),
+            ..Default::default()
+        };
+        is_saved = unless_lease_lost(queue.store.call(extend).await)?.is_some();
+        let release = v1::ReleaseRequest {
+            lease: Some(lease),
+            delay_ms: 50,
+        };
+        unless_lease_lost(queue.store.call(release).await).map(drop)
+    };
+    let completed = queue.work_until(&id, TaskState::Completed, resume);
+    completed.await.map(drop)
+}
+
+/// The first worker hangs, and tries to complete the task while the second one holds it.
+async fn lease_expiration(queue: &Queue<'_>) -> Result<()> {
+    let id = queue.create(&new_task()).await?.id;
+    let mut first: Option<v1::Lease> = None;
+    let take_over = async |task: v1::Task, lease: v1::Lease| {
+        let stale = first.get_or_insert_with(|| lease.clone()).clone();
+        if stale == lease {
+            return Ok(());
+        }
+        let (id, tokens) = (task.id, vec![stale.lease_token, lease.lease_token]);
+        let is_accepted = queue.complete(stale).await?;
+        ensure!(!is_accepted, Violation::SettledTwice { id, tokens });
+        queue.complete(lease).await.map(drop)
+    };
+    let completed = queue.work_until(&id, TaskState::Completed, take_over);
+    completed.await.map(drop)
+}
+
+async fn timeout(queue: &Queue<'_>) -> Result<()> {
+    let task = v1::NewTask {
+        run_ms_max: 1_000,
+        attempts_max: 1,
+        ..new_task()
+    };
+    queue.create(&task).await?;
+    let hang = async |_: v1::Task, _: v1::Lease| Ok(());
+    let dead = queue.work_until(&task.id, TaskState::Discarded, hang);
+    ensure!(dead.await?.abandonments == 0, "the lease expired instead");
+    Ok(())
+}
+
+async fn expiration(queue: &Queue<'_>) -> Result<()> {
+    let task = v1::NewTask {
+        start_by_ms: now_ms() + 200,
+        ..new_task()
+    };
+    match queue.create(&task).await {
+        // A retry may find the task already expired.
+        Err(error) if error.reason() == "TASK_DISCARDED" => {}
+        created => drop(created?),
+    }
+    let wait = v1::GetRequest {
+        namespace: NAMESPACE.into(),
+        id: task.id,
+        wait_ms: v1::bounds::GET_WAIT_MS_MAX,
+        ..Default::default()
+    };
+    let expired = async || {
+        let task = queue.store.call(wait.clone()).await?;
+        ensure!(task.state() == TaskState::Discarded, "it is {task:?}");
+        Ok(())
+    };
+    eventually("the task to expire", expired).await
+}
+
+async fn dependencies(queue: &Queue<'_>) -> Result<()> {
+    let parent = new_task();
+    let child = || v1::NewTask {
+        parent: parent.id.clone(),
+        ..new_task()
+    };
+    let tasks = [parent.clone(), child(), child(), child()];
+    let creates = tasks.iter().map(|task| create_effect(queue, task));
+    let written = queue.store.call(transaction(creates)).await?;
+    ensure!(written.done, "not committed: {written:?}");
+    let fan_in = async |task: v1::Task, lease: v1::Lease| {
+        for child in tasks.iter().filter(|child| child.parent == task.id) {
+            let state = queue.get(&child.id).await?.state();
+            ensure!(state == TaskState::Completed, "a child is {state:?}");
+        }
+        queue.complete(lease).await.map(drop)
+    };
+    let completed = queue.work_until(&parent.id, TaskState::Completed, fan_in);
+    completed.await.map(drop)
+}
+
+fn create_effect(queue: &Queue<'_>, task: &v1::NewTask) -> Effect {
+    Effect::Create(v1::CreateTask {
+        queue: queue.name.clone(),
+        task: Some(task.clone()),
+    })
+}
+
+/// Also cancels and deletes delayed tasks.
+async fn deduplication(queue: &Queue<'_>) -> Result<()> {
+    let keyed = |replace: bool| v1::NewTask {
+        unique_key: "key".into(),
+        not_before_ms: now_ms() + 3_600_000,
+        replace,
+        ..new_task()
+    };
+    let first = queue.create(&keyed(false)).await?.id;
+    let second = queue.create(&keyed(false)).await?;
+    ensure!(second.id == first, "not deduplicated: {second:?}");
+    let replacement = queue.create(&keyed(true)).await?.id;
+    queue.act(v1::Action::Cancel).await?;
+    for id in [first, replacement] {
+        let task = queue.get(&id).await?;
+        let is_cancelled = task.state() == TaskState::Cancelled;
+        ensure!(is_cancelled, "not cancelled: {task:?}");
+    }
+    queue.act(v1::Action::Delete).await
+}
+
+async fn pause(queue: &Queue<'_>) -> Result<()> {
+    let (namespace, name) = (NAMESPACE.to_owned(), queue.name.clone());
+    let pause = v1::PauseQueueRequest {
+        namespace: namespace.clone(),
+        queue: name.clone(),
+    };
+    queue.store.call(pause).await?;
+    queue.create(&new_task()).await?;
+    let claimed = queue.claim().await?;
+    ensure!(claimed.is_empty(), "claimed from a paused queue");
+    let resume = v1::ResumeQueueRequest {
+        namespace,
+        queue: name,
+    };
+    ensure!(!queue.store.call(resume).await?.paused, "still paused");
+    Ok(())
+}
+
+/// The length, concurrency and rate limits.
+async fn limits(queue: &Queue<'_>) -> Result<()> {
+    let settings = v1::QueueRules {
+        max_length: 3,
+        running_max: 2,
+        starts_max: 2,
+        starts_per_ms: 200,
+        ..Default::default()
+    };
+    queue.set(settings).await?;
+    let mut last = String::new();
+    for _ in 0..settings.max_length {
+        last = queue.create(&new_task()).await?.id;
+    }
+    match queue.create(&new_task()).await {
+        Err(error) if error.reason() == "QUEUE_FULL" => {}
+        other => bail!("a create in a full queue returned {other:?}"),
+    }
+    let work = async |_: v1::Task, lease: v1::Lease| {
+        let running = queue.stats().await?.running;
+        ensure!(
+            running <= settings.running_max.into(),
+            "{running} tasks run"
+        );
+        queue.complete(lease).await.map(drop)
+    };
+    let completed = queue.work_until(&last, TaskState::Completed, work);
+    completed.await.map(drop)
+}
+
+/// One transaction completes a task and creates the next. A second commit would fail as a duplicate.
+async fn follow_up(queue: &Queue<'_>) -> Result<()> {
+    let (first, next) = (queue.create(&new_task()).await?.id, new_task());
+    let hand_over = async |task: v1::Task, lease: v1::Lease| {
+        if task.id != first {
+            return Ok(());
+        }
+        let action = Some(v1::settle::Action::Complete(v1::CompleteRequest {
+            lease: Some(lease),
+            ..Default::default()
+        }));
+        let settle = Effect::Settle(v1::Settle { action });
+        let request = transaction([settle, create_effect(queue, &next)]);
+        unless_lease_lost(queue.store.call(request).await).map(drop)
+    };
+    let completed = queue.work_until(&first, TaskState::Completed, hand_over);
+    completed.await?;
+    complete(queue, &next.id).await.map(drop)
+}
