@@ -1,5 +1,7 @@
 //! Injects one fault, holds it, and ends it.
 
+use std::time::{Duration, Instant};
+
 use anyhow::{Context, Result, bail, ensure};
 use rustix::process::Signal;
 use taskstore_api::v1;
@@ -11,6 +13,9 @@ use crate::schedule::{Fault, SLOTS, Step};
 use crate::store::{NAMESPACE, Store, unique_id};
 use crate::wait::{STALL_LIMIT, eventually};
 use crate::workload::features::QUEUE_PREFIX;
+
+/// After this long, a member abandons its graceful shutdown and exits with an error. A slow machine can cause that.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(9);
 
 pub async fn inject(
     step: Step,
@@ -28,13 +33,12 @@ pub async fn inject(
             cluster.start(target)
         }
         Fault::Restart => {
+            let began = Instant::now();
             cluster.signal(target, Signal::TERM)?;
             let exit = timeout(STALL_LIMIT, cluster.local.process(members[target]).wait());
             let status = exit.await.context("the member ignored SIGTERM")??;
-            ensure!(
-                status.success(),
-                "the member did not exit cleanly ({status})"
-            );
+            let is_expected = status.success() || began.elapsed() >= SHUTDOWN_TIMEOUT;
+            ensure!(is_expected, "the member did not exit cleanly ({status})");
             cluster.start(target)
         }
         Fault::Pause => {

@@ -98,11 +98,7 @@ impl Driver<'_> {
         if options.plant == Some(Plant::Leak) {
             parts.push(plant::leak(workload, options.duration()).boxed_local());
         }
-        let schedule = async {
-            let _stop_at_end = stop.drop_guard_ref();
-            self.follow_schedule(seed, workload).await
-        };
-        parts.push(schedule.boxed_local());
+        parts.push(self.follow_schedule(seed, workload).boxed_local());
 
         while let Some(ended) = parts.next().await {
             let Err(failure) = ended else { continue };
@@ -121,12 +117,14 @@ impl Driver<'_> {
         self.check_members().await
     }
 
+    /// Stops the workload when the time is up.
     async fn follow_schedule(&mut self, seed: &str, workload: Workload<'_>) -> Result<()> {
         let (store, journal) = (workload.store, self.journal);
         if self.options.plant == Some(Plant::LostWrite) {
             plant::lose_writes(&mut self.cluster, journal).await?;
         }
         let end = journal.elapsed() + self.options.duration();
+        let interval = MAINTENANCE_INTERVAL.min(self.options.duration() / 2);
         let mut maintained = journal.elapsed();
         for (number, step) in schedule::steps(seed, self.options.duration()).enumerate() {
             if journal
@@ -138,7 +136,7 @@ impl Driver<'_> {
                 continue;
             }
             let quiet = sleep(step.quiet.min(end.saturating_sub(journal.elapsed())));
-            if (maintained + MAINTENANCE_INTERVAL..end).contains(&journal.elapsed()) {
+            if (maintained + interval..end).contains(&journal.elapsed()) {
                 maintained = journal.elapsed();
                 self.maintain(store).await?;
             }
@@ -152,6 +150,7 @@ impl Driver<'_> {
             let injected = self.inject(step, store).await;
             injected.with_context(|| format!("during the fault \"{}\"", step.fault))?;
         }
+        workload.stop.cancel();
         self.maintain(store).await
     }
 

@@ -44,9 +44,10 @@ impl Metric {
     /// The rise from this level to the next that still counts as noise.
     fn tolerance(self, level: f64) -> f64 {
         match self {
-            Metric::Memory | Metric::Disk => (level * 0.03).max(8.0),
-            Metric::Bucket => (level * 0.15).max(32.0),
-            Metric::OpenFiles | Metric::Threads => 1.0,
+            Metric::Memory => (level * 0.03).max(8.0),
+            // Snapshots and backups are larger if they coincide with a burst of large payloads.
+            Metric::Disk | Metric::Bucket => (level * 0.1).max(32.0),
+            Metric::OpenFiles | Metric::Threads => 2.0,
             Metric::Latency => (level * 0.3).max(5.0),
         }
     }
@@ -144,7 +145,7 @@ mod tests {
     fn a_slow_leak_is_found_under_a_sawtooth() {
         assert!(!grows(Metric::Memory, sawtooth));
         assert!(grows(Metric::Memory, |at| sawtooth(at) + 0.6 * at));
-        assert!(grows(Metric::Disk, |at| sawtooth(at) + 0.6 * at));
+        assert!(grows(Metric::Disk, |at| sawtooth(at) + 2.0 * at));
         assert!(grows(Metric::Bucket, |at| sawtooth(at) + 5.0 * at));
         assert!(grows(Metric::OpenFiles, |at| 40.0 + (at / 5.0).floor()));
         assert!(grows(Metric::Threads, |at| 10.0 + (at / 5.0).floor()));

@@ -1,0 +1,38 @@
+//! The soak test as a check: one minute of it with the quick build, and the tests with planted failures.
+
+use crate::process::program;
+use crate::programs::{NODE, cargo, compile, workspace};
+use crate::skips;
+use anyhow::{Context, Result, ensure};
+use std::process::Stdio;
+use tokio::process::Command;
+
+const SOAK: &str = "taskstore-soak";
+
+pub async fn check(seed: Option<String>) -> Result<()> {
+    let dir = compile(&[NODE, SOAK]).await?;
+    let mut soak = program(dir.join(SOAK), ["--minutes=1", "--binary"]);
+    soak.arg(dir.join(NODE))
+        .args(seed.map(|seed| format!("--seed={seed}")))
+        .current_dir(workspace())
+        .stdout(Stdio::piped());
+    let child = soak.spawn().context("start the soak test")?;
+    let ended = child.wait_with_output().await?;
+    let summary = String::from_utf8_lossy(&ended.stdout);
+    eprint!("{summary}");
+    ensure!(ended.status.success(), "see its summary ({})", ended.status);
+    for (fault, reason) in summary
+        .lines()
+        .filter_map(|row| row.split_once("not run: "))
+    {
+        skips::record(fault.trim(), reason);
+    }
+    Ok(())
+}
+
+pub async fn planted_failures() -> Result<Command> {
+    let mut test = cargo(&["quick-test", "--workspace", "--test", "planted"]);
+    test.args(["--", "--ignored"])
+        .env("TASKSTORE", compile(&[NODE]).await?.join(NODE));
+    Ok(test)
+}
