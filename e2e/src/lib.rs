@@ -25,6 +25,7 @@ pub mod programs;
 pub mod progress;
 pub mod python;
 pub mod release;
+pub mod soak;
 pub mod tests;
 pub mod typescript;
 pub mod ui;

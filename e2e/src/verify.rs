@@ -89,6 +89,7 @@ fn checks() -> Vec<Check> {
         "azure" "backups against the Azure Storage emulator" => |_| azure();
         "upgrade" "a rolling update under load, from the older binary in TASKSTORE_EARLIER" => |_| upgrade();
         "ipv6" "three members on the IPv6 loopback address" => |_| ipv6();
+        "soak" "one minute of the soak test; with --all, planted failures too" => soak;
         "workflow" "lints of the release workflow" => |_| workflow();
         "charts" "Helm charts, alerts and charts/install.yaml" => |_| charts();
         "images" "both images contain only their binaries and run as non-root; with --all, their size" => image_contents;
@@ -198,6 +199,16 @@ async fn clients(coverage: Coverage) -> Result<()> {
     match coverage {
         Coverage::All => conformance::check(None).await,
         Coverage::Sample(seed) => conformance::check(Some(seed)).await,
+    }
+}
+
+async fn soak(coverage: Coverage) -> Result<()> {
+    match coverage {
+        Coverage::All => {
+            crate::soak::check(None).await?;
+            succeeded(&mut crate::soak::planted_failures().await?).await
+        }
+        Coverage::Sample(seed) => crate::soak::check(Some(seed)).await,
     }
 }
 

@@ -24,6 +24,7 @@ use server::net::tls::{CERTIFICATE_FILE, KEY_FILE};
 mod access;
 pub mod backup;
 mod learner;
+mod processes;
 mod standby;
 pub mod usage;
 
@@ -113,7 +114,7 @@ impl LocalCluster {
     }
 
     /// Starts another member, and returns its index.
-    fn add(&mut self) -> anyhow::Result<usize> {
+    pub fn add(&mut self) -> anyhow::Result<usize> {
         let index = self.members.len();
         let tls_dir = self.tls_dir(index);
         self.authority
@@ -136,11 +137,11 @@ impl LocalCluster {
         self.data_dir(index).with_extension("tls")
     }
 
-    fn data_dir(&self, index: usize) -> PathBuf {
+    pub fn data_dir(&self, index: usize) -> PathBuf {
         self.dir.join(format!("m{}", index + 1))
     }
 
-    fn log_file(&self, index: usize) -> PathBuf {
+    pub fn log_file(&self, index: usize) -> PathBuf {
         self.data_dir(index).with_extension("log")
     }
 
@@ -201,14 +202,14 @@ impl LocalCluster {
         self.leader().await.map(drop)
     }
 
-    fn descriptor(&self, index: usize) -> v1::Member {
+    pub fn descriptor(&self, index: usize) -> v1::Member {
         v1::Member {
             id: self.member_id(index),
             name: self.members[index].address.to_string(),
         }
     }
 
-    async fn format(&self, index: usize) -> anyhow::Result<()> {
+    pub async fn format(&self, index: usize) -> anyhow::Result<()> {
         let identity = v1::Identity {
             cluster_id: self.cluster_id.clone(),
             incarnation: self.incarnation.into(),
@@ -252,7 +253,7 @@ impl LocalCluster {
             .context("the member is not ready")
     }
 
-    async fn connect(&self, index: usize) -> anyhow::Result<admin::Client> {
+    pub async fn connect(&self, index: usize) -> anyhow::Result<admin::Client> {
         let address = &self.addresses(Ports::default().admin)[index];
         let name = member_name(&self.cluster_id, self.member_id(index));
         Ok(admin::connect(address, &name, self.operator.clone()).await?)
@@ -334,7 +335,7 @@ impl LocalCluster {
     }
 
     /// Returns the last lines of each member's log, for error messages.
-    fn log_tails(&self) -> String {
+    pub fn log_tails(&self) -> String {
         let mut tails = String::new();
         for index in 0..self.members.len() {
             let text = std::fs::read_to_string(self.log_file(index)).unwrap_or_default();

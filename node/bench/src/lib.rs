@@ -5,7 +5,7 @@
 //! `redis/` compares the results with Redis, and `examples/` measures the state machine alone.
 
 pub mod cluster;
-mod disk;
+pub mod disk;
 mod http;
 mod report;
 mod scenarios;

@@ -3,8 +3,10 @@
 //! - `clients`: runs closed-loop clients and measures throughput and latency.
 //! - `work`: producers and workers that keep going through failures, with a `ledger` of acknowledged writes.
 //! - `queue`: the API calls that both use.
+//! - `relays`: network partitions between local members.
 
 pub mod clients;
 pub mod ledger;
 pub mod queue;
+pub mod relays;
 pub mod work;

@@ -13,6 +13,7 @@ use crate::ledger::{Call, Ledger};
 use crate::queue::Queue;
 
 const CLAIM_WAIT_MS: u64 = 1_000;
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The tasks to create, and their results.
 pub trait Job: Send + Sync + 'static {
@@ -20,6 +21,11 @@ pub trait Job: Send + Sync + 'static {
     fn next(&self) -> Vec<v1::NewTask>;
 
     fn result(&self, task: &v1::Task) -> Bytes;
+
+    /// Whether a producer resends a create that failed with this error. Otherwise the error ends the work.
+    fn retries(&self, _error: &anyhow::Error) -> bool {
+        false
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -103,7 +109,12 @@ async fn produce(
         drop(below_backlog.await?);
         let ids = tasks.iter().map(|task| task.id.clone()).collect();
         let began = Instant::now();
-        queue.create(tasks).await?;
+        while let Err(error) = queue.create(tasks.clone()).await {
+            if !job.retries(&error) {
+                return Err(error);
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
         ledger.record_latency(Call::Create, began);
         ledger.created(ids);
         let _ = tokio::time::timeout(pace.producer_rest, stopping.wait_for(|ends| *ends)).await;

@@ -86,7 +86,7 @@ pub async fn run_on_bucket(arguments: &[&str], bucket: &Path) -> anyhow::Result<
     Ok(())
 }
 
-pub(super) fn destination(bucket: &Path) -> v1::BackupDestination {
+pub fn destination(bucket: &Path) -> v1::BackupDestination {
     v1::BackupDestination {
         url: url(bucket),
         ..v1::BackupDestination::default()

@@ -1,9 +1,9 @@
 //! Fault injection for members. Each fault lasts until the others have completed some writes without the member.
 
+use load::relays::Relays;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::history::History;
-use super::relays::Relays;
 use crate::harness::Cluster;
 
 /// Writes that are done during a fault, and again after it.
@@ -54,7 +54,8 @@ impl Faults {
         match fault {
             Fault::Killed => {
                 self.cluster.start(member);
-                self.relays.find_members(&self.cluster);
+                let pid = self.cluster.members[member].child.id();
+                self.relays.set_process(member, pid);
             }
             Fault::Paused => self.signal(member, Signal::CONT),
             Fault::CutOff | Fault::HalfCutOff => self.relays.cut(Vec::new()),

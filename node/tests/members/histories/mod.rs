@@ -27,7 +27,7 @@ use crate::harness::{Cluster, TIMEOUT};
 use clients::Client;
 use faults::{Fault, Faults};
 use history::History;
-use relays::{RELAY_PORT, Relays};
+use relays::RELAY_PORT;
 
 const CLIENTS: usize = 8;
 /// How long clients try. Impatient ones leave writes of unknown outcome behind, and patient ones send theirs
@@ -45,7 +45,7 @@ async fn records_are_linearizable_while_members_are_killed_paused_and_cut_off() 
 
 async fn run(mut rng: fastrand::Rng) -> String {
     let cluster = Cluster::known_at(RELAY_PORT, 3);
-    let relays = Relays::start(&cluster).await;
+    let relays = relays::start(&cluster).await;
     cluster.initialize().await;
     let history = Arc::new(History::new());
     let (over, is_over) = watch::channel(false);
