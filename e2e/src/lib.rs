@@ -29,6 +29,7 @@ pub mod progress;
 pub mod python;
 pub mod release;
 pub mod skips;
+pub mod soak;
 pub mod tests;
 pub mod typescript;
 pub mod ui;

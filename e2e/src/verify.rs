@@ -101,6 +101,7 @@ fn checks() -> Vec<Check> {
         "upgrade" "a rolling update under load, from the oldest supported version" => |_| upgrade();
         "ipv6" "three members on the IPv6 loopback address" => |_| ipv6();
         "memory" "members under a real memory limit" => |_| memory();
+        "soak" "one minute of the soak test; with --all, planted failures too" => soak;
         "workflow" "lints of the GitHub workflows" => |_| workflows();
         "charts" "Helm charts, alerts and charts/install.yaml" => |_| charts();
         "images" "both images contain only their binaries and run as non-root; with --all, their size" => image_contents;
@@ -223,6 +224,16 @@ async fn clients(coverage: Coverage) -> Result<()> {
     match coverage {
         Coverage::All => conformance::check(None).await,
         Coverage::Sample(seed) => conformance::check(Some(seed)).await,
+    }
+}
+
+async fn soak(coverage: Coverage) -> Result<()> {
+    match coverage {
+        Coverage::All => {
+            crate::soak::check(None).await?;
+            succeeded(&mut crate::soak::planted_failures().await?).await
+        }
+        Coverage::Sample(seed) => crate::soak::check(Some(seed)).await,
     }
 }
 
