@@ -71,6 +71,10 @@ impl<U: Message + Default> Decoder for BoundedDecoder<U> {
 /// Returns whether `message` has more than `FIELDS_MAX` top-level fields. Counting stops at the first malformed
 /// field, which the decoder then reports.
 pub(crate) fn has_too_many_fields(mut message: &[u8]) -> bool {
+    // A field takes at least two bytes.
+    if message.len() <= 2 * FIELDS_MAX {
+        return false;
+    }
     let mut skip = || {
         let (tag, wire_type) = decode_key(&mut message).ok()?;
         skip_field(wire_type, tag, &mut message, DecodeContext::default()).ok()

@@ -1,9 +1,11 @@
-//! Polls a future again immediately when it wakes itself. Going through the scheduler would add latency, and often
-//! wake another thread.
+//! Polls each branch of a task only when that branch was woken.
+//!
+//! A task has one waker, so it normally polls all of its branches on every wake-up, and a branch that wakes another
+//! goes through the scheduler. For an HTTP/2 connection and its streams, that costs more than a request does.
 
 use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 
@@ -12,54 +14,98 @@ use crate::locked;
 /// Consecutive polls before yielding to other tasks.
 const POLLS_MAX: usize = 8;
 
-struct LocalWaker {
-    is_running: AtomicBool,
-    is_woken: AtomicBool,
+const IDLE: u8 = 0;
+const WOKEN: u8 = 1;
+const RUNNING: u8 = 2;
+
+struct BranchWaker {
+    state: AtomicU8,
     task: Mutex<Waker>,
 }
 
-impl Wake for LocalWaker {
+impl Wake for BranchWaker {
     fn wake(self: Arc<Self>) {
         self.wake_by_ref();
     }
 
     fn wake_by_ref(self: &Arc<Self>) {
-        self.is_woken.store(true, Ordering::SeqCst);
-        if !self.is_running.load(Ordering::SeqCst) {
+        if self.state.swap(WOKEN, Ordering::AcqRel) == IDLE {
             locked(&self.task).wake_by_ref();
         }
     }
 }
 
-/// Runs a future whose branches wake each other, such as an HTTP/2 connection and its streams.
-pub async fn until_quiet<F: Future>(future: F) -> F::Output {
-    let mut future = pin!(future);
-    let local = Arc::new(LocalWaker {
-        is_running: AtomicBool::new(false),
-        is_woken: AtomicBool::new(false),
-        task: Mutex::new(Waker::noop().clone()),
-    });
-    let waker = Waker::from(local.clone());
-    poll_fn(|cx| {
-        locked(&local.task).clone_from(cx.waker());
-        local.is_running.store(true, Ordering::SeqCst);
+/// A waker of its own for one future, stream or channel within a task.
+pub struct Branch {
+    shared: Arc<BranchWaker>,
+    waker: Waker,
+    /// A copy of the task's waker, which can be compared without the lock.
+    task: Waker,
+}
+
+impl Default for Branch {
+    fn default() -> Branch {
+        let shared = Arc::new(BranchWaker {
+            state: AtomicU8::new(WOKEN),
+            task: Mutex::new(Waker::noop().clone()),
+        });
+        Branch {
+            waker: Waker::from(shared.clone()),
+            task: Waker::noop().clone(),
+            shared,
+        }
+    }
+}
+
+impl Branch {
+    /// Calls `poll` unless it was pending and has not been woken since. Calls it again while it wakes itself. Every
+    /// call must poll the same source, and that source must keep its waker between calls.
+    pub fn poll<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        mut poll: impl FnMut(&mut Context<'_>) -> Poll<T>,
+    ) -> Poll<T> {
+        if !self.task.will_wake(cx.waker()) {
+            self.task = cx.waker().clone();
+            locked(&self.shared.task).clone_from(cx.waker());
+        }
+        let state = &self.shared.state;
+        if state.load(Ordering::Acquire) == IDLE {
+            return Poll::Pending;
+        }
         for _ in 0..POLLS_MAX {
-            local.is_woken.store(false, Ordering::SeqCst);
-            if let Poll::Ready(output) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
+            // A swap, unlike a store, also sees what the latest waker has written.
+            state.swap(RUNNING, Ordering::AcqRel);
+            if let Poll::Ready(output) = poll(&mut Context::from_waker(&self.waker)) {
                 return Poll::Ready(output);
             }
-            if !local.is_woken.load(Ordering::SeqCst) {
-                break;
+            let rest = state.compare_exchange(RUNNING, IDLE, Ordering::AcqRel, Ordering::Acquire);
+            if rest.is_ok() {
+                return Poll::Pending;
             }
         }
-        local.is_running.store(false, Ordering::SeqCst);
-        // A wake-up while `is_running` was set was not forwarded to the task.
-        if local.is_woken.load(Ordering::SeqCst) {
-            cx.waker().wake_by_ref();
-        }
+        cx.waker().wake_by_ref();
         Poll::Pending
-    })
-    .await
+    }
+
+    /// [`poll`](Self::poll) as a future, for `select!`.
+    pub fn next<T>(
+        &mut self,
+        mut poll: impl FnMut(&mut Context<'_>) -> Poll<T>,
+    ) -> impl Future<Output = T> {
+        poll_fn(move |cx| self.poll(cx, &mut poll))
+    }
+
+    /// Makes the next `poll` run, after a change that wakes nothing, such as a push to `FuturesUnordered`.
+    pub fn mark_woken(&mut self) {
+        self.shared.state.swap(WOKEN, Ordering::AcqRel);
+    }
+}
+
+/// Runs a future as a [`Branch`].
+pub async fn until_quiet<F: Future>(future: F) -> F::Output {
+    let (mut future, mut branch) = (pin!(future), Branch::default());
+    poll_fn(|cx| branch.poll(cx, |cx| future.as_mut().poll(cx))).await
 }
 
 #[cfg(test)]
@@ -69,6 +115,27 @@ mod tests {
     use tokio::sync::mpsc;
 
     use super::*;
+
+    #[test]
+    fn a_branch_is_polled_only_when_it_was_woken_or_ready() {
+        let (sender, mut receiver) = mpsc::unbounded_channel();
+        let (mut branch, mut polls) = (Branch::default(), 0);
+        let mut poll = || {
+            let received = branch.poll(&mut Context::from_waker(Waker::noop()), |cx| {
+                polls += 1;
+                receiver.poll_recv(cx)
+            });
+            (received, polls)
+        };
+        assert_eq!(poll(), (Poll::Pending, 1));
+        assert_eq!(poll(), (Poll::Pending, 1));
+        sender.send('a').unwrap();
+        sender.send('b').unwrap();
+        assert_eq!(poll(), (Poll::Ready(Some('a')), 2));
+        assert_eq!(poll(), (Poll::Ready(Some('b')), 3));
+        assert_eq!(poll(), (Poll::Pending, 4));
+        assert_eq!(poll(), (Poll::Pending, 4));
+    }
 
     /// Two branches of one task bounce numbers between them while other threads send more.
     #[tokio::test(flavor = "multi_thread")]
@@ -98,8 +165,8 @@ mod tests {
                 }
             };
             tokio::select! {
-                () = forward => {}
-                () = count => {}
+                () = until_quiet(forward) => {}
+                () = until_quiet(count) => {}
             }
         };
         let done = tokio::spawn(until_quiet(branches));

@@ -142,7 +142,8 @@ impl Connection {
                 Err(StreamError::Call(error)) => return Err(error),
             }
         }
-        let response = self.call_unary(request.clone(), timeout, token, view);
+        // Boxed, because this large future would otherwise be moved with the future of every call.
+        let response = Box::pin(self.call_unary(request.clone(), timeout, token, view));
         Ok(response.await?)
     }
 

@@ -8,11 +8,12 @@
 //! The driver owns the connection, and coalesces concurrent calls into one write. When the connection ends, each caller
 //! learns whether its call may have taken effect.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -34,7 +35,7 @@ use super::target::{
 use super::token::Token;
 use crate::error::CallError;
 use crate::frames::{CALLS_MAX, Frames, PATH, put};
-use crate::quiet::until_quiet;
+use crate::quiet::{Branch, until_quiet};
 use crate::tls::ConnectError;
 use crate::v1::{CallAnswer, CallRequest};
 
@@ -228,7 +229,7 @@ impl Driver {
     async fn run(mut self, dial: impl Future<Output = DialResult>, origin: Uri) {
         let (Ok(end) | Err(end)) = self.drive(dial.await, origin).await;
         self.commands.close();
-        for (_, responder) in self.calls.in_flight.drain() {
+        for (_, responder) in std::mem::take(&mut self.calls.in_flight) {
             let _ = responder.send(end.result());
         }
         // The remaining calls were never sent.
@@ -276,6 +277,7 @@ impl Driver {
         let mut member_incarnation = 0;
         // Set when the connection ends. Responses that arrived earlier must still be read.
         let mut lost: Option<StreamEnd> = None;
+        let [mut socket_io, mut chunks, mut timer]: [Branch; 3] = Default::default();
         loop {
             tokio::select! {
                 biased;
@@ -292,7 +294,7 @@ impl Driver {
                         calls.accept(command);
                     }
                 }
-                end = poll_until_closed(&mut connection), if connection.is_some() => lost = Some(end),
+                end = socket_io.next(|cx| poll_closed(&mut connection, cx)), if connection.is_some() => lost = Some(end),
                 capacity = poll_fn(|cx| send.poll_capacity(cx)), if !out.is_empty() => {
                     if !matches!(capacity, Some(Ok(_))) {
                         out.clear();
@@ -305,7 +307,7 @@ impl Driver {
                     self.is_established.store(true, Ordering::Relaxed);
                     last_received = Instant::now();
                 }
-                chunk = next_chunk(&mut receive), if receive.is_some() => {
+                chunk = chunks.next(|cx| poll_chunk(&mut receive, cx)), if receive.is_some() => {
                     let Some(chunk) = chunk else {
                         let trailers = receive.take().expect("the body just ended").trailers().await?;
                         return Ok(end_from_trailers(trailers));
@@ -329,7 +331,7 @@ impl Driver {
                     pong?;
                     (is_awaiting_pong, last_received) = (false, Instant::now());
                 }
-                () = &mut keep_alive, if !calls.in_flight.is_empty() => {
+                () = timer.next(|cx| keep_alive.as_mut().poll(cx)), if !calls.in_flight.is_empty() => {
                     let now = Instant::now();
                     if receive.is_none() && now - opened >= ESTABLISH_TIMEOUT {
                         return Err(StreamEnd::NotEstablished);
@@ -367,7 +369,7 @@ impl Driver {
 #[derive(Default)]
 struct Calls {
     /// Calls that the member may have started.
-    in_flight: HashMap<u64, oneshot::Sender<CallResult>>,
+    in_flight: BTreeMap<u64, oneshot::Sender<CallResult>>,
     queued: VecDeque<Call>,
     cancelled: Vec<u64>,
     /// The token last sent on this stream.
@@ -441,16 +443,16 @@ fn decode_status(error: Bytes) -> Status {
 }
 
 /// Polls the connection until it ends, and then drops it. After a failed write, only the drop ends its stream.
-async fn poll_until_closed(open: &mut Option<H2Connection>) -> StreamEnd {
+fn poll_closed(open: &mut Option<H2Connection>, cx: &mut Context<'_>) -> Poll<StreamEnd> {
     let end = match open {
-        Some(connection) => connection.await,
+        Some(connection) => ready!(Pin::new(connection).poll(cx)),
         None => Ok(()),
     };
     *open = None;
-    match end {
+    Poll::Ready(match end {
         Ok(()) => StreamEnd::Lost("connection closed by the member".to_owned()),
         Err(error) => error.into(),
-    }
+    })
 }
 
 fn stream_request(origin: Uri) -> Request<()> {
@@ -488,13 +490,18 @@ fn check_response(
     }
 }
 
-async fn next_chunk(receive: &mut Option<RecvStream>) -> Option<Result<Bytes, h2::Error>> {
-    let receive = receive.as_mut()?;
-    let chunk = receive.data().await?;
-    Some(chunk.and_then(|chunk| {
+fn poll_chunk(
+    receive: &mut Option<RecvStream>,
+    cx: &mut Context<'_>,
+) -> Poll<Option<Result<Bytes, h2::Error>>> {
+    let Some(receive) = receive else {
+        return Poll::Ready(None);
+    };
+    let chunk = ready!(receive.poll_data(cx)?);
+    if let Some(chunk) = &chunk {
         receive.flow_control().release_capacity(chunk.len())?;
-        Ok(chunk)
-    }))
+    }
+    Poll::Ready(chunk.map(Ok))
 }
 
 fn end_from_trailers(trailers: Option<HeaderMap>) -> StreamEnd {
