@@ -22,14 +22,16 @@ mod grant;
 mod parked;
 mod reservations;
 
-use std::collections::HashMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
-use futures::stream::FuturesUnordered;
-use futures::{FutureExt, StreamExt};
+use futures::stream::{FuturesUnordered, unfold};
+use futures::{StreamExt, poll};
+use taskstore_api::quiet::Branch;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep_until;
 
@@ -37,10 +39,10 @@ pub use self::grant::Grant;
 use self::grant::{Call, Calls, ClaimKey};
 use self::parked::Parked;
 use self::reservations::{Reservation, Reservations};
-use crate::AttemptError;
 use crate::handlers::writes;
 use crate::proposer::{Proposer, overloaded};
 use crate::request::Error;
+use crate::{AttemptError, FastMap};
 use limits::WAITERS_MAX;
 use raft::consensus::Consensus;
 use state::commands::{Claim, Claimed, Command, Outcome};
@@ -80,7 +82,8 @@ impl Claims {
             parked: Parked::default(),
             reservations: Reservations::default(),
             in_flight: FuturesUnordered::new(),
-            proposed: HashMap::new(),
+            proposed: FastMap::default(),
+            outcomes: Branch::default(),
             next_id: 0,
             parked_count: Arc::default(),
         };
@@ -159,7 +162,9 @@ struct Dispatcher {
     reservations: Reservations,
     in_flight: FuturesUnordered<BoxFuture<'static, InFlight>>,
     /// The number of entries in flight for each claim id.
-    proposed: HashMap<ClaimKey, u32>,
+    proposed: FastMap<ClaimKey, u32>,
+    /// Polls `in_flight`.
+    outcomes: Branch,
     next_id: u64,
     parked_count: Arc<AtomicU64>,
 }
@@ -170,36 +175,56 @@ impl Dispatcher {
         mut incoming: mpsc::Receiver<Waiter>,
         mut expected: mpsc::Receiver<(QueueKey, u64)>,
     ) {
-        let mut role = self.consensus.watch_role();
-        let state = self.state.clone();
+        // The loop runs for nearly every claim, so its sources outlive an iteration and are polled only when woken.
+        let mut roles = pin!(unfold(self.consensus.watch_role(), |mut role| async {
+            role.changed().await.ok().map(|()| ((), role))
+        }));
+        let mut gained = pin!(unfold(self.state.clone(), |state| async {
+            Some((state.next_gained().await, state))
+        }));
         let mut sweep = tokio::time::interval(SWEEP_INTERVAL);
+        let mut expiry = pin!(sleep_until(Instant::now().into()));
+        let [
+            mut arrivals,
+            mut creates,
+            mut gains,
+            mut elections,
+            mut sweeps,
+        ]: [Branch; 5] = Default::default();
         loop {
-            let next_deadline = self.parked.next_deadline();
+            let next_deadline = self
+                .parked
+                .next_deadline()
+                .map(tokio::time::Instant::from_std);
+            if let Some(deadline) = next_deadline.filter(|deadline| *deadline != expiry.deadline())
+            {
+                expiry.as_mut().reset(deadline);
+            }
             tokio::select! {
-                waiter = incoming.recv() => {
+                waiter = arrivals.next(|cx| incoming.poll_recv(cx)) => {
                     let Some(waiter) = waiter else { return };
                     self.admit(waiter);
                     while let Ok(waiter) = incoming.try_recv() {
                         self.admit(waiter);
                     }
                 }
-                Some((queue, tasks)) = expected.recv() => self.send_early(&queue, tasks),
-                Some(done) = self.in_flight.next(), if !self.in_flight.is_empty() => {
+                Some((queue, tasks)) = creates.next(|cx| expected.poll_recv(cx)) => self.send_early(&queue, tasks),
+                Some(done) = self.outcomes.next(|cx| self.in_flight.poll_next_unpin(cx)), if !self.in_flight.is_empty() => {
                     self.complete(done);
                     // Complete all claims of the same entry together.
-                    while let Some(Some(done)) = self.in_flight.next().now_or_never() {
+                    while let Poll::Ready(Some(done)) = poll!(self.outcomes.next(|cx| self.in_flight.poll_next_unpin(cx))) {
                         self.complete(done);
                     }
                 }
-                ready = state.next_gained() => self.dispatch(ready),
-                changed = role.changed() => {
-                    if changed.is_err() { return }
+                Some(ready) = gains.next(|cx| gained.poll_next_unpin(cx)) => self.dispatch(ready),
+                changed = elections.next(|cx| roles.poll_next_unpin(cx)) => {
+                    if changed.is_none() { return }
                     if !self.is_leader() {
                         self.reject_all();
                     }
                 }
-                _ = sleep_until(next_deadline.unwrap_or_else(Instant::now).into()), if next_deadline.is_some() => self.expire_waiters(),
-                _ = sweep.tick() => {
+                () = &mut expiry, if next_deadline.is_some() => self.expire_waiters(),
+                _ = sweeps.next(|cx| sweep.poll_tick(cx)) => {
                     self.parked.sweep();
                     self.reservations.reset_predictions();
                 }
@@ -260,7 +285,8 @@ impl Dispatcher {
     /// Proposes the oldest waiting claims of these queues while unreserved tasks remain.
     fn dispatch(&mut self, queues: impl IntoIterator<Item = QueueKey>) {
         for key in queues {
-            while let tasks @ 1.. = self.unreserved(&key)
+            while self.parked.count() > 0
+                && let tasks @ 1.. = self.unreserved(&key)
                 && let Some((id, waiter)) = self.parked.take_first(&key)
             {
                 self.send(id, waiter, key.clone(), (tasks, false));
@@ -327,6 +353,7 @@ impl Dispatcher {
             }
         });
         self.in_flight.push(flight);
+        self.outcomes.mark_woken();
     }
 
     /// Handles an applied claim, and offers the tasks that it did not take to other waiters.

@@ -161,7 +161,12 @@ impl LevelGate {
         level
     }
 
-    pub fn admit(&self, level: u32) -> Result<(), Error> {
+    /// `required` inspects every name in a request, so it is called only while the store is below the highest level.
+    pub fn admit(&self, required: impl FnOnce() -> u32) -> Result<(), Error> {
+        if self.seen.load(Ordering::Relaxed) >= version::feature_level_known() {
+            return Ok(());
+        }
+        let level = required();
         match level <= FIRST || level <= self.level() {
             true => Ok(()),
             false => Err(Error::Rejected(Rejection::FeatureNotActive { level })),

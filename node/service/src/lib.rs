@@ -36,12 +36,13 @@ pub mod takeover;
 mod tests;
 mod ticker;
 
+use std::future::ready;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use bytes::Bytes;
-use futures::future::{BoxFuture, OptionFuture};
+use futures::future::BoxFuture;
 use tokio::sync::watch;
 
 pub use self::backend::{AccessRules, Backend, Standing};
@@ -62,6 +63,9 @@ use storage::store::Store;
 
 /// The retry delay suggested to callers while no leader is known.
 const NO_LEADER_RETRY_MS: u64 = 200;
+
+/// For small maps on the request path, where SipHash would cost more than the lookup.
+type FastMap<K, V> = std::collections::HashMap<K, V, foldhash::fast::RandomState>;
 
 /// Where a request comes from. A request from a peer is never forwarded again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -188,63 +192,82 @@ impl Service {
         Err(unavailable(UnavailableCause::NotReady, reason))
     }
 
-    pub async fn serve(
+    pub fn serve(
         &self,
         mut request: Request,
         origin: Origin,
         deadline: Instant,
-    ) -> Result<Response, Error> {
-        let waits = request.wait_ms().is_some_and(|wait_ms| *wait_ms > 0);
-        let sealed = waits.then(|| self.end_on_seal(&request));
-        tokio::select! {
-            biased;
-            response = self.serve_encoded(request, None, origin, deadline) => response,
-            Some(rejected) = OptionFuture::from(sealed) => rejected,
+    ) -> BoxFuture<'_, Result<Response, Error>> {
+        if request.wait_ms().is_none_or(|wait_ms| *wait_ms == 0) {
+            return self.serve_encoded(request, None, origin, deadline);
         }
+        let sealed = self.end_on_seal(&request);
+        let response = self.serve_encoded(request, None, origin, deadline);
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                response = response => response,
+                rejected = sealed => rejected,
+            }
+        })
     }
 
-    /// `command` is the encoded command of a forwarded write, if it can be appended unchanged.
-    async fn serve_encoded(
+    /// `command` is the encoded command of a forwarded write, if it can be appended unchanged. Each kind of request
+    /// gets its own future, so that a write does not pay for the size of the others.
+    fn serve_encoded(
         &self,
         request: Request,
         command: Option<Bytes>,
         origin: Origin,
         deadline: Instant,
-    ) -> Result<Response, Error> {
-        if matches!(request, Request::ListMembers) {
-            if let Err(inactive) = self.level_gate.admit(level::of_request(&request)) {
-                return self.check_ready().and(Err(inactive));
+    ) -> BoxFuture<'_, Result<Response, Error>> {
+        if let Err(error) = self.admit(&request, origin) {
+            return Box::pin(ready(Err(error)));
+        }
+        match (request, origin) {
+            (Request::ListMembers, _) => {
+                Box::pin(async move { Ok(Response::Members(self.members(origin, deadline).await)) })
             }
+            (Request::GetTime, _) => {
+                let unix_ms = clock::now_ms();
+                Box::pin(ready(Ok(Response::Time { unix_ms })))
+            }
+            (Request::Local(local), _) => Box::pin(self.serve_local(local, deadline)),
+            (request, Origin::Client) => Box::pin(self.route(request, deadline)),
+            (request, Origin::Peer) => Box::pin(async move {
+                let response = self.serve_forwarded(&request, command, deadline).await;
+                response.map_err(AttemptError::into_error)
+            }),
+        }
+    }
+
+    /// Checks that this member is ready, and that the store's feature level allows the request.
+    fn admit(&self, request: &Request, origin: Origin) -> Result<(), Error> {
+        let is_active = || self.level_gate.admit(|| level::of_request(request));
+        match request {
+            Request::GetTime => Ok(()),
             // This is needed most during an outage, so it requires neither a leader nor a ready member.
-            return Ok(Response::Members(self.members(origin, deadline).await));
-        }
-        if matches!(request, Request::GetTime) {
-            let unix_ms = clock::now_ms();
-            return Ok(Response::Time { unix_ms });
-        }
-        self.check_ready()?;
-        match (self.level_gate.admit(level::of_request(&request)), origin) {
-            (Ok(()), _) => match (request, origin) {
-                (Request::Local(local), _) => Box::pin(self.serve_local(local, deadline)).await,
-                (request, Origin::Client) => self.route(request, deadline).await,
-                (request, Origin::Peer) => {
-                    let response = self.serve_forwarded(&request, command, deadline).await;
-                    response.map_err(AttemptError::into_error)
-                }
-            },
-            (Err(error), Origin::Client) => Err(error),
-            // The sender has already applied the new level, and will retry.
-            (Err(_), Origin::Peer) => Err(unavailable(
-                UnavailableCause::NotReady,
-                "the member has not yet reached the feature level that the request requires",
-            )),
+            Request::ListMembers => {
+                is_active().or_else(|inactive| self.check_ready().and(Err(inactive)))
+            }
+            _ => {
+                self.check_ready()?;
+                is_active().map_err(|inactive| match origin {
+                    Origin::Client => inactive,
+                    // The sender has already applied the new level, and will retry.
+                    Origin::Peer => unavailable(
+                        UnavailableCause::NotReady,
+                        "the member has not yet reached the feature level that the request requires",
+                    ),
+                })
+            }
         }
     }
 }
 
 impl Backend for Service {
     fn call(&self, request: Request, deadline: Instant) -> BoxFuture<'_, Result<Response, Error>> {
-        Box::pin(self.serve(request, Origin::Client, deadline))
+        self.serve(request, Origin::Client, deadline)
     }
 
     fn feature_level(&self) -> Result<u32, Error> {

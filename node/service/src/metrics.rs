@@ -3,6 +3,7 @@
 
 mod queues;
 
+use std::sync::Mutex;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use prometheus_client::registry::Registry;
 use taskstore_api::v1::ListedQueue;
 
 use self::queues::Queues;
+use crate::{FastMap, lock};
 
 pub type Gauge = AnyGauge<u64, AtomicU64>;
 
@@ -78,6 +80,8 @@ macro_rules! metrics {
         pub struct Metrics {
             registry: Registry,
             queues: Queues,
+            /// The series of each operation and code. A lookup in their families would cost several times as much.
+            request_series: Mutex<FastMap<[&'static str; 2], (Counter, Histogram)>>,
             pub gauges: Gauges,
             $($vis $field: $type,)*
         }
@@ -87,6 +91,7 @@ macro_rules! metrics {
                 let mut metrics = Metrics {
                     registry: Registry::with_prefix("taskstore"),
                     queues: Queues::default(),
+                    request_series: Mutex::default(),
                     gauges: Gauges::default(),
                     $($field: $new,)*
                 };
@@ -119,12 +124,18 @@ impl Metrics {
     /// Records a client request. To bound cardinality, `operation` must be a known operation, and `code` must be `OK`
     /// or an error reason.
     pub fn record_request(&self, operation: &'static str, code: &'static str, took: Duration) {
-        self.requests
-            .get_or_create(&[("operation", operation), ("code", code)])
-            .inc();
-        self.request_seconds
-            .get_or_create(&[("operation", operation)])
-            .observe(took.as_secs_f64());
+        let mut series = lock(&self.request_series);
+        let (count, seconds) = series.entry([operation, code]).or_insert_with(|| {
+            let count = self
+                .requests
+                .get_or_create(&[("operation", operation), ("code", code)]);
+            let seconds = self
+                .request_seconds
+                .get_or_create(&[("operation", operation)]);
+            (count.clone(), seconds.clone())
+        });
+        count.inc();
+        seconds.observe(took.as_secs_f64());
     }
 
     /// Records an admin request. To bound cardinality, `method` must be a method of the admin service.

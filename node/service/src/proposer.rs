@@ -76,7 +76,7 @@ impl Proposer {
 
     /// Checks and encodes a command. `encoded` is its encoding if a peer has already supplied one.
     pub fn encode(&self, command: &Command, encoded: Option<Bytes>) -> Result<Bytes, Error> {
-        self.level_gate.admit(level::of_command(command))?;
+        self.level_gate.admit(|| level::of_command(command))?;
         let command = encoded.unwrap_or_else(|| command.encode().into());
         if command.len() > COMMAND_BYTES_MAX {
             let bytes = command.len();

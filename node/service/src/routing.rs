@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use tokio::sync::watch;
 
 use crate::request::{Error, List, Request, Response, UnavailableCause};
 use crate::{AttemptError, Origin, Service, legacy, unavailable};
@@ -74,23 +75,21 @@ impl Service {
         let mut leader_timeout = LEADER_TIMEOUT;
         let mut role = self.consensus.watch_role();
         let (mut unknown_outcome, mut rejections): (Option<String>, usize) = (None, 0);
+        let mut attempt_started = began;
         loop {
             let seen = *role.borrow_and_update();
             if let Some(wait_ms) = request.wait_ms() {
                 // Time spent waiting on earlier leaders counts against the long poll.
-                *wait_ms = wait_ms_max.saturating_sub(began.elapsed().as_millis() as u64);
+                *wait_ms = wait_ms_max.saturating_sub((attempt_started - began).as_millis() as u64);
             }
-            let attempt_started = Instant::now();
             let failure = match seen {
                 _ if self.admission().is_sealed() => Err(Error::sealed().into()),
                 Role::Leads { .. } => self.serve_as_leader(&request, None, deadline).await,
-                Role::Follows { leader } => tokio::select! {
-                    response = self.forward(self.leader(leader, rejections), &request, deadline) => response,
-                    // The old leader may have died without closing its connection.
-                    Ok(_) = role.wait_for(|now| *now != seen) => {
-                        Err(AttemptError::Unknown("the leader changed during the request".into()))
-                    }
-                },
+                Role::Follows { leader } => {
+                    let to = self.leader(leader, rejections);
+                    Box::pin(self.forward_until_change(to, &request, deadline, (&mut role, seen)))
+                        .await
+                }
             };
             let failure = match failure {
                 Ok(response) => return Ok(response),
@@ -126,11 +125,8 @@ impl Service {
                     None => unavailable(UnavailableCause::NoLeader, "no leader is known"),
                 });
             }
-            tokio::select! {
-                // After Raft has shut down, `changed` fails immediately and only the pause limits retries.
-                Ok(()) = role.changed() => {}
-                () = tokio::time::sleep(RETRY_PAUSE) => {}
-            }
+            Box::pin(pause_before_retry(&mut role)).await;
+            attempt_started = Instant::now();
         }
     }
 
@@ -152,22 +148,36 @@ impl Service {
         self.check_still_cleared().and(response)
     }
 
-    async fn handle(&self, outer: &Request, deadline: Instant) -> Result<Response, AttemptError> {
+    /// Serves plain writes and claims here. The future of the other requests is several times larger, so it is boxed.
+    async fn handle(&self, request: &Request, deadline: Instant) -> Result<Response, AttemptError> {
+        match request {
+            Request::Write(command)
+                if !matches!(command, Command::Act(_) | Command::Schedule(_)) =>
+            {
+                self.write(command, deadline).await.map(Response::Outcome)
+            }
+            Request::Claim { claim, wait_ms } => self.claim(claim, *wait_ms, deadline).await,
+            _ => Box::pin(self.handle_other(request, deadline)).await,
+        }
+    }
+
+    async fn handle_other(
+        &self,
+        outer: &Request,
+        deadline: Instant,
+    ) -> Result<Response, AttemptError> {
         let (request, by) = outer.content();
         let outcome = match request {
             Request::Write(Command::Act(act)) => self.act(act.clone(), by, deadline).await,
             Request::Write(Command::Schedule(change)) => {
                 self.change_schedule(change.clone(), by, deadline).await
             }
-            Request::Write(command) => match by {
-                None => self.write(command, deadline).await,
-                Some(_) => {
-                    self.write(&with_caller(command.clone(), by), deadline)
-                        .await
-                }
-            },
+            Request::Write(command) => {
+                self.write(&with_caller(command.clone(), by), deadline)
+                    .await
+            }
             Request::Claim { claim, wait_ms } => {
-                return self.claim(claim.clone(), *wait_ms, deadline).await;
+                return self.claim(claim, *wait_ms, deadline).await;
             }
             Request::WriteRecords { write, wait_ms } => {
                 return self.write_records(write, *wait_ms, by, deadline).await;
@@ -204,6 +214,23 @@ impl Service {
         match self.consensus.role() {
             Role::Follows { .. } => Err(AttemptError::NotLeader),
             Role::Leads { .. } => self.serve_as_leader(request, command, deadline).await,
+        }
+    }
+
+    /// Forwards a request, and gives up when the role is no longer `seen`: the old leader may have died without
+    /// closing its connection.
+    async fn forward_until_change(
+        &self,
+        to: Option<u64>,
+        request: &Request,
+        deadline: Instant,
+        (role, seen): (&mut watch::Receiver<Role>, Role),
+    ) -> Result<Response, AttemptError> {
+        tokio::select! {
+            response = self.forward(to, request, deadline) => response,
+            Ok(_) = role.wait_for(|now| *now != seen) => {
+                Err(AttemptError::Unknown("the leader changed during the request".into()))
+            }
         }
     }
 
@@ -260,6 +287,14 @@ impl Service {
             body = encode(&Err(Error::TooLarge { bound }));
         }
         Bytes::from(body)
+    }
+}
+
+async fn pause_before_retry(role: &mut watch::Receiver<Role>) {
+    tokio::select! {
+        // After Raft has shut down, `changed` fails immediately and only the pause limits retries.
+        Ok(()) = role.changed() => {}
+        () = tokio::time::sleep(RETRY_PAUSE) => {}
     }
 }
 

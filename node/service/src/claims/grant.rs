@@ -4,19 +4,18 @@
 //! cannot know which one still has a caller, and gives all of them the same tasks. The last call to end releases the
 //! tasks, unless one of the calls delivered them.
 
-use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
-use crate::lock;
 use crate::proposer::Proposer;
+use crate::{FastMap, lock};
 use state::commands::{Claim, Claimed, Command, Lease, Settle, SettleAction};
 use state::model::Name;
 
 /// A namespace and a claim id.
-pub type ClaimKey = (Name, String);
+pub type ClaimKey = (Name, Arc<str>);
 
 pub struct Calls {
-    open: Mutex<HashMap<ClaimKey, Open>>,
+    open: Mutex<FastMap<ClaimKey, Open>>,
     proposer: Proposer,
 }
 
@@ -60,7 +59,7 @@ impl Calls {
     }
 
     pub fn begin(self: &Arc<Self>, claim: &Claim) -> Call {
-        let claim = (claim.namespace.clone(), claim.claim_id.clone());
+        let claim: ClaimKey = (claim.namespace.clone(), claim.claim_id.as_str().into());
         lock(&self.open).entry(claim.clone()).or_default().calls += 1;
         Call {
             claim,

@@ -1,8 +1,9 @@
 //! Reserves available tasks for claims in flight, so that one new task does not wake every waiter.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 
 use super::QueueKey;
+use crate::FastMap;
 
 /// Tasks that a claim in flight will probably get.
 pub struct Reservation {
@@ -14,7 +15,7 @@ pub struct Reservation {
 
 #[derive(Default)]
 pub struct Reservations {
-    reserved: HashMap<QueueKey, u64>,
+    reserved: FastMap<QueueKey, u64>,
     /// Queues where an early claim recently got nothing, because creates are rejected or the queue is paused or
     /// limited.
     mispredicted: HashSet<QueueKey>,

@@ -183,34 +183,34 @@ impl Service {
 
     pub(crate) async fn claim(
         &self,
-        claim: Claim,
+        claim: &Claim,
         wait_ms: u64,
         deadline: Instant,
     ) -> Result<Response, AttemptError> {
         let until = deadline.min(Instant::now() + Duration::from_millis(wait_ms));
-        let result = self.claims.enter(claim, until)?;
+        let result = self.claims.enter(claim.clone(), until)?;
         let grant = tokio::time::timeout_at(deadline.into(), result).await;
         let grant = grant.map_err(commit_timeout)?.map_err(stopping)??;
         if grant.is_empty() && !grant.committed {
             // A newer leader may have tasks that this member has not seen.
             self.confirm(deadline).await?;
         }
-        let tasks: Vec<_> = self.state.read(|state| {
-            let view = grant.tasks().filter_map(|one| state.view_claimed(one));
-            view.collect()
-        });
+        let mut tasks = Vec::with_capacity(grant.tasks().len());
+        self.state
+            .read(|state| tasks.extend(grant.tasks().filter_map(|one| state.view_claimed(one))));
         // `grant` holds the tasks until their payloads are read, so they are released if the caller disconnects first.
         let payloads = self.payloads(tasks.iter().map(|one| &one.task)).await?;
         grant.take();
-        let with_payloads = tasks
-            .into_iter()
-            .zip(payloads)
-            .filter_map(|(mut one, payload)| {
-                // A missing payload means that the task was settled under another lease.
-                one.task.task.payload = payload?;
-                Some(one)
-            });
-        Ok(Response::Claimed(with_payloads.collect()))
+        let mut payloads = payloads.into_iter();
+        tasks.retain_mut(|one| {
+            // A missing payload means that the task was settled under another lease.
+            let Some(payload) = payloads.next().flatten() else {
+                return false;
+            };
+            one.task.task.payload = payload;
+            true
+        });
+        Ok(Response::Claimed(tasks))
     }
 
     /// Returns whether any member has recently reported that its disk is nearly full.
