@@ -18,7 +18,7 @@ use service::Standing;
 use service::request::Error;
 
 /// A backstop for a body that never ends or a stuck service.
-const REQUEST_TIMEOUT: Duration = Duration::from_millis(WAIT_MS_MAX + 2 * CALL_MS_MAX);
+pub const REQUEST_TIMEOUT: Duration = Duration::from_millis(WAIT_MS_MAX + 2 * CALL_MS_MAX);
 const ACCESS_RETRY_MS: u64 = 200;
 
 pub struct ClientPort {
@@ -39,10 +39,13 @@ pub fn credentials(token: Option<Token>, connection: &ConnectionState) -> Creden
 pub fn with_timeout<T>(
     request: impl Future<Output = ApiResult<T>>,
 ) -> impl Future<Output = ApiResult<T>> {
-    let detail = "the request timed out and may or may not have been applied";
-    let timed_out = move |_| Err(Problem::new(Reason::OutcomeUnknown, detail));
     tokio::time::timeout(REQUEST_TIMEOUT, request)
-        .map(move |result| result.unwrap_or_else(timed_out))
+        .map(|result| result.unwrap_or_else(|_| Err(timed_out())))
+}
+
+pub fn timed_out() -> Problem {
+    let detail = "the request timed out and may or may not have been applied";
+    Problem::new(Reason::OutcomeUnknown, detail)
 }
 
 /// Rejects clients before they are authenticated, because they retry these errors but not a 401 or 403.

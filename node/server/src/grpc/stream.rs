@@ -4,7 +4,7 @@
 //! request body ─▶ Session ─▶ concurrent calls ─▶ ResponseStream ─▶ response body
 //! ```
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -14,17 +14,18 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
 use bytes::{Bytes, BytesMut};
-use futures::StreamExt;
 use futures::future::{AbortHandle, abortable};
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use http::HeaderMap;
 use http::header::CONTENT_TYPE;
-use http_body::Frame;
-use http_body_util::BodyExt;
+use http_body::{Body as _, Frame};
 use taskstore_api::STORE_HEADER;
 use taskstore_api::frames::{self, Frames};
+use taskstore_api::quiet::{Branch, until_quiet};
 use taskstore_api::v1::{CallAnswer, CallRequest};
 use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep};
 use tonic::Status;
 
 use crate::auth::Token;
@@ -34,7 +35,7 @@ use crate::handlers::operations::Operation;
 use crate::net::backpressure::{CHUNK_BYTES, ResponseBody, ResponsePermit};
 use crate::net::body::RequestPermit;
 use crate::net::connection::{ConnectionState, Slot};
-use crate::port::{self, ClientPort};
+use crate::port::{self, ClientPort, REQUEST_TIMEOUT};
 use limits::{STREAM_CALLS_MAX, STREAM_REFUSALS_MAX, STREAM_REQUEST_BYTES_MAX, STREAMS_MAX};
 use service::Standing;
 
@@ -88,7 +89,12 @@ enum Outgoing {
     End(HeaderMap),
 }
 
-type OutboxSlot = mpsc::OwnedPermit<Outgoing>;
+/// A call in flight.
+struct OpenCall {
+    started: Instant,
+    abort: AbortHandle,
+    slot: Slot,
+}
 
 struct Session {
     port: Arc<ClientPort>,
@@ -104,22 +110,25 @@ impl Session {
     async fn run(self, mut requests: Body) {
         let mut frames = Frames::new(MESSAGE_BYTES_MAX);
         let mut running = FuturesUnordered::new();
-        let mut by_number: HashMap<u64, AbortHandle> = HashMap::new();
+        let mut by_number: BTreeMap<u64, OpenCall> = BTreeMap::new();
         // A token applies to all later calls, until the next one.
         let mut token: Option<Token> = None;
         // Memory reserved for a partly received request.
         let mut partial: Option<RequestPermit> = None;
         let mut end: Option<Status> = None;
         let (mut is_full, mut is_stopping) = (false, false);
-        let mut stopped = pin!(self.connection.stop.cancelled());
-        let mut client_gone = pin!(self.responses.closed());
+        let mut stopped = pin!(until_quiet(self.connection.stop.cancelled()));
+        let mut client_gone = pin!(until_quiet(self.responses.closed()));
+        // One timer serves all calls. It fires no later than the timeout of the oldest.
+        let mut timeout = pin!(sleep(REQUEST_TIMEOUT));
+        let [mut calls, mut chunks, mut timer]: [Branch; 3] = Default::default();
         loop {
             while end.is_none() && !frames.is_empty() {
-                // Backpressure: read a call only when its response can be queued.
-                let Ok(outbox) = self.responses.clone().try_reserve_owned() else {
+                // Backpressure: read a call only if its response and those of the calls in flight can be queued.
+                if self.responses.capacity() <= by_number.len() {
                     is_full = true;
                     break;
-                };
+                }
                 let call: CallRequest = match frames.message() {
                     Ok(Some(call)) => call,
                     Ok(None) => break,
@@ -135,8 +144,8 @@ impl Session {
                     let Some(cancelled) = by_number.remove(&call.number) else {
                         continue;
                     };
-                    cancelled.abort();
-                    // The cancelled call frees its slot only when polled, and the next call may need it.
+                    cancelled.abort.abort();
+                    // The cancelled call frees its memory only when polled, and the next call may need it.
                     break;
                 }
                 if by_number.contains_key(&call.number) {
@@ -145,19 +154,27 @@ impl Session {
                 }
                 if is_stopping {
                     let problem = Problem::new(Reason::NotReady, "the member is stopping");
-                    self.reject(call.number, problem, outbox);
+                    self.reject(call.number, problem);
                     continue;
                 }
                 let Some(slot) = self.connection.begin_call() else {
                     let detail = format!("limit exceeded: {STREAM_CALLS_MAX} calls in flight");
                     let problem = Problem::new(Reason::Quota, detail).retry_after_ms(RETRY_MS);
-                    self.reject(call.number, problem, outbox);
+                    self.reject(call.number, problem);
                     continue;
                 };
-                let number = call.number;
-                let (response, handle) = abortable(self.respond(call, token.clone(), outbox, slot));
-                by_number.insert(number, handle);
-                running.push(response);
+                let (number, started) = (call.number, Instant::now());
+                let (result, abort) = abortable(self.execute(call, token.clone(), started));
+                by_number.insert(
+                    number,
+                    OpenCall {
+                        started,
+                        abort,
+                        slot,
+                    },
+                );
+                running.push(result.map(move |result| Some((number, result.ok()?))));
+                calls.mark_woken();
             }
             if end.is_none()
                 && frames.incomplete_bytes() != partial.as_ref().map_or(0, RequestPermit::bytes)
@@ -173,18 +190,22 @@ impl Session {
             }
             tokio::select! {
                 biased;
-                Some(finished) = running.next(), if !running.is_empty() => {
-                    if let Ok(number) = finished {
-                        by_number.remove(&number);
+                Some(finished) = calls.next(|cx| running.poll_next_unpin(cx)), if !running.is_empty() => {
+                    if let Some((number, result)) = finished
+                        && let Some(call) = by_number.remove(&number)
+                    {
+                        self.respond(number, result, call.slot);
                     }
                 }
                 () = &mut client_gone => return,
                 () = &mut stopped, if !is_stopping => is_stopping = true,
-                outbox = self.responses.reserve(), if is_full && end.is_none() => {
-                    drop(outbox);
+                () = timer.next(|cx| timeout.as_mut().poll(cx)) => timeout.as_mut().reset(self.expire(&mut by_number)),
+                room = self.responses.reserve_many(by_number.len() + 1), if is_full && end.is_none() => {
+                    drop(room);
                     is_full = false;
                 }
-                chunk = requests.frame(), if !is_full && !frames.has_rest() && end.is_none() => match chunk {
+                chunk = chunks.next(|cx| Pin::new(&mut requests).poll_frame(cx)),
+                    if !is_full && !frames.has_rest() && end.is_none() => match chunk {
                     Some(Ok(chunk)) => chunk.into_data().into_iter().for_each(|chunk| frames.push(chunk)),
                     // The connection was lost, or the client reset the stream.
                     Some(Err(_)) => return,
@@ -197,38 +218,23 @@ impl Session {
         let _ = self.responses.send(Outgoing::End(end)).await;
     }
 
-    /// Executes a call, queues its response and returns its number.
-    async fn respond(
-        &self,
-        call: CallRequest,
-        token: Option<Token>,
-        outbox: OutboxSlot,
-        slot: Slot,
-    ) -> u64 {
-        let number = call.number;
-        match self.execute(call, token).await {
-            Ok((response, permit)) => {
-                let response = CallAnswer {
-                    number,
-                    answer: response,
-                    leader: self.port.dispatcher.leader().unwrap_or_default(),
-                    ..CallAnswer::default()
-                };
-                outbox.send(Outgoing::Response {
-                    response,
-                    permit,
-                    _slot: Some(slot),
-                });
-            }
-            Err(problem) => self.reject(number, problem, outbox),
+    /// Fails the calls that have timed out, and returns when the next one may.
+    fn expire(&self, calls: &mut BTreeMap<u64, OpenCall>) -> Instant {
+        let now = Instant::now();
+        for (number, call) in calls.extract_if(.., |_, call| call.started + REQUEST_TIMEOUT <= now)
+        {
+            call.abort.abort();
+            self.reject(number, port::timed_out());
         }
-        number
+        let oldest = calls.values().map(|call| call.started).min();
+        oldest.unwrap_or(now) + REQUEST_TIMEOUT
     }
 
     async fn execute(
         &self,
         call: CallRequest,
         token: Option<Token>,
+        started: Instant,
     ) -> ApiResult<(Bytes, ResponsePermit)> {
         let (port, connection) = (&self.port, &self.connection);
         let standing = port.dispatcher.standing();
@@ -248,20 +254,33 @@ impl Session {
             .admit(operation.has_small_response(), connection)?;
         let _permit = port.requests.hold(call.request.len())?;
         let timeout = Some(call.timeout_ms).filter(|ms| *ms > 0);
-        let deadline = Deadline::new(timeout.map(Duration::from_millis));
+        let deadline = Deadline::since(started.into_std(), timeout.map(Duration::from_millis));
         let dispatcher = port
             .dispatcher
             .for_client(|| port::credentials(token, connection));
         dispatcher.authenticate(Some(operation))?;
-        let response = dispatcher.serve(operation, call.request, deadline);
-        let response = port::with_timeout(response).await?;
+        let response = dispatcher.serve(operation, call.request, deadline).await?;
         let permit = port
             .responses
             .take(response.len(), operation.is_read(), connection)?;
         Ok((response.into(), permit))
     }
 
-    fn reject(&self, number: u64, problem: Problem, outbox: OutboxSlot) {
+    fn respond(&self, number: u64, result: ApiResult<(Bytes, ResponsePermit)>, slot: Slot) {
+        let (answer, permit) = match result {
+            Ok(response) => response,
+            Err(problem) => return self.reject(number, problem),
+        };
+        let response = CallAnswer {
+            number,
+            answer,
+            leader: self.port.dispatcher.leader().unwrap_or_default(),
+            ..CallAnswer::default()
+        };
+        self.queue(response, permit, Some(slot));
+    }
+
+    fn reject(&self, number: u64, problem: Problem) {
         let error = Bytes::copy_from_slice(Status::from(problem).details());
         let permit = self
             .port
@@ -274,12 +293,17 @@ impl Session {
         };
         // Small responses always get a permit.
         if let Ok(permit) = permit {
-            outbox.send(Outgoing::Response {
-                response,
-                permit,
-                _slot: None,
-            });
+            self.queue(response, permit, None);
         }
+    }
+
+    fn queue(&self, response: CallAnswer, permit: ResponsePermit, slot: Option<Slot>) {
+        // Fails only if the client is gone, because every call was read with room for its response.
+        let _ = self.responses.try_send(Outgoing::Response {
+            response,
+            permit,
+            _slot: slot,
+        });
     }
 }
 
@@ -350,6 +374,7 @@ mod tests {
     use std::time::Instant;
 
     use futures::future::BoxFuture;
+    use http_body_util::BodyExt;
     use prost::Message as _;
     use taskstore_api::v1;
     use tokio::sync::Notify;
@@ -386,6 +411,7 @@ mod tests {
         assert!(futures::poll!(body.frame()).is_pending());
         assert_eq!(connection.unread_bytes.load(Ordering::Relaxed), 0);
     }
+
     /// Blocks each call until `end` is notified.
     #[derive(Default)]
     struct Slow {
@@ -473,5 +499,39 @@ mod tests {
         );
         let end = responses.frame().await.unwrap().unwrap();
         assert!(end.is_trailers());
+    }
+
+    #[tokio::test]
+    async fn only_calls_that_have_timed_out_are_aborted() {
+        let connection = Arc::new(ConnectionState::default());
+        let (responses, mut ready) = mpsc::channel(2);
+        let session = Session {
+            port: Arc::new(ClientPort {
+                dispatcher: Dispatcher::new(Arc::new(Slow::default()), Arc::default()),
+                incarnation: 1,
+                origin_check: OriginCheck::Https,
+                requests: Default::default(),
+                responses: Default::default(),
+            }),
+            connection: connection.clone(),
+            responses,
+            opened_as: Standing::Confirmed,
+            _stream: connection.begin_stream().unwrap(),
+        };
+        let now = tokio::time::Instant::now();
+        let call = |started| OpenCall {
+            started,
+            abort: AbortHandle::new_pair().0,
+            slot: connection.begin_call().unwrap(),
+        };
+        let mut calls = BTreeMap::from([(1, call(now)), (2, call(now - REQUEST_TIMEOUT))]);
+        let (recent, old) = (calls[&1].abort.clone(), calls[&2].abort.clone());
+        assert_eq!(session.expire(&mut calls), now + REQUEST_TIMEOUT);
+        assert!(calls.keys().eq([&1]) && old.is_aborted() && !recent.is_aborted());
+        let Ok(Outgoing::Response { response, .. }) = ready.try_recv() else {
+            panic!("the call got no response");
+        };
+        assert_eq!(response.number, 2);
+        assert!(String::from_utf8_lossy(&response.error).contains("OUTCOME_UNKNOWN"));
     }
 }

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures::TryFutureExt;
+use futures::future::Either;
 use http::request::Parts;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -46,10 +48,11 @@ pub struct Deadline {
 
 impl Deadline {
     pub fn new(timeout: Option<Duration>) -> Deadline {
-        Deadline {
-            started: Instant::now(),
-            timeout,
-        }
+        Deadline::since(Instant::now(), timeout)
+    }
+
+    pub fn since(started: Instant, timeout: Option<Duration>) -> Deadline {
+        Deadline { started, timeout }
     }
 
     fn instant(&self, wait_ms: u64) -> Instant {
@@ -99,12 +102,12 @@ impl Dispatcher {
     /// Rejects missing or invalid credentials. Call this before validating a request, so that an unauthenticated client
     /// gets 401 whatever it sends.
     pub fn authenticate(&self, operation: Option<&'static Operation>) -> ApiResult<()> {
-        let started = Instant::now();
+        let started = self.credentials.is_some().then(Instant::now);
         self.caller().map(drop).inspect_err(|problem| {
             if let Some(operation) = operation {
                 let reason = problem.reason.as_str();
-                self.metrics
-                    .record_request(&operation.name, reason, started.elapsed());
+                let took = started.map_or(Duration::ZERO, |started| started.elapsed());
+                self.metrics.record_request(&operation.name, reason, took);
             }
         })
     }
@@ -194,50 +197,51 @@ impl Dispatcher {
 
     /// Runs an operation on a decoded request. `sent` has its new tasks as encoded, and the result includes the
     /// pass-through fields of the tasks in the response.
-    pub async fn call<Q: Call>(
-        &self,
+    ///
+    /// The request is handed over at once, so that the future, which is moved several times, stays small.
+    pub fn call<'a, Q: Call>(
+        &'a self,
         request: Q,
         sent: &[RawTask],
         deadline: Deadline,
-    ) -> ApiResult<(Q::Response, Vec<Carried>)> {
+    ) -> impl Future<Output = ApiResult<(Q::Response, Vec<Carried>)>> + Send + use<'a, Q> {
         let level = self.backend.feature_level();
         let context = RequestContext {
             now_ms: now_ms(),
             level: *level.as_ref().unwrap_or(&FEATURE_LEVEL),
             sent,
         };
-        // A request that was prepared for a guessed level must not run, even if the member is ready by now. The list
-        // of members is the same at every level, and is needed most while a member is not ready.
-        let prepared = request
-            .prepare(context)
-            .and_then(|prepared| match (level, &prepared.0) {
-                (Ok(_), _) | (_, Request::ListMembers) => Ok(prepared),
-                (Err(not_ready), _) => Err(not_ready.into()),
-            });
-        let result = match prepared {
-            Ok((request, convert)) => {
-                let dispatched = self.dispatch(Q::PERMISSION, deadline, request);
-                dispatched.await.and_then(|response| {
+        let dispatched = request.prepare(context).and_then(|(request, convert)| {
+            // A request that was prepared for a guessed level must not run, even if the member is ready by now. The
+            // list of members is the same at every level, and is needed most while a member is not ready.
+            if !matches!(request, Request::ListMembers) {
+                level?;
+            }
+            Ok((self.dispatch(Q::PERMISSION, deadline, request)?, convert))
+        });
+        async move {
+            let result = match dispatched {
+                Ok((response, convert)) => response.await.and_then(|response| {
                     let carried = response.carried();
                     Ok((convert(response)?, carried))
-                })
-            }
-            Err(problem) => Err(problem),
-        };
-        let code = result
-            .as_ref()
-            .map_or_else(|problem| problem.reason.as_str(), |_| "OK");
-        self.metrics
-            .record_request(&Q::operation().name, code, deadline.started.elapsed());
-        result
+                }),
+                Err(problem) => Err(problem),
+            };
+            let code = result
+                .as_ref()
+                .map_or_else(|problem| problem.reason.as_str(), |_| "OK");
+            self.metrics
+                .record_request(&Q::operation().name, code, deadline.started.elapsed());
+            result
+        }
     }
 
-    async fn dispatch(
+    fn dispatch(
         &self,
         permission: Permission,
         deadline: Deadline,
         mut request: Request,
-    ) -> ApiResult<Response> {
+    ) -> ApiResult<impl Future<Output = ApiResult<Response>> + Send> {
         let wait_ms = request.wait_ms().map_or(0, |wait_ms| {
             *wait_ms = deadline.wait_ms(*wait_ms);
             *wait_ms
@@ -246,10 +250,12 @@ impl Dispatcher {
         match self.backend.access_rules() {
             Some(rules) if self.credentials.is_some() || must_watch_rules(&request, wait_ms) => {
                 let call = self.dispatch_authorized(rules.clone(), permission, request, deadline);
-                Box::pin(call).await
+                Ok(Either::Left(Box::pin(call)))
             }
             Some(rules) if rules.borrow().is_some() => Err(authorization_just_enabled()),
-            _ => Ok(self.backend.call(request, deadline).await?),
+            _ => Ok(Either::Right(
+                self.backend.call(request, deadline).err_into::<Problem>(),
+            )),
         }
     }
 

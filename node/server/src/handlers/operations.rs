@@ -5,9 +5,12 @@
 //! with its feature level.
 
 use std::collections::HashMap;
+use std::future::ready;
 use std::sync::LazyLock;
 
 use bytes::Bytes;
+use foldhash::fast::RandomState;
+use futures::TryFutureExt;
 use futures::future::BoxFuture;
 use http::Method;
 use prost::{Message as _, Name};
@@ -59,7 +62,7 @@ macro_rules! operations {
                 &OPERATION
             }
 
-            fn prepare(self, $context: RequestContext) -> Prepared<impl MapResponse<v1::$response>> {
+            fn prepare(self, $context: RequestContext) -> Prepared<impl MapResponse<v1::$response> + use<>> {
                 self.check(REQUEST)?;
                 let $input = self;
                 Ok($prepare)
@@ -209,7 +212,10 @@ pub trait Call: prost::Message + Name + Default + 'static {
 
     fn operation() -> &'static Operation;
 
-    fn prepare(self, context: RequestContext) -> Prepared<impl MapResponse<Self::Response>>;
+    fn prepare(
+        self,
+        context: RequestContext,
+    ) -> Prepared<impl MapResponse<Self::Response> + use<Self>>;
 }
 
 pub struct Operation {
@@ -222,6 +228,8 @@ pub struct Operation {
     pub routes: Vec<Route>,
     /// Takes an encoded request and returns the encoded response.
     pub serve: Serve,
+    /// Whether the request must be scanned for unknown fields.
+    needs_scan: bool,
 }
 
 pub struct Route {
@@ -262,11 +270,12 @@ impl Operation {
             response: protocol::message(<Q::Response as Name>::NAME),
             routes,
             serve: serve::<Q>,
+            needs_scan: unknown_fields::needs_scan(protocol::message(Q::NAME)),
         }
     }
 
     pub fn by_grpc_path(path: &str) -> Option<&'static Operation> {
-        static BY_PATH: LazyLock<HashMap<&str, &Operation>> = LazyLock::new(|| {
+        static BY_PATH: LazyLock<HashMap<&str, &Operation, RandomState>> = LazyLock::new(|| {
             let paths = all().filter_map(|operation| Some((operation.grpc?.path, operation)));
             paths.collect()
         });
@@ -298,19 +307,22 @@ fn serve<Q: Call>(
     request: Bytes,
     deadline: Deadline,
 ) -> BoxFuture<'_, ApiResult<Vec<u8>>> {
-    Box::pin(async move {
+    let operation = Q::operation();
+    let start = || -> ApiResult<_> {
         let decoded = frames::decode::<Q>(request.clone())
             .map_err(|malformed| Problem::malformed("message", malformed))?;
-        let operation = Q::operation();
-        let sent = unknown_fields::scan_request(operation.request, &request)?;
-        drop(request);
-        let (response, carried) = dispatcher.call(decoded, &sent, deadline).await?;
-        Ok(unknown_fields::restore_carried(
-            operation.response,
-            response.encode_to_vec(),
-            &carried,
-        ))
-    })
+        let sent = match operation.needs_scan {
+            true => unknown_fields::scan_request(operation.request, &request)?,
+            false => Vec::new(),
+        };
+        Ok(dispatcher.call(decoded, &sent, deadline))
+    };
+    match start() {
+        Ok(call) => Box::pin(call.map_ok(move |(response, carried)| {
+            unknown_fields::restore_carried(operation.response, response.encode_to_vec(), &carried)
+        })),
+        Err(problem) => Box::pin(ready(Err(problem))),
+    }
 }
 
 fn snake_case(name: &str) -> String {

@@ -82,7 +82,7 @@ pub fn run(request: v1::RunScheduleRequest) -> ApiResult<Request> {
 pub fn set(
     request: v1::SetScheduleRequest,
     context: RequestContext,
-) -> Prepared<impl MapResponse<v1::Schedule>> {
+) -> Prepared<impl MapResponse<v1::Schedule> + use<>> {
     let (namespace, name) = names(&request.namespace, &request.name)?;
     REQUEST.name("queue", &request.queue)?;
     let task = request.task.unwrap_or_default();

@@ -36,6 +36,12 @@ impl RawTask {
     }
 }
 
+/// Whether a message can contain new tasks or queue settings.
+pub fn needs_scan(message: &Message) -> bool {
+    [v1::NewTask::NAME, v1::QueueRules::NAME].contains(&message.name)
+        || messages_in(message).any(|(_, inner)| needs_scan(inner))
+}
+
 /// Rejects unknown fields in a well-formed request, and returns its new tasks by list index.
 pub fn scan_request(request: &Message, encoded: &Bytes) -> ApiResult<Vec<RawTask>> {
     let mut found = Vec::new();

@@ -10,26 +10,25 @@ use axum::body::Body;
 use bytes::Bytes;
 use http_body::{Body as _, Frame};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
-use tokio::sync::Semaphore;
 
 use crate::error::{ApiResult, Problem, Reason};
 use limits::{CALL_MS_MAX, REQUEST_BYTES_MAX, REQUESTS_BYTES_MAX};
 
 const RETRY_MS: u64 = 1_000;
 
-/// The memory available to all requests on a port.
+/// The bytes still available to all requests on a port.
 #[derive(Clone)]
-pub struct RequestBudget(Arc<Semaphore>);
+pub struct RequestBudget(Arc<AtomicUsize>);
 
 impl Default for RequestBudget {
     fn default() -> RequestBudget {
-        RequestBudget(Arc::new(Semaphore::new(REQUESTS_BYTES_MAX)))
+        RequestBudget(Arc::new(AtomicUsize::new(REQUESTS_BYTES_MAX)))
     }
 }
 
 /// One request's share of the budget, released on drop.
 pub struct RequestPermit {
-    available: Arc<Semaphore>,
+    available: Arc<AtomicUsize>,
     bytes: AtomicUsize,
     is_exhausted: AtomicBool,
 }
@@ -49,12 +48,14 @@ impl RequestPermit {
     }
 
     fn take(&self, bytes: usize) -> bool {
-        let wanted = u32::try_from(bytes).unwrap_or(u32::MAX);
-        let Ok(taken) = self.available.try_acquire_many(wanted) else {
+        let take = |available: usize| available.checked_sub(bytes);
+        let taken = self
+            .available
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, take);
+        if taken.is_err() {
             self.is_exhausted.store(true, Ordering::Relaxed);
             return false;
-        };
-        taken.forget();
+        }
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
         true
     }
@@ -62,8 +63,7 @@ impl RequestPermit {
 
 impl Drop for RequestPermit {
     fn drop(&mut self) {
-        self.available
-            .add_permits(self.bytes.load(Ordering::Relaxed));
+        self.available.fetch_add(self.bytes(), Ordering::Relaxed);
     }
 }
 

@@ -14,13 +14,16 @@ use axum::extract::Request;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use hyper::rt::Executor;
-use taskstore_api::quiet::until_quiet;
+use taskstore_api::quiet::{Branch, until_quiet};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
 
 use super::coalesce::Coalescing;
 use limits::{STREAM_CALLS_MAX, STREAMS_MAX};
+
+/// Limits how often responses wake the check for a stalled client.
+const STALL_CHECK_PAUSE: Duration = Duration::from_secs(1);
 
 type Work = Pin<Box<dyn Future<Output = ()> + Send>>;
 
@@ -94,6 +97,7 @@ impl ConnectionState {
                     return;
                 }
             }
+            tokio::time::sleep(STALL_CHECK_PAUSE).await;
         }
     }
 }
@@ -164,19 +168,26 @@ impl ConnectionTask {
         C: Future,
     {
         let mut connection = pin!(connection);
+        let [mut arrivals, mut requests, mut socket_io]: [Branch; 3] = Default::default();
         until_quiet(poll_fn(|cx| {
-            let ended = connection.as_mut().poll(cx);
-            while ended.is_pending() {
-                while let Poll::Ready(Some(work)) = self.incoming.poll_recv(cx) {
-                    self.running.push(work);
-                }
-                if !matches!(self.running.poll_next_unpin(cx), Poll::Ready(Some(()))) {
-                    break;
-                }
+            let ended = socket_io.poll(cx, |cx| {
+                let ended = connection.as_mut().poll(cx);
+                // The connection sees a write error on its next read.
+                let _ = stream.poll_send(cx);
+                ended
+            });
+            if ended.is_ready() {
+                return ended;
             }
-            // The connection sees a write error on its next read.
-            let _ = stream.poll_send(cx);
-            ended
+            while let Poll::Ready(Some(work)) = arrivals.poll(cx, |cx| self.incoming.poll_recv(cx))
+            {
+                self.running.push(work);
+                requests.mark_woken();
+            }
+            while let Poll::Ready(Some(())) =
+                requests.poll(cx, |cx| self.running.poll_next_unpin(cx))
+            {}
+            Poll::Pending
         }))
         .await
     }

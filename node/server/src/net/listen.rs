@@ -15,6 +15,7 @@ use prometheus_client::metrics::counter::Counter;
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
 use taskstore_api::frames;
+use taskstore_api::quiet::until_quiet;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -170,7 +171,11 @@ impl Connection {
                         // This also aborts in-flight requests, because their client may no longer be trusted.
                         let certificates = stream.get_ref().1.peer_certificates();
                         let name = certificates.and_then(|all| common_name(all.first()?));
-                        trust.run_until_cancelled(self.http(stream, name)).await;
+                        tokio::select! {
+                            biased;
+                            () = until_quiet(trust.cancelled()) => {}
+                            () = self.http(stream, name) => {}
+                        }
                     }
                     Ok(Err(error)) => {
                         self.settings.connections_refused.inc();
@@ -212,18 +217,19 @@ impl Connection {
             let mut connection = pin!(connection);
             tokio::select! {
                 biased;
-                () = state.stop.cancelled() => connection.as_mut().graceful_shutdown(),
+                () = until_quiet(state.stop.cancelled()) => connection.as_mut().graceful_shutdown(),
                 ended = connection.as_mut() => return ended,
             }
             connection.await
         };
         tokio::select! {
+            biased;
             ended = task.run(connection, stream) => {
                 if let Err(error) = ended {
                     tracing::debug!(%error, "connection closed with an error");
                 }
             }
-            () = state.stalled(STALL_TIMEOUT) => tracing::debug!("closing a connection that does not read its responses"),
+            () = until_quiet(state.stalled(STALL_TIMEOUT)) => tracing::debug!("closing a connection that does not read its responses"),
         }
         drop((self.open, self.permit));
     }
