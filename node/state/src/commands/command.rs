@@ -93,7 +93,8 @@ impl Command {
     }
 
     pub fn encode(&self) -> Vec<u8> {
-        postcard::to_stdvec(self).expect("a command of plain values always encodes")
+        postcard::to_extend(self, Vec::with_capacity(256))
+            .expect("a command of plain values always encodes")
     }
 
     /// The tasks that the command may create. Used to recover their payloads from the log.

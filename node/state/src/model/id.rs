@@ -84,10 +84,11 @@ impl TaskId {
                 "must be 1 to {TASK_ID_BYTES_MAX} bytes, got {bytes}"
             )));
         }
-        if text.chars().any(char::is_control) {
+        let id = TaskId::unchecked(text);
+        if matches!(id.0, IdRepr::Text(_)) && text.chars().any(char::is_control) {
             return Err(Malformed("must not contain control characters".into()));
         }
-        Ok(TaskId::unchecked(text))
+        Ok(id)
     }
 
     /// Whether the id matches `[A-Za-z0-9._~-]{1,128}`.
@@ -100,7 +101,10 @@ impl TaskId {
     }
 
     pub(crate) fn unchecked(text: &str) -> TaskId {
-        let canonical = |uuid: &Uuid| *hyphenated(uuid, &mut [0; Hyphenated::LENGTH]) == *text;
+        // Of the digits, letters and hyphens in a UUID, only capitals lack this bit.
+        let is_lower =
+            |text: &[u8; Hyphenated::LENGTH]| text.iter().fold(0x20, |all, b| all & b) != 0;
+        let canonical = |_: &Uuid| text.as_bytes().try_into().is_ok_and(is_lower);
         TaskId(match Uuid::try_parse(text).ok().filter(canonical) {
             Some(uuid) => IdRepr::Uuid(uuid),
             None => IdRepr::Text(text.into()),
