@@ -2183,6 +2183,13 @@ spec:
                               Whether the source store was sealed at that entry, so that no acknowledged write was lost. Only a promoted
                               standby sets this.
                             type: boolean
+                          namespaces:
+                            description: The `spec.source.follow.namespaces` of the TaskStoreRestore, if it had them.
+                            items:
+                              maxLength: 64
+                              type: string
+                            maxItems: 64
+                            type: array
                           parent:
                             description: Identity of the store that was backed up.
                             properties:
@@ -2501,6 +2508,65 @@ spec:
                 required:
                 - logId
                 type: object
+              namespaces:
+                description: |-
+                  The store namespaces that this store serves, and where the others have moved. Set once it has taken part in a
+                  split.
+                properties:
+                  owned:
+                    description: Names, or prefixes that end in `*`. Only `*` unless this store came from a split.
+                    items:
+                      maxLength: 64
+                      type: string
+                    maxItems: 128
+                    type: array
+                  splits:
+                    description: Splits that took namespaces away, oldest first. A namespace belongs to the first one that names it.
+                    items:
+                      description: Namespaces that have moved to another store, or are about to.
+                      properties:
+                        namespaces:
+                          description: The `source.follow.namespaces` of the split.
+                          items:
+                            maxLength: 64
+                            type: string
+                          maxItems: 128
+                          type: array
+                        phase:
+                          description: 'Draining: this store still serves them, but grants no claims. Moved: it rejects them permanently.'
+                          enum:
+                          - Draining
+                          - Moved
+                          type: string
+                        sealIndex:
+                          description: Index of the log entry that sealed them. Not set while draining, or if this store's history lacks that entry.
+                          format: int64
+                          maximum: 9007199254740991
+                          minimum: 0
+                          type: integer
+                        successor:
+                          description: Cluster ID of the store that takes them over.
+                          maxLength: 63
+                          type: string
+                        undeleted:
+                          description: |-
+                            Moved namespaces of which this store still has a copy, which `taskstore namespace delete` removes. Only the
+                            first 20 are listed.
+                          items:
+                            maxLength: 63
+                            type: string
+                          maxItems: 128
+                          type: array
+                      required:
+                      - namespaces
+                      - phase
+                      - successor
+                      type: object
+                    maxItems: 128
+                    type: array
+                required:
+                - owned
+                type: object
               observedGeneration:
                 description: The generation of the spec that this status describes.
                 format: int64
@@ -2725,6 +2791,13 @@ spec:
                       Whether the source store was sealed at that entry, so that no acknowledged write was lost. Only a promoted
                       standby sets this.
                     type: boolean
+                  namespaces:
+                    description: The `spec.source.follow.namespaces` of the TaskStoreRestore, if it had them.
+                    items:
+                      maxLength: 64
+                      type: string
+                    maxItems: 64
+                    type: array
                   parent:
                     description: Identity of the store that was backed up.
                     properties:
@@ -2918,10 +2991,20 @@ spec:
                         default: 30s
                         description: |-
                           How long a switchover waits for running tasks before it seals the primary, at most 1h. No task is claimed in
-                          that time, and tasks that outlast it run again. Defaults to 30s. Immutable.
+                          that time, and tasks that outlast it run again. A split drains only its own namespaces. Defaults to 30s.
+                          Immutable.
                         maxLength: 16
                         minLength: 1
                         type: string
+                      namespaces:
+                        description: |-
+                          Splits the primary: the standby takes over only these store namespaces, and the primary keeps the others. 1 to
+                          64 names. A trailing `*` matches any suffix. Defaults to the whole store. Immutable.
+                        items:
+                          maxLength: 64
+                          type: string
+                        maxItems: 64
+                        type: array
                       promote:
                         default: Never
                         description: |-
@@ -2941,7 +3024,7 @@ spec:
                 - follow
                 type: object
               successor:
-                description: Cluster ID of the standby that has taken over. Set once the store is sealed, which is final.
+                description: Cluster ID of the standby that has taken over the whole store. Set once the store is sealed, which is final.
                 maxLength: 63
                 type: string
               summary:
@@ -3378,10 +3461,20 @@ spec:
                         default: 30s
                         description: |-
                           How long a switchover waits for running tasks before it seals the primary, at most 1h. No task is claimed in
-                          that time, and tasks that outlast it run again. Defaults to 30s. Immutable.
+                          that time, and tasks that outlast it run again. A split drains only its own namespaces. Defaults to 30s.
+                          Immutable.
                         maxLength: 16
                         minLength: 1
                         type: string
+                      namespaces:
+                        description: |-
+                          Splits the primary: the standby takes over only these store namespaces, and the primary keeps the others. 1 to
+                          64 names. A trailing `*` matches any suffix. Defaults to the whole store. Immutable.
+                        items:
+                          maxLength: 64
+                          type: string
+                        maxItems: 64
+                        type: array
                       promote:
                         default: Never
                         description: |-
@@ -3424,7 +3517,7 @@ spec:
             type: object
             x-kubernetes-validations:
             - message: 'spec is immutable, except for source.follow.promote: create a new TaskStoreRestore instead'
-              rule: 'has(self.source.follow) && has(oldSelf.source.follow) ? self.cluster == oldSelf.cluster && self.source.follow.destination == oldSelf.source.follow.destination && self.source.follow.clusterId == oldSelf.source.follow.clusterId && self.source.follow.drain == oldSelf.source.follow.drain : self == oldSelf'
+              rule: 'has(self.source.follow) && has(oldSelf.source.follow) ? self.cluster == oldSelf.cluster && self.source.follow.destination == oldSelf.source.follow.destination && self.source.follow.clusterId == oldSelf.source.follow.clusterId && self.source.follow.drain == oldSelf.source.follow.drain && has(self.source.follow.namespaces) == has(oldSelf.source.follow.namespaces) && (!has(self.source.follow.namespaces) || self.source.follow.namespaces == oldSelf.source.follow.namespaces) : self == oldSelf'
             - message: 'source.follow.promote can only change from Never to Switchover to Failover: a promotion cannot be undone'
               rule: '!has(self.source.follow) || !has(oldSelf.source.follow) || oldSelf.source.follow.promote == ''Never'' || self.source.follow.promote in [oldSelf.source.follow.promote, ''Failover'']'
             - message: source must have exactly one of backup, bucket and follow
@@ -3433,6 +3526,10 @@ spec:
               rule: '!has(self.source.follow) || (!has(self.cluster.inPlace) && (!has(self.upto) || (!has(self.upto.index) && !has(self.upto.time))))'
             - message: 'source.follow.drain must be a duration from 0s to 1h, such as 30s or 5m (units: h, m, s)'
               rule: '!has(self.source.follow) || (self.source.follow.drain.matches(''^([0-9]{1,5}h)?([0-9]{1,5}m)?([0-9]{1,5}s)?$'') && duration(self.source.follow.drain) <= duration(''1h''))'
+            - message: 'source.follow.namespaces must have 1 to 64 entries: omit it to take over the whole store'
+              rule: '!has(self.source.follow) || !has(self.source.follow.namespaces) || size(self.source.follow.namespaces) > 0'
+            - message: 'source.follow.namespaces must be names such as billing or prefixes such as eu-*: 1 to 63 characters of A-Z, a-z, 0-9, ''_'', ''.'' and ''-'', not starting with ''.'' or ''-'', and an optional ''*'' at the end'
+              rule: '!has(self.source.follow) || !has(self.source.follow.namespaces) || self.source.follow.namespaces.all(name, name.matches(''^[0-9A-Za-z_][0-9A-Za-z._-]{0,62}[*]?$''))'
             - message: source.follow.destination.url must be s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///backups/path
               rule: '!has(self.source.follow) || self.source.follow.destination.url.matches(''^((s3|gs|azure)://(.|\n)+|file:///backups(/[0-9A-Za-z_-][0-9A-Za-z._-]*)*)$'')'
             - message: source.follow.destination.volumeClaim is required for file:// and not allowed otherwise
@@ -3572,6 +3669,13 @@ spec:
                       Whether the source store was sealed at that entry, so that no acknowledged write was lost. Only a promoted
                       standby sets this.
                     type: boolean
+                  namespaces:
+                    description: The `spec.source.follow.namespaces` of the TaskStoreRestore, if it had them.
+                    items:
+                      maxLength: 64
+                      type: string
+                    maxItems: 64
+                    type: array
                   parent:
                     description: Identity of the store that was backed up.
                     properties:

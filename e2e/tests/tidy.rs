@@ -82,7 +82,9 @@ fn pure_code_has_no_side_effects() {
 #[test]
 fn only_raft_and_storage_use_openraft() {
     check(|path, text| {
-        if within(path, SEES_OPENRAFT) || path.ends_with("e2e/tests/tidy.rs") {
+        // The meter sorts symbols by their crate's name.
+        let only_names_it = ["e2e/tests/tidy.rs", "taskstore-bench-cost/profile.rs"];
+        if within(path, SEES_OPENRAFT) || only_names_it.iter().any(|file| path.ends_with(file)) {
             return None;
         }
         code(text).find_map(|(line, code)| {

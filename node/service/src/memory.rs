@@ -116,7 +116,7 @@ impl Service {
 
     fn check_memory(&self, command: &Command) -> Result<(), Error> {
         let (pressure, limit_bytes) = *lock(&self.memory.latest);
-        if pressure.admits(self.state.read(|state| state.growth(command))) {
+        if pressure.admits(self.state.read(|state| state.admission_class(command))) {
             return Ok(());
         }
         let limit_mib = limit_bytes >> 20;

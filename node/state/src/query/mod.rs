@@ -10,7 +10,6 @@ mod selection;
 mod task_view;
 mod tasks;
 
-pub use self::memory::*;
 pub use self::queues::*;
 pub use self::records::*;
 pub use self::selection::*;
