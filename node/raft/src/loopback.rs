@@ -4,14 +4,18 @@
 //! these addresses, so their ports stay free.
 
 use std::net::Ipv4Addr;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 
-/// Returns a loopback address that this process has not returned in its last 250 calls. The range depends on
+const HOSTS_PER_BLOCK: u32 = 250;
+const BLOCKS: u32 = 8;
+
+/// Returns a loopback address that this process has not returned in its last 2,000 calls. The range depends on
 /// the process id.
 pub fn own_address() -> Ipv4Addr {
-    static GIVEN: AtomicU8 = AtomicU8::new(0);
-    let [.., high, low] = std::process::id().to_be_bytes();
-    let last = GIVEN.fetch_add(1, Ordering::Relaxed) % 250 + 1;
+    static GIVEN: AtomicU32 = AtomicU32::new(0);
+    let given = GIVEN.fetch_add(1, Ordering::Relaxed);
+    let block = std::process::id() * BLOCKS + given / HOSTS_PER_BLOCK % BLOCKS;
+    let [.., high, low] = block.to_be_bytes();
     // Stays clear of 127.0.0.1 and its neighbours, which other processes use.
-    Ipv4Addr::new(127, 64 | (high & 63), low, last)
+    Ipv4Addr::new(127, 128 | high, low, (given % HOSTS_PER_BLOCK + 1) as u8)
 }
