@@ -33,7 +33,7 @@ pub enum Blocker {
 }
 
 impl Blocker {
-    /// Whether the member has given up. Otherwise it keeps retrying.
+    /// Whether the failure is permanent. Otherwise the member keeps retrying.
     pub fn is_final(self) -> bool {
         matches!(
             self,

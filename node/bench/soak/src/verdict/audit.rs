@@ -88,7 +88,7 @@ fn check_order(earlier: &v1::Task, later: &v1::Task) -> Result<(), Violation> {
 mod tests {
     use super::*;
 
-    /// Tasks a and c are in one group and run one after the other. Task b overlaps both.
+    /// Tasks a and c are in one group and run in sequence. Task b overlaps both.
     fn history() -> (Vec<Acknowledged>, Vec<v1::Task>) {
         let task = |(id, group, lease_token, revision): (&str, &str, u64, u64)| {
             let acknowledged = Acknowledged {

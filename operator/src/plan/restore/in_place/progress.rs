@@ -27,7 +27,7 @@ pub fn staged_volume<'a>(draft: &Draft<'a>, new: MemberId) -> Option<&'a Volume>
     volume.filter(|it| it.lifecycle == Lifecycle::Present && it.state == VolumeState::Unformatted)
 }
 
-/// Returns why the store must not be restored from this source. The answer can change while the bucket is being read.
+/// Returns why the store must not be restored from this source. The result can change while the bucket is being read.
 pub fn source_error(draft: &Draft<'_>, restore: &InPlaceRestore) -> Option<String> {
     foreign_backup_error(draft, restore).or_else(|| missing_target_error(draft, restore))
 }
