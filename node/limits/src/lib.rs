@@ -263,8 +263,6 @@ pub const LOG_CREATES_PERCENT_MAX: u64 = 95;
 pub use taskstore_proto::{STREAM_CALLS_MAX, STREAM_REQUEST_BYTES_MAX};
 /// Streams of calls on one client connection. Proxies may pass on several.
 pub const STREAMS_MAX: usize = 16;
-/// Response slots on one stream beyond those of the running calls, reserved for rejections.
-pub const STREAM_REFUSALS_MAX: usize = 64;
 /// Access rules per store, and entries in each of their lists.
 pub const ACCESS_RULES_MAX: usize = 256;
 pub const ACCESS_ENTRIES_MAX: usize = 64;

@@ -65,6 +65,9 @@ mod tests {
             if own.is_none() || file.extension().is_none_or(|extension| extension != "rs") {
                 continue;
             }
+            if file.ends_with("tests.rs") {
+                continue;
+            }
             let text = fs::read_to_string(&file).unwrap();
             let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
             for path in code.split("crate::").skip(1) {

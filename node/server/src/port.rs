@@ -32,7 +32,7 @@ pub struct ClientPort {
 pub fn credentials(token: Option<Token>, connection: &ConnectionState) -> Credentials {
     Credentials {
         token,
-        certificate: connection.certificate.get().cloned(),
+        certificate: connection.certificate.clone(),
     }
 }
 

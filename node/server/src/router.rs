@@ -88,7 +88,7 @@ impl ClientPort {
             headers.insert(CONNECTION, HeaderValue::from_static("close"));
         }
         match is_head {
-            // hyper strips the body of a HEAD response for HTTP/1, but not for HTTP/2.
+            // Only HTTP/1 connections strip the body of a HEAD response themselves.
             true => crate::http::without_body(response),
             false => response,
         }
@@ -97,7 +97,7 @@ impl ClientPort {
     async fn serve_unary(&self, protocol: Protocol, request: Request) -> ApiResult<Response> {
         let path = request.uri().path();
         let target = match protocol {
-            Protocol::Grpc => Target::Grpc(Operation::by_grpc_path(path)),
+            Protocol::Grpc => Target::Grpc(Operation::by_grpc_path(path.as_bytes())),
             Protocol::Http => Target::Http(route(request.method(), path)),
             Protocol::Sqs => Target::Sqs,
         };
@@ -108,11 +108,11 @@ impl ClientPort {
         };
         let connection = ConnectionState::of(&request);
         self.responses.admit(
-            operation.is_some_and(Operation::has_small_response),
+            operation.is_some_and(|it| it.has_small_response),
             &connection,
         )?;
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD)
-            || operation.is_some_and(Operation::is_read);
+            || operation.is_some_and(|it| it.is_read);
         let (head, body) = request.into_parts();
         let (body, request_permit) = self.requests.count(body);
         let dispatcher = self

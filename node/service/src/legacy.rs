@@ -38,8 +38,9 @@ pub(super) fn at_level(response: Response, level: u32) -> Response {
         Response::Page(page) => {
             Response::LegacyPage(page.with(|task| split(task, |rest| rest, &mut more)))
         }
-        Response::Queue(Encoded(queue)) if level < 3 => {
-            let (counters, cancelled) = LegacyCounters::take(&mut queue.stats.unwrap_or_default());
+        Response::Queue(queue) if level < 3 => {
+            let (counters, cancelled) =
+                LegacyCounters::take(&mut queue.0.stats.unwrap_or_default());
             match level {
                 ..2 => Response::LegacyStats(counters),
                 2.. => Response::LegacyCounts(counters, cancelled),
@@ -73,10 +74,10 @@ pub(super) fn read(response: Response) -> Result<Response, DecodeError> {
         first => (first, Vec::new()),
     };
     let stats = |counters: LegacyCounters, cancelled| {
-        Response::Queue(Encoded(v1::Queue {
+        Response::queue(v1::Queue {
             stats: Some(counters.join(cancelled, None)),
             ..v1::Queue::default()
-        }))
+        })
     };
     Ok(match first {
         Response::LegacyClaimed(tasks) => {

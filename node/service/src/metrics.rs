@@ -22,6 +22,9 @@ pub type Gauge = AnyGauge<u64, AtomicU64>;
 
 type Labels<const N: usize, V = &'static str> = [(&'static str, V); N];
 
+/// Where a static text is, and its length. Cheaper to hash than the text.
+type Address = (usize, usize);
+
 fn latency() -> Histogram {
     // 250 µs to 65 s, the longest wait of a claim.
     Histogram::new(exponential_buckets(0.000_25, 2.0, 19))
@@ -85,7 +88,7 @@ macro_rules! metrics {
             registry: Registry,
             queues: Queues,
             /// The series of each operation and code. A lookup in their families would cost several times as much.
-            request_series: Mutex<FastMap<[&'static str; 2], (Counter, Histogram)>>,
+            request_series: Mutex<FastMap<[Address; 2], (Counter, Histogram)>>,
             pub gauges: Gauges,
             $($vis $field: $type,)*
         }
@@ -128,8 +131,9 @@ impl Metrics {
     /// Records a client request. To bound cardinality, `operation` must be a known operation, and `code` must be `OK`
     /// or an error reason.
     pub fn record_request(&self, operation: &'static str, code: &'static str, took: Duration) {
+        let key = [operation, code].map(|text| (text.as_ptr().addr(), text.len()));
         let mut series = lock(&self.request_series);
-        let (count, seconds) = series.entry([operation, code]).or_insert_with(|| {
+        let (count, seconds) = series.entry(key).or_insert_with(|| {
             let count = self
                 .requests
                 .get_or_create(&[("operation", operation), ("code", code)]);

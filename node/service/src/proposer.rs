@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use self::pipeline::Pipeline;
 use crate::clock::Clock;
@@ -37,13 +37,12 @@ pub type Receiver = oneshot::Receiver<Result<Outcome, ProposeError>>;
 struct Proposal {
     command: Bytes,
     reply: Reply,
-    /// The command's share of the byte budget, released when it goes into an entry.
-    _waiting: OwnedSemaphorePermit,
 }
 
 #[derive(Clone)]
 pub struct Proposer {
     queue: mpsc::Sender<Proposal>,
+    /// Commands hold their share until they go into an entry.
     byte_budget: Arc<Semaphore>,
     level_gate: Arc<LevelGate>,
     pipeline: Arc<Pipeline>,
@@ -59,10 +58,18 @@ impl Proposer {
     ) -> Proposer {
         let (queue, waiting) = mpsc::channel(PROPOSALS_WAITING_MAX);
         let pipeline = Arc::<Pipeline>::default();
-        tokio::spawn(run(waiting, pipeline.clone(), consensus, clock, metrics));
+        let byte_budget = Arc::new(Semaphore::new(PROPOSALS_WAITING_BYTES_MAX));
+        tokio::spawn(run(
+            waiting,
+            byte_budget.clone(),
+            pipeline.clone(),
+            consensus,
+            clock,
+            metrics,
+        ));
         Proposer {
             queue,
-            byte_budget: Arc::new(Semaphore::new(PROPOSALS_WAITING_BYTES_MAX)),
+            byte_budget,
             level_gate,
             pipeline,
         }
@@ -88,19 +95,15 @@ impl Proposer {
 
     /// Queues a command that `encode` has returned.
     pub fn queue(&self, command: Bytes) -> Result<Receiver, Error> {
-        let waiting = self
+        let share = self
             .byte_budget
-            .clone()
-            .try_acquire_many_owned(command.len() as u32)
+            .try_acquire_many(command.len() as u32)
             .map_err(|_| overloaded(PROPOSALS_WAITING_BYTES_MAX, "bytes of pending proposals"))?;
         let (reply, outcome) = oneshot::channel();
         self.queue
-            .try_send(Proposal {
-                command,
-                reply,
-                _waiting: waiting,
-            })
+            .try_send(Proposal { command, reply })
             .map_err(|_| overloaded(PROPOSALS_WAITING_MAX, "pending proposals"))?;
+        share.forget();
         // The proposer task holds one more command while it waits.
         self.pipeline.notify_waiting(self.waiting() + 1);
         Ok(outcome)
@@ -120,6 +123,7 @@ pub fn overloaded(limit: usize, unit: &str) -> Error {
 
 async fn run(
     mut waiting: mpsc::Receiver<Proposal>,
+    byte_budget: Arc<Semaphore>,
     pipeline: Arc<Pipeline>,
     consensus: Consensus,
     clock: Clock,
@@ -137,13 +141,15 @@ async fn run(
         let has_slot = wait_for_pipeline(&pipeline, &waiting, &consensus).await;
         // Callers of the previous entry are about to send their next commands.
         tokio::task::yield_now().await;
-        let mut batch = vec![first];
+        let mut batch = Vec::with_capacity(ENTRY_COMMANDS_MAX.min(1 + waiting.len()));
+        batch.push(first);
         overflow = fill_batch(&mut waiting, &mut batch);
         let (commands, replies): (Vec<Bytes>, Vec<Reply>) = batch
             .into_iter()
             .map(|proposal| (proposal.command, proposal.reply))
             .unzip();
         let bytes = commands.iter().map(Bytes::len).sum();
+        byte_budget.add_permits(bytes);
         let may_start = has_slot && wait_for_log_space(bytes, &pipeline, &consensus).await;
         let (true, Some(stamp)) = (may_start, clock.stamp()) else {
             fail_all(replies, ProposeError::NotLeader);

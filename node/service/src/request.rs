@@ -201,7 +201,7 @@ pub enum Response {
         Vec<Vec<legacy::Sample>>,
     ),
     Members(Vec<MemberView>),
-    Queue(Encoded<v1::Queue>),
+    Queue(Box<Encoded<v1::Queue>>),
     /// A legacy response, plus one encoded message per item with the fields added after level 1.
     LegacyExtended(Box<Response>, Vec<Bytes>),
     Schedules(Schedules),
@@ -221,7 +221,14 @@ pub enum Response {
     },
 }
 
+// A response is copied several times on its way, so rare, large variants are boxed.
+const _: () = assert!(size_of::<Response>() <= 128);
+
 impl Response {
+    pub fn queue(queue: v1::Queue) -> Response {
+        Response::Queue(Box::new(Encoded(queue)))
+    }
+
     /// Returns the carried fields of each task in the response, in order.
     pub fn carried(&self) -> Vec<Carried> {
         let of = |view: &TaskView| view.carried.clone();

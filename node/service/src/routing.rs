@@ -65,68 +65,77 @@ impl Service {
     }
 
     /// Serves or forwards the request, and retries until a leader responds.
-    pub(super) async fn route(
+    pub(super) fn route(
         &self,
         mut request: Request,
         deadline: Instant,
-    ) -> Result<Response, Error> {
+    ) -> impl Future<Output = Result<Response, Error>> {
         let began = Instant::now();
-        let wait_ms_max = request.wait_ms().map_or(0, |wait_ms| *wait_ms);
-        let mut leader_timeout = LEADER_TIMEOUT;
-        let mut role = self.consensus.watch_role();
-        let (mut unknown_outcome, mut rejections): (Option<String>, usize) = (None, 0);
-        let mut attempt_started = began;
-        loop {
-            let seen = *role.borrow_and_update();
-            if let Some(wait_ms) = request.wait_ms() {
-                // Time spent waiting on earlier leaders counts against the long poll.
-                *wait_ms = wait_ms_max.saturating_sub((attempt_started - began).as_millis() as u64);
-            }
-            let failure = match seen {
-                _ if let Err(error) = self.check_serves(&request) => Err(error.into()),
-                Role::Leads { .. } => self.serve_as_leader(&request, None, deadline).await,
-                Role::Follows { leader } => {
-                    let to = self.leader(leader, rejections);
-                    Box::pin(self.forward_until_change(to, &request, deadline, (&mut role, seen)))
+        // An `async fn` would hold two copies of the request.
+        async move {
+            let wait_ms_max = request.wait_ms().map_or(0, |wait_ms| *wait_ms);
+            let mut leader_timeout = LEADER_TIMEOUT;
+            let mut role = self.consensus.watch_role();
+            let (mut unknown_outcome, mut rejections): (Option<String>, usize) = (None, 0);
+            let mut attempt_started = began;
+            loop {
+                let seen = *role.borrow_and_update();
+                if let Some(wait_ms) = request.wait_ms() {
+                    // Time spent waiting on earlier leaders counts against the long poll.
+                    *wait_ms =
+                        wait_ms_max.saturating_sub((attempt_started - began).as_millis() as u64);
+                }
+                let failure = match seen {
+                    _ if let Err(error) = self.check_serves(&request) => Err(error.into()),
+                    Role::Leads { .. } => self.serve_as_leader(&request, None, deadline).await,
+                    Role::Follows { leader } => {
+                        let to = self.leader(leader, rejections);
+                        Box::pin(self.forward_until_change(
+                            to,
+                            &request,
+                            deadline,
+                            (&mut role, seen),
+                        ))
                         .await
+                    }
+                };
+                let failure = match failure {
+                    Ok(response) => return Ok(response),
+                    Err(failure) => failure,
+                };
+                match (failure, unknown_outcome.take()) {
+                    // An earlier attempt may have taken effect, so the outcome is still unknown.
+                    (AttemptError::Final(error), Some(reason))
+                        if !matches!(error, Error::Rejected(_)) =>
+                    {
+                        return Err(Error::OutcomeUnknown { reason });
+                    }
+                    (AttemptError::Final(error), _) => return Err(error),
+                    (AttemptError::Unknown(reason), _) => unknown_outcome = Some(reason),
+                    (AttemptError::NotLeader, before) => {
+                        rejections += 1;
+                        unknown_outcome = before;
+                    }
                 }
-            };
-            let failure = match failure {
-                Ok(response) => return Ok(response),
-                Err(failure) => failure,
-            };
-            match (failure, unknown_outcome.take()) {
-                // An earlier attempt may have taken effect, so the outcome is still unknown.
-                (AttemptError::Final(error), Some(reason))
-                    if !matches!(error, Error::Rejected(_)) =>
-                {
-                    return Err(Error::OutcomeUnknown { reason });
+                if let Some(wait_ms) = request.wait_ms() {
+                    // Long polling on a leader does not count as time without a leader.
+                    leader_timeout += attempt_started
+                        .elapsed()
+                        .min(Duration::from_millis(*wait_ms));
                 }
-                (AttemptError::Final(error), _) => return Err(error),
-                (AttemptError::Unknown(reason), _) => unknown_outcome = Some(reason),
-                (AttemptError::NotLeader, before) => {
-                    rejections += 1;
-                    unknown_outcome = before;
+                let limit = match unknown_outcome {
+                    Some(_) => deadline,
+                    None => deadline.min(began + leader_timeout),
+                };
+                if Instant::now() + RETRY_PAUSE >= limit {
+                    return Err(match unknown_outcome {
+                        Some(reason) => Error::OutcomeUnknown { reason },
+                        None => unavailable(UnavailableCause::NoLeader, "no leader is known"),
+                    });
                 }
+                Box::pin(pause_before_retry(&mut role)).await;
+                attempt_started = Instant::now();
             }
-            if let Some(wait_ms) = request.wait_ms() {
-                // Long polling on a leader does not count as time without a leader.
-                leader_timeout += attempt_started
-                    .elapsed()
-                    .min(Duration::from_millis(*wait_ms));
-            }
-            let limit = match unknown_outcome {
-                Some(_) => deadline,
-                None => deadline.min(began + leader_timeout),
-            };
-            if Instant::now() + RETRY_PAUSE >= limit {
-                return Err(match unknown_outcome {
-                    Some(reason) => Error::OutcomeUnknown { reason },
-                    None => unavailable(UnavailableCause::NoLeader, "no leader is known"),
-                });
-            }
-            Box::pin(pause_before_retry(&mut role)).await;
-            attempt_started = Instant::now();
         }
     }
 

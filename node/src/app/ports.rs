@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use prometheus_client::metrics::counter::Counter;
 use taskstore_api::v1::admin_server::AdminServer;
@@ -41,7 +42,7 @@ const NOT_READY_RETRY_MS: u64 = 500;
 /// Passes client requests to the service. Rejects them until the disk is accepted, and while the member is fenced.
 pub struct ClientGate<D = Service> {
     service: OnceLock<(Arc<D>, watch::Receiver<bool>)>,
-    /// When the member stops serving. Set at the start of a shutdown.
+    /// When the member stops serving. Set at the start of a shutdown. Any notification ends the waiting claims.
     closes_at: watch::Sender<Option<Instant>>,
     store_id: String,
     /// Why the service is not available yet. If the disk is rejected, it never will be.
@@ -60,8 +61,14 @@ impl<D> Default for ClientGate<D> {
 }
 
 impl<D: Backend> ClientGate<D> {
-    pub fn open(&self, service: Arc<D>, fenced: watch::Receiver<bool>) {
-        let _ = self.service.set((service, fenced));
+    pub fn open(&self, service: Arc<D>, mut fenced: watch::Receiver<bool>) {
+        let _ = self.service.set((service, fenced.clone()));
+        let claims = self.closes_at.clone();
+        tokio::spawn(async move {
+            while fenced.changed().await.is_ok() {
+                claims.send_if_modified(|_| *fenced.borrow_and_update());
+            }
+        });
     }
 
     /// Rejects waiting claims. New requests are still served, but claims wait only until `closes_at`.
@@ -76,14 +83,15 @@ impl<D: Backend> ClientGate<D> {
 
     /// Lets a claim wait until the member stops serving or is fenced. The client can then retry on another member with
     /// the same claim id, and gets any tasks already assigned to it.
-    async fn claim(
+    fn claim(
         &self,
-        service: &D,
-        mut fenced: watch::Receiver<bool>,
-        (claim, wait_ms): (Claim, u64),
+        claim: Claim,
+        wait_ms: u64,
         deadline: Instant,
-    ) -> Result<Response, Error> {
+    ) -> Result<impl Future<Output = Result<Response, Error>>, Error> {
+        // Subscribe first, so that no fence is missed.
         let mut closes_at = self.closes_at.subscribe();
+        let service = self.serving()?;
         let left = (*closes_at.borrow_and_update())
             .map(|closes_at| closes_at.saturating_duration_since(Instant::now()));
         let left_ms = left.map_or(u64::MAX, |left| left.as_millis() as u64);
@@ -91,30 +99,33 @@ impl<D: Backend> ClientGate<D> {
             claim,
             wait_ms: wait_ms.min(left_ms),
         };
-        tokio::select! {
-            biased;
-            result = service.call(request, deadline) => match result {
-                // The wait was cut short. Let the caller continue it on another member.
-                Ok(Response::Claimed(tasks)) if left_ms < wait_ms && tasks.is_empty() => {
-                    Err(not_ready("the member is stopping"))
+        let response = service.call(request, deadline);
+        Ok(async move {
+            tokio::select! {
+                biased;
+                result = response => match result {
+                    // The wait was cut short. Let the caller continue it on another member.
+                    Ok(Response::Claimed(tasks)) if left_ms < wait_ms && tasks.is_empty() => {
+                        Err(not_ready("the member is stopping"))
+                    }
+                    result => result,
+                },
+                Ok(()) = closes_at.changed() => {
+                    self.serving()?;
+                    Err(not_ready(match *closes_at.borrow() {
+                        Some(_) => "the member is stopping",
+                        None => "authorization was just enabled",
+                    }))
                 }
-                result => result,
-            },
-            Ok(()) = closes_at.changed() => Err(not_ready(match *closes_at.borrow() {
-                Some(_) => "the member is stopping",
-                None => "authorization was just enabled",
-            })),
-            Ok(_) = fenced.wait_for(|is_fenced| *is_fenced) => {
-                Err(not_ready("the member is fenced"))
             }
-        }
+        })
     }
 
-    /// Returns the service and the fence, unless the member is starting or fenced.
-    fn serving(&self) -> Result<&(Arc<D>, watch::Receiver<bool>), Error> {
+    /// Returns the service, unless the member is starting or fenced.
+    fn serving(&self) -> Result<&D, Error> {
         match self.service.get() {
             Some((_, fenced)) if *fenced.borrow() => Err(not_ready("the member is fenced")),
-            Some(open) => Ok(open),
+            Some((service, _)) => Ok(service),
             None => Err(match &*self.readiness.borrow() {
                 Readiness::NotReady(reason) => not_ready(reason),
                 Readiness::Ready => not_ready("the member has just started"),
@@ -125,21 +136,19 @@ impl<D: Backend> ClientGate<D> {
 
 impl<D: Backend> Backend for ClientGate<D> {
     fn call(&self, request: Request, deadline: Instant) -> BoxFuture<'_, Result<Response, Error>> {
-        let (service, fenced) = match self.serving() {
-            Ok(open) => open,
-            Err(error) => return Box::pin(ready(Err(error))),
-        };
-        match request {
+        let response = match request {
             Request::Claim { claim, wait_ms } if wait_ms > 0 => {
-                let waiting = self.claim(&**service, fenced.clone(), (claim, wait_ms), deadline);
-                Box::pin(waiting)
+                self.claim(claim, wait_ms, deadline).map(FutureExt::boxed)
             }
-            request => service.call(request, deadline),
-        }
+            request => self
+                .serving()
+                .map(|service| service.call(request, deadline)),
+        };
+        response.unwrap_or_else(|error| Box::pin(ready(Err(error))))
     }
 
     fn feature_level(&self) -> Result<u32, Error> {
-        self.serving()?.0.feature_level()
+        self.serving()?.feature_level()
     }
 
     fn access_rules(&self) -> Option<&AccessRules> {

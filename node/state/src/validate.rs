@@ -108,7 +108,11 @@ impl Fields {
 
     /// Checks a single-line string, which may be empty.
     fn text(self, name: &str, text: &str, bytes_max: usize) -> Result<(), Invalid> {
-        if text.len() <= bytes_max && !text.chars().any(char::is_control) {
+        // Most texts are ASCII, and a loop without an early exit is vectorized.
+        let is_printable = |all: bool, byte: u8| all & (b' '..=b'~').contains(&byte);
+        if text.len() <= bytes_max
+            && (text.bytes().fold(true, is_printable) || !text.contains(char::is_control))
+        {
             return Ok(());
         }
         let constraint = format!("must be at most {bytes_max} bytes, without control characters");

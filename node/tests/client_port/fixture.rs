@@ -272,7 +272,7 @@ pub fn success(request: &Request) -> Response {
             Response::Outcome(Outcome::Acted(ids.iter().map(available).collect()))
         }
         Request::Write(Command::ConfigureQueue(_)) => {
-            Response::Outcome(Outcome::Queue(Ok(Encoded(queue()))))
+            Response::Outcome(Outcome::Queue(Ok(Encoded(queue()).into())))
         }
         Request::Write(Command::Schedule(_)) => {
             Response::Outcome(Outcome::Schedule(Ok(Some(schedule()))))
@@ -292,13 +292,13 @@ pub fn success(request: &Request) -> Response {
             next_after_seq: 7,
             revision: 44,
         }),
-        Request::QueueStats { .. } => Response::Queue(Encoded(v1::Queue {
+        Request::QueueStats { .. } => Response::queue(v1::Queue {
             stats: Some(v1::QueueStatsResponse {
                 available: 2,
                 ..Default::default()
             }),
             ..queue()
-        })),
+        }),
         Request::WithCaller { request, .. } => success(request),
         Request::GetTime => Response::Time { unix_ms: 1 },
         Request::GetRecords { .. } | Request::ListRecords(_) => Response::Records(Records {
@@ -345,7 +345,7 @@ pub fn success(request: &Request) -> Response {
             });
             Response::Queues(queues.into_iter().map(Encoded).collect(), next)
         }
-        Request::GetQueue { .. } | Request::DeleteQueue { .. } => Response::Queue(Encoded(queue())),
+        Request::GetQueue { .. } | Request::DeleteQueue { .. } => Response::queue(queue()),
         Request::ListMembers => Response::Members(vec![MemberView {
             id: 1,
             name: "m-1".into(),

@@ -1,28 +1,26 @@
 //! Tests the call stream.
 
-use std::convert::Infallible;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use axum::body::Body;
-use bytes::BytesMut;
 use futures::future::BoxFuture;
-use http_body_util::BodyExt;
 use prost::Message;
 use server::auth::origin_check::OriginCheck;
 use server::handlers::dispatch::Dispatcher;
+use server::net::listen::{self, Security, Settings};
 use service::Backend;
 use service::metrics::Metrics;
 use service::request::{Error, Request, Response};
-use taskstore_api::frames::{CALLS_MAX, Frames, PATH, REQUEST_BYTES_MAX, put};
+use taskstore_api::frames::{CALLS_MAX, REQUEST_BYTES_MAX};
 use taskstore_api::v1::calls_client::CallsClient;
 use taskstore_api::v1::{self, CallAnswer, CallRequest};
+use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc};
+use tonic::transport::Channel;
 use tonic::{Code, Streaming};
 use tonic_types::StatusExt;
-use tower::ServiceExt;
 
 use crate::fixture::*;
 
@@ -33,6 +31,31 @@ pub struct CallStream {
     responses: Streaming<CallAnswer>,
 }
 
+/// A stream needs a real HTTP/2 connection. The port closes with the test's runtime.
+async fn connect(router: axum::Router) -> Channel {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = format!("http://{}", listener.local_addr().unwrap());
+    let settings = Settings {
+        security: Security::Plain,
+        connections_max: 1,
+        evict_oldest: false,
+        connections: Default::default(),
+        connections_refused: Default::default(),
+        grace: Duration::ZERO,
+    };
+    tokio::spawn(listen::serve(
+        listener,
+        router,
+        settings,
+        Default::default(),
+    ));
+    // A small window, so that backpressure sets in early.
+    let endpoint = Channel::from_shared(address)
+        .unwrap()
+        .initial_stream_window_size(16 << 10);
+    endpoint.connect().await.unwrap()
+}
+
 impl CallStream {
     pub async fn open(router: axum::Router) -> CallStream {
         let (calls, sent) = mpsc::channel(1);
@@ -40,7 +63,10 @@ impl CallStream {
             let call = sent.recv().await?;
             Some((call, sent))
         });
-        let responses = CallsClient::new(router).make(sent).await.unwrap();
+        let responses = CallsClient::new(connect(router).await)
+            .make(sent)
+            .await
+            .unwrap();
         CallStream {
             calls,
             responses: responses.into_inner(),
@@ -195,9 +221,10 @@ async fn calls_over_the_limit_are_rejected_until_a_slot_is_free() {
         number: 7,
         ..Default::default()
     };
-    for call in [cancel, create(most + 1)] {
+    for call in [cancel, create(most + 1), create(most + 2)] {
         caller.calls.send(call).await.unwrap();
     }
+    assert_eq!(caller.response().await, (most + 2, Err("QUOTA".into())));
     gate.0.add_permits(CALLS_MAX);
     let mut got = Vec::new();
     for _ in 0..CALLS_MAX {
@@ -266,22 +293,12 @@ async fn calls_right_after_a_cancellation_are_served() {
         number: 1,
         ..Default::default()
     };
-    let first: Vec<CallRequest> = (1..=8).map(create).collect();
-    let pieces = [first, vec![cancel, create(9)], vec![create(10)]].map(|calls| {
-        let mut piece = BytesMut::new();
-        calls.iter().for_each(|call| put(call, &mut piece));
-        Ok::<_, Infallible>(piece.freeze())
-    });
-    let request = http::Request::post(PATH)
-        .header("content-type", "application/grpc")
-        .body(Body::from_stream(futures::stream::iter(pieces)))
-        .unwrap();
-    let response = router.oneshot(request).await.unwrap();
-    let responses = response.into_body().collect().await.unwrap();
-    let mut frames = Frames::new(1 << 10);
-    frames.push(responses.to_bytes());
-    let mut got = Vec::new();
-    while let Some(response) = frames.message::<CallAnswer>().unwrap() {
+    let calls = (1..=8).map(create).chain([cancel, create(9), create(10)]);
+    let mut client = CallsClient::new(connect(router).await);
+    // The calls are all ready, so they are sent together.
+    let responses = client.make(futures::stream::iter(calls)).await.unwrap();
+    let (mut responses, mut got) = (responses.into_inner(), Vec::new());
+    while let Some(response) = responses.message().await.unwrap() {
         got.push(response.number);
     }
     got.sort_unstable();

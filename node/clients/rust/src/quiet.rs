@@ -60,19 +60,33 @@ impl Default for Branch {
 impl Branch {
     /// Calls `poll` unless it was pending and has not been woken since. Calls it again while it wakes itself. Every
     /// call must poll the same source, and that source must keep its waker between calls.
+    #[inline(always)]
     pub fn poll<T>(
         &mut self,
         cx: &mut Context<'_>,
-        mut poll: impl FnMut(&mut Context<'_>) -> Poll<T>,
+        poll: impl FnMut(&mut Context<'_>) -> Poll<T>,
     ) -> Poll<T> {
         if !self.task.will_wake(cx.waker()) {
-            self.task = cx.waker().clone();
-            locked(&self.shared.task).clone_from(cx.waker());
+            self.move_to(cx.waker());
         }
+        match self.shared.state.load(Ordering::Acquire) {
+            IDLE => Poll::Pending,
+            _ => self.run(cx, poll),
+        }
+    }
+
+    #[cold]
+    fn move_to(&mut self, task: &Waker) {
+        self.task = task.clone();
+        locked(&self.shared.task).clone_from(task);
+    }
+
+    fn run<T>(
+        &self,
+        cx: &mut Context<'_>,
+        mut poll: impl FnMut(&mut Context<'_>) -> Poll<T>,
+    ) -> Poll<T> {
         let state = &self.shared.state;
-        if state.load(Ordering::Acquire) == IDLE {
-            return Poll::Pending;
-        }
         for _ in 0..POLLS_MAX {
             // A swap, unlike a store, also sees what the latest waker has written.
             state.swap(RUNNING, Ordering::AcqRel);

@@ -106,10 +106,13 @@ fn message(task: &v1::NewTask, sent: Option<&RawTask>) -> Bytes {
         None | Some(RawTask::Absent) => return task.encode_to_vec().into(),
         Some(RawTask::Parts(parts)) => Carried::of(parts),
         Some(RawTask::Whole(message)) => {
-            let carried = Carried::of(message);
             let labels: usize = task.labels.iter().map(String::len).sum();
-            let counted = task.payload.len() + labels + carried.bytes().len();
-            if message.len() <= counted + TASK_MESSAGE_BYTES_BESIDE {
+            let allowed = task.payload.len() + labels + TASK_MESSAGE_BYTES_BESIDE;
+            if message.len() <= allowed {
+                return message.clone();
+            }
+            let carried = Carried::of(message);
+            if message.len() <= allowed + carried.bytes().len() {
                 return message.clone();
             }
             carried

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::TryFutureExt;
-use futures::future::Either;
+use futures::future::{BoxFuture, Either};
 use http::request::Parts;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -180,19 +180,21 @@ impl Dispatcher {
 
     /// Runs an operation on an encoded request. Reads and large requests may use much CPU, so they are spawned off the
     /// connection's task.
-    pub async fn serve(
+    pub fn serve(
         &self,
         operation: &'static Operation,
         request: Bytes,
         deadline: Deadline,
-    ) -> ApiResult<Vec<u8>> {
-        if !operation.is_read() && request.len() <= INLINE_BYTES_MAX {
-            return (operation.serve)(self, request, deadline).await;
+    ) -> BoxFuture<'_, ApiResult<Vec<u8>>> {
+        if !operation.is_read && request.len() <= INLINE_BYTES_MAX {
+            return (operation.serve)(self, request, deadline);
         }
         let dispatcher = self.clone();
         let call = async move { (operation.serve)(&dispatcher, request, deadline).await };
-        let served = AbortOnDropHandle::new(tokio::spawn(call)).await;
-        served.unwrap_or_else(|_| Err(Problem::internal("the request handler was aborted")))
+        Box::pin(async move {
+            let served = AbortOnDropHandle::new(tokio::spawn(call)).await;
+            served.unwrap_or_else(|_| Err(Problem::internal("the request handler was aborted")))
+        })
     }
 
     /// Runs an operation on a decoded request. `sent` has its new tasks as encoded, and the result includes the

@@ -232,6 +232,9 @@ pub struct Operation {
     pub routes: Vec<Route>,
     /// Takes an encoded request and returns the encoded response.
     pub serve: Serve,
+    pub is_read: bool,
+    /// Whether this is a write whose response is only a few bytes.
+    pub has_small_response: bool,
     /// Whether the request must be scanned for unknown fields.
     needs_scan: bool,
 }
@@ -267,42 +270,37 @@ type Serve = for<'a> fn(&'a Dispatcher, Bytes, Deadline) -> BoxFuture<'a, ApiRes
 
 impl Operation {
     fn new<Q: Call>(routes: Vec<Route>) -> Operation {
+        let grpc = protocol::method(Q::NAME);
+        let response = protocol::message(<Q::Response as Name>::NAME);
+        let is_read = grpc.is_some_and(|grpc| grpc.is_read)
+            || routes.iter().all(|route| route.method == Method::GET);
+        let is_small = |field: &protocol::Field| {
+            !field.is_list && !matches!(field.kind, Kind::Bytes { .. } | Kind::Message(_))
+        };
         Operation {
             name: snake_case(Q::NAME.trim_end_matches("Request")),
-            grpc: protocol::method(Q::NAME),
+            grpc,
             request: protocol::message(Q::NAME),
-            response: protocol::message(<Q::Response as Name>::NAME),
+            response,
             routes,
             serve: serve::<Q>,
+            is_read,
+            has_small_response: !is_read && response.fields.iter().all(is_small),
             needs_scan: unknown_fields::needs_scan(protocol::message(Q::NAME)),
         }
     }
 
-    pub fn by_grpc_path(path: &str) -> Option<&'static Operation> {
-        static BY_PATH: LazyLock<HashMap<&str, &Operation, RandomState>> = LazyLock::new(|| {
-            let paths = all().filter_map(|operation| Some((operation.grpc?.path, operation)));
+    pub fn by_grpc_path(path: &[u8]) -> Option<&'static Operation> {
+        static BY_PATH: LazyLock<HashMap<&[u8], &Operation, RandomState>> = LazyLock::new(|| {
+            let paths = all().filter_map(|it| Some((it.grpc?.path.as_bytes(), it)));
             paths.collect()
         });
         BY_PATH.get(path).copied()
     }
 
-    pub fn is_read(&self) -> bool {
-        self.grpc.is_some_and(|grpc| grpc.is_read)
-            || self.routes.iter().all(|route| route.method == Method::GET)
-    }
-
     /// The description for the OpenAPI document.
     pub fn about(&self) -> &str {
         self.grpc.map_or(self.request.about, |grpc| grpc.about)
-    }
-
-    /// Whether this is a write whose response is only a few bytes.
-    pub fn has_small_response(&self) -> bool {
-        let is_small = |field: &protocol::Field| {
-            let is_large = matches!(field.kind, Kind::Bytes { .. } | Kind::Message(_));
-            !field.is_list && !is_large
-        };
-        !self.is_read() && self.response.fields.iter().all(is_small)
     }
 }
 
@@ -350,22 +348,22 @@ mod tests {
             let names = all().filter(|row| holds(row)).map(|row| row.name.as_str());
             names.collect::<Vec<_>>()
         };
-        assert!(of(Operation::is_read).starts_with(&["get", "list", "queue_stats"]));
-        let brief = of(Operation::has_small_response);
+        assert!(of(|it| it.is_read).starts_with(&["get", "list", "queue_stats"]));
+        let brief = of(|it| it.has_small_response);
         assert!(brief.starts_with(&["create", "extend", "complete", "fail", "release"]));
         assert!(!brief.contains(&"claim") && !brief.contains(&"settle_batch"));
         assert!(brief.contains(&"put_record") && brief.contains(&"acquire_record"));
-        let reads = of(Operation::is_read);
+        let reads = of(|it| it.is_read);
         assert!(reads.contains(&"get_records") && reads.contains(&"changes"));
         assert!(!reads.contains(&"write"));
-        let batch = Operation::by_grpc_path("/taskstore.v1.Tasks/CreateBatch").unwrap();
+        let batch = Operation::by_grpc_path(b"/taskstore.v1.Tasks/CreateBatch").unwrap();
         assert_eq!(batch.name, "create_batch");
     }
     #[test]
     fn every_grpc_method_has_an_operation() {
         for method in protocol::all_methods() {
             assert!(
-                Operation::by_grpc_path(method.path).is_some(),
+                Operation::by_grpc_path(method.path.as_bytes()).is_some(),
                 "{}",
                 method.path
             );

@@ -67,7 +67,7 @@ fn check(rules: &v1::QueueRules) -> ApiResult<()> {
 
 pub fn queue(response: Response) -> ApiResult<v1::Queue> {
     expect_response!(response,
-        Response::Queue(Encoded(queue)) => queue,
+        Response::Queue(queue) => queue.0,
         Response::Outcome(Outcome::Queue(result)) => result?.0,
     )
 }

@@ -9,7 +9,7 @@ use super::page_token;
 use crate::error::{ApiResult, Problem};
 use service::request::{List, MemberView, Response};
 use state::commands::{Created, Outcome, Settled};
-use state::model::{Encoded, Rejection};
+use state::model::Rejection;
 use state::query::QueueFilter;
 
 /// Matches the expected variants of a response. Any other is an internal error.
@@ -36,7 +36,7 @@ fn one<T>(results: Vec<T>) -> ApiResult<T> {
 
 fn create_response(created: Created) -> v1::CreateResponse {
     v1::CreateResponse {
-        id: created.id.to_string(),
+        id: created.id.to_text(),
         revision: created.revision,
         existed: created.existed,
     }
@@ -180,7 +180,7 @@ pub fn list(response: Response, list: &List) -> ApiResult<v1::ListResponse> {
 }
 
 pub fn queue_stats(response: Response) -> ApiResult<v1::QueueStatsResponse> {
-    expect_response!(response, Response::Queue(Encoded(queue)) => queue.stats.unwrap_or_default())
+    expect_response!(response, Response::Queue(queue) => queue.0.stats.unwrap_or_default())
 }
 
 pub fn list_queues(response: Response, filter: &QueueFilter) -> ApiResult<v1::ListQueuesResponse> {

@@ -1,6 +1,7 @@
 //! Backpressure for clients that do not read their responses. Limits the memory of unread responses per connection and
 //! in total. Otherwise a client could pipeline a thousand requests and make the member buffer every response.
 
+use std::borrow::Borrow;
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -40,6 +41,14 @@ impl ResponsePermit {
     pub fn join(&mut self, mut other: ResponsePermit) {
         self.bytes += std::mem::take(&mut other.bytes);
     }
+
+    /// Returns a short response as one chunk, which holds the permit until it is sent.
+    pub fn into_chunk(self, bytes: Vec<u8>) -> Bytes {
+        Bytes::from_owner(Chunk {
+            bytes,
+            permit: self,
+        })
+    }
 }
 
 impl Drop for ResponsePermit {
@@ -50,21 +59,21 @@ impl Drop for ResponsePermit {
     }
 }
 
-struct Chunk {
-    bytes: Bytes,
-    permit: Arc<ResponsePermit>,
+struct Chunk<B, P: Borrow<ResponsePermit>> {
+    bytes: B,
+    permit: P,
 }
 
-impl AsRef<[u8]> for Chunk {
+impl<B: AsRef<[u8]>, P: Borrow<ResponsePermit>> AsRef<[u8]> for Chunk<B, P> {
     fn as_ref(&self) -> &[u8] {
-        &self.bytes
+        self.bytes.as_ref()
     }
 }
 
-impl Drop for Chunk {
+impl<B, P: Borrow<ResponsePermit>> Drop for Chunk<B, P> {
     fn drop(&mut self) {
-        let taken = &self.permit.connection.chunks_sent;
-        taken.fetch_add(1, Ordering::Relaxed);
+        let sent = &self.permit.borrow().connection.chunks_sent;
+        sent.fetch_add(1, Ordering::Relaxed);
     }
 }
 

@@ -1,24 +1,29 @@
-//! Write coalescing. Without it, HTTP/2 sends the tail of each larger response in a separate packet.
+//! The stream of a connection, with write coalescing. Without that, HTTP/2 sends the tail of each larger response in a separate packet.
 
 use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 
-use bytes::{Buf, BytesMut};
+use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-
-use super::preface::PrefaceTimeout;
+use tokio::time::Instant;
 
 /// Larger writes bypass the buffer.
 const BUFFER_BYTES_MAX: usize = 16 << 10;
+const IDLE_BUFFER_BYTES: usize = 2 << 10;
 
 /// Clones share the stream.
 pub struct Coalescing<S>(Arc<Mutex<Inner<S>>>);
 
 struct Inner<S> {
-    reader: PrefaceTimeout<S>,
-    buffer: BytesMut,
+    stream: S,
+    /// Bytes that were already read from `stream`.
+    unread: Bytes,
+    last_read_at: Instant,
+    buffer: Vec<u8>,
+    /// How much of `buffer` is written.
+    written: usize,
     /// Whether the inner stream may have buffered data.
     is_unflushed: bool,
 }
@@ -29,28 +34,38 @@ impl<S> Clone for Coalescing<S> {
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Coalescing<S> {
-    pub fn new(reader: PrefaceTimeout<S>) -> Coalescing<S> {
+impl<S> Coalescing<S> {
+    /// Reads return `unread` first.
+    pub fn new(stream: S, unread: Bytes) -> Coalescing<S> {
         Coalescing(Arc::new(Mutex::new(Inner {
-            reader,
-            buffer: BytesMut::new(),
+            stream,
+            unread,
+            last_read_at: Instant::now(),
+            buffer: Vec::new(),
+            written: 0,
             is_unflushed: false,
         })))
     }
 
+    pub fn last_read_at(&self) -> Instant {
+        self.lock().last_read_at
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Inner<S>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<S: AsyncWrite + Unpin> Coalescing<S> {
     /// Writes and flushes the buffer.
     pub fn poll_send(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut inner = self.lock();
         ready!(inner.poll_drain(cx))?;
         if inner.is_unflushed {
-            ready!(Pin::new(&mut inner.reader.stream).poll_flush(cx))?;
+            ready!(Pin::new(&mut inner.stream).poll_flush(cx))?;
             inner.is_unflushed = false;
         }
         Poll::Ready(Ok(()))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Inner<S>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -60,15 +75,16 @@ impl<S: AsyncWrite + Unpin> Inner<S> {
             return Poll::Ready(Ok(()));
         }
         self.is_unflushed = true;
-        while !self.buffer.is_empty() {
-            let written = ready!(Pin::new(&mut self.reader.stream).poll_write(cx, &self.buffer))?;
-            if written == 0 {
-                return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
+        while self.written < self.buffer.len() {
+            let rest = &self.buffer[self.written..];
+            match ready!(Pin::new(&mut self.stream).poll_write(cx, rest))? {
+                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                more => self.written += more,
             }
-            self.buffer.advance(written);
         }
-        // Idle connections keep no buffer.
-        self.buffer = BytesMut::new();
+        self.written = 0;
+        self.buffer.clear();
+        self.buffer.shrink_to(IDLE_BUFFER_BYTES);
         Poll::Ready(Ok(()))
     }
 }
@@ -79,7 +95,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Coalescing<S> {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.lock().reader).poll_read(cx, buffer)
+        let mut inner = self.lock();
+        if !inner.unread.is_empty() {
+            let length = inner.unread.len().min(buffer.remaining());
+            buffer.put_slice(&inner.unread.split_to(length));
+            return Poll::Ready(Ok(()));
+        }
+        ready!(Pin::new(&mut inner.stream).poll_read(cx, buffer))?;
+        inner.last_read_at = Instant::now();
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -104,8 +128,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Coalescing<S> {
         }
         if more > BUFFER_BYTES_MAX {
             inner.is_unflushed = true;
-            return Pin::new(&mut inner.reader.stream).poll_write_vectored(cx, bytes);
+            return Pin::new(&mut inner.stream).poll_write_vectored(cx, bytes);
         }
+        inner.buffer.reserve(more);
         for slice in bytes {
             inner.buffer.extend_from_slice(slice);
         }
@@ -113,7 +138,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Coalescing<S> {
     }
 
     fn is_write_vectored(&self) -> bool {
-        self.lock().reader.stream.is_write_vectored()
+        self.lock().stream.is_write_vectored()
     }
 
     /// Does nothing: `poll_send` flushes.
@@ -124,7 +149,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Coalescing<S> {
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut inner = self.lock();
         ready!(inner.poll_drain(cx))?;
-        Pin::new(&mut inner.reader.stream).poll_shutdown(cx)
+        Pin::new(&mut inner.stream).poll_shutdown(cx)
     }
 }
 
@@ -139,7 +164,7 @@ mod tests {
     #[tokio::test]
     async fn small_writes_are_buffered_and_large_ones_are_not() {
         let (near, mut far) = tokio::io::duplex(1 << 20);
-        let mut stream = Coalescing::new(PrefaceTimeout::new(near, Duration::from_secs(60)));
+        let mut stream = Coalescing::new(near, Bytes::new());
         let mut received = vec![0; 1 << 20];
         stream.write_all(b"head").await.unwrap();
         stream.flush().await.unwrap();

@@ -2,19 +2,14 @@
 //! headers, streams and idle time.
 
 use std::collections::VecDeque;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::Request;
-use hyper::body::Incoming;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
-use hyper_util::server::conn::auto::Builder;
+use axum::BoxError;
+use http::Version;
 use prometheus_client::metrics::counter::Counter;
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
-use taskstore_api::frames;
 use taskstore_api::quiet::until_quiet;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
@@ -22,31 +17,17 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
-use tower::ServiceExt;
 
 use super::backpressure::STALL_TIMEOUT;
 use super::coalesce::Coalescing;
-use super::connection::{self, ConnectionExecutor};
-use super::preface::PrefaceTimeout;
-use crate::protocol;
-use limits::{CONNECTION_REQUESTS_MAX, REQUEST_HEADER_BYTES_MAX};
+use super::connection::ConnectionState;
+use super::http2::KeepAlive;
+use super::{http1, http2, preface};
 use service::metrics::Gauge;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a client may take to reveal its HTTP version.
 const PREFACE_TIMEOUT: Duration = Duration::from_secs(20);
-/// For HTTP/1. Also the idle timeout between requests.
-const HEADERS_TIMEOUT: Duration = Duration::from_secs(75);
-/// HTTP/2 pings.
-const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
-const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(10);
-/// With the default of 64 KiB, a 1 MiB payload would take sixteen round trips.
-const STREAM_WINDOW_BYTES: u32 = 2 << 20;
-const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
-const FRAME_BYTES_MAX: u32 = 128 << 10;
-const SEND_BUFFER_BYTES: usize = 1 << 20;
-/// Must be large enough for the headers.
-const HTTP1_BUFFER_BYTES: usize = 64 << 10;
 /// `accept` mostly fails for lack of file descriptors, so an immediate retry would spin.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
@@ -196,35 +177,10 @@ impl Connection {
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
         certificate: Option<String>,
     ) {
-        let (state, executor, task) = connection::open(self.stop);
-        if let Some(name) = certificate {
-            let _ = state.certificate.set(name);
-        }
-        let builder = builder(executor.clone());
-        let (router, request_state) = (self.router, state.clone());
-        let service = service_fn(move |mut request: Request<Incoming>| {
-            let path = request.uri().path();
-            // gRPC calls are cheap enough for the connection's own task. JSON and admin requests could block its other
-            // requests.
-            let is_grpc = protocol::all_methods().iter().any(|it| it.path == path);
-            executor.run_next_locally(is_grpc || path == frames::PATH);
-            request.extensions_mut().insert(request_state.clone());
-            router.clone().oneshot(request)
-        });
-        let stream = Coalescing::new(PrefaceTimeout::new(stream, PREFACE_TIMEOUT));
-        let connection = builder.serve_connection(TokioIo::new(stream.clone()), service);
-        let connection = async {
-            let mut connection = pin!(connection);
-            tokio::select! {
-                biased;
-                () = until_quiet(state.stop.cancelled()) => connection.as_mut().graceful_shutdown(),
-                ended = connection.as_mut() => return ended,
-            }
-            connection.await
-        };
+        let state = Arc::new(ConnectionState::new(self.stop, certificate));
         tokio::select! {
             biased;
-            ended = task.run(connection, stream) => {
+            ended = serve_http(stream, self.router, &state) => {
                 if let Err(error) = ended {
                     tracing::debug!(%error, "connection closed with an error");
                 }
@@ -235,68 +191,25 @@ impl Connection {
     }
 }
 
+async fn serve_http(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    router: axum::Router,
+    state: &Arc<ConnectionState>,
+) -> Result<(), BoxError> {
+    let (version, unread) = tokio::select! {
+        biased;
+        detected = preface::detect(&mut stream, PREFACE_TIMEOUT) => detected?,
+        () = state.stop.cancelled() => return Ok(()),
+    };
+    let stream = Coalescing::new(stream, unread);
+    match version {
+        Version::HTTP_2 => Ok(http2::serve(stream, router, state, KeepAlive::DEFAULT).await?),
+        _ => Ok(http1::serve(stream, router, state).await?),
+    }
+}
+
 fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
     let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
     let name = certificate.subject().iter_common_name().next()?;
     name.as_str().ok().map(str::to_owned)
-}
-
-fn builder(executor: ConnectionExecutor) -> Builder<ConnectionExecutor> {
-    let mut builder = Builder::new(executor);
-    builder
-        .http1()
-        .timer(TokioTimer::new())
-        .header_read_timeout(HEADERS_TIMEOUT)
-        .max_buf_size(HTTP1_BUFFER_BYTES);
-    builder
-        .http2()
-        .timer(TokioTimer::new())
-        .initial_stream_window_size(STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-        .max_frame_size(FRAME_BYTES_MAX)
-        .max_send_buf_size(SEND_BUFFER_BYTES)
-        .max_header_list_size(REQUEST_HEADER_BYTES_MAX as u32)
-        .max_concurrent_streams(CONNECTION_REQUESTS_MAX)
-        .keep_alive_interval(KEEP_ALIVE_INTERVAL)
-        .keep_alive_timeout(KEEP_ALIVE_TIMEOUT);
-    builder
-}
-
-#[cfg(test)]
-mod tests {
-    use tokio::io::AsyncWriteExt;
-
-    use super::*;
-    use crate::net::preface::HTTP2_PREFACE;
-
-    const SHORT: Duration = Duration::from_millis(50);
-    const LONG: Duration = Duration::from_secs(60);
-
-    /// Returns whether a connection that sends only `bytes` is closed within `within`.
-    async fn closes(bytes: &[u8], limit: Duration, within: Duration) -> bool {
-        let (mut client, server) = tokio::io::duplex(1 << 10);
-        client.write_all(bytes).await.unwrap();
-        let (_, executor, task) = connection::open(CancellationToken::new());
-        let router = axum::Router::new();
-        let service = service_fn(|request: Request<Incoming>| router.clone().oneshot(request));
-        let stream = Coalescing::new(PrefaceTimeout::new(server, limit));
-        let builder = builder(executor);
-        let connection = builder.serve_connection(TokioIo::new(stream.clone()), service);
-        let served = task.run(connection, stream);
-        tokio::time::timeout(within, served).await.is_ok()
-    }
-
-    #[tokio::test]
-    async fn a_connection_without_a_preface_times_out() {
-        for bytes in [&b""[..], b"PRI * HTTP/2.0\r\n"] {
-            assert!(closes(bytes, SHORT, LONG).await, "{bytes:?}");
-        }
-    }
-
-    #[tokio::test]
-    async fn the_preface_timeout_ends_once_the_version_is_known() {
-        for bytes in [&b"GET / HT"[..], HTTP2_PREFACE] {
-            assert!(!closes(bytes, SHORT, 4 * SHORT).await, "{bytes:?}");
-        }
-    }
 }

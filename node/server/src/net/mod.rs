@@ -4,6 +4,8 @@ pub(crate) mod backpressure;
 pub(crate) mod body;
 mod coalesce;
 pub(crate) mod connection;
+mod http1;
+pub(crate) mod http2;
 pub mod listen;
 mod preface;
 pub mod tls;

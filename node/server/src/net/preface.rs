@@ -1,73 +1,67 @@
-//! A timeout for HTTP version detection, which hyper does not limit.
+//! Detects the HTTP version from the first bytes of a connection.
 
 use std::io;
-use std::pin::Pin;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
-use tokio::io::{AsyncRead, ReadBuf};
-use tokio::time::Sleep;
+use bytes::Bytes;
+use http::Version;
+use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::time::{Instant, timeout_at};
 
 pub const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// Fails reads if the client does not reveal its HTTP version in time. After that, the timeouts of that version apply.
-pub struct PrefaceTimeout<S> {
-    pub stream: S,
-    /// The number of HTTP/2 preface bytes read, and the timer. `None` once the version is known.
-    pending: Option<(usize, Pin<Box<Sleep>>)>,
-}
-
-impl<S> PrefaceTimeout<S> {
-    pub fn new(stream: S, limit: Duration) -> PrefaceTimeout<S> {
-        PrefaceTimeout {
-            stream,
-            pending: Some((0, Box::pin(tokio::time::sleep(limit)))),
+/// Returns the version, and the bytes that were read to detect it.
+pub async fn detect(
+    stream: &mut (impl AsyncRead + Unpin),
+    limit: Duration,
+) -> io::Result<(Version, Bytes)> {
+    let (mut buffer, mut length) = ([0; HTTP2_PREFACE.len()], 0);
+    let deadline = Instant::now() + limit;
+    let version = loop {
+        match timeout_at(deadline, stream.read(&mut buffer[length..])).await?? {
+            0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+            more => length += more,
         }
-    }
-
-    fn advance(&mut self, bytes: &[u8]) {
-        let Some((pending, _)) = &mut self.pending else {
-            return;
-        };
-        let rest = &HTTP2_PREFACE[*pending..];
-        match rest.starts_with(bytes) && rest.len() > bytes.len() {
-            true => *pending += bytes.len(),
-            false => self.pending = None,
+        if !HTTP2_PREFACE.starts_with(&buffer[..length]) {
+            break Version::HTTP_11;
         }
-    }
-}
-
-impl<S: AsyncRead + Unpin> AsyncRead for PrefaceTimeout<S> {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        let before = buffer.filled().len();
-        let read = Pin::new(&mut self.stream).poll_read(cx, buffer);
-        match (read, &mut self.pending) {
-            (Poll::Pending, Some((_, limit))) => {
-                let expired = limit.as_mut().poll(cx);
-                expired.map(|()| Err(io::ErrorKind::TimedOut.into()))
-            }
-            (read, _) => {
-                self.advance(&buffer.filled()[before..]);
-                read
-            }
+        if length == HTTP2_PREFACE.len() {
+            break Version::HTTP_2;
         }
-    }
+    };
+    Ok((version, Bytes::copy_from_slice(&buffer[..length])))
 }
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::AsyncReadExt;
+    use tokio::io::AsyncWriteExt;
 
     use super::*;
 
     #[tokio::test]
-    async fn bytes_that_are_not_the_preface_stop_the_timer() {
-        let mut stream = PrefaceTimeout::new(&b"PRI * GET"[..], Duration::from_secs(60));
-        stream.read_to_end(&mut Vec::new()).await.unwrap();
-        assert!(stream.pending.is_none());
+    async fn a_connection_without_a_preface_times_out() {
+        for bytes in [&b""[..], b"PRI * HTTP/2.0\r\n"] {
+            let (mut client, mut server) = tokio::io::duplex(1 << 10);
+            client.write_all(bytes).await.unwrap();
+            let detected = detect(&mut server, Duration::from_millis(1)).await;
+            assert_eq!(detected.unwrap_err().kind(), io::ErrorKind::TimedOut);
+        }
+    }
+
+    #[tokio::test]
+    async fn the_version_is_detected_wherever_the_bytes_are_split() {
+        let cases = [
+            (HTTP2_PREFACE, Version::HTTP_2),
+            (b"PRI * GET", Version::HTTP_11),
+        ];
+        for (bytes, expected) in cases {
+            for at in 0..=bytes.len() {
+                let mut stream = (&bytes[..at]).chain(&bytes[at..]);
+                let (version, first) = detect(&mut stream, Duration::from_secs(60)).await.unwrap();
+                let mut all = first.to_vec();
+                stream.read_to_end(&mut all).await.unwrap();
+                assert_eq!((version, &all[..]), (expected, bytes), "split at {at}");
+            }
+        }
     }
 }

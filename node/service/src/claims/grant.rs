@@ -4,6 +4,7 @@
 //! cannot know which one still has a caller, and gives all of them the same tasks. The last call to end releases the
 //! tasks, unless one of the calls delivered them.
 
+use std::hash::{BuildHasher, Hash, Hasher};
 use std::sync::{Arc, Mutex};
 
 use crate::proposer::Proposer;
@@ -11,8 +12,18 @@ use crate::{FastMap, lock};
 use state::commands::{Claim, Claimed, Command, Lease, Settle, SettleAction};
 use state::model::Name;
 
-/// A namespace and a claim id.
-pub type ClaimKey = (Name, Arc<str>);
+/// A namespace and a claim id. A claim looks up its key about ten times, so the key is hashed only once.
+#[derive(Clone, PartialEq, Eq)]
+pub struct ClaimKey {
+    hash: u64,
+    claim: Arc<(Name, String)>,
+}
+
+impl Hash for ClaimKey {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        state.write_u64(self.hash);
+    }
+}
 
 pub struct Calls {
     open: Mutex<FastMap<ClaimKey, Open>>,
@@ -59,8 +70,11 @@ impl Calls {
     }
 
     pub fn begin(self: &Arc<Self>, claim: &Claim) -> Call {
-        let claim: ClaimKey = (claim.namespace.clone(), claim.claim_id.as_str().into());
-        lock(&self.open).entry(claim.clone()).or_default().calls += 1;
+        let claim = Arc::new((claim.namespace.clone(), claim.claim_id.clone()));
+        let mut open = lock(&self.open);
+        let hash = open.hasher().hash_one(&claim);
+        let claim = ClaimKey { hash, claim };
+        open.entry(claim.clone()).or_default().calls += 1;
         Call {
             claim,
             calls: self.clone(),

@@ -57,7 +57,7 @@ impl Service {
                 let queue = self
                     .state
                     .read(|state| state.queue(namespace, queue, now_ms()));
-                Ok(Response::Queue(Encoded(queue)))
+                Ok(Response::queue(queue))
             }
             Request::GetRecords { namespace, keys } => {
                 let records = self.state.read(|state| get_records(state, namespace, keys));

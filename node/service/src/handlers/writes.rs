@@ -159,7 +159,7 @@ impl Service {
             let left = self
                 .state
                 .read(|state| state.queue(namespace, queue, now_ms()));
-            return Ok(Outcome::Queue(Ok(Encoded(left))));
+            return Ok(Outcome::Queue(Ok(Box::new(Encoded(left)))));
         }
         let set = |change| {
             Command::ConfigureQueue(ConfigureQueue {
@@ -196,7 +196,7 @@ impl Service {
         let grant = grant.map_err(commit_timeout)?.map_err(stopping)??;
         if grant.is_empty() && !grant.committed {
             // A newer leader may have tasks that this member has not seen.
-            self.confirm(deadline).await?;
+            Box::pin(self.confirm(deadline)).await?;
         }
         let mut tasks = Vec::with_capacity(grant.tasks().len());
         self.state

@@ -110,10 +110,10 @@ fn queues_and_acquires_use_the_legacy_format_below_level_5() {
         })
     };
     let queue = |stats| {
-        Response::Queue(Encoded(v1::Queue {
+        Response::queue(v1::Queue {
             stats,
             ..Default::default()
-        }))
+        })
     };
     is_translated(queue(stats(0, 0)), 1, Response::LegacyStats(counters));
     is_translated(queue(stats(14, 0)), 2, Response::LegacyCounts(counters, 14));

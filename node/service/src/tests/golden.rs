@@ -7,7 +7,7 @@ use crate::legacy;
 use crate::request::*;
 use state::commands::{Claimed, Command, Condition, Delete, Effect, Outcome, Write, WriteResult};
 use state::legacy::{LegacyCounters, LegacyTask};
-use state::model::{Caller, Carried, Encoded, Key, Rejection, TaskState, TaskView, Token};
+use state::model::{Caller, Carried, Key, Rejection, TaskState, TaskView, Token};
 use state::query::{QueueCursor, QueueFilter, Record, Selection, TaskPage};
 use state::testing::golden::Golden;
 use state::testing::{claim_of, id, name};
@@ -231,7 +231,7 @@ fn of_level_3(golden: &mut Golden) {
         paused: true,
         ..v1::Queue::default()
     };
-    golden.line("3/answer/queue", ok(Response::Queue(Encoded(queue))));
+    golden.line("3/answer/queue", ok(Response::queue(queue)));
     let first = Box::new(Response::LegacyTask(Box::new(task())));
     let more = Response::LegacyExtended(first, vec![Bytes::from_static(&[1, 2])]);
     golden.line("3/answer/more", ok(more));
@@ -315,5 +315,6 @@ fn forwarded_requests_and_responses_keep_their_encoding() {
     of_level_2(&mut golden);
     of_level_3(&mut golden);
     of_level_5(&mut golden);
+    golden.line("6/error/sealed", Error::sealed());
     golden.check(include_str!("golden.txt"));
 }

@@ -86,7 +86,9 @@ impl State {
                 let checked = self.check_write(by, &write);
                 Outcome::Written(checked.and_then(|()| self.write(&write)))
             }
-            Command::ConfigureQueue(set) => Outcome::Queue(self.configure_queue(set).map(Encoded)),
+            Command::ConfigureQueue(set) => {
+                Outcome::Queue(self.configure_queue(set).map(Encoded).map(Box::new))
+            }
             Command::Schedule(change) => match self.check_schedule(by, &change) {
                 Ok(()) => self.change_schedules(change),
                 Err(rejection) => Outcome::Schedule(rejection),

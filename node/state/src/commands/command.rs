@@ -7,10 +7,14 @@ use taskstore_proto::v1;
 use super::{
     Claim, ConfigureQueue, Drain, Extend, ReserveMembers, ScheduleChange, Settle, TaskAction, Write,
 };
+use crate::format::encode_into;
 use crate::legacy::{LegacyCreate, LegacyCreateCommand};
 use crate::model::{
-    AccessRow, Caller, CreateTasks, Encoded, Links, Name, NewTask, TaskOptions, UniqueKey,
+    AccessRow, Caller, CreateTasks, Creation, Encoded, Links, Name, NewTask, TaskOptions, UniqueKey,
 };
+
+/// Enough for most commands, excluding payloads.
+const COMMAND_BYTES: usize = 256;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Entry {
@@ -96,8 +100,13 @@ impl Command {
     }
 
     pub fn encode(&self) -> Vec<u8> {
-        postcard::to_extend(self, Vec::with_capacity(256))
-            .expect("a command of plain values always encodes")
+        let tasks = match self.content() {
+            Command::CreateTasks(create) => create.tasks.iter().map(Creation::bytes).sum(),
+            _ => 0,
+        };
+        let mut encoded = Vec::with_capacity(COMMAND_BYTES + tasks);
+        encode_into(self, &mut encoded);
+        encoded
     }
 
     /// The tasks that the command may create. Used to recover their payloads from the log.

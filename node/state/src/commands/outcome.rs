@@ -26,7 +26,7 @@ pub enum Outcome {
     },
     Written(Result<WriteResult, WriteRejection>),
     /// The queue with its new settings.
-    Queue(Result<Encoded<v1::Queue>, Rejection>),
+    Queue(Result<Box<Encoded<v1::Queue>>, Rejection>),
     /// The schedule that was set, or the one that was deleted if it existed.
     Schedule(Result<Option<ScheduleRow>, Rejection>),
     /// The store is sealed or does not serve the namespace, so the command had no effect. Never sent to another member.

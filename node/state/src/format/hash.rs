@@ -4,9 +4,9 @@
 
 use std::borrow::Cow;
 
-use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_128;
 
+use super::encode::encode_into;
 use super::row::Row;
 use crate::model::{Meta, TaskRow};
 
@@ -22,8 +22,9 @@ pub struct RowsHash {
 
 impl RowsHash {
     pub fn meta(&mut self, meta: &Meta) {
-        let hash = xxh3_128(&append_encoded(meta, vec![META]));
-        self.sum = self.sum.wrapping_add(hash);
+        let mut bytes = vec![META];
+        encode_into(meta, &mut bytes);
+        self.sum = self.sum.wrapping_add(xxh3_128(&bytes));
     }
 
     pub fn row(&mut self, row: &Row<'_>) {
@@ -38,9 +39,8 @@ impl RowsHash {
 
 pub(crate) fn row_hash(row: &Row<'_>, scratch: &mut Vec<u8>) -> u128 {
     scratch.clear();
-    let mut bytes = append_encoded(row, std::mem::take(scratch));
-    bytes[0] += TABLES_FROM;
-    *scratch = bytes;
+    encode_into(row, scratch);
+    scratch[0] += TABLES_FROM;
     xxh3_128(scratch)
 }
 
@@ -51,8 +51,4 @@ impl TaskRow {
         self.hash = hash.to_le_bytes();
         hash
     }
-}
-
-fn append_encoded<T: Serialize>(value: &T, before: Vec<u8>) -> Vec<u8> {
-    postcard::to_extend(value, before).expect("rows are plain values and a Vec grows")
 }

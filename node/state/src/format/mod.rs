@@ -1,6 +1,7 @@
 //! The tables of the state, and how their rows are encoded and hashed. Snapshots and backups contain these bytes, so
 //! they never change for a released feature level.
 
+mod encode;
 mod hash;
 mod meta;
 mod record;
@@ -12,6 +13,7 @@ mod tables;
 mod task;
 mod task_table;
 
+pub(crate) use self::encode::encode_into;
 pub use self::hash::*;
 pub use self::record_order::*;
 pub use self::record_tables::*;

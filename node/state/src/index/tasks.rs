@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use xxhash_rust::xxh3::xxh3_64;
+
 use super::{IdAllocator, TaskIdIndex};
 use crate::format::TaskTable;
 use crate::model::{
@@ -10,6 +12,20 @@ use crate::model::{
     TaskRow, WallTime,
 };
 use crate::queue::QueueIndex;
+
+/// Sorted by hash, so that a lookup compares numbers instead of long, similar texts.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ClaimId {
+    hash: u64,
+    text: Arc<str>,
+}
+
+impl ClaimId {
+    fn new(text: Arc<str>) -> ClaimId {
+        let hash = xxh3_64(text.as_bytes());
+        ClaimId { hash, text }
+    }
+}
 
 #[derive(Default)]
 pub(crate) struct TaskIndex {
@@ -38,7 +54,7 @@ pub(crate) struct TaskIndex {
     pub ended_with_payload: BTreeSet<(WallTime, Seq)>,
     pub ended_payload_bytes: u64,
     /// Running tasks by (namespace, claim id, position in the response, seq).
-    pub claims: BTreeSet<(NamespaceId, Arc<str>, u32, Seq)>,
+    pub claims: BTreeSet<(NamespaceId, ClaimId, u32, Seq)>,
     /// Unfinished tasks with a unique key, by (queue, key, seq).
     pub keys: BTreeSet<(QueueId, Arc<str>, Seq)>,
     /// Queues in which a task may have become claimable since the last `take_ready_queues`.
@@ -142,11 +158,11 @@ impl TaskIndex {
 
     /// The running tasks of a claim, in the order of its first response.
     pub fn claimed(&self, namespace: NamespaceId, claim_id: &str) -> Vec<Seq> {
-        let claim_id: Arc<str> = claim_id.into();
-        let first = (namespace, claim_id.clone(), 0, Seq::MIN);
-        let last = (namespace, claim_id, u32::MAX, Seq::MAX);
+        let (hash, text) = (xxh3_64(claim_id.as_bytes()), Arc::default());
         self.claims
-            .range(first..=last)
+            .range((namespace, ClaimId { hash, text }, 0, Seq::MIN)..)
+            .take_while(|(of, id, ..)| *of == namespace && id.hash == hash)
+            .filter(|(_, id, ..)| *id.text == *claim_id)
             .map(|(_, _, _, seq)| *seq)
             .collect()
     }
@@ -154,7 +170,7 @@ impl TaskIndex {
     /// The namespaces that have running tasks.
     pub fn running_namespaces(&self) -> impl Iterator<Item = NamespaceId> {
         let first_from = |id: u32| {
-            let first = (NamespaceId(id), Arc::default(), 0, Seq::MIN);
+            let first = (NamespaceId(id), ClaimId::default(), 0, Seq::MIN);
             self.claims.range(first..).next().map(|(id, ..)| *id)
         };
         std::iter::successors(first_from(0), move |id| first_from(id.0 + 1))
@@ -212,7 +228,7 @@ impl TaskIndex {
                     self.ready_queues.insert(row.queue);
                 }
                 direction.entry(&mut self.leases, (running.deadline_ms, seq));
-                let claim_id = running.holder.claim_id.clone();
+                let claim_id = ClaimId::new(running.holder.claim_id.clone());
                 let claim = (queue.namespace, claim_id, running.position, seq);
                 direction.entry(&mut self.claims, claim);
             }

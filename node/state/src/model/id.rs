@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use derive_more::Display;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use uuid::Uuid;
 use uuid::fmt::Hyphenated;
 
@@ -30,19 +30,50 @@ macro_rules! texts {
                 fmt::Debug::fmt(&self.0, f)
             }
         }
+
+        impl<'de> Deserialize<'de> for $text {
+            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<$text, D::Error> {
+                deserializer.deserialize_str(SharedText).map($text)
+            }
+        }
     )+};
 }
 
 texts! { Name Key }
 
+/// Decodes an `Arc<str>` with one allocation. serde's own implementation needs two.
+struct SharedText;
+
+impl de::Visitor<'_> for SharedText {
+    type Value = Arc<str>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a string")
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Arc<str>, E> {
+        Ok(text.into())
+    }
+}
+
+/// Whether a name may contain a byte.
+const IN_NAMES: [bool; 256] = {
+    let (mut table, mut byte) = ([false; 256], 0);
+    while byte < u8::MAX {
+        table[byte as usize] = byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'.' | b'-');
+        byte += 1;
+    }
+    table
+};
+
 /// The name of a namespace, queue or schedule: `[A-Za-z0-9_][A-Za-z0-9._-]{0,62}`. This excludes `.` and `..`, which
 /// clients remove from URL paths, and names that look like command-line options.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize)]
 pub struct Name(Arc<str>);
 
 impl Name {
     pub fn parse(text: &str) -> Result<Name, Malformed> {
-        let allowed = |b: u8| b.is_ascii_alphanumeric() || b"_.-".contains(&b);
+        let allowed = |b: u8| IN_NAMES[usize::from(b)];
         let fits = (1..=NAME_CHARS_MAX).contains(&text.len());
         if fits && text.bytes().all(allowed) && !text.starts_with(['.', '-']) {
             return Ok(Name(text.into()));
@@ -120,6 +151,11 @@ impl TaskId {
         }
     }
 
+    /// Like `to_string`, but cheaper.
+    pub fn to_text(&self) -> String {
+        self.with_text(str::to_owned)
+    }
+
     fn with_text<T>(&self, then: impl FnOnce(&str) -> T) -> T {
         match &self.0 {
             IdRepr::Uuid(uuid) => then(hyphenated(uuid, &mut [0; Hyphenated::LENGTH])),
@@ -157,7 +193,7 @@ impl fmt::Display for TaskId {
 }
 
 /// A record key, unique within its namespace: 1 to 512 bytes of UTF-8 without control characters, sorted bytewise.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Display, Serialize)]
 pub struct Key(Arc<str>);
 
 impl Key {

@@ -18,9 +18,9 @@ impl State {
         let mut task = v1::Task {
             namespace: namespace.as_str().to_owned(),
             queue: queue.as_str().to_owned(),
-            id: row.id.to_string(),
-            kind: row.texts.kind.to_string(),
-            content_type: row.texts.content_type.to_string(),
+            id: row.id.to_text(),
+            kind: String::from(&*row.texts.kind),
+            content_type: String::from(&*row.texts.content_type),
             priority: row.priority.into(),
             not_before_ms: row.not_before_ms.0,
             lease_ms: row.lease_ms.into(),
@@ -46,7 +46,7 @@ impl State {
             let (waits_for, until_ms) = self.waits_for(row);
             (task.waits_for, task.waits_until_ms) = (waits_for.into(), until_ms.0);
             if let Some((running, _)) = history.phase.running() {
-                task.worker = running.holder.worker.to_string();
+                task.worker = String::from(&*running.holder.worker);
             }
         }
         if let Some(links) = self.tables.links.get(&seq) {

@@ -54,20 +54,23 @@ impl Store {
         if wanted.is_empty() {
             return Ok(payloads);
         }
-        let bytes = wanted.iter().map(|(_, payload)| payload.bytes).sum();
-        let bytes = PAYLOADS_READ_BYTES_MAX.min(bytes) as u32;
-        let room = self.shared.payload_room.clone().acquire_many_owned(bytes);
-        let room = Arc::new(room.await.map_err(io::Error::other)?);
         // Boxed, because this future would otherwise be moved with that of every claim.
-        let read = Box::pin(self.shared.on_disk("reading a payload", move || {
-            let read = |(index, payload)| Ok((index, cold.payload(&payload)?));
-            wanted.into_iter().map(read).collect::<io::Result<Vec<_>>>()
-        }));
-        for (index, payload) in read.await? {
-            let _room = room.clone();
-            payloads[index] = Some(Bytes::from_owner(PayloadRead { payload, _room }));
-        }
-        Ok(payloads)
+        Box::pin(async move {
+            let bytes = wanted.iter().map(|(_, payload)| payload.bytes).sum();
+            let bytes = PAYLOADS_READ_BYTES_MAX.min(bytes) as u32;
+            let room = self.shared.payload_room.clone().acquire_many_owned(bytes);
+            let room = Arc::new(room.await.map_err(io::Error::other)?);
+            let read = self.shared.on_disk("reading a payload", move || {
+                let read = |(index, payload)| Ok((index, cold.payload(&payload)?));
+                wanted.into_iter().map(read).collect::<io::Result<Vec<_>>>()
+            });
+            for (index, payload) in read.await? {
+                let _room = room.clone();
+                payloads[index] = Some(Bytes::from_owner(PayloadRead { payload, _room }));
+            }
+            Ok(payloads)
+        })
+        .await
     }
 
     /// Spills the oldest payloads while memory holds too many. If the disk is full they stay in memory, and once that

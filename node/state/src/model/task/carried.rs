@@ -7,7 +7,7 @@
 use std::iter;
 
 use bytes::Bytes;
-use prost::encoding::{DecodeContext, decode_key, key_len, skip_field};
+use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, key_len, skip_field};
 use prost::{DecodeError, Message};
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
@@ -56,7 +56,14 @@ pub fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
         // prost would allocate an error at the end of every message.
         let from_here = Some(message).filter(|rest| !rest.is_empty())?;
         let (number, wire_type) = decode_key(&mut message).ok()?;
-        skip_field(wire_type, number, &mut message, DecodeContext::default()).ok()?;
+        match wire_type {
+            // Most fields are of this type, and `skip_field` is slow.
+            WireType::LengthDelimited => {
+                let length = decode_varint(&mut message).ok()?.try_into().ok()?;
+                message = message.get(length..)?;
+            }
+            _ => skip_field(wire_type, number, &mut message, DecodeContext::default()).ok()?,
+        }
         Some((number, &from_here[..from_here.len() - message.len()]))
     })
 }

@@ -1,0 +1,310 @@
+//! The `Calls` service, which multiplexes many calls over one bidirectional gRPC stream.
+//!
+//! ```text
+//! request body ─▶ Session ─▶ InFlight ─▶ Outbox ─▶ response body
+//! ```
+
+mod envelope;
+mod in_flight;
+mod outbox;
+
+use std::borrow::Cow;
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::response::Response;
+use bytes::Bytes;
+use futures::FutureExt;
+use http::Version;
+use http::header::CONTENT_TYPE;
+use http_body::Body as _;
+use taskstore_api::STORE_HEADER;
+use taskstore_api::frames::Frames;
+use taskstore_api::quiet::Branch;
+use tokio::time::{Instant, sleep};
+use tonic::Status;
+
+use self::in_flight::{Call, InFlight};
+use self::outbox::Outbox;
+use crate::auth::Token;
+use crate::error::{ApiResult, Problem, Reason};
+use crate::handlers::dispatch::Deadline;
+use crate::handlers::operations::Operation;
+use crate::net::body::RequestPermit;
+use crate::net::connection::ConnectionState;
+use crate::net::http2::streaming_response;
+use crate::port::{self, ClientPort, REQUEST_TIMEOUT};
+use limits::{STREAM_CALLS_MAX, STREAM_REQUEST_BYTES_MAX, STREAMS_MAX};
+use service::Standing;
+
+/// A request plus its `CallRequest` envelope.
+const MESSAGE_BYTES_MAX: usize = STREAM_REQUEST_BYTES_MAX + (1 << 10);
+const RETRY_MS: u64 = 50;
+
+/// Accepts a stream. Its session starts once the response headers are sent.
+pub fn connect(
+    port: &Arc<ClientPort>,
+    request: Request,
+    standing: Standing,
+) -> ApiResult<Response> {
+    super::reject_idempotency_key(request.headers())?;
+    super::reject_compression(request.headers())?;
+    // On this code, clients fall back to unary calls.
+    let unavailable = |detail: String| Problem::new(Reason::FeatureNotActive, detail);
+    if request.version() != Version::HTTP_2 {
+        return Err(unavailable("a call stream requires HTTP/2".into()));
+    }
+    let connection = ConnectionState::of(&request);
+    let slot = connection.begin_stream().ok_or_else(|| {
+        unavailable(format!(
+            "limit exceeded: {STREAMS_MAX} call streams per connection"
+        ))
+    })?;
+    let store_id = port.dispatcher.store_id().parse();
+    let port = port.clone();
+    let mut response = streaming_response(move |writer| async move {
+        let _slot = slot;
+        let session = Session {
+            port: &port,
+            connection: &connection,
+            opened_as: standing,
+            requests: request.into_body(),
+            arrivals: Branch::default(),
+            frames: Frames::new(MESSAGE_BYTES_MAX),
+            partial: None,
+            token: None,
+            calls: InFlight::default(),
+            outbox: Outbox::new(writer),
+            phase: Phase::Open,
+        };
+        session.run().await
+    });
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, super::MEDIA_TYPE);
+    if let Ok(store_id) = store_id {
+        headers.insert(STORE_HEADER, store_id);
+    }
+    Ok(response)
+}
+
+/// After `Open`, the stream ends once the calls in flight have finished.
+enum Phase {
+    Open,
+    /// The member is stopping. New calls are rejected immediately, because one in flight may be a long poll.
+    Stopping,
+    /// The client has half-closed the stream or violated the protocol, so nothing more is read.
+    Ending(Status),
+}
+
+struct Session<'a> {
+    port: &'a ClientPort,
+    connection: &'a Arc<ConnectionState>,
+    opened_as: Standing,
+    requests: Body,
+    /// Polls `requests`.
+    arrivals: Branch,
+    frames: Frames,
+    /// Memory reserved for a partly received request.
+    partial: Option<RequestPermit>,
+    /// A token applies to all later calls, until the next one.
+    token: Option<Token>,
+    calls: InFlight<'a>,
+    outbox: Outbox,
+    phase: Phase,
+}
+
+impl<'a> Session<'a> {
+    async fn run(mut self) -> Result<(), h2::Error> {
+        let mut stopped = pin!(self.connection.stop.cancelled().fuse());
+        // One timer serves all calls. It fires no later than the timeout of the oldest.
+        let mut timeout = pin!(sleep(REQUEST_TIMEOUT));
+        let [mut stops, mut timer]: [Branch; 2] = Default::default();
+        poll_fn(|cx| {
+            let is_stopped = stops.poll(cx, |cx| stopped.as_mut().poll(cx)).is_ready();
+            if is_stopped && matches!(self.phase, Phase::Open) {
+                self.phase = Phase::Stopping;
+            }
+            while timer.poll(cx, |cx| timeout.as_mut().poll(cx)).is_ready() {
+                timeout.as_mut().reset(self.expire());
+            }
+            self.poll_calls(cx)
+        })
+        .await?;
+        self.outbox.finish(&match self.phase {
+            Phase::Ending(status) => status,
+            Phase::Open | Phase::Stopping => Status::ok(""),
+        })
+    }
+
+    /// Reads, runs and answers calls until the stream may end. Fails if the client is gone.
+    fn poll_calls(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), h2::Error>> {
+        self.calls.collect_woken(cx);
+        loop {
+            while let Some((call, result)) = self.calls.next_finished() {
+                self.respond(call, result);
+                if self.outbox.is_full() {
+                    self.outbox.flush()?;
+                }
+            }
+            self.outbox.flush()?;
+            if !matches!(self.phase, Phase::Open) && self.calls.is_empty() {
+                return Poll::Ready(Ok(()));
+            }
+            // Backpressure: read calls only while the client reads their responses.
+            ready!(self.outbox.poll_ready(cx))?;
+            if matches!(self.phase, Phase::Ending(_)) {
+                return Poll::Pending;
+            }
+            if !self.frames.has_rest() {
+                let requests = &mut self.requests;
+                match ready!(
+                    self.arrivals
+                        .poll(cx, |cx| Pin::new(&mut *requests).poll_frame(cx))
+                ) {
+                    Some(Ok(frame)) => self.frames.push(frame.into_data().unwrap_or_default()),
+                    Some(Err(_)) => return Poll::Ready(Err(h2::Reason::CANCEL.into())),
+                    None => self.phase = Phase::Ending(Status::ok("")),
+                }
+            }
+            if let Err(problem) = self.read_calls() {
+                self.phase = Phase::Ending(problem.into());
+            }
+        }
+    }
+
+    /// Starts the calls that have arrived. An error ends the stream.
+    fn read_calls(&mut self) -> ApiResult<()> {
+        let malformed = |error| Problem::malformed("message", error);
+        while self.frames.has_rest()
+            && !self.outbox.is_full()
+            && let Some(message) = self.frames.next_bytes().map_err(malformed)?
+        {
+            let call = envelope::Request::decode(&message).map_err(malformed)?;
+            if !call.token.is_empty() {
+                self.token = Some(Token::new(call.token));
+            }
+            if call.method.is_empty() {
+                drop(self.calls.remove(call.number));
+                continue;
+            }
+            if self.calls.contains(call.number) {
+                return Err(Problem::field("number", "is already in use"));
+            }
+            match self.start(&call, message.slice_ref(call.request)) {
+                Ok(call) => self.calls.insert(call),
+                Err(problem) => self.reject(call.number, problem),
+            }
+        }
+        let incomplete = self.frames.incomplete_bytes();
+        if incomplete != self.partial.as_ref().map_or(0, RequestPermit::bytes) {
+            self.partial = None;
+            self.partial = Some(self.port.requests.hold(incomplete)?);
+        }
+        Ok(())
+    }
+
+    fn start(&self, call: &envelope::Request, request: Bytes) -> ApiResult<Call<'a>> {
+        let (port, connection) = (self.port, self.connection);
+        if matches!(self.phase, Phase::Stopping) {
+            return Err(Problem::new(Reason::NotReady, "the member is stopping"));
+        }
+        let slot = connection.begin_call().ok_or_else(|| {
+            let detail = format!("limit exceeded: {STREAM_CALLS_MAX} calls in flight");
+            Problem::new(Reason::Quota, detail).retry_after_ms(RETRY_MS)
+        })?;
+        self.check_standing()?;
+        port::check_incarnation(port.incarnation, call.incarnation)?;
+        let operation = super::require_operation(Operation::by_grpc_path(call.method))?;
+        port.responses
+            .admit(operation.has_small_response, connection)?;
+        let permit = port.requests.hold(request.len())?;
+        let started = Instant::now();
+        let timeout = Some(call.timeout_ms).filter(|ms| *ms > 0);
+        let deadline = Deadline::since(started.into_std(), timeout.map(Duration::from_millis));
+        let credentials = || port::credentials(self.token.clone(), connection);
+        let response = match port.dispatcher.for_client(credentials) {
+            // The store has no access rules.
+            Cow::Borrowed(shared) => shared.serve(operation, request, deadline),
+            Cow::Owned(own) => {
+                own.authenticate(Some(operation))?;
+                Box::pin(async move { own.serve(operation, request, deadline).await })
+            }
+        };
+        Ok(Call {
+            number: call.number,
+            times_out_at: started + REQUEST_TIMEOUT,
+            is_read: operation.is_read,
+            response,
+            slot,
+            _request: permit,
+        })
+    }
+
+    fn check_standing(&self) -> ApiResult<()> {
+        let standing = self.port.dispatcher.standing();
+        // A client learns the incarnation only when it opens a stream, so it must reopen one that omitted it.
+        let is_outdated = standing == Standing::Confirmed && self.opened_as != standing;
+        if is_outdated || standing == Standing::Sealed {
+            self.connection.stop.cancel();
+        }
+        if is_outdated {
+            let detail = "the member has become ready; open a new stream";
+            return Err(Problem::new(Reason::NotReady, detail));
+        }
+        port::check_standing(standing)
+    }
+
+    /// Fails the calls that have timed out, and returns when the next one may.
+    fn expire(&mut self) -> Instant {
+        let now = Instant::now();
+        for number in self.calls.remove_expired(now) {
+            self.reject(number, port::timed_out());
+        }
+        self.calls.next_timeout().unwrap_or(now + REQUEST_TIMEOUT)
+    }
+
+    fn respond(&mut self, call: Call, result: ApiResult<Vec<u8>>) {
+        let budget = &self.port.responses;
+        let admitted = result.and_then(|answer| {
+            Ok((
+                budget.take(answer.len(), call.is_read, self.connection)?,
+                answer,
+            ))
+        });
+        match admitted {
+            Ok((permit, answer)) => {
+                let leader = self.port.dispatcher.leader();
+                let response = envelope::Response {
+                    number: call.number,
+                    answer: &answer,
+                    error: &[],
+                    leader: leader.as_deref().unwrap_or_default(),
+                };
+                self.outbox.push(&response, permit, Some(call.slot));
+            }
+            Err(problem) => self.reject(call.number, problem),
+        }
+    }
+
+    fn reject(&mut self, number: u64, problem: Problem) {
+        let status = Status::from(problem);
+        let error = status.details();
+        // Small responses always get a permit.
+        if let Ok(permit) = self.port.responses.take(error.len(), true, self.connection) {
+            let response = envelope::Response {
+                number,
+                error,
+                ..Default::default()
+            };
+            self.outbox.push(&response, permit, None);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

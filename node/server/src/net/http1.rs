@@ -1,0 +1,53 @@
+//! Serves an HTTP/1 connection.
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use http::Request;
+use hyper::body::Incoming;
+use hyper::server::conn::http1::Builder;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use taskstore_api::quiet::until_quiet;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tower::ServiceExt;
+
+use super::coalesce::Coalescing;
+use super::connection::ConnectionState;
+
+/// Also the idle timeout between requests.
+const HEADERS_TIMEOUT: Duration = Duration::from_secs(75);
+/// Must be large enough for the headers.
+const BUFFER_BYTES: usize = 64 << 10;
+
+/// Serves until the client disconnects, or until the last response after `state.stop`.
+pub async fn serve<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
+    stream: Coalescing<S>,
+    router: axum::Router,
+    state: &Arc<ConnectionState>,
+) -> Result<(), hyper::Error> {
+    let service = service_fn(|mut request: Request<Incoming>| {
+        request.extensions_mut().insert(state.clone());
+        router.clone().oneshot(request)
+    });
+    let connection = Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(HEADERS_TIMEOUT)
+        .max_buf_size(BUFFER_BYTES)
+        .serve_connection(TokioIo::new(stream.clone()), service);
+    let mut connection = pin!(connection);
+    let mut stopped = pin!(until_quiet(state.stop.cancelled()).fuse());
+    until_quiet(poll_fn(|cx| {
+        if stopped.as_mut().poll(cx).is_ready() {
+            connection.as_mut().graceful_shutdown();
+        }
+        let ended = connection.as_mut().poll(cx);
+        // The connection sees a write error on its next read.
+        let _ = stream.poll_send(cx);
+        ended
+    }))
+    .await
+}

@@ -1,0 +1,171 @@
+//! Tests flow control, cancellation, shutdown and keep-alive.
+
+use std::convert::Infallible;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use axum::body::Body;
+use axum::routing::{get, post};
+use bytes::Bytes;
+use futures::stream;
+use http::{HeaderMap, Request};
+use http_body::Frame;
+use http_body_util::StreamBody;
+use tokio::io::AsyncWriteExt;
+use tokio::sync::{Notify, mpsc};
+
+use super::testing::{Client, read_to_end};
+use super::*;
+use crate::net::backpressure::CHUNK_BYTES;
+use crate::net::preface::HTTP2_PREFACE;
+
+fn request(method: &str) -> Request<()> {
+    Request::builder()
+        .method(method)
+        .uri("http://store/")
+        .body(())
+        .unwrap()
+}
+
+fn route(handler: axum::routing::MethodRouter) -> axum::Router {
+    axum::Router::new().route("/", handler)
+}
+
+#[tokio::test]
+async fn bodies_larger_than_the_windows_arrive_whole() {
+    let echo = post(|body: Body| async { axum::body::to_bytes(body, usize::MAX).await.unwrap() });
+    let mut client = Client::connect(route(echo)).await;
+    let sent = Bytes::from_iter((0..=250).cycle().take(CONNECTION_WINDOW_BYTES as usize + 1));
+    let (response, mut body) = client.send(request("POST")).await;
+    body.send_data(sent.clone(), true).unwrap();
+    let (head, mut body) = response.await.unwrap().into_parts();
+    assert_eq!(head.headers["content-length"], sent.len().to_string());
+    assert!(head.headers.contains_key("date"));
+    assert!(read_to_end(&mut body).await.unwrap() == sent);
+}
+
+#[tokio::test]
+async fn small_requests_return_their_flow_control_credit() {
+    let mut client = Client::connect(route(post(|_: Bytes| async {}))).await;
+    let small = Bytes::from(vec![7; 2_000]);
+    for _ in 0..=CONNECTION_WINDOW_BYTES as usize / small.len() {
+        let (response, mut body) = client.send(request("POST")).await;
+        body.send_data(small.clone(), true).unwrap();
+        assert!(response.await.unwrap().status().is_success());
+    }
+}
+
+#[tokio::test]
+async fn a_body_ends_with_its_trailers_or_is_reset_on_an_error() {
+    let trailers = HeaderMap::from_iter([(http::header::ETAG, 7.into())]);
+    for last in [Ok(trailers), Err("failed")] {
+        let expected = last.clone().ok();
+        let handler = get(|| async {
+            let frames = [
+                Ok(Frame::data(Bytes::from("data"))),
+                last.map(Frame::trailers),
+            ];
+            Body::new(StreamBody::new(stream::iter(frames)))
+        });
+        let mut client = Client::connect(route(handler)).await;
+        let (response, _open) = client.send(request("GET")).await;
+        let received = async {
+            let mut body = response.await?.into_body();
+            read_to_end(&mut body).await?;
+            body.trailers().await
+        };
+        let received = received.await.map_err(|error| error.reason());
+        assert_eq!(
+            received,
+            expected.map(Some).ok_or(Some(Reason::INTERNAL_ERROR))
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_body_is_produced_only_as_fast_as_the_client_reads() {
+    static PRODUCED: AtomicUsize = AtomicUsize::new(0);
+    let endless = get(|| async {
+        Body::from_stream(stream::repeat_with(|| {
+            let before = PRODUCED.fetch_add(1_000, Ordering::Relaxed);
+            assert!(before < 100 << 20, "flow control is ignored");
+            Ok::<_, Infallible>(vec![7; 1_000])
+        }))
+    });
+    let mut client = Client::connect(route(endless)).await;
+    let (response, _open) = client.send(request("GET")).await;
+    let mut body = response.await.unwrap().into_body();
+    let mut read = 0;
+    while read < 20 * CHUNK_BYTES {
+        let length = body.data().await.unwrap().unwrap().len();
+        body.flow_control().release_capacity(length).unwrap();
+        read += length;
+        // The client's window is 64 KiB too.
+        assert!(PRODUCED.load(Ordering::Relaxed) < read + 3 * CHUNK_BYTES);
+    }
+}
+
+#[tokio::test]
+async fn a_reset_drops_the_handler_or_the_body() {
+    for has_responded in [false, true] {
+        let (events, mut happened) = mpsc::unbounded_channel::<mpsc::Sender<()>>();
+        let handler = get(move || async move {
+            let (alive, held) = mpsc::channel(1);
+            events.send(alive).unwrap();
+            if !has_responded {
+                std::future::pending::<()>().await;
+            }
+            Body::from_stream(
+                stream::pending().map(move |()| Ok::<_, Infallible>(vec![held.len() as u8])),
+            )
+        });
+        let mut client = Client::connect(route(handler)).await;
+        let (_response, mut body) = client.send(request("GET")).await;
+        let alive = happened.recv().await.unwrap();
+        assert!(!alive.is_closed());
+        body.send_reset(Reason::CANCEL);
+        alive.closed().await;
+    }
+}
+
+#[tokio::test]
+async fn shutdown_waits_for_the_requests_in_flight() {
+    static STARTED: Notify = Notify::const_new();
+    static FINISH: Notify = Notify::const_new();
+    let slow = get(|| async {
+        STARTED.notify_one();
+        FINISH.notified().await;
+        "done"
+    });
+    let mut client = Client::connect(route(slow)).await;
+    let (response, mut body) = client.send(request("GET")).await;
+    body.send_data(Bytes::new(), true).unwrap();
+    STARTED.notified().await;
+    client.state.stop.cancel();
+    client.until_go_away().await;
+    FINISH.notify_one();
+    let mut body = response.await.unwrap().into_body();
+    assert_eq!(read_to_end(&mut body).await.unwrap(), b"done");
+    client.server.await.unwrap().unwrap();
+}
+
+const IMPATIENT: KeepAlive = KeepAlive {
+    interval: Duration::from_millis(1),
+    timeout: Duration::from_millis(50),
+};
+
+#[tokio::test]
+async fn a_client_that_ignores_pings_is_disconnected() {
+    let (mut client, server) = tokio::io::duplex(1 << 10);
+    client.write_all(HTTP2_PREFACE).await.unwrap();
+    let (stream, state) = (Coalescing::new(server, Bytes::new()), Arc::default());
+    let ended = serve(stream, axum::Router::new(), &state, IMPATIENT).await;
+    assert_eq!(ended.unwrap_err().reason(), Some(Reason::CANCEL));
+}
+
+#[tokio::test]
+async fn an_idle_client_that_responds_to_pings_stays_connected() {
+    let mut client = Client::with_keep_alive(route(get(|| async {})), IMPATIENT).await;
+    tokio::time::sleep(3 * IMPATIENT.timeout).await;
+    let (response, _open) = client.send(request("GET")).await;
+    assert!(response.await.unwrap().status().is_success());
+}
