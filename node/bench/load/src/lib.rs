@@ -4,7 +4,9 @@
 //! - `work`: producers and workers that keep going through failures, with a `ledger` of acknowledged writes.
 //! - `queue`: the API calls that both use.
 //! - `relays`: network partitions between local members.
+//! - `build`: builds the binary to run.
 
+pub mod build;
 pub mod clients;
 pub mod ledger;
 pub mod queue;

@@ -11,8 +11,8 @@ use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
+use load::build;
 use serde::Deserialize;
-use serde_json::Value;
 use tokio::process::Command;
 
 /// Compare TaskStore's throughput with that of Redis with two replicas.
@@ -71,7 +71,7 @@ async fn main() -> Result<()> {
             .context("redis-server is required; on Debian, run `apt-get install redis-server`")?;
     }
     let binaries = match options.binary.is_empty() {
-        true => vec![build_taskstore().await?],
+        true => vec![build::taskstore(build::IMAGE).await?],
         false => options.binary.clone(),
     };
     if options.rbac {
@@ -142,28 +142,6 @@ async fn taskstore(binary: &Path, options: &Options, clients: usize, more: &[&st
         .args(more);
     let text = output(&mut bench).await?;
     serde_json::from_str(&text).with_context(|| format!("cannot parse {text:?}"))
-}
-
-/// Builds this checkout with the profile of the release images but without PGO, and returns the binary.
-async fn build_taskstore() -> Result<PathBuf> {
-    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args([
-        "programs",
-        "--bin=taskstore",
-        "--message-format=json-render-diagnostics",
-    ]);
-    // Inherited package variables would rerun build scripts, and so rebuild their dependents.
-    for (name, _) in std::env::vars_os() {
-        let text = name.to_string_lossy();
-        if text.starts_with("CARGO_MANIFEST_") || text.starts_with("CARGO_PKG_") {
-            cargo.env_remove(&name);
-        }
-    }
-    let binary = output(&mut cargo).await?.lines().find_map(|line| {
-        let message: Value = serde_json::from_str(line).ok()?;
-        message["executable"].as_str().map(PathBuf::from)
-    });
-    binary.context("cargo built no binary")
 }
 
 /// Returns the command's stdout. Its stderr is passed through.

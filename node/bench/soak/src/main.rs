@@ -25,13 +25,12 @@ mod wait;
 mod workload;
 
 use std::path::PathBuf;
-use std::process::{ExitCode, Stdio};
+use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use clap::Parser;
-use serde_json::Value;
-use tokio::process::Command;
+use load::build;
 
 use journal::Journal;
 use plant::Plant;
@@ -98,7 +97,7 @@ async fn main() -> Result<ExitCode> {
     let binary = match &options.binary {
         Some(binary) => std::fs::canonicalize(binary)
             .with_context(|| format!("cannot find --binary {}", binary.display()))?,
-        None => build_taskstore().await?,
+        None => build::taskstore(build::IMAGE).await?,
     };
     eprintln!("{rerun}");
     let journal = Journal::new();
@@ -111,31 +110,6 @@ async fn main() -> Result<ExitCode> {
         true => ExitCode::SUCCESS,
         false => ExitCode::FAILURE,
     })
-}
-
-/// Builds this checkout with the profile of the release images, and returns the binary.
-async fn build_taskstore() -> Result<PathBuf> {
-    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args(["programs", "--bin=taskstore"]);
-    cargo.arg("--message-format=json-render-diagnostics");
-    // Inherited package variables would rerun build scripts, and so rebuild their dependents.
-    for (name, _) in std::env::vars_os() {
-        let text = name.to_string_lossy();
-        if text.starts_with("CARGO_MANIFEST_") || text.starts_with("CARGO_PKG_") {
-            cargo.env_remove(&name);
-        }
-    }
-    let child = cargo.stdout(Stdio::piped()).spawn();
-    let built = child
-        .context("cannot run cargo")?
-        .wait_with_output()
-        .await?;
-    ensure!(built.status.success(), "cargo failed: {}", built.status);
-    let binary = String::from_utf8(built.stdout)?.lines().find_map(|line| {
-        let message: Value = serde_json::from_str(line).ok()?;
-        message["executable"].as_str().map(PathBuf::from)
-    });
-    binary.context("cargo built no binary")
 }
 
 /// Quotes a word for a shell, if necessary.

@@ -11,14 +11,12 @@ mod store;
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use clap::{Parser, ValueEnum};
 use futures::future::try_join_all;
-use serde_json::Value;
-use tokio::process::Command;
+use load::build;
 use tokio::time::sleep;
 
 use self::callgrind::Callgrind;
@@ -68,7 +66,7 @@ async fn main() -> Result<()> {
     callgrind::check_tools().await?;
     let binary = match &options.binary {
         Some(binary) => binary.clone(),
-        None => build_taskstore().await?,
+        None => build::taskstore(build::RELEASE_WITH_SYMBOLS).await?,
     };
     let binary = binary
         .canonicalize()
@@ -162,38 +160,4 @@ fn context_switches(load: &Load) -> Result<Vec<u64>> {
         Ok(switches)
     };
     load.processes.iter().map(|(_, pid)| of(*pid)).collect()
-}
-
-/// Builds this checkout as `cargo install` does, but with symbols.
-async fn build_taskstore() -> Result<PathBuf> {
-    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args([
-        "build",
-        "--release",
-        "--config=profile.release.strip='none'",
-        "--package=taskstore-node",
-    ]);
-    cargo.args([
-        "--bin=taskstore",
-        "--message-format=json-render-diagnostics",
-    ]);
-    // Inherited package variables would rerun build scripts, and so rebuild their dependents.
-    for (name, _) in std::env::vars_os() {
-        let text = name.to_string_lossy();
-        if text.starts_with("CARGO_MANIFEST_") || text.starts_with("CARGO_PKG_") {
-            cargo.env_remove(&name);
-        }
-    }
-    let output = cargo
-        .stdout(Stdio::piped())
-        .spawn()
-        .context("cannot run cargo")?
-        .wait_with_output()
-        .await?;
-    ensure!(output.status.success(), "cargo failed: {}", output.status);
-    let binary = String::from_utf8(output.stdout)?.lines().find_map(|line| {
-        let message: Value = serde_json::from_str(line).ok()?;
-        message["executable"].as_str().map(PathBuf::from)
-    });
-    binary.context("cargo built no binary")
 }
