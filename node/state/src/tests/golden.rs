@@ -18,6 +18,8 @@ use crate::model::{
 use crate::query::Selection;
 use crate::testing::golden::Golden;
 
+mod level_6;
+
 fn new_task() -> NewTask {
     NewTask {
         not_before_ms: 300,
@@ -302,6 +304,7 @@ fn encodings_match_the_golden_file() {
     level_3(&mut golden);
     level_4(&mut golden);
     level_5(&mut golden);
+    level_6::encodings(&mut golden);
     golden.check(include_str!("golden.txt"));
 }
 
@@ -457,7 +460,7 @@ fn level_3(golden: &mut Golden) {
         rules: Some(rules.0),
         stats: None,
     };
-    golden.line("3/outcome/queue", Outcome::Queue(Ok(Encoded(queue))));
+    golden.line("3/outcome/queue", Outcome::Queue(Ok(Encoded(queue).into())));
     golden.line(
         "3/rejection/parent-started",
         Rejection::ParentStarted { id: id("t1") },

@@ -39,13 +39,14 @@ fn limits() -> Limits {
     }
 }
 
-/// The frozen levels: all but the newest, which gets its log with its first release.
-const LOGS: [&[u8]; FEATURE_LEVEL as usize - 1] = [
+/// The frozen levels. A new one gets its log with its first release.
+const LOGS: [&[u8]; FEATURE_LEVEL as usize] = [
     include_bytes!("level-1.log"),
     include_bytes!("level-2.log"),
     include_bytes!("level-3.log"),
     include_bytes!("level-4.log"),
     include_bytes!("level-5.log"),
+    include_bytes!("level-6.log"),
 ];
 
 fn half_hash(state: &State) -> u64 {
@@ -67,6 +68,10 @@ fn recorded_logs_replay_to_the_same_hashes() {
             assert_eq!(half_hash(&state), hash, "level {level}, entry {position}");
         }
         assert!(commands > 5_000, "{commands} commands at level {level}");
+        if level == 6 {
+            let splits = &state.ownership().expect("the log has splits").splits;
+            assert!(splits.iter().any(|split| split.has_deletions) && state.is_sealed());
+        }
 
         if level >= 5 {
             continue;
@@ -94,6 +99,12 @@ fn play(seed: u64, entries: u32) -> Vec<Recorded> {
     let mut world = World::with(limits());
     let mut player = Player::new(seed);
     let log = (0..entries).map(|round| {
+        // A namespace that has moved rejects all further commands, so the busy ones move last.
+        player.movable = match round * 100 / entries {
+            ..80 => &["x2", "x3", "x1*"],
+            80..95 => &["x*", "b"],
+            95.. => &["*"],
+        };
         let mut commands = player.entry(&mut world);
         match round {
             0 => commands.push(Command::SetLevel(FEATURE_LEVEL - 1)),

@@ -6,12 +6,13 @@ use taskstore_proto::v1;
 
 use super::*;
 use crate::commands::{
-    Acquire, Add, Condition, ConfigureQueue, Delete, Effect, ExtendLease, HeldLease, Put, Release,
-    ReserveMembers, ScheduleChange, SetSchedule, SettingsChange, SettleTask, WithCaller, Write,
+    Acquire, Add, Condition, ConfigureQueue, Delete, Drain, Effect, Evict, ExtendLease, HeldLease,
+    Put, Release, ReserveMembers, ScheduleChange, SetSchedule, SettingsChange, SettleTask,
+    WithCaller, Write,
 };
 use crate::model::{
-    AccessPolicy, AccessRow, AccessRule, Caller, CreateEffect, Creation, Encoded, Links, Pattern,
-    Permission, ScheduleTick,
+    AccessPolicy, AccessRow, AccessRule, Caller, CreateEffect, Creation, Encoded, Links,
+    Namespaces, Pattern, Permission, ScheduleTick,
 };
 use crate::query::Selection;
 use crate::testing::records::key;
@@ -22,6 +23,8 @@ pub struct Player {
     leases: Vec<(Name, TaskId, Token)>,
     last_write: Option<Write>,
     made: u64,
+    /// The namespace patterns that a takeover may name.
+    pub movable: &'static [&'static str],
 }
 
 const NAMESPACES: [&str; 2] = ["a", "b"];
@@ -34,6 +37,7 @@ impl Player {
             leases: Vec::new(),
             last_write: None,
             made: 0,
+            movable: &[],
         }
     }
 
@@ -101,10 +105,11 @@ impl Player {
         self.made += 1;
         let level = world.state.feature_level();
         let kinds = match level {
-            ..2 => 40,
+            ..2 => 40_u32,
             2 => 80,
             3..5 => 100,
-            5.. => 121,
+            5 => 121,
+            6.. => 129,
         };
         match self.below(kinds) {
             0..2 => Command::Tick,
@@ -160,7 +165,14 @@ impl Player {
                 tasks: self.some(3, |player| Creation::new(player.message(world))),
             }),
             114 => Command::SetAccess(Some(self.access()).filter(|_| self.coin())),
-            _ => {
+            121..123 => Command::Evict(Evict {
+                finished_until_ms: world.wall_time_ms - self.one_of(&[0, 5_000, 30_000]),
+                tombstone_bytes_max: self.one_of(&[0, 500, 3_000]),
+            }),
+            123 => Command::SetTakeover(self.destination()),
+            124..126 => self.drain(world),
+            126.. => Command::DeleteNamespace(self.namespace()),
+            115..121 => {
                 let extend = Extend {
                     lease: self.lease(),
                     lease_ms: self.lease_ms(),
@@ -168,6 +180,27 @@ impl Player {
                 Command::Report(extend, format!("step {}", self.below(9)))
             }
         }
+    }
+
+    fn destination(&mut self) -> Option<Box<Encoded<v1::BackupDestination>>> {
+        let url = self.one_of(&[None, Some("s3://a"), Some("s3://a"), Some("s3://b")])?;
+        Some(Box::new(Encoded(v1::BackupDestination {
+            url: url.into(),
+            ..Default::default()
+        })))
+    }
+
+    fn drain(&mut self, world: &World) -> Command {
+        let pattern = self.one_of(self.movable);
+        Command::Drain(Drain {
+            successor: format!("s{}", self.made),
+            drain_ms: self.one_of(&[0, 3_000, 60_000]),
+            record: world.state.last_successor_record() + self.one_of(&[0, 1, 1, 2]),
+            namespaces: match pattern {
+                "*" => Namespaces::default(),
+                some => Namespaces::parse(&[some]).expect("a pattern"),
+            },
+        })
     }
 
     fn message(&mut self, world: &World) -> v1::NewTask {
