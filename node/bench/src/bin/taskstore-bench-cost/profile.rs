@@ -91,9 +91,7 @@ pub fn parse(text: &str) -> Result<Profile> {
             let calls = number(call.split(' ').next().unwrap_or_default())?;
             if ALLOCATIONS.contains(&callee) {
                 profile.allocations += calls;
-            } else if callee.contains("h2::proto::connection::Connection<")
-                && callee.ends_with("::poll")
-            {
+            } else if polls_connection(callee) && !polls_connection(function) {
                 profile.connection_polls += calls;
             }
             // The next line repeats the cost of the callee.
@@ -107,6 +105,15 @@ pub fn parse(text: &str) -> Result<Profile> {
         }
     }
     Ok(profile)
+}
+
+/// A server's `poll_accept` calls `poll`, and either may be inlined.
+fn polls_connection(function: &str) -> bool {
+    [
+        "h2::server::Connection<T,B>::poll_accept",
+        "h2::proto::connection::Connection<T,P,B>::poll",
+    ]
+    .contains(&function)
 }
 
 fn component_of(function: &str) -> usize {
@@ -134,6 +141,13 @@ calls=3 0
 cfn=h2::proto::connection::Connection<T,P,B>::poll
 calls=2 0
 0 15 5
+cfn=h2::server::Connection<T,B>::poll_accept
+calls=4 0
+0 0
+fn=h2::server::Connection<T,B>::poll_accept
+cfn=h2::proto::connection::Connection<T,P,B>::poll
+calls=4 0
+0 0
 fn=mi_malloc_aligned
 0 60
 fn=clock_gettime@@GLIBC_2.17
@@ -157,7 +171,7 @@ fn=writev
                 profile.connection_polls,
                 profile.system_calls
             ),
-            (3, 2, 1)
+            (3, 6, 1)
         );
     }
 }
