@@ -114,7 +114,7 @@ impl<D: Backend> ClientGate<D> {
                     self.serving()?;
                     Err(not_ready(match *closes_at.borrow() {
                         Some(_) => "the member is stopping",
-                        None => "authorization was just enabled",
+                        None => "authorization was just enabled, or the member was briefly fenced",
                     }))
                 }
             }

@@ -239,7 +239,7 @@ async fn calls_over_the_limit_are_rejected_until_a_slot_is_free() {
 
 #[tokio::test]
 async fn a_client_that_does_not_read_gets_backpressure() {
-    const CALLS: u64 = 10_000;
+    const CALLS: u64 = 20_000;
     let port = Port::succeeding();
     let mut caller = CallStream::open(port.router()).await;
     let calls = caller.calls.clone();
@@ -254,7 +254,8 @@ async fn a_client_that_does_not_read_gets_backpressure() {
         before = started();
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    assert!(before <= 3 * CALLS_MAX, "{before} calls were begun");
+    // The responses are so small that 64 KiB hold more than 2,000.
+    assert!(before <= 6 * CALLS_MAX, "{before} calls were begun");
     for _ in 0..CALLS {
         // Calls over the connection's limit are rejected.
         if let (_, Err(rejected)) = caller.response().await {

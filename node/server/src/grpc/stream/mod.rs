@@ -184,6 +184,8 @@ impl<'a> Session<'a> {
             && !self.outbox.is_full()
             && let Some(message) = self.frames.next_bytes().map_err(malformed)?
         {
+            // The call reserves its own memory.
+            self.partial = None;
             let call = envelope::Request::decode(&message).map_err(malformed)?;
             if !call.token.is_empty() {
                 self.token = Some(Token::new(call.token));

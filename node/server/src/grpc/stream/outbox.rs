@@ -1,6 +1,6 @@
 //! The responses of one stream. Those that are ready at the same time are sent together.
 
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
 use tonic::Status;
 
@@ -9,6 +9,10 @@ use crate::net::backpressure::{CHUNK_BYTES, ResponseBody, ResponsePermit};
 use crate::net::connection::Slot;
 use crate::net::http2::ResponseWriter;
 
+/// How many responses may queue up behind a slow client before its calls are no longer read. Until then it can renew
+/// leases and cancel calls while it receives a large response.
+const BACKLOG_MAX: usize = 256;
+
 pub struct Outbox {
     writer: ResponseWriter,
     bytes: Vec<u8>,
@@ -16,6 +20,8 @@ pub struct Outbox {
     permit: Option<ResponsePermit>,
     /// Calls count against the connection's limit until the client keeps up with their responses.
     slots: Vec<Slot>,
+    /// Responses, including rejections, since the client last kept up.
+    backlog: usize,
 }
 
 impl Outbox {
@@ -25,6 +31,7 @@ impl Outbox {
             bytes: Vec::new(),
             permit: None,
             slots: Vec::new(),
+            backlog: 0,
         }
     }
 
@@ -35,6 +42,7 @@ impl Outbox {
             None => self.permit = Some(permit),
         }
         self.slots.extend(slot);
+        self.backlog += 1;
     }
 
     /// Whether to flush before adding more.
@@ -56,12 +64,17 @@ impl Outbox {
         std::iter::from_fn(|| body.chunk()).try_for_each(|chunk| self.writer.send(chunk))
     }
 
-    /// Ready while the client keeps up. Fails once it is gone.
+    /// Ready while there is room for more responses. Fails once it is gone.
     #[inline]
     pub fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), h2::Error>> {
-        ready!(self.writer.poll_ready(cx))?;
-        self.slots.clear();
-        Poll::Ready(Ok(()))
+        if self.writer.poll_ready(cx)?.is_ready() {
+            self.slots.clear();
+            self.backlog = 0;
+        }
+        match self.backlog < BACKLOG_MAX {
+            true => Poll::Ready(Ok(())),
+            false => Poll::Pending,
+        }
     }
 
     pub fn finish(self, status: &Status) -> Result<(), h2::Error> {

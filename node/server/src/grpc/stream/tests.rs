@@ -18,7 +18,7 @@ use crate::net::backpressure::CHUNK_BYTES;
 use crate::net::http2::testing::Client;
 use service::{Backend, request};
 
-/// Blocks each call until `finish` has a permit for it.
+/// Blocks each call until `finish` has a permit for it. Only the list of members is immediate, and large.
 struct Slow {
     running: watch::Sender<usize>,
     finished: AtomicUsize,
@@ -36,10 +36,18 @@ impl Drop for Running<'_> {
 impl Backend for Slow {
     fn call(
         &self,
-        _: request::Request,
+        request: request::Request,
         _: std::time::Instant,
     ) -> BoxFuture<'_, Result<request::Response, request::Error>> {
         Box::pin(async move {
+            if request == request::Request::ListMembers {
+                return Ok(request::Response::Members(vec![request::MemberView {
+                    id: 1,
+                    name: "x".repeat(3 * CHUNK_BYTES),
+                    is_voter: true,
+                    status: None,
+                }]));
+            }
             self.running.send_modify(|running| *running += 1);
             let _running = Running(self);
             self.finish.acquire().await.unwrap().forget();
@@ -217,6 +225,19 @@ async fn a_client_that_does_not_read_is_not_read_either_but_its_calls_finish() {
         frames.push(chunk);
         responses += std::iter::from_fn(|| frames.next_bytes().unwrap()).count() as u64;
     }
+}
+
+#[tokio::test]
+async fn a_client_can_cancel_a_call_while_it_receives_a_large_response() {
+    let mut stream = Stream::open().await;
+    stream.send([1], CREATE);
+    stream.until_running(1).await;
+    stream.send([2], "/taskstore.v1.Tasks/ListMembers");
+    while stream.unread_bytes() == 0 {
+        tokio::task::yield_now().await;
+    }
+    stream.send([1], CANCEL);
+    stream.until_running(0).await;
 }
 
 #[tokio::test]
