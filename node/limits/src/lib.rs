@@ -263,6 +263,9 @@ pub const LOG_CREATES_PERCENT_MAX: u64 = 95;
 pub use taskstore_proto::{STREAM_CALLS_MAX, STREAM_REQUEST_BYTES_MAX};
 /// Streams of calls on one client connection. Proxies may pass on several.
 pub const STREAMS_MAX: usize = 16;
+/// Responses that may wait for a slow client before its stream is no longer read. Until then, it can renew leases and
+/// cancel calls while it receives a large response.
+pub const STREAM_BACKLOG_MAX: usize = 256;
 /// Access rules per store, and entries in each of their lists.
 pub const ACCESS_RULES_MAX: usize = 256;
 pub const ACCESS_ENTRIES_MAX: usize = 64;

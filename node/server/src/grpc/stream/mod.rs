@@ -141,7 +141,7 @@ impl<'a> Session<'a> {
         })
     }
 
-    /// Reads, runs and answers calls until the stream may end. Fails if the client is gone.
+    /// Serves calls until the stream may end. Fails if the client is gone.
     fn poll_calls(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), h2::Error>> {
         self.calls.collect_woken(cx);
         loop {

@@ -8,10 +8,7 @@ use super::envelope::Response;
 use crate::net::backpressure::{CHUNK_BYTES, ResponseBody, ResponsePermit};
 use crate::net::connection::Slot;
 use crate::net::http2::ResponseWriter;
-
-/// How many responses may queue up behind a slow client before its calls are no longer read. Until then it can renew
-/// leases and cancel calls while it receives a large response.
-const BACKLOG_MAX: usize = 256;
+use limits::STREAM_BACKLOG_MAX;
 
 pub struct Outbox {
     writer: ResponseWriter,
@@ -71,7 +68,7 @@ impl Outbox {
             self.slots.clear();
             self.backlog = 0;
         }
-        match self.backlog < BACKLOG_MAX {
+        match self.backlog < STREAM_BACKLOG_MAX {
             true => Poll::Ready(Ok(())),
             false => Poll::Pending,
         }
