@@ -16,6 +16,7 @@ if __name__ == "__main__":
 ```
 """
 
+from .client.locks import AsyncLock, Lock
 from .client.queues import ListedQueue, Queue, QueueRules, QueueStats
 from .client.records import (
     Acquire,
@@ -53,6 +54,7 @@ from .worker import Worker
 __all__ = [
     "Acquire",
     "Add",
+    "AsyncLock",
     "AsyncStore",
     "BatchError",
     "Change",
@@ -67,6 +69,7 @@ __all__ = [
     "Lease",
     "LeaseLostError",
     "ListedQueue",
+    "Lock",
     "NewTask",
     "NotAllowedError",
     "OutcomeUnknownError",

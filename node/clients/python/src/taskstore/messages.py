@@ -1,0 +1,3 @@
+"""An alias of `taskstore.protocol.messages`, for existing imports."""
+
+from .protocol.messages import *

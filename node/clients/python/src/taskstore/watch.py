@@ -1,0 +1,3 @@
+"""An alias of `taskstore.client.watch`, for existing imports."""
+
+from .client.watch import *
