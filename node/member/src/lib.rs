@@ -165,7 +165,7 @@ impl Member {
 
     fn is_sealed(&self) -> bool {
         let running = self.running.get();
-        running.is_some_and(|running| running.service.admission().is_sealed())
+        running.is_some_and(|running| running.service.takeover_summary().is_sealed())
     }
 
     /// A sealed member fails only the probe, so that it gets no clients. The operator can still replace or restart it.

@@ -161,8 +161,8 @@ pub async fn run(member: Arc<Member>, running: Arc<Running>) {
 }
 
 async fn renew_clearance(running: &Running) {
-    let mut admission = running.state.admission();
-    while admission.wait_for(|it| it.allows_takeover()).await.is_ok() {
+    let mut takeover = running.state.takeover_summary();
+    while takeover.wait_for(|it| it.allows_takeover()).await.is_ok() {
         // Read first: a pause after this line must not count as time with a leader.
         let now = Instant::now();
         if running.has_leader() {
@@ -185,13 +185,13 @@ struct Watcher<'a> {
 
 impl Watcher<'_> {
     async fn run(mut self) {
-        let mut admission = self.running.state.admission();
+        let mut takeover = self.running.state.takeover_summary();
         let mut role = self.running.consensus.watch_role();
         loop {
-            if !admission.borrow().allows_takeover() {
+            if !takeover.borrow().allows_takeover() {
                 self.shipping.stop();
             }
-            if admission.wait_for(|it| it.allows_takeover()).await.is_err() {
+            if takeover.wait_for(|it| it.allows_takeover()).await.is_err() {
                 return;
             }
             role.mark_unchanged();
@@ -208,7 +208,7 @@ impl Watcher<'_> {
             }
             tokio::select! {
                 () = sleep(POLL_INTERVAL) => {}
-                Ok(()) = admission.changed() => {}
+                Ok(()) = takeover.changed() => {}
                 Ok(()) = role.changed() => {}
             }
         }

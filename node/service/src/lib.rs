@@ -60,7 +60,7 @@ use self::takeover::Clearance;
 use raft::consensus::{Consensus, ProposeError, Role};
 use raft::transport::peers::Peers;
 use raft::transport::wire::MemberReport;
-use state::model::Admission;
+use state::model::TakeoverSummary;
 use storage::store::Store;
 
 /// The retry delay suggested to callers while no leader is known.
@@ -88,7 +88,7 @@ pub struct Service {
     /// What this member reports to its peers. Requests are served only while `ready` is set.
     own_report: watch::Receiver<MemberReport>,
     access_rules: AccessRules,
-    admission: watch::Receiver<Admission>,
+    takeover: watch::Receiver<TakeoverSummary>,
     clearance: Clearance,
     memory: memory::MemoryGuard,
     ownership: ownership::OwnershipCache,
@@ -157,7 +157,7 @@ impl Service {
         ));
         Service {
             access_rules: state.rules(),
-            admission: state.admission(),
+            takeover: state.takeover_summary(),
             clearance: Clearance::default(),
             memory: memory::MemoryGuard::default(),
             ownership: Default::default(),

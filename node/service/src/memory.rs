@@ -90,7 +90,7 @@ impl Service {
     /// Proposes an eviction if one is due and this member leads. Below its feature level, the proposer rejects it.
     fn evict(&self, assessment: &Assessment) -> Option<Receiver> {
         let evict = assessment.eviction(self.clock.stamp()?.wall_time_ms)?;
-        let is_sealed = self.admission.borrow().is_sealed();
+        let is_sealed = self.takeover.borrow().is_sealed();
         if is_sealed || !self.state.read(|state| state.can_evict(evict)) {
             return None;
         }
@@ -116,7 +116,7 @@ impl Service {
 
     fn check_memory(&self, command: &Command) -> Result<(), Error> {
         let (pressure, limit_bytes) = *lock(&self.memory.latest);
-        if pressure.admits(self.state.read(|state| state.admission_class(command))) {
+        if pressure.admits(self.state.read(|state| state.growth(command))) {
             return Ok(());
         }
         let limit_mib = limit_bytes >> 20;

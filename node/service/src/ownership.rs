@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use crate::request::{Error, LocalRequest, Request, UnavailableCause};
 use crate::{Service, lock};
 use state::commands::{Command, any_owned};
-use state::model::{Admission, Name, Ownership, Rejection};
+use state::model::{TakeoverSummary, Name, Ownership, Rejection};
 
 /// The ownership row, so that requests need not wait for apply to read it.
 #[derive(Debug, Default)]
@@ -16,28 +16,28 @@ pub struct OwnershipCache(Mutex<Option<Arc<Ownership>>>);
 impl Service {
     /// Fails if the store is sealed, or serves none of the request's namespaces.
     pub(crate) fn check_serves(&self, request: &Request) -> Result<(), Error> {
-        self.check_admission(self.admission(), |row| request.check_owner(row))
+        self.check_takeover(self.takeover_summary(), |row| request.check_owner(row))
     }
 
     pub(crate) fn check_serves_namespace(&self, namespace: &Name) -> Result<(), Error> {
-        self.check_admission(self.admission(), |row| row.check(namespace))
+        self.check_takeover(self.takeover_summary(), |row| row.check(namespace))
     }
 
     /// For one item of a batch, which fails on its own.
     pub(crate) fn check_item(&self, command: &Command) -> Result<(), Rejection> {
-        self.check_ownership(self.admission(), |row| command.check_owner(row))
+        self.check_ownership(self.takeover_summary(), |row| command.check_owner(row))
     }
 
-    pub(crate) fn check_admission(
+    pub(crate) fn check_takeover(
         &self,
-        admission: Admission,
+        takeover: TakeoverSummary,
         check: impl FnOnce(&Ownership) -> Result<(), Rejection>,
     ) -> Result<(), Error> {
-        if admission.is_sealed() {
+        if takeover.is_sealed() {
             return Err(Error::sealed());
         }
         // Unlike a rejection, this error leaves the outcome of an earlier attempt unknown.
-        let checked = self.check_ownership(admission, check);
+        let checked = self.check_ownership(takeover, check);
         checked.map_err(|rejection| Error::Unavailable {
             cause: UnavailableCause::Sealed,
             reason: rejection.to_string(),
@@ -47,10 +47,10 @@ impl Service {
 
     fn check_ownership(
         &self,
-        admission: Admission,
+        takeover: TakeoverSummary,
         check: impl FnOnce(&Ownership) -> Result<(), Rejection>,
     ) -> Result<(), Rejection> {
-        let Some(version) = admission.ownership_version else {
+        let Some(version) = takeover.ownership_version else {
             return Ok(());
         };
         let cached = lock(&self.ownership.0).clone();

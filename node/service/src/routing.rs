@@ -39,7 +39,7 @@ impl Service {
         match self.leader_revision(deadline).await {
             Ok(revision) => self.long_polls.applied(revision, deadline).await,
             // No write follows the seal.
-            Err(_) if self.admission().is_sealed() => Ok(()),
+            Err(_) if self.takeover_summary().is_sealed() => Ok(()),
             Err(error) => Err(error),
         }
     }

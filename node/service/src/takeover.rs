@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use crate::request::{Error, Request, Response, UnavailableCause};
 use crate::{AttemptError, Service, Standing, lock, unavailable};
-use state::model::{Admission, Ownership};
+use state::model::{TakeoverSummary, Ownership};
 
 /// Half the time that a failover waits for the seal, so a member that was away for less still finds the successor in
 /// time.
@@ -43,25 +43,25 @@ impl Service {
         &self.clearance
     }
 
-    pub fn admission(&self) -> Admission {
-        *self.admission.borrow()
+    pub fn takeover_summary(&self) -> TakeoverSummary {
+        *self.takeover.borrow()
     }
 
     /// Whether this member must pass the successor check before it serves as the leader.
     pub fn awaits_check(&self) -> bool {
-        let admission = self.admission();
-        admission.allows_takeover()
-            && !admission.is_sealed()
+        let takeover = self.takeover_summary();
+        takeover.allows_takeover()
+            && !takeover.is_sealed()
             && !self.clearance.is_valid(Instant::now())
     }
 
     pub(crate) fn current_standing(&self) -> Standing {
-        // Read first: the admission is current only once the member is ready.
+        // Read first: the takeover is current only once the member is ready.
         let is_ready = self.own_report.borrow().ready;
-        let admission = self.admission();
-        if admission.is_sealed() {
+        let takeover = self.takeover_summary();
+        if takeover.is_sealed() {
             Standing::Sealed
-        } else if admission.awaits_access {
+        } else if takeover.awaits_access {
             Standing::AwaitsAccess
         } else if !is_ready || self.awaits_check() {
             Standing::Unconfirmed
@@ -99,16 +99,16 @@ impl Service {
         // The leases of a claim do not survive the takeover, but a transaction's writes do.
         let may_write = matches!(request.content().0, Request::WriteRecords { .. });
         let namespace = request.namespace().cloned();
-        let mut admission = self.admission.clone();
+        let mut takeover = self.takeover.clone();
         async move {
             let check = |row: &Ownership| namespace.iter().try_for_each(|name| row.check(name));
             let error = loop {
-                let current = *admission.borrow_and_update();
-                if let Err(error) = self.check_admission(current, check) {
+                let current = *takeover.borrow_and_update();
+                if let Err(error) = self.check_takeover(current, check) {
                     break error;
                 }
                 // The wait cannot fail, because the service keeps the store open.
-                let _ = admission.changed().await;
+                let _ = takeover.changed().await;
             };
             Err(match may_write {
                 true => Error::OutcomeUnknown {

@@ -21,7 +21,7 @@ const SLEEP_MAX: Duration = Duration::from_secs(1);
 pub async fn run(consensus: Consensus, state: Arc<Store>, clock: Clock, proposer: Proposer) {
     let mut role = consensus.watch_role();
     let mut progress = state.progress();
-    let admission = state.admission();
+    let takeover = state.takeover_summary();
     loop {
         let leads = role.wait_for(Role::is_leader);
         if leads.await.is_err() {
@@ -31,7 +31,7 @@ pub async fn run(consensus: Consensus, state: Arc<Store>, clock: Clock, proposer
         let applied_ms = state.read(|state| state.wall_time_ms());
         let Some(now) = clock.stamp() else { continue };
         // Delays are measured from the state's clock, so a tick must set that back too. A seal stops that clock.
-        let is_set_back = now.wall_time_ms < applied_ms && !admission.borrow().is_sealed();
+        let is_set_back = now.wall_time_ms < applied_ms && !takeover.borrow().is_sealed();
         let lease = due
             .lease_time_ms
             .map(|at| at.since(LeaseTime(now.lease_time_ms)));

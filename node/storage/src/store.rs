@@ -33,7 +33,7 @@ use super::types::{LogId, Membership, StoredMembership, TypeConfig};
 use crate::background::{Worker, lower_priority};
 use limits::PAYLOADS_READ_BYTES_MAX;
 use state::commands::{Deadlines, Outcome};
-use state::model::{AccessRow, Admission, Limits, Name};
+use state::model::{AccessRow, TakeoverSummary, Limits, Name};
 use state::{State, commands};
 
 pub struct Store {
@@ -54,7 +54,7 @@ struct Shared {
     is_closing: AtomicBool,
     progress: watch::Sender<Progress>,
     rules: watch::Sender<Option<Arc<AccessRow>>>,
-    admission: watch::Sender<Admission>,
+    takeover: watch::Sender<TakeoverSummary>,
     gained: watch::Sender<BTreeSet<(Name, Name)>>,
     touched: watch::Sender<Touched>,
     /// Limits the payload bytes that were read from disk for responses still in flight.
@@ -98,7 +98,7 @@ impl Store {
             shared: Arc::new(Shared {
                 progress: watch::Sender::new(data.progress()),
                 rules: watch::Sender::new(data.state.access().cloned()),
-                admission: watch::Sender::new(data.state.admission()),
+                takeover: watch::Sender::new(data.state.takeover_summary()),
                 data: RwLock::new(data),
                 scratch,
                 snapshots,
@@ -139,8 +139,8 @@ impl Store {
     }
 
     /// Watches whether the state lets clients be served. A change is published before the outcomes of its entry.
-    pub fn admission(&self) -> watch::Receiver<Admission> {
-        self.shared.admission.subscribe()
+    pub fn takeover_summary(&self) -> watch::Receiver<TakeoverSummary> {
+        self.shared.takeover.subscribe()
     }
 
     /// Waits for the (namespace, queue) pairs that gained an available task since the last call. Supports only one
@@ -171,10 +171,10 @@ impl Store {
         let gained = data.state.take_ready_queues();
         let touched = Touched::take(&mut data.state);
         let progress = data.progress();
-        let (rules, admission) = (data.state.access().cloned(), data.state.admission());
+        let (rules, takeover) = (data.state.access().cloned(), data.state.takeover_summary());
         drop(data);
         shared.publish_rules(rules);
-        shared.publish_admission(admission);
+        shared.publish_takeover(takeover);
         shared.progress.send_replace(progress);
         shared.touch(touched);
         if !gained.is_empty() {
@@ -207,9 +207,9 @@ impl Shared {
         });
     }
 
-    fn publish_admission(&self, admission: Admission) {
-        self.admission
-            .send_if_modified(|before| std::mem::replace(before, admission) != admission);
+    fn publish_takeover(&self, takeover: TakeoverSummary) {
+        self.takeover
+            .send_if_modified(|before| std::mem::replace(before, takeover) != takeover);
     }
 
     fn data(&self) -> RwLockReadGuard<'_, AppliedState> {

@@ -203,7 +203,7 @@ impl Standby {
         let phase = match follower.sealed_split() {
             Some(own) if own.has_deletions => return Err(split::deleted(&own.namespaces)),
             Some(_) => TakeoverPhase::Sealed,
-            None => state.admission().takeover,
+            None => state.takeover_summary().phase,
         };
         if self.record.is_none() {
             split::check(&self.spec.namespaces, state, &self.records)?;

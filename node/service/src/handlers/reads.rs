@@ -86,7 +86,7 @@ impl Service {
         let confirmed = Box::pin(self.consensus.confirm_leadership());
         match tokio::time::timeout_at(deadline.into(), confirmed).await {
             // The store may have been sealed meanwhile.
-            Ok(Ok(())) if self.admission().is_sealed() => Err(AttemptError::NotLeader),
+            Ok(Ok(())) if self.takeover_summary().is_sealed() => Err(AttemptError::NotLeader),
             Ok(Ok(())) => Ok(()),
             Ok(Err(_)) | Err(_) => Err(AttemptError::NotLeader),
         }

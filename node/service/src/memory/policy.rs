@@ -5,7 +5,7 @@
 //! for what the estimate misses.
 
 use limits::FINISHED_AGE_MS_MIN;
-use state::commands::{AdmissionClass, Evict};
+use state::commands::{Growth, Evict};
 
 /// Memory that does not depend on the data: the log's cache, payloads that are not spilled yet, sled's cache, and
 /// requests in flight.
@@ -35,11 +35,11 @@ pub enum Pressure {
 }
 
 impl Pressure {
-    pub fn admits(self, class: AdmissionClass) -> bool {
-        match class {
-            AdmissionClass::Resent => true,
-            AdmissionClass::Continuation => self < Pressure::Critical,
-            AdmissionClass::New => self < Pressure::Full,
+    pub fn admits(self, growth: Growth) -> bool {
+        match growth {
+            Growth::Resent => true,
+            Growth::Continuation => self < Pressure::Critical,
+            Growth::New => self < Pressure::Full,
         }
     }
 }
@@ -222,9 +222,9 @@ mod tests {
     #[test]
     fn workers_are_rejected_last_and_resent_commands_never() {
         let admitted = |class| [Normal, Full, Critical].map(|pressure| pressure.admits(class));
-        assert_eq!(admitted(AdmissionClass::New), [true, false, false]);
-        assert_eq!(admitted(AdmissionClass::Continuation), [true, true, false]);
-        assert_eq!(admitted(AdmissionClass::Resent), [true, true, true]);
+        assert_eq!(admitted(Growth::New), [true, false, false]);
+        assert_eq!(admitted(Growth::Continuation), [true, true, false]);
+        assert_eq!(admitted(Growth::Resent), [true, true, true]);
     }
 
     #[test]

@@ -4,7 +4,7 @@
 //! plan and cannot fail. This lets a transaction check all of its effects before it applies any.
 
 mod actions;
-mod admission_class;
+mod growth;
 mod apply;
 mod authorization;
 mod claim;
@@ -26,7 +26,7 @@ mod timers;
 mod transaction;
 
 pub use self::actions::*;
-pub use self::admission_class::*;
+pub use self::growth::*;
 pub use self::apply::*;
 pub use self::claim::*;
 pub use self::command::*;

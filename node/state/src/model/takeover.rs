@@ -59,21 +59,21 @@ impl TakeoverPhase {
 
 /// The part of the state that decides whether clients are served.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Admission {
+pub struct TakeoverSummary {
     /// Unspecified if the store does not allow takeover.
-    pub takeover: v1::TakeoverPhase,
+    pub phase: v1::TakeoverPhase,
     /// The store is a promoted standby whose access rules are not set yet.
     pub awaits_access: bool,
     /// Changes whenever namespaces move. `None` if the store has never taken part in a split, and so serves them all.
     pub ownership_version: Option<u32>,
 }
 
-impl Admission {
+impl TakeoverSummary {
     pub fn allows_takeover(&self) -> bool {
-        self.takeover != v1::TakeoverPhase::Unspecified
+        self.phase != v1::TakeoverPhase::Unspecified
     }
 
     pub fn is_sealed(&self) -> bool {
-        self.takeover == v1::TakeoverPhase::Sealed
+        self.phase == v1::TakeoverPhase::Sealed
     }
 }

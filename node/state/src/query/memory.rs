@@ -1,4 +1,4 @@
-//! Estimates the state's memory use. Only the leader's admission control reads this, so it may change without a
+//! Estimates the state's memory use. Only the leader's memory guard reads this, so it may change without a
 //! feature level.
 
 use crate::store::State;

@@ -1,7 +1,7 @@
 //! Reads the takeover row.
 
 use super::state::State;
-use crate::model::{Admission, NamespaceId, TakeoverPhase, TakeoverRow};
+use crate::model::{TakeoverSummary, NamespaceId, TakeoverPhase, TakeoverRow};
 
 impl State {
     /// `None` if the store does not allow takeover.
@@ -9,10 +9,10 @@ impl State {
         self.tables.takeover.as_deref()
     }
 
-    pub fn admission(&self) -> Admission {
+    pub fn takeover_summary(&self) -> TakeoverSummary {
         let takeover = self.takeover().map(|row| row.phase.message());
-        Admission {
-            takeover: takeover.unwrap_or_default(),
+        TakeoverSummary {
+            phase: takeover.unwrap_or_default(),
             awaits_access: self.tables.awaits_access,
             ownership_version: self.ownership().map(|row| row.last_record),
         }

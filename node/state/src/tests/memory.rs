@@ -3,7 +3,7 @@
 use taskstore_proto::v1;
 
 use super::*;
-use crate::commands::{AdmissionClass, EVICTION_LEVEL, Effect, Evict, SettleTask};
+use crate::commands::{Growth, EVICTION_LEVEL, Effect, Evict, SettleTask};
 use crate::testing::golden::Golden;
 use crate::testing::records::{acquire, delete, put, write};
 
@@ -135,16 +135,16 @@ fn resent_commands_and_those_of_workers_are_not_new_growth() {
     });
     #[rustfmt::skip]
     let rows = [
-        (creates(&["a", "b"]), AdmissionClass::Resent),
-        (creates(&["b", "c"]), AdmissionClass::Continuation),
-        (creates(&["c"]), AdmissionClass::New),
-        (transaction("sent", vec![put("k", "1")]), AdmissionClass::Resent),
-        (transaction("new", vec![put("k", "1")]), AdmissionClass::New),
-        (transaction("new", vec![put("k", "1"), settle]), AdmissionClass::Continuation),
-        (transaction("new", vec![acquire("lock", "w", true)]), AdmissionClass::Continuation),
+        (creates(&["a", "b"]), Growth::Resent),
+        (creates(&["b", "c"]), Growth::Continuation),
+        (creates(&["c"]), Growth::New),
+        (transaction("sent", vec![put("k", "1")]), Growth::Resent),
+        (transaction("new", vec![put("k", "1")]), Growth::New),
+        (transaction("new", vec![put("k", "1"), settle]), Growth::Continuation),
+        (transaction("new", vec![acquire("lock", "w", true)]), Growth::Continuation),
     ];
     for (command, growth) in rows {
-        assert_eq!(world.state.admission_class(&command), growth, "{command:?}");
+        assert_eq!(world.state.growth(&command), growth, "{command:?}");
     }
 }
 

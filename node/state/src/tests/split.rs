@@ -94,7 +94,7 @@ fn records_apply_only_in_order_and_a_later_drain_ignores_moved_tasks() {
     world.one(split(1, &["other"], 0));
     assert!(!owns(&world.state, "ns") && owns(&world.state, "other"));
     world.one(split(2, &[], 10_000));
-    assert!(world.state.admission().is_sealed());
+    assert!(world.state.takeover_summary().is_sealed());
 }
 
 #[test]

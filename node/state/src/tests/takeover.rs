@@ -28,7 +28,7 @@ pub fn drain(drain_ms: u64) -> Command {
 }
 
 fn phase(world: &World) -> Phase {
-    world.state.admission().takeover
+    world.state.takeover_summary().phase
 }
 
 /// A store that allows takeover, with the running task `a` and the available task `b`.
@@ -116,13 +116,13 @@ fn a_withdrawn_permission_leaves_no_row_and_allows_no_drain() {
 fn a_promoted_store_awaits_its_access_rules_across_a_restart() {
     let (mut world, _) = primary();
     world.state.await_access();
-    assert!(!world.state.admission().awaits_access, "without rules");
+    assert!(!world.state.takeover_summary().awaits_access, "without rules");
     world.state.deny_all();
     world.state.await_access();
     world.state = reload(&world.state);
-    assert!(world.state.admission().awaits_access);
+    assert!(world.state.takeover_summary().awaits_access);
     world.one(Command::SetAccess(Some(Box::default())));
-    assert!(!world.state.admission().awaits_access);
+    assert!(!world.state.takeover_summary().awaits_access);
 }
 
 #[test]

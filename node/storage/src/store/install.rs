@@ -29,10 +29,10 @@ impl Store {
             let snapshot = shared.snapshots.publish(snapshot)?;
             let data = AppliedState::of(Loaded { state, snapshot })?;
             let progress = data.progress();
-            let (rules, admission) = (data.state.access().cloned(), data.state.admission());
+            let (rules, takeover) = (data.state.access().cloned(), data.state.takeover_summary());
             let before = std::mem::replace(&mut *shared.data_mut(), data);
             shared.publish_rules(rules);
-            shared.publish_admission(admission);
+            shared.publish_takeover(takeover);
             shared.progress.send_replace(progress);
             shared.touch(Touched::all());
             drop(before);

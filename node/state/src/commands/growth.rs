@@ -1,4 +1,4 @@
-//! Classifies a command for the leader's admission control. Apply never reads this, so it may change without a feature
+//! Classifies a command for the leader's memory guard. Apply never reads this, so it may change without a feature
 //! level.
 
 use super::{Command, EffectTarget, write_id};
@@ -7,7 +7,7 @@ use crate::store::State;
 
 /// Why a command that may add rows could be admitted to a full store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum AdmissionClass {
+pub enum Growth {
     /// It was applied before and adds nothing. Rejecting it would tell the caller that it had no effect.
     Resent,
     /// It continues work that the store has accepted: it settles a task, takes a lock, or was partly applied before.
@@ -17,42 +17,42 @@ pub enum AdmissionClass {
 
 impl State {
     /// Classifies a command that may add rows.
-    pub fn admission_class(&self, command: &Command) -> AdmissionClass {
+    pub fn growth(&self, command: &Command) -> Growth {
         match command.content() {
             Command::Create(create) => {
-                self.class_by_ids(&create.namespace, create.tasks.iter().map(|task| &task.id))
+                self.growth_by_ids(&create.namespace, create.tasks.iter().map(|task| &task.id))
             }
             Command::CreateUnique(create)
             | Command::CreateLinked(create)
             | Command::CreateTasks(create) => {
                 let ids = create.tasks.iter().map(|new| &new.task.id);
-                self.class_by_ids(&create.namespace, ids)
+                self.growth_by_ids(&create.namespace, ids)
             }
             Command::Write(write) if self.recent_write(&write_id(write)).is_some() => {
-                AdmissionClass::Resent
+                Growth::Resent
             }
             Command::Write(write) => {
                 let mut targets = write.effects.iter().map(|effect| effect.rule().target());
                 let holds_task = targets.any(|at| matches!(at, EffectTarget::HeldTask { .. }));
                 match holds_task || !write.adds_data() {
-                    true => AdmissionClass::Continuation,
-                    false => AdmissionClass::New,
+                    true => Growth::Continuation,
+                    false => Growth::New,
                 }
             }
-            _ => AdmissionClass::New,
+            _ => Growth::New,
         }
     }
 
-    fn class_by_ids<'a>(
+    fn growth_by_ids<'a>(
         &self,
         namespace: &Name,
         ids: impl ExactSizeIterator<Item = &'a TaskId>,
-    ) -> AdmissionClass {
+    ) -> Growth {
         let all = ids.len();
         match ids.filter(|id| self.task(namespace, id).is_some()).count() {
-            0 => AdmissionClass::New,
-            existing if existing < all => AdmissionClass::Continuation,
-            _ => AdmissionClass::Resent,
+            0 => Growth::New,
+            existing if existing < all => Growth::Continuation,
+            _ => Growth::Resent,
         }
     }
 }
