@@ -18,7 +18,7 @@ use super::running::{AdminError, Running, SILENT_FOR};
 use super::shipping::{Shipping, ShippingSpec};
 use backup::error::{Access, Error};
 use backup::layout::Archive;
-use backup::standby::markers::{self, Records, SuccessorRecord};
+use backup::standby::markers::{self, Successors, SuccessorRecord};
 use service::clock::now_ms;
 use service::request;
 use state::State;
@@ -243,11 +243,11 @@ impl Watcher<'_> {
             _ if awaits_check => self.check(target).await?,
             phase if leads && phase.successor().is_none() => {
                 self.heartbeat().await;
-                let records = self.find_successors(target, false).await?;
+                let successors = self.find_successors(target, false).await?;
                 // The process may have been paused during the request.
                 let is_late = self.running.service.awaits_check();
-                if phase == TakeoverPhase::Allowed || records.len() > 1 {
-                    self.drain_each(records, is_late).await;
+                if phase == TakeoverPhase::Allowed || successors.len() > 1 {
+                    self.drain_each(successors, is_late).await;
                 }
             }
             TakeoverPhase::Allowed | TakeoverPhase::Draining { .. } => {}
@@ -271,20 +271,20 @@ impl Watcher<'_> {
         let (service, asked_at) = (&self.running.service, Instant::now());
         // Asking the leader first lets members restart during a bucket outage.
         let deadline = asked_at + LEADER_TIMEOUT;
-        let records = match service.leader_revision(deadline).await {
-            Ok(_) => Records::new(),
+        let successors = match service.leader_revision(deadline).await {
+            Ok(_) => Successors::new(),
             Err(_) => self.find_successors(target, true).await?,
         };
-        if records.is_empty() {
+        if successors.is_empty() {
             service.clearance().grant(asked_at);
         } else if self.running.leads() {
-            self.drain_each(records, true).await;
+            self.drain_each(successors, true).await;
         }
         Ok(())
     }
 
-    /// Returns the records that the state does not include yet.
-    async fn find_successors(&mut self, target: Target, is_check: bool) -> Result<Records, Error> {
+    /// Returns the successor records that the state does not include yet.
+    async fn find_successors(&mut self, target: Target, is_check: bool) -> Result<Successors, Error> {
         // A check connects again, because a directory that is no longer mounted would look like one without a record.
         let connected = self.connected.take();
         let connected = connected.filter(|(before, _)| *before == target && !is_check);
@@ -294,21 +294,21 @@ impl Watcher<'_> {
                 None => target.archive(&self.member.config.member).await?,
             };
             let (cluster_id, last) = (&archive.lineage.cluster_id, self.running.last_record());
-            let records = match is_check {
+            let successors = match is_check {
                 true => markers::check_and_mark(&archive, last).await?,
-                false => markers::records_after(&archive.bucket, cluster_id, last).await?,
+                false => markers::successors_after(&archive.bucket, cluster_id, last).await?,
             };
-            Ok((archive, records))
+            Ok((archive, successors))
         };
-        let (archive, records) = within_timeout(&target, find).await?;
+        let (archive, successors) = within_timeout(&target, find).await?;
         self.connected = Some((target, archive));
-        Ok(records)
+        Ok(successors)
     }
 
     /// Only the last record gets its drain, because the standby of a later one may be a failover that will not wait.
-    async fn drain_each(&self, mut records: Records, is_late: bool) {
-        while let Some((number, mut record)) = records.pop_first() {
-            if is_late || !records.is_empty() {
+    async fn drain_each(&self, mut successors: Successors, is_late: bool) {
+        while let Some((number, mut record)) = successors.pop_first() {
+            if is_late || !successors.is_empty() {
                 record.drain_ms = 0;
             }
             self.drain(number, record).await;

@@ -6,7 +6,7 @@
 //! <prefix>/<cluster id>/<incarnation>/primary.json   this incarnation may have served clients
 //! ```
 //!
-//! Records are numbered without gaps, and a namespace belongs to the first that names it. None follows a record for the
+//! Successor records are numbered without gaps, and a namespace belongs to the first that names it. None follows a record for the
 //! whole store.
 //!
 //! Each side writes its object before it reads the other's. So either the incarnation finds the successor and never
@@ -43,7 +43,7 @@ impl SuccessorRecord {
 }
 
 /// Successor records by their numbers.
-pub type Records = BTreeMap<u32, SuccessorRecord>;
+pub type Successors = BTreeMap<u32, SuccessorRecord>;
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Marker {
@@ -88,24 +88,24 @@ async fn read<T: DeserializeOwned>(bucket: &Bucket, path: &Path) -> Result<Optio
     }
 }
 
-/// Reads the records that follow this number, without a listing.
-pub async fn records_after(bucket: &Bucket, cluster_id: &str, last: u32) -> Result<Records, Error> {
-    let mut records = Records::new();
+/// Reads the successor records that follow this number, without a listing.
+pub async fn successors_after(bucket: &Bucket, cluster_id: &str, last: u32) -> Result<Successors, Error> {
+    let mut successors = Successors::new();
     for number in last + 1.. {
         match read(bucket, &record_path(cluster_id, number)).await? {
-            Some(record) => records.insert(number, record),
+            Some(record) => successors.insert(number, record),
             None => break,
         };
     }
-    Ok(records)
+    Ok(successors)
 }
 
-/// Adds the records that `known` lacks. This needs a listing, because a store that has changed its bucket since a split
+/// Adds the successor records that `known` lacks. This needs a listing, because a store that has changed its bucket since a split
 /// continues with the next number.
-pub(super) async fn list_records(
+pub(super) async fn list_successors(
     bucket: &Bucket,
     cluster_id: &str,
-    known: &mut Records,
+    known: &mut Successors,
 ) -> Result<(), Error> {
     let number = |path: &Path| path.filename()?.strip_suffix(".json")?.parse::<u32>().ok();
     for object in bucket.objects(&successors(cluster_id)).await? {
@@ -118,19 +118,19 @@ pub(super) async fn list_records(
     Ok(())
 }
 
-/// The primary's successor check, for a state that includes the records up to `last`. Returns the later ones. Unless
+/// The primary's successor check, for a state that includes the successor records up to `last`. Returns the later ones. Unless
 /// one of them takes the whole store, the incarnation is marked, and may serve once it has sealed their namespaces.
-pub async fn check_and_mark(archive: &Archive, last: u32) -> Result<Records, Error> {
+pub async fn check_and_mark(archive: &Archive, last: u32) -> Result<Successors, Error> {
     let (bucket, cluster_id) = (&archive.bucket, &archive.lineage.cluster_id);
     let is_marked = marker(archive).await?.is_some();
-    let records = records_after(bucket, cluster_id, last).await?;
-    if is_marked || records.values().any(|it| it.namespaces.is_all()) {
-        return Ok(records);
+    let successors = successors_after(bucket, cluster_id, last).await?;
+    if is_marked || successors.values().any(|it| it.namespaces.is_all()) {
+        return Ok(successors);
     }
-    let last_record = records.keys().copied().fold(last, u32::max);
+    let last_record = successors.keys().copied().fold(last, u32::max);
     let marker = json(&Marker { last_record });
     bucket.create(&marker_path(archive), marker).await?;
-    records_after(bucket, cluster_id, last).await
+    successors_after(bucket, cluster_id, last).await
 }
 
 pub(super) async fn marker(archive: &Archive) -> Result<Option<Marker>, Error> {
@@ -139,8 +139,8 @@ pub(super) async fn marker(archive: &Archive) -> Result<Option<Marker>, Error> {
 
 /// For an in-place restore: gives up the namespaces that have moved since the restored state.
 pub async fn add_splits(bucket: &Bucket, cluster_id: &str, state: &mut State) -> Result<(), Error> {
-    let records = records_after(bucket, cluster_id, state.last_successor_record()).await?;
-    for (number, record) in records {
+    let successors = successors_after(bucket, cluster_id, state.last_successor_record()).await?;
+    for (number, record) in successors {
         if !record.namespaces.is_all() {
             state.add_split(number, record.split());
         }

@@ -29,7 +29,7 @@ use tokio::time::Instant;
 
 use self::follower::Follower;
 use self::incarnations::Incarnations;
-use self::markers::{Records, SuccessorRecord};
+use self::markers::{Successors, SuccessorRecord};
 use self::promotion::{Facts, Step, next_step};
 use self::status::Obstacle;
 pub use self::status::StatusReporter;
@@ -96,7 +96,7 @@ pub struct Standby {
     download: ProgressReporter,
     follower: Option<Follower>,
     incarnations: Incarnations,
-    records: Records,
+    successors: Successors,
     /// The record that names this standby, and its number.
     record: Option<(u32, SuccessorRecord)>,
     /// `None` makes the next round survey the bucket.
@@ -116,7 +116,7 @@ impl Standby {
             download,
             follower: None,
             incarnations: Incarnations::default(),
-            records: Records::new(),
+            successors: Successors::new(),
             record: None,
             surveyed_at: None,
             can_write: false,
@@ -206,7 +206,7 @@ impl Standby {
             None => state.takeover_summary().phase,
         };
         if self.record.is_none() {
-            split::check(&self.spec.namespaces, state, &self.records)?;
+            split::check(&self.spec.namespaces, state, &self.successors)?;
         }
         let now_ms = jiff::Timestamp::now().as_millisecond().unsigned_abs();
         let step = next_step(Facts {
@@ -248,13 +248,13 @@ impl Standby {
                     drain_ms,
                     namespaces: self.spec.namespaces.clone(),
                 };
-                let numbers = self.records.keys().copied();
+                let numbers = self.successors.keys().copied();
                 let number = numbers.fold(state.last_successor_record(), u32::max) + 1;
                 // The incarnations must be listed after the record exists, even if the response is lost.
                 self.surveyed_at = None;
                 markers::elect(bucket, primary, number, &record).await?;
                 // If another standby won the number, the next round tries again.
-                self.read_records(bucket).await?;
+                self.read_successors(bucket).await?;
                 Ok(None)
             }
             Step::Finish { lossless } => {
@@ -308,7 +308,7 @@ impl Standby {
 
     fn take_ownership(&self, state: &mut State) {
         // After a failover, the state may lack the seals of earlier splits.
-        for (number, record) in self.records.range(state.last_successor_record() + 1..) {
+        for (number, record) in self.successors.range(state.last_successor_record() + 1..) {
             if self.record.as_ref().is_some_and(|(own, _)| number < own) {
                 state.add_split(*number, record.split());
             }

@@ -2,20 +2,20 @@
 
 use taskstore_api::v1::StandbyBlocker;
 
-use super::markers::Records;
+use super::markers::Successors;
 use super::status::Obstacle;
 use crate::error::Error;
 use limits::SPLITS_MAX;
 use state::State;
 use state::model::Namespaces;
 
-/// Checks a split before its record is created. Records that the primary has not sealed yet count as complete.
-pub fn check(wanted: &Namespaces, state: &State, records: &Records) -> Result<(), Obstacle> {
+/// Checks a split before its record is created. Those that the primary has not sealed yet count as complete.
+pub fn check(wanted: &Namespaces, state: &State, successors: &Successors) -> Result<(), Obstacle> {
     if wanted.is_all() {
         return Ok(());
     }
     let mut ownership = state.ownership_or_all();
-    for (number, record) in records.range(ownership.last_record + 1..) {
+    for (number, record) in successors.range(ownership.last_record + 1..) {
         ownership.add(*number, record.split());
     }
     let mut patterns = wanted.patterns().iter();
@@ -76,7 +76,7 @@ mod tests {
             write.namespace = name(namespace);
             world.one(Command::Write(write));
         }
-        let records = (1..).zip(earlier).map(|(number, pattern)| {
+        let successors = (1..).zip(earlier).map(|(number, pattern)| {
             let record = SuccessorRecord {
                 successor: format!("store-{number}"),
                 drain_ms: 0,
@@ -85,7 +85,7 @@ mod tests {
             (number, record)
         });
         let wanted = Namespaces::parse(wanted).unwrap();
-        let obstacle = check(&wanted, &world.state, &records.collect()).err()?;
+        let obstacle = check(&wanted, &world.state, &successors.collect()).err()?;
         let (Obstacle::Blocked(blocker, _) | Obstacle::Final(blocker, _)) = obstacle;
         Some(blocker)
     }

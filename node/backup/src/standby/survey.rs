@@ -58,8 +58,8 @@ impl Standby {
     /// With `is_last`, the result includes every write that the bucket has.
     async fn survey(&mut self, bucket: &Bucket, is_last: bool) -> Result<(), Error> {
         self.can_write = false;
-        // The records must be read first: an incarnation that is marked later has found them.
-        self.read_records(bucket).await?;
+        // The successor records must be read first: an incarnation that is marked later has found them.
+        self.read_successors(bucket).await?;
         let own_record = self.record.as_ref().map(|(number, _)| *number);
         self.incarnations = incarnations::list(bucket, &self.spec.primary, own_record).await?;
         self.check_incarnation(bucket).await?;
@@ -103,11 +103,11 @@ impl Standby {
     }
 
     /// Fails if another standby took the whole store before this one had a record.
-    pub(super) async fn read_records(&mut self, bucket: &Bucket) -> Result<(), Error> {
-        markers::list_records(bucket, &self.spec.primary, &mut self.records).await?;
+    pub(super) async fn read_successors(&mut self, bucket: &Bucket) -> Result<(), Error> {
+        markers::list_successors(bucket, &self.spec.primary, &mut self.successors).await?;
         let is_own = |successor: &str| successor == self.spec.own.cluster_id;
-        let mut records = self.records.iter();
-        let found = records.find(|(_, it)| is_own(&it.successor) || it.namespaces.is_all());
+        let mut successors = self.successors.iter();
+        let found = successors.find(|(_, it)| is_own(&it.successor) || it.namespaces.is_all());
         let Some((number, record)) = found else {
             return Ok(());
         };
