@@ -18,7 +18,7 @@ use raft::consensus::Role;
 use raft::engine;
 use raft::transport::peers::Peers;
 use raft::transport::tls::TlsStore;
-use raft::transport::{Me, Options};
+use raft::transport::{LocalMember, Options};
 use storage::codec::log_id;
 use storage::identity::Identity;
 use storage::log::Geometry;
@@ -246,7 +246,7 @@ async fn a_store_of_one_member_whose_log_was_full_leads_again() {
     let tls = member.directory.path().join("tls");
     let authority = Authority::new("c").unwrap();
     authority.member(ALONE).unwrap().write_to(&tls).unwrap();
-    let me = Me {
+    let me = LocalMember {
         cluster_id: "c".into(),
         incarnation: 1,
         member_id: ALONE,

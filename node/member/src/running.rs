@@ -167,11 +167,11 @@ impl Running {
             gauges.records.set(state.record_rows());
             gauges.record_bytes.set(state.record_bytes());
         });
-        let (survey, queues) = recent_stats::survey(&self.state);
-        gauges.queues.set(survey.queues());
+        let (scan, queues) = recent_stats::scan_queues(&self.state);
+        gauges.queues.set(scan.queues());
         gauges
             .oldest_available
-            .set(survey.oldest_available_ms / 1_000);
+            .set(scan.oldest_available_ms / 1_000);
         metrics.set_queues(match raft.leads {
             true => queues,
             false => Vec::new(),
@@ -185,7 +185,7 @@ impl Running {
             "discarded",
             "cancelled",
         ];
-        for (name, count) in names.into_iter().zip(survey.tasks) {
+        for (name, count) in names.into_iter().zip(scan.tasks) {
             metrics.set_tasks(name, count);
         }
     }

@@ -39,12 +39,12 @@ pub async fn start<D: Disk>(
     store: Arc<Store>,
     fenced: watch::Receiver<bool>,
 ) -> Result<Consensus, StartError> {
-    let me = peers.me();
-    let config = config::openraft(&me.cluster_id, timings)?;
+    let member = peers.member();
+    let config = config::openraft(&member.cluster_id, timings)?;
     let network = NetworkFactory::new(peers.clone());
     let budget = log.budget().clone();
     let (log, machine) = (log.with_deferred_replay(), Machine::new(store));
-    let raft = Raft::new(me.member_id, config, network, log, machine).await?;
+    let raft = Raft::new(member.member_id, config, network, log, machine).await?;
     tokio::spawn(failover::watch(
         raft.clone(),
         peers.events(),

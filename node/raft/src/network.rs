@@ -111,7 +111,7 @@ impl<S: SnapshotSource> Network<S> {
     fn timeout(&self, action: RPCTypes, timeout: Duration) -> Timeout<C> {
         Timeout {
             action,
-            id: self.peers.me().member_id,
+            id: self.peers.member().member_id,
             target: self.peer.link.to,
             timeout,
         }

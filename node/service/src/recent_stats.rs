@@ -12,7 +12,7 @@ use crate::clock::now_ms;
 use crate::lock;
 use limits::{QUEUES_MEASURED_MAX, QUEUES_SAMPLES_MAX};
 use raft::transport::wire::MemberReport;
-use state::query::Survey;
+use state::query::QueueScan;
 use storage::store::Store;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(15);
@@ -79,9 +79,9 @@ pub async fn run(
     }
     while let (Some(recent), Some(state)) = (recent.upgrade(), state.upgrade()) {
         // Scanning many queues takes long enough to stall requests on this thread.
-        let surveyed = tokio::task::spawn_blocking(move || survey(&state));
-        if let Ok((survey, queues)) = surveyed.await {
-            recent.add(queues, survey.queues() <= QUEUES_MEASURED_MAX as u64);
+        let scanned = tokio::task::spawn_blocking(move || scan_queues(&state));
+        if let Ok((scan, queues)) = scanned.await {
+            recent.add(queues, scan.queues() <= QUEUES_MEASURED_MAX as u64);
         }
         drop(recent);
         tokio::time::sleep(SAMPLE_INTERVAL).await;
@@ -89,15 +89,15 @@ pub async fn run(
 }
 
 /// Scans all queues, and returns the totals and the queues selected for per-queue metrics.
-pub fn survey(state: &Store) -> (Survey, Vec<ListedQueue>) {
-    let (mut survey, now_ms) = (Survey::default(), now_ms());
-    while state.read(|state| state.survey(&mut survey, now_ms)) {}
-    let chosen = survey.choose(QUEUES_MEASURED_MAX);
+pub fn scan_queues(state: &Store) -> (QueueScan, Vec<ListedQueue>) {
+    let (mut scan, now_ms) = (QueueScan::default(), now_ms());
+    while state.read(|state| state.scan_queues(&mut scan, now_ms)) {}
+    let chosen = scan.choose(QUEUES_MEASURED_MAX);
     let queues = state.read(|state| {
         let listed = chosen.iter().map(|id| state.listed_queue(*id, now_ms));
         listed.flatten().collect()
     });
-    (survey, queues)
+    (scan, queues)
 }
 
 #[cfg(test)]

@@ -144,7 +144,7 @@ pub async fn load<D: log::disk::Disk>(
     let (dir, scratch) = (home.snapshots_directory(), home.scratch_directory());
     let (lineage, stamped) = (identity.lineage(), home.clone());
     let store = blocking(move || {
-        let snapshots = Snapshots::open(&dir, lineage, chosen.surveyed)?;
+        let snapshots = Snapshots::open(&dir, lineage, chosen.scanned)?;
         let scratch = Scratch::open(&scratch, SPILL_FREE_BYTES_MIN)?;
         let store = Store::with(snapshots, scratch, chosen.applied, bounds(), fatal)?;
         if clear {
@@ -165,7 +165,7 @@ pub async fn load<D: log::disk::Disk>(
 struct Chosen {
     decision: Decision,
     applied: AppliedState,
-    surveyed: Vec<ScannedSnapshot>,
+    scanned: Vec<ScannedSnapshot>,
 }
 
 /// Decides what to start from and loads it, without writing to the volume.
@@ -175,9 +175,9 @@ async fn choose<D: log::disk::Disk>(
     read: &LogRead<D>,
     verification: Verification,
 ) -> Result<Chosen, StartError> {
-    let (mut surveyed, found) = survey(home, identity.lineage(), verification).await?;
+    let (mut scanned, found) = scan(home, identity.lineage(), verification).await?;
     let decision = decide(&home.stamp(), identity, facts_of(read), found);
-    let snapshot = decision.base().and_then(|base| base_of(&surveyed, base));
+    let snapshot = decision.base().and_then(|base| base_of(&scanned, base));
     blocking(move || {
         let applied = match snapshot {
             None => AppliedState::new(bounds()),
@@ -186,7 +186,7 @@ async fn choose<D: log::disk::Disk>(
                 let loaded = snapshot::load(&snapshot, bounds()).map_err(classify)?;
                 let is_loaded =
                     |one: &&mut ScannedSnapshot| one.file.position == snapshot.position();
-                if let Some(one) = surveyed.iter_mut().find(is_loaded) {
+                if let Some(one) = scanned.iter_mut().find(is_loaded) {
                     one.good = Some(loaded.snapshot.clone());
                 }
                 AppliedState::of(loaded).map_err(classify)?
@@ -195,7 +195,7 @@ async fn choose<D: log::disk::Disk>(
         Ok(Chosen {
             decision,
             applied,
-            surveyed,
+            scanned,
         })
     })
     .await
@@ -253,22 +253,22 @@ pub fn successor(config: &Config, log: Geometry) -> Successor {
     }
 }
 
-pub fn base_of(surveyed: &[ScannedSnapshot], base: Base) -> Option<SnapshotHandle> {
+pub fn base_of(scanned: &[ScannedSnapshot], base: Base) -> Option<SnapshotHandle> {
     match base {
         Base::Empty | Base::LogFromStart => None,
-        Base::Snapshot(index) => surveyed.get(index)?.good.clone(),
+        Base::Snapshot(index) => scanned.get(index)?.good.clone(),
     }
 }
 
 /// Checks which of the two newest snapshots are intact.
-pub async fn survey(
+pub async fn scan(
     home: &StoreDir,
     lineage: Lineage,
     verification: Verification,
 ) -> Result<(Vec<ScannedSnapshot>, FoundOnDisk), StartError> {
     let dir = home.snapshots_directory();
     blocking(move || {
-        let surveyed = snapshot::scan(&dir, &lineage, verification)?;
+        let scanned = snapshot::scan(&dir, &lineage, verification)?;
         let installing = snapshot::installing(&dir)
             .map_err(|error| classify_read_error("the installing marker", error))?;
         let facts = |one: &ScannedSnapshot| SnapshotFacts {
@@ -276,10 +276,10 @@ pub async fn survey(
             good: one.good.is_some(),
         };
         let found = FoundOnDisk {
-            snapshots: surveyed.iter().map(facts).collect(),
+            snapshots: scanned.iter().map(facts).collect(),
             installing: installing.map(|at| log_id(at.term, at.index)),
         };
-        Ok((surveyed, found))
+        Ok((scanned, found))
     })
     .await
 }

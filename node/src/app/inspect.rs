@@ -61,7 +61,7 @@ pub async fn inspect_volume(member: &Member, volume: &Arc<Volume>) -> Result<Pha
 /// Returns the Raft status of the stamped member, and whether it has no membership yet.
 async fn read(home: &StoreDir, stamp: &Stamp) -> Result<(v1::RaftStatus, bool), StartError> {
     let lineage = stamp.identity.lineage();
-    let (surveyed, found) = disk::survey(home, lineage, Verification::Full).await?;
+    let (scanned, found) = disk::scan(home, lineage, Verification::Full).await?;
     let read = read_log(home, ReadOnlyDisk).await?;
     let decision = decide(stamp, &stamp.identity, facts_of(&read), found);
     let (recovered, base) = match (decision, read) {
@@ -71,7 +71,7 @@ async fn read(home: &StoreDir, stamp: &Stamp) -> Result<(v1::RaftStatus, bool), 
         }
         (Decision::Start { base, .. }, Ok(recovered)) => (recovered, base),
     };
-    let from = disk::base_of(&surveyed, base);
+    let from = disk::base_of(&scanned, base);
     let raft = inspect::read(recovered, from.as_ref()).await?;
     let is_empty = raft
         .membership

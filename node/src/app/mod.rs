@@ -38,7 +38,7 @@ use raft::consensus::Role;
 use raft::transport::peers::Peers;
 use raft::transport::server::Forwarded;
 use raft::transport::tls::TlsStore;
-use raft::transport::{Me, Options};
+use raft::transport::{LocalMember, Options};
 use raft::{engine, leader};
 use server::auth::Authenticator;
 use server::net::tls::ClientTls;
@@ -129,7 +129,7 @@ async fn run_lifecycle(
     let log = opened.log.clone();
     let is_new_store = member.config.standalone || log.is_empty();
     let (member_id, name) = (member.config.member.member_id, &member.config.name);
-    let me = Me::new(&opened.home.stamp().identity, name.clone());
+    let me = LocalMember::new(&opened.home.stamp().identity, name.clone());
     let options = Options {
         heartbeat: Duration::from_millis(member.config.raft.heartbeat_ms),
         ..Options::default()

@@ -102,7 +102,7 @@ struct FormerMember {
     home: StoreDir,
     incarnation: u16,
     read: LogRead<ReadOnlyDisk>,
-    surveyed: Vec<ScannedSnapshot>,
+    scanned: Vec<ScannedSnapshot>,
     decision: Decision,
 }
 
@@ -120,15 +120,15 @@ impl FormerMember {
         }
         let read = read_log(home, ReadOnlyDisk).await?;
         let log = facts_of(&read)?;
-        let (surveyed, found) = disk::survey(home, before.lineage(), Verification::Full).await?;
-        if log.range.last.is_none() && surveyed.is_empty() {
+        let (scanned, found) = disk::scan(home, before.lineage(), Verification::Full).await?;
+        if log.range.last.is_none() && scanned.is_empty() {
             return Err(empty_log());
         }
         Ok(FormerMember {
             home: home.clone(),
             incarnation: before.incarnation,
             read,
-            surveyed,
+            scanned,
             decision: decide(&stamp, before, Ok(log), found),
         })
     }
@@ -136,7 +136,7 @@ impl FormerMember {
     /// The snapshot that the former member would start from, if any.
     fn snapshot(&self) -> Option<SnapshotHandle> {
         let base = self.decision.base()?;
-        disk::base_of(&self.surveyed, base)
+        disk::base_of(&self.scanned, base)
     }
 
     async fn rewrite_for(self, member: &Member, volume: &Arc<Volume>) -> Result<(), StartError> {

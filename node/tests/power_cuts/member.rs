@@ -16,7 +16,7 @@ use raft::transport::peers::Peers;
 use raft::transport::server::Forwarded;
 use raft::transport::tls::TlsStore;
 use raft::transport::wire::MemberReport;
-use raft::transport::{Me, Options, PEER_PORT};
+use raft::transport::{LocalMember, Options, PEER_PORT};
 use service::Service;
 use service::metrics::Metrics;
 use storage::identity::Identity;
@@ -163,7 +163,7 @@ impl Machine {
             torn_frames: opened.torn_frames,
             log_end: log_end.map_or(0, |last| last.index),
         };
-        let me = Me::new(&identity, self.name.clone());
+        let me = LocalMember::new(&identity, self.name.clone());
         let peers = Peers::new(me, self.tls.clone(), Options::default());
         let consensus = engine::start(
             &peers,

@@ -17,7 +17,7 @@ pub mod markers;
 mod promotion;
 mod split;
 mod status;
-mod survey;
+mod scan;
 
 use std::fs;
 use std::path::PathBuf;
@@ -31,7 +31,7 @@ use self::follower::Follower;
 use self::incarnations::Incarnations;
 use self::markers::{Successors, SuccessorRecord};
 use self::promotion::{Facts, Step, next_step};
-use self::status::Obstacle;
+use self::status::StandbyError;
 pub use self::status::StatusReporter;
 use crate::bucket::Bucket;
 use crate::error::Error;
@@ -50,16 +50,16 @@ struct Pace {
     /// Requests the next segment by its name.
     poll: Duration,
     /// Lists the bucket, which shows gaps, new incarnations and successors.
-    survey: Duration,
+    scan: Duration,
     /// Looks for a backup beyond the log, if that has not grown for so long.
     stall: Duration,
 }
 
 impl Pace {
-    const fn of_ms(poll: u64, survey: u64, stall: u64) -> Pace {
+    const fn of_ms(poll: u64, scan: u64, stall: u64) -> Pace {
         Pace {
             poll: Duration::from_millis(poll),
-            survey: Duration::from_millis(survey),
+            scan: Duration::from_millis(scan),
             stall: Duration::from_millis(stall),
         }
     }
@@ -99,9 +99,9 @@ pub struct Standby {
     successors: Successors,
     /// The record that names this standby, and its number.
     record: Option<(u32, SuccessorRecord)>,
-    /// `None` makes the next round survey the bucket.
-    surveyed_at: Option<Instant>,
-    /// Whether the permission to write was tested since the last survey.
+    /// `None` makes the next round scan the bucket.
+    scanned_at: Option<Instant>,
+    /// Whether the permission to write was tested since the last scan.
     can_write: bool,
     /// When the log last grew, or the backups were last compared with it.
     compared_at: Instant,
@@ -118,7 +118,7 @@ impl Standby {
             incarnations: Incarnations::default(),
             successors: Successors::new(),
             record: None,
-            surveyed_at: None,
+            scanned_at: None,
             can_write: false,
             compared_at: Instant::now(),
             failover_at: None,
@@ -148,8 +148,8 @@ impl Standby {
             let (blocker, problem) = match round.await {
                 Ok(Some(promoted)) => return Ok(promoted),
                 Ok(None) => Default::default(),
-                Err(Obstacle::Blocked(blocker, problem)) => (blocker, problem),
-                Err(Obstacle::Final(blocker, error)) => {
+                Err(StandbyError::Blocked(blocker, problem)) => (blocker, problem),
+                Err(StandbyError::Final(blocker, error)) => {
                     if blocker != StandbyBlocker::Unspecified {
                         self.status.set_blocker(blocker, error.to_string());
                     }
@@ -164,13 +164,13 @@ impl Standby {
                 _ => {
                     // New credentials take effect with a new connection.
                     connected = None;
-                    SEARCHING.survey
+                    SEARCHING.scan
                 }
             };
             self.status.set_blocker(blocker, problem);
             tokio::select! {
                 () = tokio::time::sleep(pause) => {}
-                Ok(()) = requests.changed() => self.surveyed_at = None,
+                Ok(()) = requests.changed() => self.scanned_at = None,
             }
         }
     }
@@ -189,8 +189,8 @@ impl Standby {
         bucket: &Bucket,
         request: PromoteRequest,
         has_waited: bool,
-    ) -> Result<Option<Promoted>, Obstacle> {
-        let blocked = |blocker, problem: String| Err(Obstacle::Blocked(blocker, problem));
+    ) -> Result<Option<Promoted>, StandbyError> {
+        let blocked = |blocker, problem: String| Err(StandbyError::Blocked(blocker, problem));
         let StandbySpec { primary, own, .. } = &self.spec;
         let Some(follower) = &self.follower else {
             let dir = bucket.name_of(&primary.as_str().into());
@@ -251,7 +251,7 @@ impl Standby {
                 let numbers = self.successors.keys().copied();
                 let number = numbers.fold(state.last_successor_record(), u32::max) + 1;
                 // The incarnations must be listed after the record exists, even if the response is lost.
-                self.surveyed_at = None;
+                self.scanned_at = None;
                 markers::elect(bucket, primary, number, &record).await?;
                 // If another standby won the number, the next round tries again.
                 self.read_successors(bucket).await?;

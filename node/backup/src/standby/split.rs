@@ -3,14 +3,14 @@
 use taskstore_api::v1::StandbyBlocker;
 
 use super::markers::Successors;
-use super::status::Obstacle;
+use super::status::StandbyError;
 use crate::error::Error;
 use limits::SPLITS_MAX;
 use state::State;
 use state::model::Namespaces;
 
 /// Checks a split before its record is created. Those that the primary has not sealed yet count as complete.
-pub fn check(wanted: &Namespaces, state: &State, successors: &Successors) -> Result<(), Obstacle> {
+pub fn check(wanted: &Namespaces, state: &State, successors: &Successors) -> Result<(), StandbyError> {
     if wanted.is_all() {
         return Ok(());
     }
@@ -38,7 +38,7 @@ pub fn check(wanted: &Namespaces, state: &State, successors: &Successors) -> Res
         let mut matching = state.namespaces_matching(pattern);
         if !matching.any(|(name, _)| ownership.owns(name)) {
             let problem = format!("none of the primary's namespaces matches {pattern}");
-            return Err(Obstacle::Blocked(
+            return Err(StandbyError::Blocked(
                 StandbyBlocker::NamespaceNotFound,
                 problem,
             ));
@@ -48,15 +48,15 @@ pub fn check(wanted: &Namespaces, state: &State, successors: &Successors) -> Res
 }
 
 /// The only state that the bucket still has is from after the primary began to delete the namespaces.
-pub fn deleted(namespaces: &Namespaces) -> Obstacle {
+pub fn deleted(namespaces: &Namespaces) -> StandbyError {
     let reason = format!(
         "{namespaces} cannot be taken over: the primary has deleted data that the standby had not read"
     );
     rejected(StandbyBlocker::NamespaceDeleted, reason)
 }
 
-fn rejected(blocker: StandbyBlocker, reason: String) -> Obstacle {
-    Obstacle::Final(blocker, Error::invalid("namespaces", reason))
+fn rejected(blocker: StandbyBlocker, reason: String) -> StandbyError {
+    StandbyError::Final(blocker, Error::invalid("namespaces", reason))
 }
 
 #[cfg(test)]
@@ -85,8 +85,8 @@ mod tests {
             (number, record)
         });
         let wanted = Namespaces::parse(wanted).unwrap();
-        let obstacle = check(&wanted, &world.state, &successors.collect()).err()?;
-        let (Obstacle::Blocked(blocker, _) | Obstacle::Final(blocker, _)) = obstacle;
+        let error = check(&wanted, &world.state, &successors.collect()).err()?;
+        let (StandbyError::Blocked(blocker, _) | StandbyError::Final(blocker, _)) = error;
         Some(blocker)
     }
 

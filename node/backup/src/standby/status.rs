@@ -7,18 +7,18 @@ use super::follower::Follower;
 use crate::error::{Access, Error};
 
 #[derive(Debug)]
-pub enum Obstacle {
+pub enum StandbyError {
     /// The standby keeps trying.
     Blocked(StandbyBlocker, String),
     /// The restore is rejected. The blocker is unspecified if only this member's incarnation is taken.
     Final(StandbyBlocker, Error),
 }
 
-impl From<Error> for Obstacle {
-    fn from(error: Error) -> Obstacle {
+impl From<Error> for StandbyError {
+    fn from(error: Error) -> StandbyError {
         let blocker = match &error {
-            Error::Taken { .. } => return Obstacle::Final(StandbyBlocker::AnotherSuccessor, error),
-            Error::Outlived { .. } => return Obstacle::Final(StandbyBlocker::Unspecified, error),
+            Error::Taken { .. } => return StandbyError::Final(StandbyBlocker::AnotherSuccessor, error),
+            Error::Outlived { .. } => return StandbyError::Final(StandbyBlocker::Unspecified, error),
             Error::Newer { .. } => StandbyBlocker::MemberTooOld,
             Error::Local(_) => StandbyBlocker::Volume,
             Error::Forbidden { access, .. } | Error::Unsupported { access, .. }
@@ -36,7 +36,7 @@ impl From<Error> for Obstacle {
             | Error::Unavailable { .. }
             | Error::Behind(_) => StandbyBlocker::BucketUnavailable,
         };
-        Obstacle::Blocked(blocker, error.to_string())
+        StandbyError::Blocked(blocker, error.to_string())
     }
 }
 

@@ -100,8 +100,8 @@ pub fn cut_at_level(feature_level: u32) -> Cut {
 
 fn cut_of(world: &World, feature_level: u32) -> Cut {
     let dir = tempfile::tempdir().expect("a directory");
-    let surveyed = scan(dir.path(), &lineage(), Verification::Full).expect("surveyed");
-    let snapshots = Snapshots::open(dir.path(), lineage(), surveyed).expect("opened");
+    let scanned = scan(dir.path(), &lineage(), Verification::Full).expect("scanned");
+    let snapshots = Snapshots::open(dir.path(), lineage(), scanned).expect("opened");
     let members = BTreeMap::from([((1 << 32) + 1, MemberName("demo-1-1.demo-peers".into()))]);
     let voters = BTreeSet::from([(1 << 32) + 1]);
     let membership = Membership::new(vec![voters], members).expect("a configuration");

@@ -28,7 +28,7 @@ use crate::transport::peers::Peers;
 use crate::transport::server::{Forwarded, PeerServer};
 use crate::transport::tls::TlsStore;
 use crate::transport::wire::MemberReport;
-use crate::transport::{Me, Options};
+use crate::transport::{LocalMember, Options};
 use state::commands::{Command, Entry};
 use state::legacy::LegacyCreate;
 use state::model::Limits;
@@ -239,7 +239,7 @@ impl<S: Above> ClusterOf<S> {
         let store = Store::open(dir, identity, None, limits).unwrap();
 
         let tls = Arc::new(TlsStore::load(&dir.join("tls")).unwrap());
-        let me = Me {
+        let me = LocalMember {
             cluster_id: CLUSTER.into(),
             incarnation: 1,
             member_id: id(n),

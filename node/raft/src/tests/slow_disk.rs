@@ -25,7 +25,7 @@ use crate::transport::peers::Peers;
 use crate::transport::server::RaftHandler;
 use crate::transport::tls::TlsStore;
 use crate::transport::wire::MemberReport;
-use crate::transport::{Me, Options};
+use crate::transport::{LocalMember, Options};
 use limits::PAYLOADS_MEMORY_BYTES_MAX;
 use state::commands::Command;
 use state::legacy::LegacyCreate;
@@ -111,7 +111,7 @@ impl<D: Disk> Member<D> {
         let tls = self.dir.path().join("tls");
         let authority = Authority::new("c").unwrap();
         authority.member(id(1)).unwrap().write_to(&tls).unwrap();
-        let me = Me {
+        let me = LocalMember {
             cluster_id: "c".into(),
             incarnation: 1,
             member_id: id(1),

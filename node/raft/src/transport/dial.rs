@@ -79,7 +79,7 @@ impl Link {
 
 async fn dial(link: &Link, lane: Lane) -> Result<Conn, DialError> {
     let (local, to, name) = (&*link.local, link.to, &link.name);
-    let (me, options, addresses) = (&local.me, &local.options, &local.addresses);
+    let (member, options, addresses) = (&local.member, &local.options, &local.addresses);
     let io = |source: io::Error| match source.kind() {
         io::ErrorKind::ConnectionRefused => DialError::ConnectionRefused { name: name.clone() },
         _ => DialError::Io {
@@ -88,7 +88,7 @@ async fn dial(link: &Link, lane: Lane) -> Result<Conn, DialError> {
         },
     };
     let attempt = async {
-        let server_name = tls::server_name(&tls::member_name(&me.cluster_id, to))?;
+        let server_name = tls::server_name(&tls::member_name(&member.cluster_id, to))?;
         let tcp = addresses.connect(to, name).await.map_err(io)?;
         prepare(&tcp, options).map_err(io)?;
         let at = tcp.peer_addr().map_err(io)?;
@@ -97,7 +97,7 @@ async fn dial(link: &Link, lane: Lane) -> Result<Conn, DialError> {
             .await
             .map_err(io)?;
         let mut conn = Conn::new(stream.into());
-        handshake::dial(&mut conn, me, to, lane)
+        handshake::dial(&mut conn, member, to, lane)
             .await
             .map_err(|source| DialError::Handshake {
                 name: name.clone(),

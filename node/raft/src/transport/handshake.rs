@@ -3,7 +3,7 @@
 use super::frame::{FrameError, Tag};
 use super::tls;
 use super::wire::{Hello, Lane, Reject, RejectCause, VERSION_MAX, VERSION_MIN, Welcome};
-use super::{Conn, Me};
+use super::{Conn, LocalMember};
 use limits::FRAME_BYTES_MAX;
 use storage::types::MemberName;
 
@@ -30,14 +30,14 @@ pub(super) fn reject(cause: RejectCause, reason: String) -> Reject {
 }
 
 /// Runs the dialer's half. TLS has already proven that the acceptor holds the certificate of `to`.
-pub async fn dial(conn: &mut Conn, me: &Me, to: u64, lane: Lane) -> Result<(), HandshakeError> {
+pub async fn dial(conn: &mut Conn, member: &LocalMember, to: u64, lane: Lane) -> Result<(), HandshakeError> {
     let hello = Hello {
         version_min: VERSION_MIN,
         version_max: VERSION_MAX,
-        cluster_id: me.cluster_id.clone(),
-        incarnation: me.incarnation,
-        from: me.member_id,
-        from_name: me.name.0.clone(),
+        cluster_id: member.cluster_id.clone(),
+        incarnation: member.incarnation,
+        from: member.member_id,
+        from_name: member.name.0.clone(),
         to,
         lane,
     };
@@ -46,7 +46,7 @@ pub async fn dial(conn: &mut Conn, me: &Me, to: u64, lane: Lane) -> Result<(), H
     match frame.tag {
         Tag::Welcome => {
             let welcome: Welcome = frame.decode()?;
-            check_welcome(me, to, &welcome).map_err(HandshakeError::RejectedPeer)?;
+            check_welcome(member, to, &welcome).map_err(HandshakeError::RejectedPeer)?;
             conn.reader.set_bytes_max(FRAME_BYTES_MAX);
             conn.version = welcome.version;
             Ok(())
@@ -56,7 +56,7 @@ pub async fn dial(conn: &mut Conn, me: &Me, to: u64, lane: Lane) -> Result<(), H
     }
 }
 
-fn check_welcome(me: &Me, to: u64, welcome: &Welcome) -> Result<(), Reject> {
+fn check_welcome(member: &LocalMember, to: u64, welcome: &Welcome) -> Result<(), Reject> {
     if !(VERSION_MIN..=VERSION_MAX).contains(&welcome.version) {
         let reason = format!("the peer chose unsupported version {}", welcome.version);
         return Err(reject(RejectCause::Version, reason));
@@ -65,16 +65,16 @@ fn check_welcome(me: &Me, to: u64, welcome: &Welcome) -> Result<(), Reject> {
         let reason = format!("expected member {to}, reached {}", welcome.from);
         return Err(reject(RejectCause::MemberId, reason));
     }
-    check_identity(me, &welcome.cluster_id, welcome.incarnation)
+    check_identity(member, &welcome.cluster_id, welcome.incarnation)
 }
 
-fn check_identity(me: &Me, cluster_id: &str, incarnation: u32) -> Result<(), Reject> {
-    if cluster_id != me.cluster_id {
-        let reason = format!("this is cluster {}, not {cluster_id}", me.cluster_id);
+fn check_identity(member: &LocalMember, cluster_id: &str, incarnation: u32) -> Result<(), Reject> {
+    if cluster_id != member.cluster_id {
+        let reason = format!("this is cluster {}, not {cluster_id}", member.cluster_id);
         return Err(reject(RejectCause::ClusterId, reason));
     }
-    if incarnation != me.incarnation {
-        let reason = format!("this is incarnation {}, not {incarnation}", me.incarnation);
+    if incarnation != member.incarnation {
+        let reason = format!("this is incarnation {}, not {incarnation}", member.incarnation);
         return Err(reject(RejectCause::Incarnation, reason));
     }
     Ok(())
@@ -84,20 +84,20 @@ fn check_identity(me: &Me, cluster_id: &str, incarnation: u32) -> Result<(), Rej
 pub async fn accept(
     conn: &mut Conn,
     certificates: Presented,
-    me: &Me,
+    member: &LocalMember,
 ) -> Result<Caller, HandshakeError> {
     let frame = conn.reader.expect().await?;
     if frame.tag != Tag::Hello {
         return Err(FrameError::Unexpected(frame.tag).into());
     }
     let hello: Hello = frame.decode()?;
-    match check_hello(me, &hello, &certificates) {
+    match check_hello(member, &hello, &certificates) {
         Ok(version) => {
             let welcome = Welcome {
                 version,
-                cluster_id: me.cluster_id.clone(),
-                incarnation: me.incarnation,
-                from: me.member_id,
+                cluster_id: member.cluster_id.clone(),
+                incarnation: member.incarnation,
+                from: member.member_id,
             };
             conn.writer.send(Tag::Welcome, &welcome).await?;
             conn.reader.set_bytes_max(FRAME_BYTES_MAX);
@@ -118,7 +118,7 @@ pub async fn accept(
 /// The certificate chain that TLS has verified, leaf first.
 pub type Presented = Option<Vec<rustls::pki_types::CertificateDer<'static>>>;
 
-fn check_hello(me: &Me, hello: &Hello, certificates: &Presented) -> Result<u16, Reject> {
+fn check_hello(member: &LocalMember, hello: &Hello, certificates: &Presented) -> Result<u16, Reject> {
     let version = VERSION_MAX.min(hello.version_max);
     if version < VERSION_MIN.max(hello.version_min) {
         let reason = format!(
@@ -127,17 +127,17 @@ fn check_hello(me: &Me, hello: &Hello, certificates: &Presented) -> Result<u16, 
         );
         return Err(reject(RejectCause::Version, reason));
     }
-    check_identity(me, &hello.cluster_id, hello.incarnation)?;
-    if hello.to != me.member_id {
-        let reason = format!("this is member {}, not {}", me.member_id, hello.to);
+    check_identity(member, &hello.cluster_id, hello.incarnation)?;
+    if hello.to != member.member_id {
+        let reason = format!("this is member {}, not {}", member.member_id, hello.to);
         return Err(reject(RejectCause::MemberId, reason));
     }
-    let (own, from) = (me.member_id, hello.from);
-    if from == own || from >> 32 != u64::from(me.incarnation) {
+    let (own, from) = (member.member_id, hello.from);
+    if from == own || from >> 32 != u64::from(member.incarnation) {
         let reason = format!("member {from} cannot be a peer of member {own}");
         return Err(reject(RejectCause::MemberId, reason));
     }
-    let name = tls::member_name(&me.cluster_id, from);
+    let name = tls::member_name(&member.cluster_id, from);
     tls::verify_name(certificates.as_deref(), &name)
         .map_err(|e| reject(RejectCause::Certificate, e.to_string()))?;
     Ok(version)

@@ -59,7 +59,7 @@ pub const PEER_PORT: u16 = 7402;
 
 /// The identity of this member, as its disk and its certificate state it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Me {
+pub struct LocalMember {
     pub cluster_id: String,
     pub incarnation: u32,
     /// incarnation · 2³² + n
@@ -67,9 +67,9 @@ pub struct Me {
     pub name: MemberName,
 }
 
-impl Me {
-    pub fn new(identity: &Identity, name: MemberName) -> Me {
-        Me {
+impl LocalMember {
+    pub fn new(identity: &Identity, name: MemberName) -> LocalMember {
+        LocalMember {
             cluster_id: identity.cluster_id.clone(),
             incarnation: identity.incarnation.into(),
             member_id: identity.member_id,

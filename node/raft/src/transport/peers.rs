@@ -17,7 +17,7 @@ use super::lagging::Lagging;
 use super::mux::{CallError, Mux};
 use super::tls::TlsStore;
 use super::wire::{ForwardHead, Lane, MemberReport};
-use super::{Conn, Me, Options, lock};
+use super::{Conn, LocalMember, Options, lock};
 use limits::{CONTROL_CALLS_MAX, FORWARDS_MAX};
 use storage::types::MemberName;
 
@@ -33,7 +33,7 @@ pub enum PeerEvent {
 
 /// State shared by the links to all members.
 pub(super) struct Local {
-    pub me: Me,
+    pub member: LocalMember,
     pub tls: Arc<TlsStore>,
     pub options: Options,
     pub addresses: Addresses,
@@ -99,9 +99,9 @@ pub struct Peer {
 }
 
 impl Peers {
-    pub fn new(me: Me, tls: Arc<TlsStore>, options: Options) -> Arc<Peers> {
+    pub fn new(member: LocalMember, tls: Arc<TlsStore>, options: Options) -> Arc<Peers> {
         let local = Local {
-            me,
+            member,
             tls,
             addresses: Addresses::new(options.names.clone()),
             options,
@@ -120,8 +120,8 @@ impl Peers {
         })
     }
 
-    pub fn me(&self) -> &Me {
-        &self.local.me
+    pub fn member(&self) -> &LocalMember {
+        &self.local.member
     }
 
     pub fn options(&self) -> &Options {
@@ -184,7 +184,7 @@ impl Peers {
     /// former members.
     pub fn keep<'a>(&self, members: impl Iterator<Item = (u64, &'a MemberName)>) {
         let mut others = BTreeSet::new();
-        for (id, name) in members.filter(|(id, _)| *id != self.local.me.member_id) {
+        for (id, name) in members.filter(|(id, _)| *id != self.local.member.member_id) {
             self.peer(id, name);
             others.insert(id);
         }

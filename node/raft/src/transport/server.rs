@@ -169,7 +169,7 @@ impl<R: RaftHandler, F: Forwarded> Shared<R, F> {
             conn.writer.send(Tag::Reject, &reject).await?;
             return Err(handshake::HandshakeError::RejectedPeer(reject));
         }
-        let caller = handshake::accept(&mut conn, presented, peers.me()).await?;
+        let caller = handshake::accept(&mut conn, presented, peers.member()).await?;
         Ok((conn, caller))
     }
 

@@ -10,7 +10,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use taskstore_api::v1::ListedQueue;
 
-/// The queues of the last survey.
+/// The queues of the last scan.
 #[derive(Debug, Clone, Default)]
 pub struct Queues(Arc<Mutex<Vec<ListedQueue>>>);
 

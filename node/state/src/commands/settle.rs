@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::outcome::Settled;
 use crate::model::{
-    BackOff, Caller, Completion, LastSettle, Name, Now, Permission, Phase, Rejection, RunningLease,
+    Backoff, Caller, Completion, LastSettle, Name, Now, Permission, Phase, Rejection, RunningLease,
     Seq, SettleKind, TaskId, TaskRow, TaskState, Token,
 };
 use crate::store::State;
@@ -104,7 +104,7 @@ impl Settle {
             SettlePlan::New { seq, action } => (seq, action),
         };
         let (now, revision) = (state.now(), state.revision());
-        let back_off = state.settings_of(seq).back_off;
+        let backoff = state.settings_of(seq).backoff;
         let kind = kind(&action);
         let is_low_on_memory = state.index.result_bytes > state.limits.results_bytes_max / 2;
         let settled = state.update(seq, |row| {
@@ -113,7 +113,7 @@ impl Settle {
                 SettleKind::Release => None,
                 _ => row.history_mut().error.take(),
             };
-            settle_row(row, action, now, back_off, is_low_on_memory);
+            settle_row(row, action, now, backoff, is_low_on_memory);
             let task_state = row.state();
             let history = row.history_mut();
             history.last_settle = Some(LastSettle {
@@ -266,7 +266,7 @@ fn settle_row(
     row: &mut TaskRow,
     action: SettleAction,
     now: Now,
-    back_off: BackOff,
+    backoff: Backoff,
     is_low_on_memory: bool,
 ) {
     let (seq, is_final) = (row.seq, row.is_finished_by(&action));
@@ -295,7 +295,7 @@ fn settle_row(
                 now.discarded()
             } else {
                 let wait_ms =
-                    retry_after_ms.unwrap_or_else(|| back_off.wait_ms(history.failures, seq));
+                    retry_after_ms.unwrap_or_else(|| backoff.wait_ms(history.failures, seq));
                 now.retryable(wait_ms.min(NOT_BEFORE_AHEAD_MS_MAX))
             };
         }

@@ -89,7 +89,7 @@ impl State {
                 2.. => {
                     let max = ABANDONMENTS_MAX.max(row.attempts_max.into());
                     let crashes = row.history().abandonments + 1;
-                    let wait_ms = settings.back_off.wait_ms(crashes, seq);
+                    let wait_ms = settings.backoff.wait_ms(crashes, seq);
                     (settings.crashes_max.unwrap_or(max), wait_ms)
                 }
                 ..2 => (ABANDONMENTS_MAX, 0),

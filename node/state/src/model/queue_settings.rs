@@ -21,7 +21,7 @@ pub(crate) struct QueueSettings {
     pub paused: bool,
     pub attempts_max: u32,
     pub crashes_max: Option<u32>,
-    pub back_off: BackOff,
+    pub backoff: Backoff,
     pub running_max: u64,
     pub group_running_max: u64,
     pub ordered: bool,
@@ -42,18 +42,18 @@ impl QueueSettings {
     pub fn new(row: &SettingsRow, limits: &Limits, level: u32) -> QueueSettings {
         let set = &row.settings.0;
         let or = |value: u64, default: u64| if value == 0 { default } else { value };
-        let first_ms = or(set.retry_ms_first, BackOff::default().first_ms);
-        let max_ms = or(set.retry_ms_max, BackOff::default().max_ms.max(first_ms));
+        let first_ms = or(set.retry_ms_first, Backoff::default().first_ms);
+        let max_ms = or(set.retry_ms_max, Backoff::default().max_ms.max(first_ms));
         QueueSettings {
             paused: row.paused,
             attempts_max: or(set.attempts_max.into(), ATTEMPTS_DEFAULT.into()) as u32,
             crashes_max: Some(set.crashes_max).filter(|max| *max > 0),
-            back_off: match level {
-                ..5 => BackOff {
+            backoff: match level {
+                ..5 => Backoff {
                     first_ms,
                     max_ms: max_ms.max(first_ms),
                 },
-                5.. => BackOff {
+                5.. => Backoff {
                     first_ms: first_ms.min(max_ms),
                     max_ms,
                 },
@@ -112,21 +112,21 @@ pub(crate) struct GroupSettings {
 
 /// Exponential backoff between attempts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct BackOff {
+pub(crate) struct Backoff {
     pub first_ms: u64,
     pub max_ms: u64,
 }
 
-impl Default for BackOff {
-    fn default() -> BackOff {
-        BackOff {
+impl Default for Backoff {
+    fn default() -> Backoff {
+        Backoff {
             first_ms: 1_000,
             max_ms: 3_600_000,
         }
     }
 }
 
-impl BackOff {
+impl Backoff {
     /// Doubles with each failure up to `max_ms`, plus up to 10% of deterministic jitter, so that tasks that failed
     /// together do not retry together.
     pub fn wait_ms(self, failures: u32, seq: Seq) -> u64 {

@@ -10,7 +10,7 @@ use crate::model::{Caller, Name, NamespaceId, Permission, QueueId, ResourceKind,
 use crate::store::State;
 use limits::{LIST_SCAN_ROWS_MAX, PAGE_SIZE_MAX};
 
-/// Queues scanned per survey step.
+/// Queues scanned per scan step.
 const STEP_QUEUES: usize = 2_000;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,7 +37,7 @@ pub struct QueuePage {
 
 /// Totals over all queues. They are collected in steps, because apply is blocked while a step reads the state.
 #[derive(Debug, Default)]
-pub struct Survey {
+pub struct QueueScan {
     /// Indexed by `TaskState`. Only this includes moved namespaces, whose tasks still count against the store's limits.
     pub tasks: [u64; TaskState::COUNT],
     pub oldest_available_ms: u64,
@@ -45,7 +45,7 @@ pub struct Survey {
     scanned: usize,
 }
 
-impl Survey {
+impl QueueScan {
     pub fn queues(&self) -> u64 {
         self.ranks.len() as u64
     }
@@ -196,25 +196,25 @@ impl State {
         })
     }
 
-    /// Runs the next step of a survey, and returns whether more remain.
-    pub fn survey(&self, survey: &mut Survey, now_ms: u64) -> bool {
-        let from = survey.scanned;
+    /// Runs the next step of a scan, and returns whether more remain.
+    pub fn scan_queues(&self, scan: &mut QueueScan, now_ms: u64) -> bool {
+        let from = scan.scanned;
         // Queues may have been removed since the last step.
         let queues = self.index.queues.get(from..).unwrap_or_default();
-        survey.scanned += STEP_QUEUES;
+        scan.scanned += STEP_QUEUES;
         for (at, queue) in queues.iter().take(STEP_QUEUES).enumerate() {
-            let counts = survey.tasks.iter_mut().zip(queue.counts);
+            let counts = scan.tasks.iter_mut().zip(queue.counts);
             counts.for_each(|(sum, count)| *sum += count);
             if queue.is_none() || !self.owns(queue.namespace) {
                 continue;
             }
             let oldest_available_ms = queue.oldest_available_ms(&self.tables.tasks, now_ms);
-            survey.ranks.push(QueueRank {
+            scan.ranks.push(QueueRank {
                 id: QueueId((from + at) as u32),
                 unfinished: queue.unfinished(),
                 oldest_available_ms,
             });
-            survey.oldest_available_ms = survey.oldest_available_ms.max(oldest_available_ms);
+            scan.oldest_available_ms = scan.oldest_available_ms.max(oldest_available_ms);
         }
         queues.len() > STEP_QUEUES
     }

@@ -12,7 +12,7 @@ use crate::commands::{
 };
 use crate::legacy::{LegacyCreate, LegacyTask};
 use crate::model::{
-    BackOff, CreateTasks, Creation, Limits, LogPosition, Name, NewTask, Rejection, Seq, TaskId,
+    Backoff, CreateTasks, Creation, Limits, LogPosition, Name, NewTask, Rejection, Seq, TaskId,
     Token, UniqueKey,
 };
 use crate::store::{Loader, PayloadEffect};
@@ -72,7 +72,7 @@ pub fn claim_of(queues: &[&str], claim_id: &str, tasks_max: u32) -> Claim {
 
 /// The default backoff after this many failures.
 pub fn back_off_ms(failures: u32, seq: u64) -> u64 {
-    BackOff::default().wait_ms(failures, Seq(seq))
+    Backoff::default().wait_ms(failures, Seq(seq))
 }
 
 pub fn complete() -> SettleAction {

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::model::TaskState;
-use crate::query::{QueueCursor, QueueFilter, Selection, Survey};
+use crate::query::{QueueCursor, QueueFilter, Selection, QueueScan};
 use limits::RESPONSE_BYTES_MAX;
 
 #[test]
@@ -203,7 +203,7 @@ fn queues_are_listed_by_name_in_pages_of_any_size() {
 }
 
 #[test]
-fn a_survey_selects_the_longest_and_oldest_queues() {
+fn a_scan_selects_the_longest_and_oldest_queues() {
     let mut world = World::new();
     let tasks = |queue: u64, count: u64| (0..count).map(move |n| task(&format!("t{queue}-{n}")));
     for queue in 0..20 {
@@ -215,17 +215,17 @@ fn a_survey_selects_the_longest_and_oldest_queues() {
     let claimed = world.claim(claim_of(&["q00"], "c", 1));
     world.settle("t0-0", claimed[0].token, complete()).unwrap();
     let now_ms = START_MS + 60_000;
-    let mut survey = Survey::default();
+    let mut scan = QueueScan::default();
     assert!(
-        !world.state.survey(&mut survey, now_ms),
+        !world.state.scan_queues(&mut scan, now_ms),
         "one step is enough"
     );
-    assert_eq!(survey.queues(), 20);
-    assert_eq!(survey.oldest_available_ms, 59_000, "of q01");
-    assert_eq!(survey.tasks[TaskState::Available as usize], 48);
-    assert_eq!(survey.tasks[TaskState::Completed as usize], 1);
+    assert_eq!(scan.queues(), 20);
+    assert_eq!(scan.oldest_available_ms, 59_000, "of q01");
+    assert_eq!(scan.tasks[TaskState::Available as usize], 48);
+    assert_eq!(scan.tasks[TaskState::Completed as usize], 1);
     let mut names = |max| {
-        let chosen = survey.choose(max).into_iter();
+        let chosen = scan.choose(max).into_iter();
         let names = chosen.map(|id| world.state.listed_queue(id, now_ms).unwrap().queue);
         names.collect::<Vec<_>>()
     };

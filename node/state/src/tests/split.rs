@@ -5,7 +5,7 @@ use super::takeover::allow;
 use super::*;
 use crate::commands::{Drain, ScheduleChange};
 use crate::model::{Namespaces, Split, TAKEOVER_LEVEL};
-use crate::query::{QueueCursor, QueueFilter, Survey};
+use crate::query::{QueueCursor, QueueFilter, QueueScan};
 use crate::testing::golden::Golden;
 use crate::testing::records::put;
 
@@ -140,9 +140,9 @@ fn lists_and_metrics_omit_moved_queues() {
     let page = state.list_queues(None, &all, &QueueCursor::default(), 9, 0);
     let listed = page.queues.into_iter().map(|queue| queue.namespace);
     assert_eq!(Vec::from_iter(listed), ["other"]);
-    let mut survey = Survey::default();
-    state.survey(&mut survey, 0);
-    assert_eq!((survey.queues(), survey.tasks.iter().sum()), (1, 4));
+    let mut scan = QueueScan::default();
+    state.scan_queues(&mut scan, 0);
+    assert_eq!((scan.queues(), scan.tasks.iter().sum()), (1, 4));
 }
 
 #[test]

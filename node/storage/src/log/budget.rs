@@ -30,18 +30,18 @@ pub struct Budget {
     geometry: Geometry,
     bytes_per_second: AtomicU64,
     is_stuck: AtomicBool,
-    waiters: Mutex<Debt>,
+    waiters: Mutex<LeakyBucket>,
 }
 
 /// Bytes appended ahead of the rate limit.
-struct Debt {
+struct LeakyBucket {
     bytes: f64,
     at: Instant,
 }
 
 impl Budget {
     pub fn new(shared: Arc<Shared>, geometry: Geometry) -> Budget {
-        let nothing = Debt {
+        let empty = LeakyBucket {
             bytes: 0.0,
             at: Instant::now(),
         };
@@ -50,7 +50,7 @@ impl Budget {
             geometry,
             bytes_per_second: AtomicU64::new(UNLIMITED),
             is_stuck: AtomicBool::new(false),
-            waiters: Mutex::new(nothing),
+            waiters: Mutex::new(empty),
         }
     }
 
@@ -89,23 +89,23 @@ impl Budget {
             return true;
         }
         // Commands that are already waiting go first.
-        let Ok(mut debt) = self.waiters.try_lock() else {
+        let Ok(mut bucket) = self.waiters.try_lock() else {
             return false;
         };
-        let is_admitted = debt.wait(self.rate_limit(), Instant::now()).is_none();
+        let is_admitted = bucket.wait(self.rate_limit(), Instant::now()).is_none();
         if is_admitted {
-            debt.bytes += bytes as f64;
+            bucket.bytes += bytes as f64;
         }
         is_admitted
     }
 
     /// Waits until the rate limit admits `bytes`. Callers are served in FIFO order.
     pub async fn acquire(&self, bytes: usize) {
-        let mut debt = self.waiters.lock().await;
-        while let Some(wait) = debt.wait(self.rate_limit(), Instant::now()) {
+        let mut bucket = self.waiters.lock().await;
+        while let Some(wait) = bucket.wait(self.rate_limit(), Instant::now()) {
             sleep(wait.min(RECHECK_INTERVAL)).await;
         }
-        debt.bytes += bytes as f64;
+        bucket.bytes += bytes as f64;
     }
 
     /// Records whether snapshots are failing, in which case nothing frees the log.
@@ -118,7 +118,7 @@ impl Budget {
     }
 }
 
-impl Debt {
+impl LeakyBucket {
     /// Returns how long the next command must wait, if at all.
     fn wait(&mut self, bytes_per_second: Option<u64>, now: Instant) -> Option<Duration> {
         let elapsed = now.duration_since(self.at).as_secs_f64();
@@ -147,19 +147,19 @@ mod tests {
     #[test]
     fn waits_follow_the_rate_and_a_new_rate_applies_at_once() {
         let begun = Instant::now();
-        let mut debt = Debt {
+        let mut bucket = LeakyBucket {
             bytes: 0.0,
             at: begun,
         };
         let at = |ms| begun + Duration::from_millis(ms);
-        assert_eq!(debt.wait(Some(1_000), at(0)), None);
-        debt.bytes += 1_000.0;
+        assert_eq!(bucket.wait(Some(1_000), at(0)), None);
+        bucket.bytes += 1_000.0;
         let left = |wait: Option<Duration>| wait.map_or(0, |wait| wait.as_millis());
-        assert_eq!(left(debt.wait(Some(1_000), at(0))), 1_000);
-        assert_eq!(left(debt.wait(Some(1_000), at(600))), 400);
-        assert_eq!(left(debt.wait(Some(100), at(600))), 4_000);
-        // Removing the limit clears the debt.
-        assert_eq!(debt.wait(None, at(600)), None);
-        assert_eq!(debt.wait(Some(1), at(600)), None);
+        assert_eq!(left(bucket.wait(Some(1_000), at(0))), 1_000);
+        assert_eq!(left(bucket.wait(Some(1_000), at(600))), 400);
+        assert_eq!(left(bucket.wait(Some(100), at(600))), 4_000);
+        // Removing the limit empties the bucket.
+        assert_eq!(bucket.wait(None, at(600)), None);
+        assert_eq!(bucket.wait(Some(1), at(600)), None);
     }
 }

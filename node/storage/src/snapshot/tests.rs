@@ -97,7 +97,7 @@ fn directory() -> (tempfile::TempDir, Snapshots) {
 }
 
 fn open(dir: &Path) -> Snapshots {
-    let scanned = scan(dir, &identity(), Verification::Full).expect("surveyed");
+    let scanned = scan(dir, &identity(), Verification::Full).expect("scanned");
     Snapshots::open(dir, identity(), scanned).expect("opened")
 }
 

@@ -53,7 +53,7 @@ impl Member {
             reporter.push(format!("{doing}: {error}"));
         });
         let dir = root.path().join("snapshots");
-        let scanned = scan(&dir, &identity(), Verification::Full).expect("surveyed");
+        let scanned = scan(&dir, &identity(), Verification::Full).expect("scanned");
         let snapshots = Snapshots::open(&dir, identity(), scanned).expect("opened");
         let data = match snapshots.newest() {
             Some(newest) => AppliedState::load(&newest, Limits::default()).expect("loaded"),

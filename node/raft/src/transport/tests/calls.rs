@@ -291,7 +291,7 @@ async fn heartbeats_bypass_blocked_appends_and_return_the_peer_status() {
 /// Sends one heartbeat of `leader` in its term. Returns whether it was accepted.
 async fn beat(leader: &Member, follower: &Member, (term, number): (u64, u64)) -> bool {
     let mut factory = leader.factory();
-    let to = follower.peers.me().member_id;
+    let to = follower.peers.member().member_id;
     let mut heart = factory.new_heartbeat_client(to, &follower.name).await;
     let beat = AppendEntriesRequest {
         vote: vote(term, number),

@@ -12,7 +12,7 @@ use tokio_rustls::client::TlsStream;
 
 use super::rig::{CLUSTER, Member, SOON, id, me, options, store};
 use crate::certs::{Authority, Issued};
-use crate::transport::Me;
+use crate::transport::LocalMember;
 use crate::transport::addresses::address;
 use crate::transport::dial::{DialError, Link};
 use crate::transport::frame::{FrameReader, FrameWriter, Tag, decode_whole};
@@ -22,7 +22,7 @@ use crate::transport::tls::member_name;
 use crate::transport::wire::{Hello, Lane, Reject, RejectCause, VERSION_MAX, VERSION_MIN, Welcome};
 use storage::types::MemberName;
 
-async fn try_dial(me: &Me, issued: &Issued, to: u64, name: &MemberName) -> Result<(), DialError> {
+async fn try_dial(me: &LocalMember, issued: &Issued, to: u64, name: &MemberName) -> Result<(), DialError> {
     let (_dir, tls) = store(issued);
     let peers = Peers::new(me.clone(), tls, options());
     Link::new(&peers, to, name)
@@ -168,7 +168,7 @@ async fn an_old_incarnation_is_rejected_by_certificate_and_by_handshake() {
     let server = Member::start(&authority, 1).await;
     let name = MemberName("127.0.0.1:1".into());
     // The old member asks for the member id that it knew, but the server's certificate has another name.
-    let old = Me {
+    let old = LocalMember {
         incarnation: 0,
         member_id: 2,
         ..me(2, &name)
@@ -176,7 +176,7 @@ async fn an_old_incarnation_is_rejected_by_certificate_and_by_handshake() {
     let outcome = try_dial(&old, &authority.member(2).unwrap(), 1, &server.name).await;
     assert!(matches!(outcome, Err(DialError::Io { .. })), "{outcome:?}");
     // The old member asks for the right member id, but with its old incarnation.
-    let old = Me {
+    let old = LocalMember {
         incarnation: 0,
         ..me(2, &name)
     };
@@ -190,7 +190,7 @@ async fn a_member_of_an_old_incarnation_rejects_one_of_a_later_incarnation() {
     let left_behind = Member::start(&authority, 1).await;
     let name = MemberName("127.0.0.1:1".into());
     let (new, new_first) = ((2 << 32) + 2, (2 << 32) + 1);
-    let rewritten = Me {
+    let rewritten = LocalMember {
         incarnation: 2,
         member_id: new,
         ..me(2, &name)

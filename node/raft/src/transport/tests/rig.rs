@@ -26,7 +26,7 @@ use crate::transport::server::{Forwarded, PeerServer, RaftHandler, Stopped};
 use crate::transport::snapshot::{SnapshotMeta, SnapshotSource};
 use crate::transport::tls::TlsStore;
 use crate::transport::wire::MemberReport;
-use crate::transport::{Me, Options};
+use crate::transport::{LocalMember, Options};
 use storage::types::{Entry, EntryBytes, LogId, MemberName, TypeConfig, Vote};
 
 pub const CLUSTER: &str = "0c9d5e6e-1111-4222-8333-444455556666";
@@ -36,8 +36,8 @@ pub fn id(n: u64) -> u64 {
     (1 << 32) | n
 }
 
-pub fn me(n: u64, name: &MemberName) -> Me {
-    Me {
+pub fn me(n: u64, name: &MemberName) -> LocalMember {
+    LocalMember {
         cluster_id: CLUSTER.into(),
         incarnation: 1,
         member_id: id(n),

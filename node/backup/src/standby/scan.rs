@@ -1,4 +1,4 @@
-//! Brings a standby up to date with the bucket: by polling for the next segment, and now and then by a survey of
+//! Brings a standby up to date with the bucket: by polling for the next segment, and now and then by a scan of
 //! successors, incarnations, gaps and backups.
 
 use taskstore_api::v1::{PromoteRequest, Promotion, StandbyPhase};
@@ -32,14 +32,14 @@ impl Standby {
             .follower
             .as_ref()
             .map(|follower| follower.replica.last());
-        let surveyed_at = self.surveyed_at.take();
-        let surveyed_at = surveyed_at.filter(|at| !has_waited && now < *at + self.pace().survey);
-        let read = match (&mut self.follower, surveyed_at) {
+        let scanned_at = self.scanned_at.take();
+        let scanned_at = scanned_at.filter(|at| !has_waited && now < *at + self.pace().scan);
+        let read = match (&mut self.follower, scanned_at) {
             (Some(follower), Some(_)) => {
                 let each = |follower: &Follower| self.status.set_position(follower);
                 follower.poll(&archive_of(bucket, follower), each).await
             }
-            _ => self.survey(bucket, has_waited).await,
+            _ => self.scan(bucket, has_waited).await,
         };
         if let Some(follower) = &self.follower {
             self.status.set_position(follower);
@@ -51,12 +51,12 @@ impl Standby {
             self.follower = None;
         }
         read?;
-        self.surveyed_at = surveyed_at.or(Some(now));
+        self.scanned_at = scanned_at.or(Some(now));
         Ok(has_waited)
     }
 
     /// With `is_last`, the result includes every write that the bucket has.
-    async fn survey(&mut self, bucket: &Bucket, is_last: bool) -> Result<(), Error> {
+    async fn scan(&mut self, bucket: &Bucket, is_last: bool) -> Result<(), Error> {
         self.can_write = false;
         // The successor records must be read first: an incarnation that is marked later has found them.
         self.read_successors(bucket).await?;
