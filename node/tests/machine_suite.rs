@@ -16,24 +16,24 @@ use state::model::Limits;
 use storage::identity::Lineage;
 use storage::log_store::LogStore;
 use storage::machine::{Builder, Machine};
+use storage::shared_state::SharedState;
 use storage::snapshot::{SnapshotHandle, list};
-use storage::store::Store;
 use storage::types::{LogId, StoredMembership, TypeConfig};
 use support::Reopening;
 use tempfile::TempDir;
 
-fn store(directory: &Path, from: Option<&Path>) -> Arc<Store> {
+fn store(directory: &Path, from: Option<&Path>) -> Arc<SharedState> {
     let identity = Lineage {
         cluster_id: "suite".into(),
         incarnation: 1,
     };
-    Store::open(directory, identity, from, Limits::default()).expect("opened")
+    SharedState::open(directory, identity, from, Limits::default()).expect("opened")
 }
 
 struct ReopeningMachine {
     directory: PathBuf,
     /// `None` while it is being opened again.
-    open: Option<(Machine, Arc<Store>)>,
+    open: Option<(Machine, Arc<SharedState>)>,
 }
 
 impl ReopeningMachine {

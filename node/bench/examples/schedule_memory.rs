@@ -10,8 +10,8 @@ use prost::Message;
 use service::schedules::tick_of;
 use state::State;
 use state::commands::{Command, Entry, Outcome, ScheduleChange, SetSchedule};
+use state::data::PayloadEffect;
 use state::model::{Limits, LogPosition, Name};
-use state::store::PayloadEffect;
 use taskstore_api::v1;
 
 /// Midnight of some day in 2026, in milliseconds since 1970.

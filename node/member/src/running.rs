@@ -19,7 +19,7 @@ use state::State;
 use state::commands::{Command, Outcome, ReserveMembers};
 use storage::identity::StoreDir;
 use storage::log_store::LogStore;
-use storage::store::Store;
+use storage::shared_state::SharedState;
 use storage::types::LogId;
 
 /// A follower that is further behind than this is reported as lagging.
@@ -49,7 +49,7 @@ pub enum AdminError {
 pub struct Running {
     pub consensus: Consensus,
     pub service: Arc<Service>,
-    pub state: Arc<Store>,
+    pub state: Arc<SharedState>,
     pub store_dir: StoreDir,
     pub log: LogStore,
     pub peers: Arc<Peers>,

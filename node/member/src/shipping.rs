@@ -21,7 +21,7 @@ use backup::log::ship::{End, Source, Step, diverged, round};
 use limits::BACKUP_SEGMENT_BYTES;
 use service::clock::now_ms;
 use service::snapshots::LogHold;
-use storage::store::{Progress, position};
+use storage::shared_state::{Progress, position};
 use storage::types::{Entry, wall_time_ms_of};
 
 /// Maximum interval between rounds. With the upload time, this gives a recovery point objective of about five seconds.

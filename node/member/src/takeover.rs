@@ -18,7 +18,7 @@ use super::running::{AdminError, Running, SILENT_FOR};
 use super::shipping::{Shipping, ShippingSpec};
 use backup::error::{Access, Error};
 use backup::layout::Archive;
-use backup::standby::markers::{self, Successors, SuccessorRecord};
+use backup::standby::markers::{self, SuccessorRecord, Successors};
 use service::clock::now_ms;
 use service::request;
 use state::State;
@@ -284,7 +284,11 @@ impl Watcher<'_> {
     }
 
     /// Returns the successor records that the state does not include yet.
-    async fn find_successors(&mut self, target: Target, is_check: bool) -> Result<Successors, Error> {
+    async fn find_successors(
+        &mut self,
+        target: Target,
+        is_check: bool,
+    ) -> Result<Successors, Error> {
         // A check connects again, because a directory that is no longer mounted would look like one without a record.
         let connected = self.connected.take();
         let connected = connected.filter(|(before, _)| *before == target && !is_check);

@@ -19,7 +19,7 @@ use super::transport::wire::MemberReport;
 use storage::log::disk::Disk;
 use storage::log_store::LogStore;
 use storage::machine::Machine;
-use storage::store::Store;
+use storage::shared_state::SharedState;
 use storage::types::TypeConfig;
 
 #[derive(Debug, thiserror::Error)]
@@ -36,7 +36,7 @@ pub async fn start<D: Disk>(
     peers: &Arc<Peers>,
     timings: Timings,
     log: LogStore<D>,
-    store: Arc<Store>,
+    store: Arc<SharedState>,
     fenced: watch::Receiver<bool>,
 ) -> Result<Consensus, StartError> {
     let member = peers.member();
@@ -77,7 +77,7 @@ pub fn serve_peers<F: Forwarded>(
     listener: TcpListener,
     peers: Arc<Peers>,
     consensus: &Consensus,
-    store: Arc<Store>,
+    store: Arc<SharedState>,
     report: impl Fn() -> MemberReport + Send + Sync + 'static,
     forwarded: Arc<F>,
     stop: CancellationToken,

@@ -13,8 +13,8 @@ use super::transport::server::{RaftHandler, Stopped};
 use super::transport::snapshot::SnapshotMeta;
 use super::transport::wire::MemberReport;
 use storage::log::budget::Budget;
+use storage::shared_state::SharedState;
 use storage::snapshot::SnapshotHandle;
-use storage::store::Store;
 use storage::types::{TypeConfig, Vote};
 
 type C = TypeConfig;
@@ -22,7 +22,7 @@ type C = TypeConfig;
 /// `sink` stores incoming snapshots. `report` returns the status that this member sends to its leader.
 pub struct EngineHandler<F> {
     pub raft: Raft,
-    pub sink: Arc<Store>,
+    pub sink: Arc<SharedState>,
     pub budget: Arc<Budget>,
     pub report: F,
 }
@@ -32,9 +32,9 @@ fn stopped(error: impl std::fmt::Display) -> Stopped {
 }
 
 impl<F: Fn() -> MemberReport + Send + Sync + 'static> RaftHandler for EngineHandler<F> {
-    type Sink = Store;
+    type Sink = SharedState;
 
-    fn sink(&self) -> &Arc<Store> {
+    fn sink(&self) -> &Arc<SharedState> {
         &self.sink
     }
 

@@ -4,8 +4,8 @@ use std::io;
 
 use super::transport::inbox::SnapshotSink;
 use super::transport::snapshot::SnapshotSource;
+use storage::shared_state::SharedState;
 use storage::snapshot::{SnapshotHandle, SnapshotReceiver};
-use storage::store::Store;
 
 impl SnapshotSource for SnapshotHandle {
     fn id(&self) -> String {
@@ -21,7 +21,7 @@ impl SnapshotSource for SnapshotHandle {
     }
 }
 
-impl SnapshotSink for Store {
+impl SnapshotSink for SharedState {
     type Transfer = SnapshotReceiver;
     type Data = SnapshotHandle;
 

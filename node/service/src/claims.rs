@@ -47,7 +47,7 @@ use limits::WAITERS_MAX;
 use raft::consensus::Consensus;
 use state::commands::{Claim, Claimed, Command, Outcome};
 use state::model::Name;
-use storage::store::Store;
+use storage::shared_state::SharedState;
 
 /// How often disconnected waiters are removed and mispredicted queues are reset.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
@@ -71,7 +71,7 @@ pub struct Claims {
 }
 
 impl Claims {
-    pub fn start(consensus: Consensus, state: Arc<Store>, proposer: Proposer) -> Claims {
+    pub fn start(consensus: Consensus, state: Arc<SharedState>, proposer: Proposer) -> Claims {
         let (waiters, incoming) = mpsc::channel(WAITERS_MAX);
         let (expected, expected_rx) = mpsc::channel(WAITERS_MAX);
         let calls = Arc::new(Calls::new(proposer.clone()));
@@ -156,7 +156,7 @@ struct InFlight {
 
 struct Dispatcher {
     consensus: Consensus,
-    state: Arc<Store>,
+    state: Arc<SharedState>,
     proposer: Proposer,
     parked: Parked,
     reservations: Reservations,

@@ -19,7 +19,7 @@ use rustix::time::{ClockId, clock_gettime};
 use crate::metrics::Metrics;
 use raft::consensus::{Consensus, Role};
 use raft::transport::peers::Peers;
-use storage::store::Store;
+use storage::shared_state::SharedState;
 
 /// How often the clocks are sampled when nobody reads them.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
@@ -45,14 +45,14 @@ pub struct Stamp {
 pub struct Clock {
     clocks: Arc<Mutex<Clocks>>,
     consensus: Consensus,
-    state: Arc<Store>,
+    state: Arc<SharedState>,
 }
 
 impl Clock {
     /// Samples the clocks until Raft shuts down.
     pub fn start(
         consensus: Consensus,
-        state: Arc<Store>,
+        state: Arc<SharedState>,
         peers: Arc<Peers>,
         metrics: Arc<Metrics>,
     ) -> Clock {

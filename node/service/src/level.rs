@@ -17,7 +17,7 @@ use taskstore_api::v1::QueueRules;
 use crate::request::{Error, Request};
 use state::commands::{Command, Lease, SettingsChange, Settle, SettleAction, Target};
 use state::model::{Name, Rejection, TAKEOVER_LEVEL, TaskId};
-use storage::store::Store;
+use storage::shared_state::SharedState;
 use storage::version;
 
 /// The level of a new store.
@@ -140,13 +140,13 @@ pub fn attempts_default(level: u32) -> u32 {
 
 /// Rejects features above the store's level, as far as this member has applied the log.
 pub struct LevelGate {
-    state: Arc<Store>,
+    state: Arc<SharedState>,
     /// The cached level. Levels only rise.
     seen: AtomicU32,
 }
 
 impl LevelGate {
-    pub fn new(state: Arc<Store>) -> LevelGate {
+    pub fn new(state: Arc<SharedState>) -> LevelGate {
         let seen = AtomicU32::new(0);
         LevelGate { state, seen }
     }

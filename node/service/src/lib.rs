@@ -61,7 +61,7 @@ use raft::consensus::{Consensus, ProposeError, Role};
 use raft::transport::peers::Peers;
 use raft::transport::wire::MemberReport;
 use state::model::TakeoverSummary;
-use storage::store::Store;
+use storage::shared_state::SharedState;
 
 /// The retry delay suggested to callers while no leader is known.
 const NO_LEADER_RETRY_MS: u64 = 200;
@@ -78,7 +78,7 @@ pub enum Origin {
 
 pub struct Service {
     consensus: Consensus,
-    state: Arc<Store>,
+    state: Arc<SharedState>,
     clock: Clock,
     level_gate: Arc<LevelGate>,
     proposer: Proposer,
@@ -123,7 +123,7 @@ impl AttemptError {
 impl Service {
     pub fn new(
         consensus: Consensus,
-        state: Arc<Store>,
+        state: Arc<SharedState>,
         peers: Arc<Peers>,
         own_report: watch::Receiver<MemberReport>,
         metrics: Arc<Metrics>,

@@ -29,14 +29,14 @@ use raft::transport::peers::{Awaiting, Peers};
 use state::commands::{Write, WriteForecast};
 use state::model::{Caller, Key, Rejection, TaskView};
 use state::query::RecordChanges;
-use storage::store::Store;
+use storage::shared_state::SharedState;
 
 /// How long without a leader before all long polls fail. Longer than an election.
 const LEADER_LOSS_TIMEOUT: Duration = Duration::from_secs(3);
 const MONITOR_INTERVAL: Duration = Duration::from_millis(250);
 
 pub struct LongPolls {
-    state: Arc<Store>,
+    state: Arc<SharedState>,
     role: watch::Receiver<Role>,
     /// Whether this member is in contact with the leader, or is a leader with a quorum.
     has_leader: watch::Receiver<bool>,
@@ -58,7 +58,11 @@ pub struct WaitPermit {
 
 impl LongPolls {
     /// Starts the background tasks, which run until Raft shuts down.
-    pub fn start(consensus: Consensus, state: Arc<Store>, peers: Arc<Peers>) -> Arc<LongPolls> {
+    pub fn start(
+        consensus: Consensus,
+        state: Arc<SharedState>,
+        peers: Arc<Peers>,
+    ) -> Arc<LongPolls> {
         let (leader, has_leader) = watch::channel(true);
         let long_polls = Arc::new(LongPolls {
             role: consensus.watch_role(),

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use crate::request::{Error, LocalRequest, Request, UnavailableCause};
 use crate::{Service, lock};
 use state::commands::{Command, any_owned};
-use state::model::{TakeoverSummary, Name, Ownership, Rejection};
+use state::model::{Name, Ownership, Rejection, TakeoverSummary};
 
 /// The ownership row, so that requests need not wait for apply to read it.
 #[derive(Debug, Default)]

@@ -13,7 +13,7 @@ use crate::lock;
 use limits::{QUEUES_MEASURED_MAX, QUEUES_SAMPLES_MAX};
 use raft::transport::wire::MemberReport;
 use state::query::QueueScan;
-use storage::store::Store;
+use storage::shared_state::SharedState;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(15);
 
@@ -70,7 +70,7 @@ impl RecentStats {
 /// Samples until the service is dropped.
 pub async fn run(
     recent: Weak<RecentStats>,
-    state: Weak<Store>,
+    state: Weak<SharedState>,
     mut own_report: watch::Receiver<MemberReport>,
 ) {
     // Counters from before the member has caught up would show the log replay as a burst of tasks.
@@ -89,7 +89,7 @@ pub async fn run(
 }
 
 /// Scans all queues, and returns the totals and the queues selected for per-queue metrics.
-pub fn scan_queues(state: &Store) -> (QueueScan, Vec<ListedQueue>) {
+pub fn scan_queues(state: &SharedState) -> (QueueScan, Vec<ListedQueue>) {
     let (mut scan, now_ms) = (QueueScan::default(), now_ms());
     while state.read(|state| state.scan_queues(&mut scan, now_ms)) {}
     let chosen = scan.choose(QUEUES_MEASURED_MAX);

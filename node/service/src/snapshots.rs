@@ -30,8 +30,8 @@ use raft::consensus::Consensus;
 use raft::transport::peers::Peers;
 use state::State;
 use storage::log_store::LogStore;
+use storage::shared_state::SharedState;
 use storage::snapshot::SnapshotHandle;
-use storage::store::Store;
 
 /// How often to check for a due snapshot or purge while the log is not growing.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -78,7 +78,7 @@ impl Snapshots {
     /// Starts the job, which ends with its last handle.
     pub fn start(
         consensus: Consensus,
-        store: Arc<Store>,
+        store: Arc<SharedState>,
         log: LogStore,
         peers: Arc<Peers>,
         metrics: Arc<Metrics>,
@@ -122,7 +122,7 @@ impl Snapshots {
 
 struct Job {
     consensus: Consensus,
-    store: Arc<Store>,
+    store: Arc<SharedState>,
     log: LogStore,
     peers: Arc<Peers>,
     metrics: Arc<Metrics>,
@@ -298,7 +298,7 @@ impl Job {
 }
 
 /// Verifies all retained snapshots. Startup only verifies the one that it loads.
-async fn verify(store: Arc<Store>) {
+async fn verify(store: Arc<SharedState>) {
     let verified = tokio::task::spawn_blocking(move || store.snapshots().verify());
     if let Ok(Err(error)) = verified.await {
         tracing::warn!(%error, "cannot verify the snapshots; the log will not be purged");

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use crate::request::{Error, Request, Response, UnavailableCause};
 use crate::{AttemptError, Service, Standing, lock, unavailable};
-use state::model::{TakeoverSummary, Ownership};
+use state::model::{Ownership, TakeoverSummary};
 
 /// Half the time that a failover waits for the seal, so a member that was away for less still finds the successor in
 /// time.

@@ -9,7 +9,7 @@ use crate::proposer::Proposer;
 use raft::consensus::{Consensus, Role};
 use state::commands::Command;
 use state::model::{LeaseTime, WallTime};
-use storage::store::Store;
+use storage::shared_state::SharedState;
 
 /// The minimum pause between ticks, so that many deadlines share one entry.
 const TICK_PAUSE: Duration = Duration::from_millis(20);
@@ -18,7 +18,7 @@ const SLEEP_MAX: Duration = Duration::from_secs(1);
 
 /// Runs until Raft shuts down. Deadlines are compared with the clock that timestamps entries, so every tick has an
 /// effect.
-pub async fn run(consensus: Consensus, state: Arc<Store>, clock: Clock, proposer: Proposer) {
+pub async fn run(consensus: Consensus, state: Arc<SharedState>, clock: Clock, proposer: Proposer) {
     let mut role = consensus.watch_role();
     let mut progress = state.progress();
     let takeover = state.takeover_summary();

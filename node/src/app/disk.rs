@@ -21,13 +21,13 @@ use storage::log::disk::SystemDisk;
 use storage::log::{self, Geometry, LogHooks, PurgedHook, end_process};
 use storage::log_store::{LogOptions, LogStore};
 use storage::rewrite::Successor;
+use storage::shared_state::{AppliedState, SharedState};
 use storage::snapshot::{self, ScannedSnapshot, SnapshotHandle, Snapshots, Verification};
 use storage::spill::Scratch;
 use storage::start::{
     Base, Decision, FoundOnDisk, LogRead, SnapshotFacts, StartError, StartOptions, begin, decide,
     facts_of, read_log,
 };
-use storage::store::{AppliedState, Store};
 use storage::version::{bounds, feature_level_known};
 
 const LOCK_RETRY: Duration = Duration::from_millis(100);
@@ -42,7 +42,7 @@ pub enum Opened {
 pub struct Disk {
     pub home: StoreDir,
     pub log: LogStore,
-    pub store: Arc<Store>,
+    pub store: Arc<SharedState>,
     _volume: Arc<Volume>,
 }
 
@@ -117,7 +117,7 @@ async fn open_disk(member: &Arc<Member>, metrics: &Arc<Metrics>) -> Result<Disk,
 
 pub struct Loaded<D: log::disk::Disk> {
     pub log: LogStore<D>,
-    pub store: Arc<Store>,
+    pub store: Arc<SharedState>,
     pub base: Base,
     pub torn_frames: u32,
 }
@@ -146,7 +146,7 @@ pub async fn load<D: log::disk::Disk>(
     let store = blocking(move || {
         let snapshots = Snapshots::open(&dir, lineage, chosen.scanned)?;
         let scratch = Scratch::open(&scratch, SPILL_FREE_BYTES_MIN)?;
-        let store = Store::with(snapshots, scratch, chosen.applied, bounds(), fatal)?;
+        let store = SharedState::with(snapshots, scratch, chosen.applied, bounds(), fatal)?;
         if clear {
             store.snapshots().clear_installing()?;
         }

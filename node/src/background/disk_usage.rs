@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use member::Member;
 use storage::log_store::LogStore;
-use storage::store::Store;
+use storage::shared_state::SharedState;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-pub async fn run(member: Arc<Member>, log: LogStore, store: Arc<Store>) {
+pub async fn run(member: Arc<Member>, log: LogStore, store: Arc<SharedState>) {
     let mut interval = tokio::time::interval(POLL_INTERVAL);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {

@@ -3,25 +3,25 @@
 //! Every member calls [`State::apply`] with the same log entries in the same order, and reaches the same state (I2).
 //!
 //! ```text
-//! log entry ─▶ commands ─▶ store ─┬─▶ format: tables, hashed and written to snapshots
+//! log entry ─▶ commands ─▶ data ──┬─▶ format: tables, hashed and written to snapshots
 //!                                 └─▶ index, queue: derived from the tables
-//! read ──────▶ query ─────▶ store
+//! read ──────▶ query ─────▶ data
 //! ```
 //!
-//! Dependencies run one way: `commands` ▶ `query` ▶ `store` ▶ `index` ▶ `queue` ▶ `format` ▶ `legacy` ▶ `model`.
+//! Dependencies run one way: `commands` ▶ `query` ▶ `data` ▶ `index` ▶ `queue` ▶ `format` ▶ `legacy` ▶ `model`.
 
 pub mod commands;
+pub mod data;
 pub mod format;
 mod index;
 pub mod legacy;
 pub mod model;
 pub mod query;
 mod queue;
-pub mod store;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 #[cfg(test)]
 mod tests;
 pub mod validate;
 
-pub use self::store::State;
+pub use self::data::State;

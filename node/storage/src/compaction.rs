@@ -12,11 +12,14 @@ use super::codec;
 use super::log::disk::Disk;
 use super::log_store::LogStore;
 use super::machine::{ENTRIES_PER_LOCK, decode};
-use super::store::Store;
+use super::shared_state::SharedState;
 
 /// Purges the log up to the newest snapshot. If that is not enough, applies the committed entries, takes a new snapshot
 /// and purges again. A failed snapshot is only logged, because Raft's first entries may still fit.
-pub async fn compact_if_full<D: Disk>(log: &mut LogStore<D>, store: &Arc<Store>) -> io::Result<()> {
+pub async fn compact_if_full<D: Disk>(
+    log: &mut LogStore<D>,
+    store: &Arc<SharedState>,
+) -> io::Result<()> {
     let disk = log.disk()?;
     if !disk.is_high() {
         return Ok(());
@@ -39,7 +42,7 @@ pub async fn compact_if_full<D: Disk>(log: &mut LogStore<D>, store: &Arc<Store>)
     purge(log, store).await
 }
 
-async fn purge<D: Disk>(log: &mut LogStore<D>, store: &Store) -> io::Result<()> {
+async fn purge<D: Disk>(log: &mut LogStore<D>, store: &SharedState) -> io::Result<()> {
     let newest = store.snapshots().newest().map(|newest| newest.position());
     let up_to = newest.map(|newest| codec::log_id(newest.term, newest.index));
     match up_to {
@@ -50,7 +53,7 @@ async fn purge<D: Disk>(log: &mut LogStore<D>, store: &Store) -> io::Result<()> 
     }
 }
 
-async fn replay<D: Disk>(log: &mut LogStore<D>, store: &Store) -> io::Result<()> {
+async fn replay<D: Disk>(log: &mut LogStore<D>, store: &SharedState) -> io::Result<()> {
     let Some(committed) = log.read_committed().await? else {
         return Ok(());
     };

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! openraft ─▶ log_store ─▶ log: segment files, one fdatasync per group commit
-//!          ─▶ machine ───▶ store: the applied `State`, in memory ─▶ snapshot: files for restart, install and backup
+//!          ─▶ machine ───▶ shared_state: the applied `State` ─▶ snapshot: files for restart, install and backup
 //!                            └─▶ tiers: payloads in memory, in a spill (sled) or in the newest snapshot
 //! ```
 //!
@@ -21,11 +21,11 @@ pub mod log_store;
 pub mod machine;
 pub mod replica;
 pub mod rewrite;
+pub mod shared_state;
 pub mod snapshot;
 pub mod spill;
 pub mod start;
 pub mod step;
-pub mod store;
 pub mod tiers;
 pub mod types;
 pub mod version;

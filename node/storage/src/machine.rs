@@ -1,7 +1,7 @@
 //! openraft's state machine, as a layer over the pure state.
 //!
-//! openraft owns `Machine`, the only writer. `Store` is shared: other components read it, watch its progress, and take
-//! and receive snapshots.
+//! openraft owns `Machine`, the only writer. Other components read the `SharedState`, watch its progress, and take and
+//! receive snapshots.
 //!
 //! The applied log id changes under the same lock as the rows (I3), so readers always see a matching pair. An error
 //! returned to openraft stops Raft, so errors are reserved for an entry that cannot be applied and a leader's snapshot
@@ -16,8 +16,8 @@ use openraft::storage::{EntryResponder, RaftStateMachine, Snapshot};
 use openraft::{EntryPayload, RaftSnapshotBuilder};
 
 use super::files::corrupt;
+use super::shared_state::{Decoded, DecodedEntry, SharedState};
 use super::snapshot::SnapshotHandle;
-use super::store::{Decoded, DecodedEntry, Store};
 use super::types::{Entry, LogId, Outcomes, StoredMembership, TypeConfig};
 
 /// Limits on the entries applied per lock acquisition, which keep the wait of readers short.
@@ -25,11 +25,11 @@ pub(super) const ENTRIES_PER_LOCK: usize = 64;
 const BYTES_PER_LOCK: usize = 256 << 10;
 
 pub struct Machine {
-    store: Arc<Store>,
+    store: Arc<SharedState>,
 }
 
 impl Machine {
-    pub fn new(store: Arc<Store>) -> Machine {
+    pub fn new(store: Arc<SharedState>) -> Machine {
         Machine { store }
     }
 }
@@ -109,7 +109,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
 }
 
 pub struct Builder {
-    store: Arc<Store>,
+    store: Arc<SharedState>,
     newest: Option<SnapshotHandle>,
 }
 
@@ -142,7 +142,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
 }
 
 pub fn with_meta(handle: SnapshotHandle) -> io::Result<SnapshotOf<TypeConfig, SnapshotHandle>> {
-    let meta = super::store::meta_of(&handle.header)?;
+    let meta = super::shared_state::meta_of(&handle.header)?;
     Ok(Snapshot {
         meta,
         snapshot: handle,

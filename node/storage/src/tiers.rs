@@ -17,8 +17,8 @@ use super::files::corrupt;
 use super::snapshot::{PayloadSource, SnapshotHandle};
 use super::spill::Spill;
 use limits::{PAYLOADS_FRESH_BYTES_MAX, PAYLOADS_MEMORY_BYTES_MAX, PAYLOADS_SPILL_BYTES};
+use state::data::PayloadEffect;
 use state::model::PayloadFacts;
-use state::store::PayloadEffect;
 
 /// Assumed memory overhead per payload.
 const PAYLOAD_BYTES: usize = 64;

@@ -20,8 +20,8 @@ use state::testing::{World, claim_of, complete, discard, fail, id, name, task};
 use storage::codec::log_id;
 use storage::identity::Lineage;
 use storage::machine::Machine;
+use storage::shared_state::SharedState;
 use storage::snapshot::SnapshotHandle;
-use storage::store::Store;
 use storage::types::{Entry, EntryBytes, LogId, MemberName, Membership};
 
 pub const ENTRIES: u64 = 160;
@@ -207,7 +207,7 @@ impl History {
             cluster_id: "c".into(),
             incarnation: 1,
         };
-        let store = Store::open(directory, identity, None, Limits::default()).unwrap();
+        let store = SharedState::open(directory, identity, None, Limits::default()).unwrap();
         apply(&mut Machine::new(store.clone()), self.slice(0..index + 1)).await;
         cut(&store).await.expect("something new")
     }
@@ -218,7 +218,7 @@ pub async fn apply(machine: &mut Machine, entries: Vec<Entry>) {
     machine.apply(futures::stream::iter(entries)).await.unwrap();
 }
 
-async fn cut(store: &Arc<Store>) -> Option<SnapshotHandle> {
+async fn cut(store: &Arc<SharedState>) -> Option<SnapshotHandle> {
     store
         .take_snapshot(|_| std::future::ready(Ok(())))
         .await

@@ -20,8 +20,8 @@ use state::testing::name;
 use storage::identity::{Content, Identity, Lineage, Volume};
 use storage::log::Geometry;
 use storage::machine::{Machine, with_meta};
+use storage::shared_state::position;
 use storage::snapshot::{Position, SnapshotHandle, SnapshotReceiver};
-use storage::store::position;
 use storage::types::{Entry, LogId, TypeConfig, Vote};
 use taskstore::app::disk::{self, Disk, Opened};
 

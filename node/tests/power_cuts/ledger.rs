@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use state::model::{Name, TaskId};
-use storage::store::Store;
+use storage::shared_state::SharedState;
 use taskstore_api::v1::{Task, TaskState};
 use tokio::sync::watch;
 
@@ -68,7 +68,7 @@ impl Ledger {
     }
 
     /// Returns how many tasks the member does not hold as acknowledged. Each lost task is counted once.
-    pub fn lost(&mut self, store: &Store) -> u64 {
+    pub fn lost(&mut self, store: &SharedState) -> u64 {
         let view = |id: &str| {
             let id = TaskId::parse(id).unwrap();
             store.read(|state| Some(state.get(&namespace(), &id)?.task))

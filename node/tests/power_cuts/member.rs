@@ -22,8 +22,8 @@ use service::metrics::Metrics;
 use storage::identity::Identity;
 use storage::log::Geometry;
 use storage::log_store::{LogOptions, LogStore};
+use storage::shared_state::SharedState;
 use storage::start::StartError;
-use storage::store::Store;
 use storage::types::MemberName;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -60,7 +60,7 @@ pub struct Machine {
 
 pub struct Member {
     pub log: LogStore<FaultDisk>,
-    pub store: Arc<Store>,
+    pub store: Arc<SharedState>,
     pub consensus: Consensus,
     pub service: Arc<Service>,
     /// What this start found on the disk.

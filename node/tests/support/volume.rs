@@ -15,8 +15,8 @@ use storage::log::disk::Disk;
 use storage::log::{FatalHook, Geometry, LogHooks};
 use storage::log_store::{LogOptions, LogStore};
 use storage::machine::Machine;
+use storage::shared_state::SharedState;
 use storage::start::{Base, StartError, StartOptions};
-use storage::store::Store;
 use storage::types::{Entry, LogId, TypeConfig};
 use taskstore::app::disk::{load, purge_hook};
 
@@ -32,7 +32,7 @@ pub fn format(root: &Path, identity: &Identity, geometry: Geometry) {
 pub struct Opened<D: Disk> {
     pub home: StoreDir,
     pub log: LogStore<D>,
-    pub store: Arc<Store>,
+    pub store: Arc<SharedState>,
     pub base: Base,
     pub torn_frames: u32,
     _volume: Volume,

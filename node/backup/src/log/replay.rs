@@ -15,8 +15,8 @@ use limits::{
     BACKUP_SEGMENTS_KNOWN_MAX,
 };
 use storage::codec::ENTRY_HEAD_BYTES;
+use storage::shared_state::position;
 use storage::snapshot::Position;
-use storage::store::position;
 use storage::types::{Entry, wall_time_ms_of};
 
 /// The recovery target: where a replay stops.

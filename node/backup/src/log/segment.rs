@@ -11,8 +11,8 @@ use crate::error::Error;
 use limits::{BACKUP_SEGMENT_BYTES_MAX, BACKUP_SEGMENT_HEAD_BYTES_MAX};
 use storage::codec::{get_entry, put_entry};
 use storage::identity::Lineage;
+use storage::shared_state::position;
 use storage::snapshot::Position;
-use storage::store::position;
 use storage::types::Entry;
 
 const MAGIC: [u8; 8] = *b"TSKLOGS\n";

@@ -10,8 +10,8 @@ use crate::error::{Access, Error};
 use crate::layout::Archive;
 use limits::{BACKUP_KEY_ID_CHARS_MAX, BACKUP_SEGMENT_BYTES, BACKUP_SEGMENT_BYTES_MAX};
 use storage::background::blocking;
+use storage::shared_state::position;
 use storage::snapshot::Position;
-use storage::store::position;
 use storage::types::{Entry, wall_time_ms_of};
 
 pub trait Source {

@@ -34,8 +34,8 @@ use storage::log::end_process;
 use storage::rewrite::payloads::{Payloads, ReadEntries};
 use storage::rewrite::replay::Replay;
 use storage::rewrite::{RecoveredState, Successor, rewrite};
+use storage::shared_state::position;
 use storage::snapshot::{Position, SnapshotHandle};
-use storage::store::position;
 use storage::types::Entry;
 use storage::version::{bounds, feature_level_known};
 

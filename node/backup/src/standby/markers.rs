@@ -89,7 +89,11 @@ async fn read<T: DeserializeOwned>(bucket: &Bucket, path: &Path) -> Result<Optio
 }
 
 /// Reads the successor records that follow this number, without a listing.
-pub async fn successors_after(bucket: &Bucket, cluster_id: &str, last: u32) -> Result<Successors, Error> {
+pub async fn successors_after(
+    bucket: &Bucket,
+    cluster_id: &str,
+    last: u32,
+) -> Result<Successors, Error> {
     let mut successors = Successors::new();
     for number in last + 1.. {
         match read(bucket, &record_path(cluster_id, number)).await? {

@@ -15,9 +15,9 @@ mod follower;
 mod incarnations;
 pub mod markers;
 mod promotion;
+mod scan;
 mod split;
 mod status;
-mod scan;
 
 use std::fs;
 use std::path::PathBuf;
@@ -29,7 +29,7 @@ use tokio::time::Instant;
 
 use self::follower::Follower;
 use self::incarnations::Incarnations;
-use self::markers::{Successors, SuccessorRecord};
+use self::markers::{SuccessorRecord, Successors};
 use self::promotion::{Facts, Step, next_step};
 use self::status::StandbyError;
 pub use self::status::StatusReporter;

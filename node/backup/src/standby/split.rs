@@ -10,7 +10,11 @@ use state::State;
 use state::model::Namespaces;
 
 /// Checks a split before its record is created. Those that the primary has not sealed yet count as complete.
-pub fn check(wanted: &Namespaces, state: &State, successors: &Successors) -> Result<(), StandbyError> {
+pub fn check(
+    wanted: &Namespaces,
+    state: &State,
+    successors: &Successors,
+) -> Result<(), StandbyError> {
     if wanted.is_all() {
         return Ok(());
     }

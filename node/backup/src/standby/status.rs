@@ -17,8 +17,12 @@ pub enum StandbyError {
 impl From<Error> for StandbyError {
     fn from(error: Error) -> StandbyError {
         let blocker = match &error {
-            Error::Taken { .. } => return StandbyError::Final(StandbyBlocker::AnotherSuccessor, error),
-            Error::Outlived { .. } => return StandbyError::Final(StandbyBlocker::Unspecified, error),
+            Error::Taken { .. } => {
+                return StandbyError::Final(StandbyBlocker::AnotherSuccessor, error);
+            }
+            Error::Outlived { .. } => {
+                return StandbyError::Final(StandbyBlocker::Unspecified, error);
+            }
             Error::Newer { .. } => StandbyBlocker::MemberTooOld,
             Error::Local(_) => StandbyBlocker::Volume,
             Error::Forbidden { access, .. } | Error::Unsupported { access, .. }

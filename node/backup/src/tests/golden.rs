@@ -15,8 +15,8 @@ use crate::manifest::{Encryption, Manifest, ManifestRef};
 use crate::progress::ProgressReporter;
 use crate::write::{BackupSpec, write};
 use state::testing::START_MS;
+use storage::shared_state::position;
 use storage::snapshot::Position;
-use storage::store::position;
 
 const GOLDEN: &str = include_str!("manifest.json");
 const SEGMENT: &str = include_str!("segment.hex");

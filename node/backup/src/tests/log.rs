@@ -20,8 +20,8 @@ use crate::log::ship::{End, Step, end, first_indexes, round, step};
 use crate::progress::ProgressReporter;
 use crate::retention::RetentionPolicy;
 use crate::write::write;
+use storage::shared_state::position;
 use storage::snapshot::Position;
-use storage::store::position;
 use storage::types::Entry;
 
 /// The position before the first entry, where a log without a backup begins.

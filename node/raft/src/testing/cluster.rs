@@ -38,7 +38,7 @@ use storage::log::recovery::recover;
 use storage::log::{Geometry, LogHooks, disk::SystemDisk, segment};
 use storage::log_store::{LogOptions, LogStore};
 use storage::machine::Machine;
-use storage::store::Store;
+use storage::shared_state::SharedState;
 use storage::types::{EntryBytes, MemberName, TypeConfig};
 use storage::version::feature_level_known;
 
@@ -64,7 +64,7 @@ const CALM: Timings = Timings {
 pub trait Above: Send + Sync + Sized + 'static {
     fn start(
         consensus: Consensus,
-        store: Arc<Store>,
+        store: Arc<SharedState>,
         peers: Arc<Peers>,
         own: watch::Receiver<MemberReport>,
     ) -> Self;
@@ -74,7 +74,7 @@ pub trait Above: Send + Sync + Sized + 'static {
 }
 
 impl Above for () {
-    fn start(_: Consensus, _: Arc<Store>, _: Arc<Peers>, _: watch::Receiver<MemberReport>) {}
+    fn start(_: Consensus, _: Arc<SharedState>, _: Arc<Peers>, _: watch::Receiver<MemberReport>) {}
 
     async fn respond(&self, request: Bytes, _deadline: Instant) -> Bytes {
         request
@@ -103,7 +103,7 @@ struct Volume {
 
 pub struct Member<S> {
     pub raft: Raft<TypeConfig, Machine>,
-    pub store: Arc<Store>,
+    pub store: Arc<SharedState>,
     pub peers: Arc<Peers>,
     pub consensus: Consensus,
     pub above: Arc<S>,
@@ -236,7 +236,7 @@ impl<S: Above> ClusterOf<S> {
             feature_level_max: known.unwrap_or(feature_level_known()),
             ..Limits::default()
         };
-        let store = Store::open(dir, identity, None, limits).unwrap();
+        let store = SharedState::open(dir, identity, None, limits).unwrap();
 
         let tls = Arc::new(TlsStore::load(&dir.join("tls")).unwrap());
         let me = LocalMember {

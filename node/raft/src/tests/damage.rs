@@ -67,6 +67,6 @@ async fn a_damaged_snapshot_is_rejected_and_the_next_one_is_installed() {
         .map(|position| position.index)
         .collect();
     assert_eq!(kept, [good.position().index], "nothing but the good one");
-    let hash = |store: &storage::store::Store| store.read(|state| state.hash());
+    let hash = |store: &storage::shared_state::SharedState| store.read(|state| state.hash());
     assert_eq!(hash(learns), hash(leads));
 }

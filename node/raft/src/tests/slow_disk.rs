@@ -39,9 +39,9 @@ use storage::log::segment::{self, Space};
 use storage::log::{Geometry, LogHooks, end_process};
 use storage::log_store::{LogOptions, LogStore};
 use storage::machine::{Machine, with_meta};
+use storage::shared_state::SharedState;
 use storage::snapshot::Snapshots;
 use storage::spill::Scratch;
-use storage::store::Store;
 use storage::types::{Entry, MemberName, Membership, TypeConfig, Vote};
 
 const PAYLOAD_BYTES: usize = 1 << 20;
@@ -68,11 +68,11 @@ impl Disk for Held {
 /// A member with a log and a state. Its disk has no space for payloads.
 struct Member<D: Disk> {
     log: LogStore<D>,
-    store: Arc<Store>,
+    store: Arc<SharedState>,
     dir: TempDir,
 }
 
-fn store(dir: &TempDir) -> Arc<Store> {
+fn store(dir: &TempDir) -> Arc<SharedState> {
     let identity = Lineage {
         cluster_id: "c".into(),
         incarnation: 1,
@@ -80,8 +80,8 @@ fn store(dir: &TempDir) -> Arc<Store> {
     let snapshots = Snapshots::open(&dir.path().join("snapshots"), identity, Vec::new()).unwrap();
     let scratch = Scratch::open(&dir.path().join("scratch"), u64::MAX).unwrap();
     let (limits, fatal) = (Limits::default(), end_process());
-    let nothing = storage::store::AppliedState::new(limits);
-    Store::with(snapshots, scratch, nothing, limits, fatal).unwrap()
+    let nothing = storage::shared_state::AppliedState::new(limits);
+    SharedState::with(snapshots, scratch, nothing, limits, fatal).unwrap()
 }
 
 impl<D: Disk> Member<D> {

@@ -30,7 +30,12 @@ pub(super) fn reject(cause: RejectCause, reason: String) -> Reject {
 }
 
 /// Runs the dialer's half. TLS has already proven that the acceptor holds the certificate of `to`.
-pub async fn dial(conn: &mut Conn, member: &LocalMember, to: u64, lane: Lane) -> Result<(), HandshakeError> {
+pub async fn dial(
+    conn: &mut Conn,
+    member: &LocalMember,
+    to: u64,
+    lane: Lane,
+) -> Result<(), HandshakeError> {
     let hello = Hello {
         version_min: VERSION_MIN,
         version_max: VERSION_MAX,
@@ -74,7 +79,10 @@ fn check_identity(member: &LocalMember, cluster_id: &str, incarnation: u32) -> R
         return Err(reject(RejectCause::ClusterId, reason));
     }
     if incarnation != member.incarnation {
-        let reason = format!("this is incarnation {}, not {incarnation}", member.incarnation);
+        let reason = format!(
+            "this is incarnation {}, not {incarnation}",
+            member.incarnation
+        );
         return Err(reject(RejectCause::Incarnation, reason));
     }
     Ok(())
@@ -118,7 +126,11 @@ pub async fn accept(
 /// The certificate chain that TLS has verified, leaf first.
 pub type Presented = Option<Vec<rustls::pki_types::CertificateDer<'static>>>;
 
-fn check_hello(member: &LocalMember, hello: &Hello, certificates: &Presented) -> Result<u16, Reject> {
+fn check_hello(
+    member: &LocalMember,
+    hello: &Hello,
+    certificates: &Presented,
+) -> Result<u16, Reject> {
     let version = VERSION_MAX.min(hello.version_max);
     if version < VERSION_MIN.max(hello.version_min) {
         let reason = format!(

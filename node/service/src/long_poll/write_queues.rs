@@ -10,13 +10,13 @@ use tokio::sync::mpsc;
 
 use crate::lock;
 use state::model::{Key, Name};
-use storage::store::Store;
+use storage::shared_state::SharedState;
 
 type Record = (Name, Key);
 
 /// One queue for each record that blocks a transaction.
 pub struct WriteQueues {
-    state: Arc<Store>,
+    state: Arc<SharedState>,
     queues: Mutex<HashMap<Record, WriteQueue>>,
     next_ticket: AtomicU64,
 }
@@ -73,7 +73,7 @@ impl Drop for QueuedWrite {
 }
 
 impl WriteQueues {
-    pub fn new(state: Arc<Store>) -> WriteQueues {
+    pub fn new(state: Arc<SharedState>) -> WriteQueues {
         WriteQueues {
             state,
             queues: Mutex::default(),

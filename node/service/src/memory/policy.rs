@@ -5,7 +5,7 @@
 //! for what the estimate misses.
 
 use limits::FINISHED_AGE_MS_MIN;
-use state::commands::{Growth, Evict};
+use state::commands::{Evict, Growth};
 
 /// Memory that does not depend on the data: the log's cache, payloads that are not spilled yet, sled's cache, and
 /// requests in flight.

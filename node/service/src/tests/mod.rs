@@ -35,7 +35,7 @@ use state::model::{CreateTasks, Key, Name, NewTask, Rejection, TaskId, TaskView,
 use state::query::{Selection, TaskPage};
 use state::testing::creation;
 use state::testing::records::write;
-use storage::store::Store;
+use storage::shared_state::SharedState;
 
 pub type Cluster = ClusterOf<Service>;
 type CallResult = Result<Response, Error>;
@@ -46,7 +46,7 @@ const A_WHILE_MS: u64 = 50_000;
 impl Above for Service {
     fn start(
         consensus: Consensus,
-        store: Arc<Store>,
+        store: Arc<SharedState>,
         peers: Arc<Peers>,
         own: watch::Receiver<MemberReport>,
     ) -> Service {

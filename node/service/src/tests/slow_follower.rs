@@ -52,7 +52,7 @@ async fn a_slow_follower_gets_a_snapshot_before_the_leaders_log_is_full() {
     cluster.links.set(leader, slow, LinkState::Whole);
     cluster.applied(slow, last).await;
     let follower = &cluster.member(slow).store;
-    let hash = |store: &storage::store::Store| store.read(|state| state.hash());
+    let hash = |store: &storage::shared_state::SharedState| store.read(|state| state.hash());
     assert_eq!(hash(follower), hash(&member.store));
     drop(jobs);
 }

@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::outcome::{Outcome, Settled};
+use crate::data::State;
 use crate::model::{Caller, Name, Permission, Phase, Rejection, Seq, TaskId, TaskRow, TaskState};
 use crate::query::Selection;
-use crate::store::State;
 use limits::LIST_SCAN_ROWS_MAX;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,8 +1,8 @@
 //! Applies a log entry: advances the clocks, then executes each command.
 
 use super::{Command, Entry, Lease, Outcome, Settle};
+use crate::data::{PayloadEffect, State};
 use crate::model::{Caller, Encoded, LeaseTime, LogPosition, Permission, Token, WallTime};
-use crate::store::{PayloadEffect, State};
 
 /// Continuing would make this member diverge from the others, so the process must exit.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -1,8 +1,8 @@
 //! Authorizes the parts of transactions and schedule changes that only the state can resolve to a queue.
 
 use super::{Condition, EffectTarget, HeldLease, ScheduleChange, Write};
+use crate::data::State;
 use crate::model::{Caller, Permission, Rejection, ScheduleRow, WritePart, WriteRejection};
-use crate::store::State;
 
 impl State {
     /// Authorizes the parts of a transaction that refer to a task by id. Its keys and queues were checked earlier.

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::outcome::{Claimed, TaskRef};
+use crate::data::State;
 use crate::model::{
     LeaseHolder, Name, NamespaceId, Phase, QueueId, RunningLease, Seq, TaskRow, TaskState,
     TaskView, Token, Turn, TurnRow,
 };
-use crate::store::State;
 use limits::{BATCH_ITEMS_MAX, RESPONSE_BYTES_MAX};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

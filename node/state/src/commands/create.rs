@@ -4,12 +4,12 @@ use uuid::Variant;
 
 use super::length_limits::Growth;
 use super::outcome::Created;
+use crate::data::{Footprint, OtherEffects, PayloadEffect, State, check_accepts_children};
 use crate::model::{
     Caller, CreateTasks, Creation, DetailsRow, InitialPhase, Name, NewTask, Phase, QueueId,
     Rejection, Seq, TaskId, TaskOptions, TaskRow, TaskState, UniqueKeyRow, WallTime,
 };
 use crate::queue::intern_texts;
-use crate::store::{Footprint, OtherEffects, PayloadEffect, State, check_accepts_children};
 use limits::{ATTEMPTS_DEFAULT_FIRST, ID_AGE_MS_MAX};
 
 pub struct CreateRequest<'a> {

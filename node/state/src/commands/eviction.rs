@@ -3,9 +3,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::data::State;
 use crate::index::first_until;
 use crate::model::{Seq, WallTime};
-use crate::store::State;
 
 pub const EVICTION_LEVEL: u32 = 6;
 /// Tasks that one command deletes, and likewise tombstones. Changing it requires a new feature level.

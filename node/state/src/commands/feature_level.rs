@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
+use crate::data::State;
 use crate::model::{NamespaceId, QueueId, QueueSettings, SettingsRow};
-use crate::store::State;
 
 impl State {
     /// Levels only rise, so a lower level is ignored.

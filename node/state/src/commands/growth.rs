@@ -2,8 +2,8 @@
 //! level.
 
 use super::{Command, EffectTarget, write_id};
+use crate::data::State;
 use crate::model::{Name, TaskId};
-use crate::store::State;
 
 /// Why a command that may add rows could be admitted to a full store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Starts a new incarnation (the cluster's epoch) after a restore or a recovery from quorum loss.
 
+use crate::data::State;
 use crate::model::{LogPosition, Seq};
-use crate::store::State;
 
 impl State {
     /// Prepares the state for the first member of a later incarnation. `at` is the last applied entry, renumbered under

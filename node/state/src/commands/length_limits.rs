@@ -6,8 +6,8 @@
 use std::ops::AddAssign;
 
 use super::{CreatePlan, SettlePlan, TargetQueue};
+use crate::data::State;
 use crate::model::{QueueId, QueueLimit, Rejection, TaskRow};
-use crate::store::State;
 
 /// The net effect of a request on the unfinished tasks of one queue.
 #[derive(Debug, Clone, Copy, Default)]

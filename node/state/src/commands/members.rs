@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::data::State;
 use crate::model::{LimitKind, Rejection, Reservation};
-use crate::store::State;
 use limits::{RESERVATION_MEMBERS_MAX, RESERVATIONS_MAX};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -4,7 +4,6 @@
 //! plan and cannot fail. This lets a transaction check all of its effects before it applies any.
 
 mod actions;
-mod growth;
 mod apply;
 mod authorization;
 mod claim;
@@ -12,6 +11,7 @@ mod command;
 mod create;
 mod eviction;
 mod feature_level;
+mod growth;
 mod incarnation;
 mod length_limits;
 mod members;
@@ -26,12 +26,12 @@ mod timers;
 mod transaction;
 
 pub use self::actions::*;
-pub use self::growth::*;
 pub use self::apply::*;
 pub use self::claim::*;
 pub use self::command::*;
 pub use self::create::*;
 pub use self::eviction::*;
+pub use self::growth::*;
 pub use self::members::*;
 pub use self::outcome::*;
 pub use self::queue_settings::*;

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1::{self, Queue};
 
+use crate::data::{Footprint, State};
 use crate::model::{Encoded, Name, Rejection, SettingsRow};
-use crate::store::{Footprint, State};
 
 /// Creates the queue if it does not exist.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

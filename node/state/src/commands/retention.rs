@@ -1,8 +1,8 @@
 //! Deletes finished tasks when their retention ends, or earlier if the store is nearly full.
 
+use crate::data::State;
 use crate::index::first_until;
 use crate::model::{Seq, WallTime};
-use crate::store::State;
 
 impl State {
     /// Deletes old tasks first, then those over their queue's count limit, oldest first. A nearly full store deletes

@@ -8,12 +8,12 @@ use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
 use super::{Action, Outcome};
+use crate::data::State;
 use crate::legacy::ticks;
 use crate::model::{
     DelayTime, LimitKind, Name, NewTask, Rejection, ScheduleRow, ScheduleTick, TaskId, TaskState,
     WallTime,
 };
-use crate::store::State;
 use limits::SCHEDULE_RETRY_MS;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

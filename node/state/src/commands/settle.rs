@@ -7,11 +7,11 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::outcome::Settled;
+use crate::data::State;
 use crate::model::{
     Backoff, Caller, Completion, LastSettle, Name, Now, Permission, Phase, Rejection, RunningLease,
     Seq, SettleKind, TaskId, TaskRow, TaskState, Token,
 };
-use crate::store::State;
 use limits::{DISCARDED_ERROR_BYTES_LOW_MEMORY, ERROR_BYTES_LOW_MEMORY, NOT_BEFORE_AHEAD_MS_MAX};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

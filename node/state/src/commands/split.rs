@@ -1,9 +1,9 @@
 //! What a split does to both stores: each rejects the other's namespaces, and deletes its copy of them.
 
 use super::{Command, ScheduleChange};
+use crate::data::State;
 use crate::legacy::LegacyCreate;
 use crate::model::{Name, NamespaceId, Namespaces, Ownership, Rejection, Split, TAKEOVER_LEVEL};
-use crate::store::State;
 
 impl Command {
     /// Fails if the store serves none of the command's namespaces. Settles and ticks are also checked one by one.

@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
 use super::Command;
+use crate::data::State;
 use crate::model::{
     Encoded, LeaseTime, LogPosition, Namespaces, Split, TAKEOVER_LEVEL, TakeoverPhase, TakeoverRow,
 };
-use crate::store::State;
 
 /// Starts the drain, or brings its deadline forward. Has no effect unless the store allows takeover, and has
 /// completed exactly the records before this one.

@@ -2,9 +2,9 @@
 //! most `tick_items_max` items of each kind.
 
 use super::settle::{Settle, SettleAction, SettlePlan};
+use crate::data::State;
 use crate::index::first_until;
 use crate::model::{LeaseTime, Seq, WallTime, failure};
-use crate::store::State;
 use limits::ABANDONMENTS_MAX;
 
 /// The earliest time on each clock at which a timer fires.

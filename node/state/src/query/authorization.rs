@@ -1,11 +1,11 @@
 //! Authorization checks that need the state: the queue of a task or schedule that is named by its id, and what a list
 //! may contain. A task that the caller may not read is reported as not found.
 
+use crate::data::State;
 use crate::model::{
     Caller, Denial, KeyRange, Name, Pattern, Permission, Rejection, ResourceKind, Scope, TaskId,
     queue_of_schedule,
 };
-use crate::store::State;
 
 impl State {
     /// Checks a permission on a task's queue. A missing task passes, and is reported by the operation itself.

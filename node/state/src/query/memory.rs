@@ -1,7 +1,7 @@
 //! Estimates the state's memory use. Only the leader's memory guard reads this, so it may change without a
 //! feature level.
 
-use crate::store::State;
+use crate::data::State;
 
 // Memory per row with its index entries, measured with mimalloc and rounded up. Ids, unique keys and group names are
 // assumed to be about as long as a UUID.

@@ -2,8 +2,8 @@
 
 use taskstore_proto::v1;
 
+use crate::data::State;
 use crate::model::{Ownership, Split, TakeoverPhase};
-use crate::store::State;
 
 /// A pattern may match any number of namespaces, but the status must stay small.
 const UNDELETED_MAX: usize = 20;

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
+use crate::data::State;
 use crate::model::{Caller, Name, NamespaceId, Permission, QueueId, ResourceKind, TaskState};
-use crate::store::State;
 use limits::{LIST_SCAN_ROWS_MAX, PAGE_SIZE_MAX};
 
 /// Queues scanned per scan step.

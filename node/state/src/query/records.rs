@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::data::State;
 use crate::model::{Caller, DelayTime, Key, KeyRange, Name, RecordRow, Token};
-use crate::store::State;
 use limits::{LIST_SCAN_ROWS_MAX, RECORD_OVERHEAD_BYTES};
 
 /// A record as callers see it.

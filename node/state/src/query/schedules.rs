@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use crate::data::State;
 use crate::model::{Caller, Name, Pattern, ResourceKind, ScheduleRow, WallTime};
-use crate::store::State;
 
 impl State {
     /// Lists the schedules whose queues the caller may read, starting at `from`. Also returns the first name of the

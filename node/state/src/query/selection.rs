@@ -8,8 +8,8 @@ use std::fmt;
 use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::data::State;
 use crate::model::{TaskRow, TaskState};
-use crate::store::State;
 
 /// Lower tags are reserved for states.
 const LABEL: u32 = 64;

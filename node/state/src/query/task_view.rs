@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use taskstore_proto::v1::{self, Wait};
 
+use crate::data::State;
 use crate::model::{Carried, Phase, TaskRow, TaskState, TaskView, WallTime, failure};
-use crate::store::State;
 
 impl State {
     /// Returns a task without its payload, which is stored outside the state.

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::selection::Selection;
+use crate::data::State;
 use crate::model::{Name, Seq, TaskId, TaskView};
-use crate::store::State;
 use limits::{LIST_SCAN_ROWS_MAX, PAGE_SIZE_MAX, RESPONSE_BYTES_MAX};
 
 /// The snapshot size of a row, excluding its payload, result and error.

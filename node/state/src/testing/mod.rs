@@ -10,12 +10,12 @@ use crate::commands::{
     Action, Claim, Claimed, Command, Created, Entry, Extend, Lease, Outcome, Settle, SettleAction,
     Settled, Target, TaskAction,
 };
+use crate::data::{Loader, PayloadEffect};
 use crate::legacy::{LegacyCreate, LegacyTask};
 use crate::model::{
     Backoff, CreateTasks, Creation, Limits, LogPosition, Name, NewTask, Rejection, Seq, TaskId,
     Token, UniqueKey,
 };
-use crate::store::{Loader, PayloadEffect};
 
 mod facts;
 pub mod golden;

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::commands::CreateRequest;
+use crate::data::OtherEffects;
 use crate::model::{Rejection, TaskOptions};
-use crate::store::OtherEffects;
 
 #[test]
 fn namespaces_and_queues_are_created_on_first_use() {

@@ -3,7 +3,7 @@
 use taskstore_proto::v1;
 
 use super::*;
-use crate::commands::{Growth, EVICTION_LEVEL, Effect, Evict, SettleTask};
+use crate::commands::{EVICTION_LEVEL, Effect, Evict, Growth, SettleTask};
 use crate::testing::golden::Golden;
 use crate::testing::records::{acquire, delete, put, write};
 

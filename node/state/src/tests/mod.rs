@@ -7,12 +7,12 @@ use crate::commands::{
     Action, Claim, Claimed, Command, Created, Entry, Extend, Lease, Outcome, SettingsChange,
     Settle, SettleAction, Target, TaskAction,
 };
+use crate::data::Loader;
 use crate::legacy::{LegacyCreate, LegacyTask};
 use crate::model::{
     CreateTasks, DelayTime, LeaseTime, Limits, LogPosition, Name, NamespaceId, NewTask, QueueId,
     Rejection, Seq, TaskId, Token, UniqueKey, WallTime,
 };
-use crate::store::Loader;
 use crate::testing::*;
 
 mod access;

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::model::TaskState;
-use crate::query::{QueueCursor, QueueFilter, Selection, QueueScan};
+use crate::query::{QueueCursor, QueueFilter, QueueScan, Selection};
 use limits::RESPONSE_BYTES_MAX;
 
 #[test]

@@ -116,7 +116,10 @@ fn a_withdrawn_permission_leaves_no_row_and_allows_no_drain() {
 fn a_promoted_store_awaits_its_access_rules_across_a_restart() {
     let (mut world, _) = primary();
     world.state.await_access();
-    assert!(!world.state.takeover_summary().awaits_access, "without rules");
+    assert!(
+        !world.state.takeover_summary().awaits_access,
+        "without rules"
+    );
     world.state.deny_all();
     world.state.await_access();
     world.state = reload(&world.state);

@@ -24,8 +24,8 @@ fn identity() -> Lineage {
     }
 }
 
-fn open(dir: &Path, from: Option<&Path>) -> (Machine, Arc<Store>) {
-    let store = Store::open(dir, identity(), from, Limits::default()).expect("opened");
+fn open(dir: &Path, from: Option<&Path>) -> (Machine, Arc<SharedState>) {
+    let store = SharedState::open(dir, identity(), from, Limits::default()).expect("opened");
     (Machine::new(store.clone()), store)
 }
 
@@ -256,7 +256,7 @@ async fn a_snapshot_moves_to_another_member_and_survives_its_restart() {
         .install_snapshot(&snapshot.meta, snapshot.snapshot)
         .await
         .expect("installed");
-    let hash = |store: &Store| store.read(|state| state.hash());
+    let hash = |store: &SharedState| store.read(|state| state.hash());
     assert_eq!(hash(&follower_store), hash(&leader_store));
     assert!(
         follower_store
@@ -303,7 +303,7 @@ async fn an_unsupported_level_is_stamped_before_it_stops_the_member() {
         feature_level_max: unknown,
         ..Limits::default()
     };
-    let leader = Store::open(dir.path(), identity(), None, newer).expect("opened");
+    let leader = SharedState::open(dir.path(), identity(), None, newer).expect("opened");
     let raise = commands(1, vec![Command::SetLevel(unknown)]);
     let mut machine = Machine::new(leader.clone());
     let joined = entry(0, EntryPayload::Membership(members()));

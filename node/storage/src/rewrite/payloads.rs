@@ -7,8 +7,8 @@ use std::io;
 use bytes::Bytes;
 
 use crate::machine::decode;
+use crate::shared_state::Decoded;
 use crate::snapshot::PayloadSource;
-use crate::store::Decoded;
 use crate::tiers::{Cold, checked};
 use crate::types::Entry;
 use state::commands::Command;

@@ -17,9 +17,9 @@ use super::format::{
 use super::{SnapshotHandle, corrupt};
 use crate::files::bail_corrupt;
 use state::State;
+use state::data::Loader;
 use state::format::RowCounts;
 use state::model::{Limits, PayloadFacts};
-use state::store::Loader;
 
 /// Number of verified blocks to read ahead. Most are little larger than `BLOCK_BYTES`.
 const BLOCKS_AHEAD: usize = 4;

@@ -9,7 +9,7 @@ use super::read::PayloadOffsets;
 use crate::codec::put_stored_membership;
 use crate::files::bail_corrupt;
 use crate::identity::Lineage;
-use crate::store::position;
+use crate::shared_state::position;
 use crate::types::{LogId, StoredMembership};
 use state::State;
 use state::format::Tables;

@@ -22,7 +22,12 @@ use crate::transport::tls::member_name;
 use crate::transport::wire::{Hello, Lane, Reject, RejectCause, VERSION_MAX, VERSION_MIN, Welcome};
 use storage::types::MemberName;
 
-async fn try_dial(me: &LocalMember, issued: &Issued, to: u64, name: &MemberName) -> Result<(), DialError> {
+async fn try_dial(
+    me: &LocalMember,
+    issued: &Issued,
+    to: u64,
+    name: &MemberName,
+) -> Result<(), DialError> {
     let (_dir, tls) = store(issued);
     let peers = Peers::new(me.clone(), tls, options());
     Link::new(&peers, to, name)

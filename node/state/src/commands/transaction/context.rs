@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::settle::{Extend, Lease};
+use crate::data::{OtherEffects, State};
 use crate::model::{
     DelayTime, Key, LeaseEnd, LeaseRow, LeaseTime, Name, NamespaceId, RecordRow, Rejection, TaskId,
     Token,
 };
-use crate::store::{OtherEffects, State};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HeldLease {

@@ -1,8 +1,8 @@
 //! The trait that every effect implements, and the changes that an effect can plan.
 
 use crate::commands::{CreatePlan, EffectError, ExtendPlan, SettlePlan, WriteContext};
+use crate::data::State;
 use crate::model::{Changed, Key, Name, NewTask, RecordRow, TaskId, UniqueKey};
-use crate::store::State;
 
 pub trait EffectRule {
     fn target(&self) -> EffectTarget<'_>;

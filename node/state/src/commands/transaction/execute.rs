@@ -16,13 +16,13 @@ use crate::commands::{
     PlannedEffect, RECORDS_LEVEL, Settle, TargetQueue, Write, WriteContext, WriteForecast,
     WriteResult, write_id,
 };
+use crate::data::{Footprint, OtherEffects, State};
 use crate::legacy::legacy_conflict_rejection;
 use crate::model::{
     Changed, Key, LimitKind, Rejection, TaskState, WriteOutcome, WritePart, WriteRejection,
     WriteRow,
 };
 use crate::query::response_bytes;
-use crate::store::{Footprint, OtherEffects, State};
 use limits::{WRITE_BYTES_MAX, WRITE_ROW_BYTES};
 
 enum WriteFailure {

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::commands::{Effect, HeldLease};
+use crate::data::State;
 use crate::model::{Key, Name, NewTask, payload_hash};
-use crate::store::State;
 
 pub const RECORDS_LEVEL: u32 = 2;
 

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
 use crate::commands::{EffectError, EffectRule, EffectTarget, PlannedEffect, WriteContext};
+use crate::data::State;
 use crate::model::{Key, LeaseEnd, LeaseRow, Name, RecordRow};
-use crate::store::State;
 use crate::validate::{Fields, Invalid};
 use limits::LEASE_MS_DEFAULT;
 

@@ -33,10 +33,10 @@ use super::types::{LogId, Membership, StoredMembership, TypeConfig};
 use crate::background::{Worker, lower_priority};
 use limits::PAYLOADS_READ_BYTES_MAX;
 use state::commands::{Deadlines, Outcome};
-use state::model::{AccessRow, TakeoverSummary, Limits, Name};
+use state::model::{AccessRow, Limits, Name, TakeoverSummary};
 use state::{State, commands};
 
-pub struct Store {
+pub struct SharedState {
     // The thread must end before the data that it writes is dropped.
     snapshot_thread: Worker,
     /// Held while a snapshot is being taken.
@@ -81,18 +81,18 @@ pub enum Decoded {
     Membership(Membership),
 }
 
-impl Store {
+impl SharedState {
     pub fn with(
         snapshots: Snapshots,
         scratch: Scratch,
         data: AppliedState,
         limits: Limits,
         fatal: FatalHook,
-    ) -> io::Result<Arc<Store>> {
+    ) -> io::Result<Arc<SharedState>> {
         let ended = fatal.clone();
         // sled panics when it finds its own file damaged.
         let panicked = move || ended("snapshot writer", &io::Error::other("it panicked"));
-        Ok(Arc::new(Store {
+        Ok(Arc::new(SharedState {
             snapshot_thread: Worker::start("snapshot-writer", lower_priority, panicked)?,
             snapshot_lock: tokio::sync::Mutex::default(),
             shared: Arc::new(Shared {
@@ -184,7 +184,7 @@ impl Store {
     }
 }
 
-impl Drop for Store {
+impl Drop for SharedState {
     /// Aborts a snapshot in progress, because dropping its thread waits for it.
     fn drop(&mut self) {
         self.shared.is_closing.store(true, Ordering::Relaxed);

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::spawn_blocking;
 
-use super::{Shared, Store};
+use super::{Shared, SharedState};
 use limits::PAYLOADS_READ_BYTES_MAX;
 use state::model::TaskView;
 
@@ -30,7 +30,7 @@ impl AsRef<[u8]> for PayloadRead {
     }
 }
 
-impl Store {
+impl SharedState {
     /// Returns the payloads of these tasks in order, with `None` for tasks that have finished meanwhile.
     pub async fn payloads<'a>(
         &self,

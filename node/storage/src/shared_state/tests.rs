@@ -33,7 +33,7 @@ fn identity() -> Lineage {
 
 struct Member {
     root: TempDir,
-    store: Arc<Store>,
+    store: Arc<SharedState>,
     index: u64,
     /// Errors that would have ended the process.
     fatal: Arc<Mutex<Vec<String>>>,
@@ -61,7 +61,7 @@ impl Member {
         };
         let scratch = root.path().join("scratch");
         let scratch = Scratch::open(&scratch, free_bytes_min).expect("opened");
-        let store = Store::with(snapshots, scratch, data, Limits::default(), hook);
+        let store = SharedState::with(snapshots, scratch, data, Limits::default(), hook);
         let store = store.expect("started");
         let index = store.applied_state().0.map_or(0, |applied| applied.index());
         Member {

@@ -4,13 +4,13 @@ use std::io;
 
 use openraft::alias::SnapshotMetaOf;
 
-use super::{AppliedState, Store, Touched, meta_of};
+use super::{AppliedState, SharedState, Touched, meta_of};
 use crate::background::blocking;
 use crate::files::bail_corrupt;
 use crate::snapshot::{Loaded, SnapshotHandle, load};
 use crate::types::TypeConfig;
 
-impl Store {
+impl SharedState {
     /// Installs a verified snapshot. An error leaves the state as it was.
     pub(crate) async fn install(
         &self,

@@ -1,7 +1,7 @@
 //! Reads the takeover row.
 
 use super::state::State;
-use crate::model::{TakeoverSummary, NamespaceId, TakeoverPhase, TakeoverRow};
+use crate::model::{NamespaceId, TakeoverPhase, TakeoverRow, TakeoverSummary};
 
 impl State {
     /// `None` if the store does not allow takeover.

@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 
-use super::{Shared, Store};
+use super::{Shared, SharedState};
 use crate::snapshot::{Frozen, PayloadSource, SnapshotHandle};
 use crate::tiers::Tiers;
 use crate::types::LogId;
 use state::model::PayloadFacts;
 
-impl Store {
+impl SharedState {
     /// Takes a snapshot of the current state. Returns `None` before the first entry, or if the newest snapshot is up to
     /// date. An error leaves older snapshots intact. `flushed(log_id)` must wait until the local log is durable up to
     /// that entry, because a snapshot must never contain an entry that the log could still lose.

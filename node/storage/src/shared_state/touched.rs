@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Shared, Store, take};
+use super::{Shared, SharedState, take};
 use state::State;
 use state::model::{Key, Name};
 
@@ -40,7 +40,7 @@ impl Touched {
     }
 }
 
-impl Store {
+impl SharedState {
     /// Waits for a change since the last call. Only one caller is supported.
     pub async fn next_touched(&self) -> Touched {
         take(&self.shared.touched, |touched| !touched.is_empty()).await
