@@ -111,7 +111,7 @@ async fn snapshot(ctx: &Context, caches: &Caches, cluster: &TaskStoreCluster) ->
     };
     let observed = observe(&ctx.client, caches, cluster, known).await;
     let mut observed = observed.map_err(kubernetes("observe"))?;
-    observed.infer_sealed_readiness(recorded(cluster));
+    observed.infer_readiness(recorded(cluster));
     observed.backups.requests = ctx.backups.known(key);
     if let Some(access) = &cluster.spec.access {
         // A leaked key was rotated, so the cached keys must be refreshed.

@@ -44,6 +44,7 @@ pub fn adjust(
                 ConditionType::Ready,
                 no(Reason::SuccessorUnknown, message),
             );
+            status.ready_replicas = 0;
         }
         let message = "there is no leader to report it";
         takeover.or_else(|| is_allowed.then(|| unknown(Reason::NoLeader, message)))

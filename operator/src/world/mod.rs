@@ -237,12 +237,18 @@ impl Observed {
         self.report_of(member)?.takeover.as_deref()
     }
 
-    /// The pods of a sealed store are never Ready, so that its Service has no endpoints. To heal and update it, the
-    /// operator treats those that the leader reports as caught up as Ready.
-    pub fn infer_sealed_readiness(&mut self, status: &TaskStoreClusterStatus) {
-        let Some(leader) = self.leader(status).filter(|_| status.successor.is_some()) else {
+    /// The pods of a store that is sealed or fails its successor check are not Ready, so that its Service has no
+    /// endpoints. To heal and update it, the operator treats those that the leader reports as caught up as Ready.
+    pub fn infer_readiness(&mut self, status: &TaskStoreClusterStatus) {
+        let Some(leader) = self.leader(status) else {
             return;
         };
+        let failed_check = self
+            .takeover(leader.id)
+            .and_then(|it| it.failed_check.as_ref());
+        if status.successor.is_none() && failed_check.is_none() {
+            return;
+        }
         let mut caught_up = leader.raft.membership.members();
         caught_up.retain(|member| leader.is_caught_up(*member));
         for pod in self.pods.values_mut() {

@@ -201,6 +201,20 @@ fn the_takeover_permission_follows_the_spec() {
         condition(&world, ConditionType::Ready),
         "False SuccessorUnknown"
     );
+    // No pod is Ready, but the check may need a rolling update to succeed.
+    assert!(world.objects.pods.values().all(|pod| !pod.ready));
+    assert_eq!(status(&world).ready_replicas, 0);
+    let pods = |world: &World| Vec::from_iter(world.objects.pods.values().map(|it| it.member));
+    let before = pods(&world);
+    world.tick(3_600);
+    world.run();
+    world.edit(|cluster| cluster.spec.image = Some("taskstore:2".into()));
+    world.run();
+    assert_eq!(
+        condition(&world, ConditionType::Progressing),
+        "False Settled"
+    );
+    assert_eq!(pods(&world), before, "no member is replaced");
     world.back_up(|policy| policy.allow_takeover = false);
     world.run();
     assert_eq!(world.takeover.row, None);

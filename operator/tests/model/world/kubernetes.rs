@@ -296,6 +296,12 @@ impl World {
             .map(|pod| pod.member)
             .filter(|member| raft::serves(&self.objects, &self.disks, *member))
             .filter(|member| !is_fenced(*member) && !self.takeover.is_sealed())
+            .filter(|_| {
+                self.takeover
+                    .row
+                    .iter()
+                    .all(|row| row.failed_check.is_none())
+            })
             .collect();
         for pod in self.objects.pods.values_mut() {
             let runs = able.contains(&pod.member);

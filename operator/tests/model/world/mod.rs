@@ -230,7 +230,7 @@ impl World {
                 report.ownership = self.takeover.ownership.clone().map(Box::new);
             }
             if let Some(status) = self.cluster.as_ref().and_then(|it| it.status.as_ref()) {
-                observed.infer_sealed_readiness(status);
+                observed.infer_readiness(status);
             }
         }
         observed.draining_nodes = self.cordoned.iter().cloned().collect();
