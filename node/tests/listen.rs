@@ -15,9 +15,9 @@ use server::handlers::dispatch::Dispatcher;
 use server::health::Health;
 use server::net::listen::{Security, Settings, serve};
 use server::net::tls::{CERTIFICATE_FILE, ClientTls, KEY_FILE, client_port_tls};
-use service::Backend;
 use service::metrics::Metrics;
 use service::request::{Error, Request, Response};
+use service::testing::FakeBackend;
 use state::commands::{Command, Created, Outcome};
 use taskstore_api::{Endpoints, Identity, Pem, TaskStoreClient, Trust, v1};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -34,7 +34,7 @@ struct Gate {
     through: Semaphore,
 }
 
-impl Backend for Gate {
+impl FakeBackend for Gate {
     fn call(&self, request: Request, _: Instant) -> BoxFuture<'_, Result<Response, Error>> {
         Box::pin(async move {
             let Request::Write(Command::Create(create)) = request else {
@@ -418,7 +418,7 @@ async fn the_health_port_reports_why_a_member_is_not_ready() {
         metrics.gauges.term.set(7);
     });
     let router = server::health::router(Health {
-        readiness: receiver,
+        readiness: Arc::new(move || receiver.borrow().clone()),
         metrics: metrics.clone(),
         refresh,
     });

@@ -1,5 +1,5 @@
-//! Checks that imports run one way: within each directory of the operator, and between the top directories of the state
-//! machine. The parts of a directory are its files, its subdirectories and its own `mod.rs`.
+//! Checks that imports run one way: within each directory of the operator, and between the top modules of the state
+//! machine and of the service. The parts of a directory are its files, its subdirectories and its own `mod.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -18,6 +18,11 @@ fn modules_of_the_operator_import_one_way() {
 #[test]
 fn directories_of_the_state_machine_import_one_way() {
     assert_no_cycles("node/state/src", 0);
+}
+
+#[test]
+fn modules_of_the_service_import_one_way() {
+    assert_no_cycles("node/service/src", 0);
 }
 
 /// `depth` is how many levels of subdirectories are checked too.

@@ -4,6 +4,7 @@
 //! admin port ─▶ Member: phase, readiness, fence, format ─▶ changes ─▶ status stream
 //!                 └─▶ Running, once Raft has started: leadership transfer, feature level, access rules
 //!                       └─▶ backups, shipping, takeover ─▶ object storage
+//! client port ─▶ Member: clients ─▶ the service, once it is open
 //! ```
 //!
 //! The `taskstore` binary builds a `Member` from a `Config`, moves it through its `Phase`s, and hands it the `Running`
@@ -12,6 +13,7 @@
 pub mod backups;
 pub mod cgroup;
 pub mod changes;
+mod clients;
 pub mod config;
 mod level;
 mod phase;
@@ -36,7 +38,9 @@ use self::shipping::Shipping;
 use crate::config::Config;
 use raft::transport::tls::TlsStore;
 use raft::transport::wire::MemberReport;
+use service::gate::RequestClass;
 use service::metrics::Metrics;
+use service::{Backend, Service};
 use state::model::AccessRow;
 use storage::identity::Identity;
 use storage::log_store::LogDisk;
@@ -57,9 +61,10 @@ pub struct Member {
     has_caught_up: AtomicBool,
     fenced: watch::Sender<bool>,
     fencing: Mutex<()>,
-    readiness: watch::Sender<Readiness>,
     log_disk: watch::Sender<Option<LogDisk>>,
     running: OnceLock<Arc<Running>>,
+    /// The service, once clients may reach it.
+    open: OnceLock<Arc<Service>>,
     inspected: OnceLock<Inspected>,
     format_request: Notify,
     restore: watch::Sender<Option<v1::RestoreStatus>>,
@@ -118,9 +123,9 @@ impl Member {
             has_caught_up: AtomicBool::new(false),
             fenced: watch::channel(false).0,
             fencing: Mutex::default(),
-            readiness: watch::channel(Readiness::NotReady("the member has just started".into())).0,
             log_disk: watch::Sender::default(),
             running: OnceLock::new(),
+            open: OnceLock::new(),
             inspected: OnceLock::new(),
             format_request: Notify::new(),
             restore: watch::channel(None).0,
@@ -155,33 +160,12 @@ impl Member {
     pub fn enter(&self, phase: Phase) {
         tracing::info!(?phase, "entering phase");
         self.phase.send_replace(phase);
-        self.publish_readiness();
     }
 
-    /// Readiness as reported to the probe and the operator: caught up, not fenced and not stopping.
+    /// Readiness as reported to peers and the operator: caught up, not fenced and not stopping. Unlike the probe, it
+    /// ignores takeover, because the store can be healed and updated while it serves no clients.
     fn is_ready(&self) -> bool {
         self.own.borrow().ready && *self.phase.borrow() != Phase::Stopping
-    }
-
-    fn is_sealed(&self) -> bool {
-        let running = self.running.get();
-        running.is_some_and(|running| running.service.takeover_summary().is_sealed())
-    }
-
-    /// A sealed member fails only the probe, so that it gets no clients. The operator can still replace or restart it.
-    fn publish_readiness(&self) {
-        self.readiness.send_replace(match self.is_ready() {
-            _ if self.is_sealed() => Readiness::NotReady("the member is sealed".into()),
-            true => Readiness::Ready,
-            false => Readiness::NotReady(match *self.fenced.borrow() {
-                true => "the member is fenced".into(),
-                false => format!("the member is {}", self.phase_name()),
-            }),
-        });
-    }
-
-    pub fn watch_readiness(&self) -> watch::Receiver<Readiness> {
-        self.readiness.subscribe()
     }
 
     pub fn phase_name(&self) -> String {
@@ -215,6 +199,9 @@ impl Member {
     /// Applies a fence that is already stamped on the disk.
     pub fn set_fenced(&self, is_fenced: bool) {
         self.fenced.send_replace(is_fenced);
+        if let Some(running) = self.running.get() {
+            running.service.gate().set_fenced(is_fenced);
+        }
         self.refresh_readiness();
     }
 
@@ -239,7 +226,6 @@ impl Member {
         let ready = self.has_caught_up.load(Ordering::Relaxed) && !*self.fenced.borrow();
         self.own
             .send_if_modified(|own| std::mem::replace(&mut own.ready, ready) != ready);
-        self.publish_readiness();
     }
 
     pub fn note_disk(&self, disk: LogDisk, is_high: bool) {
@@ -253,10 +239,12 @@ impl Member {
     pub fn set_gauges(&self, metrics: &Metrics) {
         let gauges = &metrics.gauges;
         let own = self.own.borrow().clone();
+        let facts = self.facts();
         gauges
             .ready
-            .set(u64::from(self.is_ready() && !self.is_sealed()));
-        gauges.sealed.set(u64::from(self.is_sealed()));
+            .set(u64::from(facts.allow(RequestClass::Probe)));
+        gauges.sealed.set(u64::from(facts.is_sealed));
+        gauges.awaits_check.set(u64::from(facts.awaits_check));
         self.set_standby_gauges(metrics);
         gauges.disk_high_water.set(u64::from(own.disk_high_water));
         if let Ok(memory) = process::memory(std::process::id()) {
@@ -268,9 +256,6 @@ impl Member {
         }
         if let Some(running) = self.running() {
             running.set_gauges(metrics);
-            gauges
-                .awaits_check
-                .set(u64::from(running.service.awaits_check()));
             let (applied_index, wall_time_ms) = running.applied();
             let shipped = self.shipping.shipped();
             let last = shipped.as_ref().and_then(|shipped| shipped.shipped_to);
@@ -301,6 +286,7 @@ impl Member {
     }
 
     pub fn set_running(&self, running: Arc<Running>) {
+        running.service.gate().set_fenced(*self.fenced.borrow());
         let _ = self.running.set(running);
     }
 
@@ -396,6 +382,7 @@ mod tests {
 
     use super::*;
     use raft::certs::Authority;
+    use service::request::{Error, Request};
 
     fn member() -> Member {
         let dir = tempfile::tempdir().expect("a directory");
@@ -431,17 +418,27 @@ mod tests {
         order.await.expect("no panic").expect("formatted");
     }
 
+    #[tokio::test]
+    async fn a_rejected_disk_is_reported_to_clients() {
+        let member = member();
+        member.enter(Phase::Damaged("bad sector".into()));
+        let rejected = member.call(Request::ListMembers, Instant::now()).await;
+        assert!(
+            matches!(&rejected, Err(Error::Unavailable { reason, .. }) if reason == "the member is damaged"),
+            "{rejected:?}"
+        );
+    }
+
     #[test]
     fn a_stopping_member_is_never_ready() {
         let member = member();
-        let readiness = member.watch_readiness();
         member.set_ready(true);
         member.enter(Phase::Serving);
-        assert_eq!(*readiness.borrow(), Readiness::Ready);
+        assert_eq!(member.readiness(), Readiness::Ready);
         assert!(member.status().ready);
         member.enter(Phase::Stopping);
         let reason = "the member is stopping".to_string();
-        assert_eq!(*readiness.borrow(), Readiness::NotReady(reason));
+        assert_eq!(member.readiness(), Readiness::NotReady(reason));
         assert!(!member.status().ready);
         assert!(!member.report().ready, "nobody hands over to it");
         assert!(member.watch_own().borrow().ready, "it still serves");
@@ -450,12 +447,11 @@ mod tests {
     #[test]
     fn a_fenced_member_is_not_ready_until_the_fence_is_lifted() {
         let member = member();
-        let readiness = member.watch_readiness();
         member.enter(Phase::Serving);
         member.set_fenced(true);
         member.set_ready(true);
         let reason = "the member is fenced".to_string();
-        assert_eq!(*readiness.borrow(), Readiness::NotReady(reason));
+        assert_eq!(member.readiness(), Readiness::NotReady(reason));
         let status = member.status();
         assert_eq!((status.fenced, status.ready), (true, false));
         assert!(
@@ -463,7 +459,7 @@ mod tests {
             "nobody hands over to it"
         );
         member.set_fenced(false);
-        assert_eq!(*readiness.borrow(), Readiness::Ready);
+        assert_eq!(member.readiness(), Readiness::Ready);
         assert!(member.watch_own().borrow().ready, "it had caught up");
     }
 }

@@ -21,8 +21,8 @@ pub enum Phase {
     Removed,
 }
 
-/// Whether a member accepts requests. Once it is ready, only a stop, a fence or a seal changes that, never an election,
-/// a lost leader or load.
+/// Whether a member should get clients. Once it is ready, only a stop, a fence, a seal or an expired clearance changes
+/// that, never an election or load.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Readiness {
     Ready,

@@ -62,7 +62,7 @@ impl Member {
                 markers::check_and_mark(&archive, running.last_record()).await
             };
             if within_timeout(&target, check).await?.is_empty() {
-                running.service.clearance().grant(asked_at);
+                running.service.gate().clearance().grant(asked_at);
             }
         }
         Ok(running.commit_takeover(destination).await?)
@@ -101,7 +101,7 @@ impl Member {
             phase: row.phase.message().into(),
             successor: row.phase.successor().unwrap_or_default().into(),
             destination: Some(row.destination.0),
-            awaits_check: running.service.awaits_check(),
+            awaits_check: running.service.gate().awaits_check(),
             problem: self.takeover_problem.borrow().clone(),
         })
     }
@@ -166,7 +166,7 @@ async fn renew_clearance(running: &Running) {
         // Read first: a pause after this line must not count as time with a leader.
         let now = Instant::now();
         if running.has_leader() {
-            running.service.clearance().renew(now);
+            running.service.gate().clearance().renew(now);
         }
         sleep(RENEW_INTERVAL).await;
     }
@@ -195,7 +195,6 @@ impl Watcher<'_> {
                 return;
             }
             role.mark_unchanged();
-            self.member.publish_readiness();
             let read =
                 |state: &State| Some((state.takeover()?.clone(), state.last_successor_record()));
             if let Some((row, last_record)) = self.running.state.read(read) {
@@ -224,7 +223,10 @@ impl Watcher<'_> {
 
     async fn step(&mut self, row: TakeoverRow, last_record: u32) -> Result<(), Error> {
         let target = self.member.takeover_target(&row.destination.0)?;
-        let (leads, awaits_check) = (self.running.leads(), self.running.service.awaits_check());
+        let (leads, awaits_check) = (
+            self.running.leads(),
+            self.running.service.gate().awaits_check(),
+        );
         self.ship_seal(&row.phase, &target);
         match row.phase {
             TakeoverPhase::Sealed { .. } => {}
@@ -245,7 +247,7 @@ impl Watcher<'_> {
                 self.heartbeat().await;
                 let successors = self.find_successors(target, false).await?;
                 // The process may have been paused during the request.
-                let is_late = self.running.service.awaits_check();
+                let is_late = self.running.service.gate().awaits_check();
                 if phase == TakeoverPhase::Allowed || successors.len() > 1 {
                     self.drain_each(successors, is_late).await;
                 }
@@ -276,7 +278,7 @@ impl Watcher<'_> {
             Err(_) => self.find_successors(target, true).await?,
         };
         if successors.is_empty() {
-            service.clearance().grant(asked_at);
+            service.gate().clearance().grant(asked_at);
         } else if self.running.leads() {
             self.drain_each(successors, true).await;
         }

@@ -6,14 +6,13 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
-use tokio::sync::watch;
 
 use member::Readiness;
 use service::metrics::Metrics;
 
 #[derive(Clone)]
 pub struct Health {
-    pub readiness: watch::Receiver<Readiness>,
+    pub readiness: Arc<dyn Fn() -> Readiness + Send + Sync>,
     pub metrics: Arc<Metrics>,
     /// Updates the gauges before each scrape.
     pub refresh: Arc<dyn Fn(&Metrics) + Send + Sync>,
@@ -28,7 +27,7 @@ pub fn router(health: Health) -> axum::Router {
 }
 
 async fn ready(State(health): State<Health>) -> (StatusCode, String) {
-    match &*health.readiness.borrow() {
+    match (health.readiness)() {
         Readiness::Ready => (StatusCode::OK, "ready\n".to_owned()),
         Readiness::NotReady(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),
     }

@@ -14,12 +14,9 @@ use crate::net::backpressure::ResponseBudget;
 use crate::net::body::RequestBudget;
 use crate::net::connection::ConnectionState;
 use limits::{CALL_MS_MAX, WAIT_MS_MAX};
-use service::Standing;
-use service::request::Error;
 
 /// A backstop for a body that never ends or a stuck service.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_millis(WAIT_MS_MAX + 2 * CALL_MS_MAX);
-const ACCESS_RETRY_MS: u64 = 200;
 
 pub struct ClientPort {
     pub dispatcher: Dispatcher,
@@ -46,18 +43,6 @@ pub fn with_timeout<T>(
 pub fn timed_out() -> Problem {
     let detail = "the request timed out and may or may not have been applied";
     Problem::new(Reason::OutcomeUnknown, detail)
-}
-
-/// Rejects clients before they are authenticated, because they retry these errors but not a 401 or 403.
-pub fn check_standing(standing: Standing) -> ApiResult<()> {
-    match standing {
-        Standing::Confirmed | Standing::Unconfirmed => Ok(()),
-        Standing::Sealed => Err(Error::sealed().into()),
-        Standing::AwaitsAccess => {
-            let detail = "the store was just promoted, and its access rules are not set yet";
-            Err(Problem::new(Reason::NotReady, detail).retry_after_ms(ACCESS_RETRY_MS))
-        }
-    }
 }
 
 /// Fences this member off from clients that have seen a later incarnation. After a recovery or restore, a quorum of the

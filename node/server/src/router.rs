@@ -24,7 +24,7 @@ use crate::net::backpressure::ResponseBody;
 use crate::net::connection::ConnectionState;
 use crate::port::{self, ClientPort};
 use crate::{sqs, ui};
-use service::Standing;
+use service::gate::RequestClass;
 
 /// Returns the service of the client port. `incarnation` is this member's.
 pub fn router(dispatcher: Dispatcher, incarnation: u16, origin_check: OriginCheck) -> axum::Router {
@@ -45,20 +45,21 @@ enum Target {
 }
 
 impl ClientPort {
-    /// Every response of a confirmed member, including errors, carries its incarnation. Clients adopt the highest one
-    /// that they see, so a recovered old primary would otherwise lock them out of its successor.
+    /// Every response, including an error, carries the incarnation if the member may tell it.
     async fn serve(self: Arc<Self>, request: Request) -> Response {
         let is_head = *request.method() == Method::HEAD;
         let is_http1 = request.version() < Version::HTTP_2;
         let protocol = Protocol::of(request.headers());
         let connection = ConnectionState::of(&request);
-        let standing = self.dispatcher.standing();
-        let precheck = port::check_standing(standing)
+        let facts = self.dispatcher.facts();
+        let precheck = facts
+            .check(RequestClass::Port)
+            .map_err(Problem::from)
             .and_then(|()| port::check_incarnation_header(self.incarnation, request.headers()));
         let is_admitted = precheck.is_ok();
         let result = match precheck.and_then(|()| self.origin_check.check(&request)) {
             Ok(()) if protocol == Protocol::Grpc && request.uri().path() == frames::PATH => {
-                stream::connect(&self, request, standing)
+                stream::connect(&self, request, facts.allow(RequestClass::Incarnation))
             }
             Ok(()) => self.serve_unary(protocol, request).await,
             Err(problem) => Err(problem),
@@ -71,20 +72,18 @@ impl ClientPort {
             Protocol::Sqs => sqs::error_response(problem),
         });
         let headers = response.headers_mut();
-        let standing = self.dispatcher.standing();
-        match standing {
-            // This store's incarnation means nothing to clients of another store's namespace.
-            Standing::Confirmed if is_elsewhere => {}
-            Standing::Confirmed => {
-                drop(headers.insert(INCARNATION_HEADER, self.incarnation.into()))
-            }
-            // The same address may lead to the successor on a new connection.
-            Standing::Sealed => connection.stop.cancel(),
-            Standing::Unconfirmed | Standing::AwaitsAccess => {}
+        let facts = self.dispatcher.facts();
+        // This store's incarnation means nothing to clients of another store's namespace.
+        if facts.allow(RequestClass::Incarnation) && !is_elsewhere {
+            headers.insert(INCARNATION_HEADER, self.incarnation.into());
+        }
+        // The same address may lead to the successor on a new connection.
+        if facts.is_sealed {
+            connection.stop.cancel();
         }
         // During shutdown, close an HTTP/1 connection with its next response: closing it while idle could race with a
         // new request. HTTP/2 gets a GOAWAY from the listener.
-        if is_http1 && (self.dispatcher.is_closing() || standing == Standing::Sealed) {
+        if is_http1 && (facts.is_stopping || facts.is_sealed) {
             headers.insert(CONNECTION, HeaderValue::from_static("close"));
         }
         match is_head {

@@ -173,7 +173,9 @@ impl Requirements {
                 self.require(permission, scope);
             }
             Request::Local(LocalRequest::Read { read, .. }) => self.of_request(read),
-            Request::ListMembers | Request::GetTime => self.require(permission, Scope::Store),
+            Request::ListMembers | Request::GetTime | Request::GetRevision => {
+                self.require(permission, Scope::Store)
+            }
             Request::WithCaller { request, .. } => self.of_request(request),
         }
     }

@@ -39,10 +39,10 @@ pub use self::grant::Grant;
 use self::grant::{Call, Calls, ClaimKey};
 use self::parked::Parked;
 use self::reservations::{Reservation, Reservations};
-use crate::handlers::writes;
-use crate::proposer::{Proposer, overloaded};
+use crate::error::{AttemptError, flatten, overloaded};
+use crate::fast_map::FastMap;
+use crate::proposer::Proposer;
 use crate::request::Error;
-use crate::{AttemptError, FastMap};
 use limits::WAITERS_MAX;
 use raft::consensus::Consensus;
 use state::commands::{Claim, Claimed, Command, Outcome};
@@ -342,7 +342,7 @@ impl Dispatcher {
         *self.proposed.entry(claim).or_default() += 1;
         let flight = Box::pin(async move {
             let outcome = match proposed {
-                Ok(outcome) => writes::flatten(outcome.await),
+                Ok(outcome) => flatten(outcome.await),
                 Err(error) => Err(AttemptError::Final(error)),
             };
             InFlight {

@@ -44,6 +44,7 @@ pub fn of_request(request: &Request) -> u32 {
         Request::ListSchedules(_) => 3,
         // Older members return a decoding error, which the sender tolerates.
         Request::GetTime => FIRST,
+        Request::GetRevision => FIRST,
         Request::DeleteQueue { .. } | Request::RunSchedule { .. } => 5,
         Request::WithCaller { request, .. } => of_request(request).max(5),
     }

@@ -16,7 +16,8 @@ use prometheus_client::registry::Registry;
 use taskstore_api::v1::ListedQueue;
 
 use self::queues::Queues;
-use crate::{FastMap, lock};
+use crate::fast_map::FastMap;
+use crate::lock::lock;
 
 pub type Gauge = AnyGauge<u64, AtomicU64>;
 

@@ -13,6 +13,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use self::pipeline::Pipeline;
 use crate::clock::Clock;
+use crate::error::overloaded;
 use crate::level::{self, LevelGate};
 use crate::metrics::Metrics;
 use crate::request::Error;
@@ -28,8 +29,6 @@ use storage::types::EntryBytes;
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often a full log is checked for space.
 const LOG_FULL_PAUSE: Duration = Duration::from_millis(20);
-/// The retry delay suggested to callers when the member is overloaded.
-pub const RETRY_AFTER: Duration = Duration::from_millis(50);
 
 type Reply = oneshot::Sender<Result<Outcome, ProposeError>>;
 pub type Receiver = oneshot::Receiver<Result<Outcome, ProposeError>>;
@@ -111,13 +110,6 @@ impl Proposer {
 
     pub fn waiting(&self) -> usize {
         PROPOSALS_WAITING_MAX - self.queue.capacity()
-    }
-}
-
-pub fn overloaded(limit: usize, unit: &str) -> Error {
-    Error::Overloaded {
-        bound: format!("{limit} {unit}"),
-        retry_after_ms: RETRY_AFTER.as_millis() as u64,
     }
 }
 

@@ -9,7 +9,7 @@ use taskstore_api::v1::{ListedQueue, QueueSample, QueueStatsResponse};
 use tokio::sync::watch;
 
 use crate::clock::now_ms;
-use crate::lock;
+use crate::lock::lock;
 use limits::{QUEUES_MEASURED_MAX, QUEUES_SAMPLES_MAX};
 use raft::transport::wire::MemberReport;
 use state::query::QueueScan;

@@ -1,15 +1,19 @@
-//! The service's requests, responses and errors. Forwarded requests use the same types, encoded with postcard, so
+//! The service's requests, responses and errors. Peers exchange all but `Response` encoded with postcard, so
 //! fields and variants may only be appended.
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use taskstore_api::v1;
 
-use crate::legacy;
 use state::commands::{Claim, Claimed, Command, Outcome, Write, WriteResult};
-use state::legacy::LegacyCounters;
 use state::model::{Caller, Carried, Encoded, Key, Name, Rejection, ScheduleRow, TaskId, TaskView};
 use state::query::{QueueCursor, QueueFilter, Record, RecordChanges, Selection, TaskPage};
+
+/// Where a request comes from. A request from a peer is never forwarded again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    Client,
+    Peer,
+}
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Request {
@@ -69,6 +73,9 @@ pub enum Request {
         by: Caller,
         request: Box<Request>,
     },
+    /// Reads the store's revision. Peers send it in another form, so this variant has no encoding and stays the last.
+    #[serde(skip)]
+    GetRevision,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -149,6 +156,32 @@ impl Request {
             request => (request, None),
         }
     }
+
+    /// The namespace that the request is confined to. Writes are left to their commands.
+    pub(crate) fn namespace(&self) -> Option<&Name> {
+        match self {
+            Request::Get { namespace, .. }
+            | Request::QueueStats { namespace, .. }
+            | Request::GetRecords { namespace, .. }
+            | Request::GetQueue { namespace, .. }
+            | Request::DeleteQueue { namespace, .. }
+            | Request::RunSchedule { namespace, .. } => Some(namespace),
+            Request::Claim { claim, .. } => Some(&claim.namespace),
+            Request::List(list) => Some(&list.namespace),
+            Request::ListRecords(list) => Some(&list.namespace),
+            Request::ListSchedules(list) => Some(&list.namespace),
+            Request::ListQueues(list) => list.filter.namespace.as_ref(),
+            Request::WriteRecords { write, .. } => Some(&write.namespace),
+            Request::Local(LocalRequest::Changes { query, .. }) => Some(&query.namespace),
+            Request::Local(LocalRequest::Read { read: request, .. })
+            | Request::WithCaller { request, .. } => request.namespace(),
+            Request::Write(_)
+            | Request::WriteEach(_)
+            | Request::ListMembers
+            | Request::GetTime
+            | Request::GetRevision => None,
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -181,44 +214,30 @@ pub struct List {
     pub with_payload: bool,
 }
 
-/// The `Legacy…` variants appear only between peers: see [`legacy`].
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq)]
 pub enum Response {
     Outcome(Outcome),
-    LegacyClaimed(Vec<Claimed<legacy::Task>>),
-    LegacyTask(Box<legacy::Task>),
-    LegacyPage(TaskPage<legacy::Task>),
-    LegacyStats(LegacyCounters),
-    /// The counters, and the number of cancelled tasks.
-    LegacyCounts(LegacyCounters, u64),
-    Records(Records),
-    Changes(RecordChanges),
     /// The outcome of each command of a `WriteEach`.
     Outcomes(Vec<Outcome>),
-    LegacyQueues(
-        Vec<legacy::Queue>,
-        Option<QueueCursor>,
-        Vec<Vec<legacy::Sample>>,
-    ),
-    Members(Vec<MemberView>),
-    Queue(Box<Encoded<v1::Queue>>),
-    /// A legacy response, plus one encoded message per item with the fields added after level 1.
-    LegacyExtended(Box<Response>, Vec<Bytes>),
-    Schedules(Schedules),
-    Time {
-        unix_ms: u64,
-    },
-    // Between members from feature level 5 on:
-    Claimed(Vec<Claimed<TaskView>>),
-    Task(Box<TaskView>),
-    Page(TaskPage),
-    /// A page of queues and the cursor of the next page.
-    Queues(Vec<Encoded<v1::ListedQueue>>, Option<QueueCursor>),
     /// The outcome of a lone acquire, with the remaining lease time.
     Acquired {
         written: WriteResult,
         lease_ms: u64,
     },
+    Claimed(Vec<Claimed<TaskView>>),
+    Task(Box<TaskView>),
+    Page(TaskPage),
+    Queue(Box<Encoded<v1::Queue>>),
+    /// A page of queues and the cursor of the next page.
+    Queues(Vec<Encoded<v1::ListedQueue>>, Option<QueueCursor>),
+    Records(Records),
+    Changes(RecordChanges),
+    Schedules(Schedules),
+    Members(Vec<MemberView>),
+    Time {
+        unix_ms: u64,
+    },
+    Revision(u64),
 }
 
 // A response is copied several times on its way, so rare, large variants are boxed.

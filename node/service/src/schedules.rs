@@ -1,157 +1,12 @@
-//! Runs schedules. The leader sleeps until the earliest tick, creates its task and computes the next tick. Schedules
-//! that are due together share an entry, up to the batch size.
+//! Computes the ticks of a schedule and the tasks that they create.
 
 pub mod next_tick;
-
-use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
 
 use prost::Message;
 use taskstore_api::v1;
 
 use self::next_tick::next_tick;
-use crate::request::{Error, ListSchedules, Schedules};
-use crate::routing::with_caller;
-use crate::{AttemptError, Service};
-use limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX, CALL_MS_MAX};
-use raft::consensus::Role;
-use state::State;
-use state::commands::{Command, Outcome, ScheduleChange};
-use state::model::{
-    Caller, CreateTasks, Creation, Name, Permission, Rejection, ScheduleRow, ScheduleTick, TaskId,
-    WallTime,
-};
-
-/// The minimum pause between checks, so that many ticks share one entry.
-const BATCH_PAUSE: Duration = Duration::from_millis(20);
-/// Limits the sleep, because the system clock may jump.
-const SLEEP_MAX: Duration = Duration::from_secs(1);
-
-/// Runs until the service is dropped.
-pub async fn run(service: Weak<Service>) {
-    let watch = |service: Arc<Service>| (service.consensus.watch_role(), service.state.progress());
-    let Some((mut role, mut progress)) = service.upgrade().map(watch) else {
-        return;
-    };
-    loop {
-        let leads = role.wait_for(Role::is_leader);
-        if leads.await.is_err() {
-            return;
-        }
-        let Some(leader) = service.upgrade() else {
-            return;
-        };
-        let due_ms = progress.borrow_and_update().deadlines.schedule_ms;
-        let Some(now) = leader.clock.stamp() else {
-            continue;
-        };
-        let wait_ms = due_ms.map(|due_ms| due_ms.since(WallTime(now.wall_time_ms)));
-        let has_failed = wait_ms == Some(0) && leader.tick(now.wall_time_ms).await.is_err();
-        drop(leader);
-        let sleep = match wait_ms {
-            Some(0) if has_failed => SLEEP_MAX,
-            Some(0) => Duration::ZERO,
-            Some(wait_ms) => Duration::from_millis(wait_ms).min(SLEEP_MAX),
-            None => SLEEP_MAX,
-        };
-        tokio::select! {
-            () = tokio::time::sleep(sleep) => {}
-            changed = progress.changed(), if !has_failed => if changed.is_err() { return },
-            changed = role.changed() => if changed.is_err() { return },
-        }
-        tokio::time::sleep(BATCH_PAUSE).await;
-    }
-}
-
-impl Service {
-    pub(super) async fn change_schedule(
-        &self,
-        mut change: ScheduleChange,
-        by: Option<&Caller>,
-        deadline: Instant,
-    ) -> Result<Outcome, AttemptError> {
-        if let ScheduleChange::Set(set) = &mut change {
-            let stamp = self.clock.stamp().ok_or(AttemptError::NotLeader)?;
-            let now_ms = stamp.wall_time_ms;
-            set.next_ms = after(&schedule(&set.definition), now_ms, now_ms);
-        }
-        let command = with_caller(Command::Schedule(change), by);
-        self.write(&command, deadline).await
-    }
-
-    /// Creates an extra task for a schedule, without affecting its ticks.
-    pub(super) async fn run_schedule(
-        &self,
-        namespace: &Name,
-        name: &Name,
-        id: &TaskId,
-        by: Option<&Caller>,
-        deadline: Instant,
-    ) -> Result<Outcome, AttemptError> {
-        self.confirm(deadline).await?;
-        let row = self.state.read(|state| {
-            for permission in [Permission::Manage, Permission::Create] {
-                state.check_schedule_of(by, permission, namespace, name)?;
-            }
-            let row = state.schedule(namespace, name).cloned();
-            row.ok_or_else(|| Rejection::ScheduleNotFound { name: name.clone() })
-        });
-        let schedule = schedule(&row.map_err(Error::Rejected)?.definition);
-        let create = CreateTasks {
-            namespace: namespace.clone(),
-            queue: queue_of(&schedule),
-            tasks: vec![task_of(schedule, id)],
-        };
-        self.write(&Command::CreateTasks(create), deadline).await
-    }
-
-    /// Whether a change may add rows. An existing schedule can be paused even when the disk is full.
-    pub(super) fn may_grow_by(&self, change: &ScheduleChange) -> bool {
-        match change {
-            ScheduleChange::Set(set) => {
-                let is_new = |state: &State| state.schedule(&set.namespace, &set.name).is_none();
-                self.state.read(is_new)
-            }
-            ScheduleChange::Tick(_) | ScheduleChange::TickAll(_) => true,
-            ScheduleChange::Delete { .. } => false,
-        }
-    }
-
-    /// Omits schedules that the caller may not read, so the page may be short.
-    pub(super) fn list_schedules(&self, list: &ListSchedules, by: Option<&Caller>) -> Schedules {
-        let (count, bytes) = (list.page_size as usize, BATCH_BYTES_MAX);
-        let (schedules, next) = self
-            .state
-            .read(|state| state.schedules(by, &list.namespace, &list.from, count, bytes));
-        Schedules { schedules, next }
-    }
-
-    /// Creates the tasks of due schedules. Like any create, this is throttled when the log is nearly full, and rejected
-    /// when a voter's disk is.
-    async fn tick(&self, now_ms: u64) -> Result<(), AttemptError> {
-        let (count, bytes) = (BATCH_ITEMS_MAX, BATCH_BYTES_MAX);
-        let due = self
-            .state
-            .read(|state| state.due_schedules(now_ms, count, bytes));
-        // Finding a rare date such as 29 February is slow, and many schedules may use one.
-        let ticks = tokio::task::spawn_blocking(move || {
-            let ticks = due.into_iter();
-            let ticks = ticks.map(|(namespace, row)| tick_of(namespace, &row, now_ms));
-            ticks.collect::<Vec<ScheduleTick>>()
-        });
-        let ticks = ticks.await.map_err(|_| AttemptError::NotLeader)?;
-        if ticks.is_empty() {
-            return Ok(());
-        }
-        let deadline = Instant::now() + Duration::from_millis(CALL_MS_MAX);
-        let change = match self.level_gate.level() {
-            ..5 => ScheduleChange::Tick(ticks),
-            5.. => ScheduleChange::TickAll(ticks),
-        };
-        let command = Command::Schedule(change);
-        self.write(&command, deadline).await.map(drop)
-    }
-}
+use state::model::{CreateTasks, Creation, Name, ScheduleRow, ScheduleTick, TaskId, WallTime};
 
 /// Builds the tick that the leader proposes for a due schedule.
 pub fn tick_of(namespace: Name, row: &ScheduleRow, now_ms: u64) -> ScheduleTick {
@@ -175,23 +30,23 @@ pub fn tick_of(namespace: Name, row: &ScheduleRow, now_ms: u64) -> ScheduleTick 
     }
 }
 
-fn queue_of(schedule: &v1::Schedule) -> Name {
+pub(crate) fn queue_of(schedule: &v1::Schedule) -> Name {
     Name::parse(&schedule.queue).expect("the name was checked when the schedule was set")
 }
 
-fn task_of(schedule: v1::Schedule, id: &TaskId) -> Creation {
+pub(crate) fn task_of(schedule: v1::Schedule, id: &TaskId) -> Creation {
     Creation::new(v1::NewTask {
         id: id.to_string(),
         ..schedule.task.unwrap_or_default()
     })
 }
 
-fn schedule(definition: &[u8]) -> v1::Schedule {
+pub(crate) fn schedule(definition: &[u8]) -> v1::Schedule {
     v1::Schedule::decode(definition).unwrap_or_default()
 }
 
 /// Returns the first tick after `after_ms`, or 0 if there is none.
-fn after(schedule: &v1::Schedule, tick_ms: u64, after_ms: u64) -> u64 {
+pub(crate) fn after(schedule: &v1::Schedule, tick_ms: u64, after_ms: u64) -> u64 {
     match schedule.paused {
         true => 0,
         false => next_tick(schedule, tick_ms, after_ms).unwrap_or(0),

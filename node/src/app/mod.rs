@@ -29,7 +29,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use self::disk::Opened;
-use self::ports::{ClientGate, Ports};
+use self::ports::Ports;
 use crate::background::{access, disk_usage, fence, lagging_leader, lost_log, reload, removal};
 use member::config::Config;
 use member::running::{Running, SILENT_FOR};
@@ -42,9 +42,9 @@ use raft::transport::{LocalMember, Options};
 use raft::{engine, leader};
 use server::auth::Authenticator;
 use server::net::tls::ClientTls;
+use service::Service;
 use service::metrics::Metrics;
 use service::snapshots::Snapshots;
-use service::{Service, schedules};
 
 /// Shutdown requests, from signals.
 #[derive(Clone, Default)]
@@ -152,14 +152,14 @@ async fn run_lifecycle(
         member.watch_own(),
         metrics.clone(),
     ));
-    tokio::spawn(schedules::run(Arc::downgrade(&service)));
     tokio::spawn(crate::background::memory::run(
-        Arc::downgrade(&service),
+        service.memory_guard(),
         member.config.memory_limit_bytes,
         metrics.clone(),
     ));
-    let (rules, client_tls) = (opened.store.rules(), ports.client_tls.clone());
-    tokio::spawn(access::run(rules, ports.gate.clone(), client_tls));
+    if let Some(client_tls) = ports.client_tls.clone() {
+        tokio::spawn(access::run(opened.store.rules(), client_tls));
+    }
     let snapshots = Snapshots::start(
         consensus.clone(),
         opened.store.clone(),
@@ -192,7 +192,7 @@ async fn run_lifecycle(
     });
     member.set_running(running.clone());
     if !is_new_store {
-        ports.gate.open(service, member.watch_fenced());
+        member.open(&running);
     }
     member.enter(if running.initialized() {
         Phase::Recovering
@@ -206,8 +206,7 @@ async fn run_lifecycle(
             .await
             .unwrap_or_else(|error| fatal("cannot initialize the cluster", error));
     }
-    let deferred_gate = is_new_store.then(|| ports.gate.clone());
-    let catch_up = tokio::spawn(catch_up(member.clone(), running.clone(), deferred_gate));
+    let catch_up = tokio::spawn(catch_up(member.clone(), running.clone(), is_new_store));
     let fence = tokio::spawn(fence::run(member.clone(), running.clone()));
     let takeover = tokio::spawn(takeover::run(member.clone(), running.clone()));
     let lagging_leader = tokio::spawn(lagging_leader::run(running.clone()));
@@ -240,10 +239,11 @@ async fn run_lifecycle(
     fence.abort();
     lagging_leader.abort();
     if member.phase() != Phase::Removed {
+        service.gate().stop();
         member.enter(Phase::Stopping);
-        step_down(member, &running, ports, shutdown).await;
+        step_down(member, &running, shutdown).await;
     }
-    ports.gate.close_at(Instant::now());
+    service.gate().close();
     ports.drain_clients().await;
     disk_usage.abort();
     takeover.abort();
@@ -286,11 +286,7 @@ fn fatal(context: &str, reason: impl std::fmt::Display) -> ! {
 
 /// Marks the member ready once it has applied everything that was committed when it started. A new store admits clients
 /// only then, so that no request is rejected for its feature level.
-async fn catch_up(
-    member: Arc<Member>,
-    running: Arc<Running>,
-    deferred_gate: Option<Arc<ClientGate>>,
-) {
+async fn catch_up(member: Arc<Member>, running: Arc<Running>, is_new_store: bool) {
     let mut watch = running.consensus.watch_server_metrics();
     let id = watch.current().id;
     while watch.current().membership_config.get_node(&id).is_none() {
@@ -300,13 +296,13 @@ async fn catch_up(
     }
     member.enter(Phase::Recovering);
     if running.consensus.recovered().await {
-        if let Some(gate) = deferred_gate {
+        if is_new_store {
             running.wait_for_initial_level().await;
             running.wait_for_initial_access(&member).await;
             if member.config.standalone {
                 member.set_standalone_takeover(&running).await;
             }
-            gate.open(running.service.clone(), member.watch_fenced());
+            member.open(&running);
         }
         member.set_ready(true);
         member.enter(Phase::Serving);
@@ -314,12 +310,10 @@ async fn catch_up(
 }
 
 /// Transfers leadership, then serves as a follower until the shutdown delay ends.
-async fn step_down(member: &Member, running: &Running, ports: &Ports, shutdown: &Shutdown) {
+async fn step_down(member: &Member, running: &Running, shutdown: &Shutdown) {
     let delay = Duration::from_millis(member.config.shutdown_delay_ms);
     let closes_at = Instant::now() + delay;
-    ports.gate.close_at(closes_at);
     running.consensus.enable_elections(false);
-    running.service.leave();
     let mut role = running.consensus.watch_role();
     loop {
         transfer_leadership(running).await;

@@ -5,15 +5,14 @@ use std::time::{Duration, Instant};
 
 use member::cgroup::MemoryCgroup;
 use member::process;
-use service::Service;
-use service::memory::{self, Usage};
+use service::memory::{self, MemoryGuard, Usage};
 use service::metrics::Metrics;
 
 /// Kubernetes can resize a running container.
 const LIMIT_TTL: Duration = Duration::from_secs(2);
 
 /// `configured_bytes` overrides the cgroup's limit, and 0 means no limit.
-pub async fn run(service: Weak<Service>, configured_bytes: Option<u64>, metrics: Arc<Metrics>) {
+pub async fn run(guard: Weak<MemoryGuard>, configured_bytes: Option<u64>, metrics: Arc<Metrics>) {
     let cgroup = MemoryCgroup::own();
     let read_limit = move || {
         let bytes = configured_bytes.or_else(|| cgroup.as_ref()?.limit_bytes());
@@ -31,5 +30,5 @@ pub async fn run(service: Weak<Service>, configured_bytes: Option<u64>, metrics:
                 .map_or(0, |memory| memory.anonymous_bytes),
         })
     };
-    memory::run(service, metrics, measure).await
+    memory::run(guard, metrics, measure).await
 }

@@ -13,8 +13,9 @@ use serde_json::json;
 use server::auth::Authenticator;
 use server::auth::origin_check::OriginCheck;
 use server::handlers::dispatch::Dispatcher;
+use service::AccessRules;
 use service::request::{Error, Request, Response};
-use service::{AccessRules, Backend};
+use service::testing::FakeBackend;
 use state::model::AccessRow;
 use taskstore_api::v1::{self, CallRequest};
 use tokio::sync::watch;
@@ -146,11 +147,19 @@ async fn a_denial_names_caller_permission_and_scope_but_no_token() {
     );
 }
 
+/// Like the service, ends a long poll when the rules change.
 struct Hanging(AccessRules);
 
-impl Backend for Hanging {
+impl FakeBackend for Hanging {
     fn call(&self, _: Request, _: Instant) -> BoxFuture<'_, Result<Response, Error>> {
-        Box::pin(std::future::pending())
+        let mut rules = self.0.clone();
+        rules.mark_unchanged();
+        Box::pin(async move {
+            rules.changed().await.unwrap();
+            Err(Error::OutcomeUnknown {
+                reason: "the rules have changed".into(),
+            })
+        })
     }
 
     fn access_rules(&self) -> Option<&AccessRules> {

@@ -14,9 +14,10 @@ use serde_json::Value;
 use server::auth::Authenticator;
 use server::auth::origin_check::OriginCheck;
 use server::handlers::dispatch::Dispatcher;
+use service::AccessRules;
 use service::metrics::Metrics;
 use service::request::{Error, LocalRequest, MemberView, Records, Request, Response, Schedules};
-use service::{AccessRules, Backend};
+use service::testing::FakeBackend;
 use state::commands::{
     Claimed, Command, Created, Effect, ExtendLease, Outcome, Settle, Settled, Target, Write,
     WriteResult,
@@ -40,7 +41,7 @@ pub struct FakeService {
     pub rules: OnceLock<AccessRules>,
 }
 
-impl Backend for FakeService {
+impl FakeBackend for FakeService {
     fn call(&self, request: Request, deadline: Instant) -> BoxFuture<'_, Result<Response, Error>> {
         let response = (self.script)(&request);
         self.seen.lock().unwrap().push_back((request, deadline));
@@ -301,6 +302,7 @@ pub fn success(request: &Request) -> Response {
         }),
         Request::WithCaller { request, .. } => success(request),
         Request::GetTime => Response::Time { unix_ms: 1 },
+        Request::GetRevision => Response::Revision(1),
         Request::GetRecords { .. } | Request::ListRecords(_) => Response::Records(Records {
             records: vec![record("a/b")],
             more: true,

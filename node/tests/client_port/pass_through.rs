@@ -13,8 +13,8 @@ use prost::encoding::{bytes as nested, double, string};
 use serde_json::json;
 use server::auth::origin_check::OriginCheck;
 use server::handlers::dispatch::Dispatcher;
-use service::Backend;
 use service::request::{Error, Request, Response};
+use service::testing::FakeBackend;
 use state::commands::{Command, Outcome};
 use state::model::{FEATURE_LEVEL, Limits};
 use state::testing::{World, id, name};
@@ -36,7 +36,7 @@ impl Store {
     }
 }
 
-impl Backend for Store {
+impl FakeBackend for Store {
     fn call(&self, request: Request, _: Instant) -> BoxFuture<'_, Result<Response, Error>> {
         let mut world = self.0.lock().unwrap();
         let response = match request {

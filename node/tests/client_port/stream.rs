@@ -10,9 +10,9 @@ use prost::Message;
 use server::auth::origin_check::OriginCheck;
 use server::handlers::dispatch::Dispatcher;
 use server::net::listen::{self, Security, Settings};
-use service::Backend;
 use service::metrics::Metrics;
 use service::request::{Error, Request, Response};
+use service::testing::FakeBackend;
 use taskstore_api::frames::{CALLS_MAX, REQUEST_BYTES_MAX};
 use taskstore_api::v1::calls_client::CallsClient;
 use taskstore_api::v1::{self, CallAnswer, CallRequest};
@@ -190,7 +190,7 @@ async fn a_malformed_stream_ends_with_an_error() {
 /// A service that lets one request through for each permit.
 struct Gate(Semaphore);
 
-impl Backend for Gate {
+impl FakeBackend for Gate {
     fn call(&self, request: Request, _: Instant) -> BoxFuture<'_, Result<Response, Error>> {
         Box::pin(async move {
             self.0.acquire().await.unwrap().forget();
@@ -268,7 +268,7 @@ async fn a_client_that_does_not_read_gets_backpressure() {
 /// A service that yields a hundred times before it responds.
 struct Yielding;
 
-impl Backend for Yielding {
+impl FakeBackend for Yielding {
     fn call(&self, request: Request, _: Instant) -> BoxFuture<'_, Result<Response, Error>> {
         Box::pin(async move {
             let mut times = 100;

@@ -18,9 +18,10 @@ use crate::auth::{Authenticator, Credentials};
 use crate::error::{ApiResult, Problem, Reason};
 use limits::{CALL_MS_MAX, CONNECTIONS_PASSED_ON_MAX};
 use service::clock::now_ms;
+use service::gate::Facts;
 use service::metrics::Metrics;
 use service::request::{Request, Response};
-use service::{AccessRules, Backend, Standing, authorization};
+use service::{AccessRules, Backend, authorization};
 use state::commands::Outcome;
 use state::model::{AccessRow, Caller, Carried, FEATURE_LEVEL, Name, Permission, Rejection, Scope};
 
@@ -170,12 +171,8 @@ impl Dispatcher {
         are_few.then(|| self.backend.leader()).flatten()
     }
 
-    pub fn standing(&self) -> Standing {
-        self.backend.standing()
-    }
-
-    pub fn is_closing(&self) -> bool {
-        self.backend.is_closing()
+    pub fn facts(&self) -> Facts {
+        self.backend.facts()
     }
 
     /// Runs an operation on an encoded request. Reads and large requests may use much CPU, so they are spawned off the
@@ -249,23 +246,31 @@ impl Dispatcher {
             *wait_ms
         });
         let deadline = deadline.instant(wait_ms);
-        match self.backend.access_rules() {
-            Some(rules) if self.credentials.is_some() || must_watch_rules(&request, wait_ms) => {
-                let call = self.dispatch_authorized(rules.clone(), permission, request, deadline);
-                Ok(Either::Left(Box::pin(call)))
-            }
-            Some(rules) if rules.borrow().is_some() => Err(authorization_just_enabled()),
-            _ => Ok(Either::Right(
-                self.backend.call(request, deadline).err_into::<Problem>(),
-            )),
+        let rules = self.backend.access_rules();
+        if let (Some(rules), Some(credentials)) = (rules, &self.credentials) {
+            let call =
+                self.dispatch_authorized(rules.clone(), credentials, permission, request, deadline);
+            return Ok(Either::Left(Box::pin(call)));
         }
+        let check_open = || match rules.is_some_and(|rules| rules.borrow().is_some()) {
+            true => Err(authorization_just_enabled()),
+            false => Ok(()),
+        };
+        check_open()?;
+        let response = self.backend.call(request, deadline);
+        if wait_ms > 0 {
+            // The backend notices only the changes that follow the call.
+            check_open()?;
+        }
+        Ok(Either::Right(response.err_into::<Problem>()))
     }
 
-    /// Authorizes and sends a request. A long poll is restarted whenever the access rules change, so it ends if its
-    /// permission is revoked.
+    /// Authorizes and sends a request. A long poll that a change of the access rules has ended is sent again, so it
+    /// fails only if its permission was revoked.
     async fn dispatch_authorized(
         &self,
         mut rules: AccessRules,
+        credentials: &Credentials,
         permission: Permission,
         mut request: Request,
         deadline: Instant,
@@ -278,12 +283,9 @@ impl Dispatcher {
         };
         loop {
             let row = rules.borrow_and_update().clone();
-            let identity = match (&row, &self.credentials) {
-                (None, _) => None,
-                (Some(_), None) => return Err(authorization_just_enabled()),
-                (Some(row), Some(credentials)) => {
-                    Some((row, self.authenticator.identify(row, credentials)?))
-                }
+            let identity = match &row {
+                None => None,
+                Some(row) => Some((row, self.authenticator.identify(row, credentials)?)),
             };
             let retry = (wait_ms > 0).then(|| request.clone());
             let admitted = match &identity {
@@ -294,27 +296,19 @@ impl Dispatcher {
                 }
             };
             let call = self.backend.call(admitted, deadline);
-            let Some(mut retry) = retry else {
-                return Ok(redact_unreadable(call.await?, namespace.as_ref(), identity));
-            };
-            tokio::select! {
-                biased;
-                response = call => return Ok(redact_unreadable(response?, namespace.as_ref(), identity)),
-                Ok(()) = rules.changed() => {
-                    if let Some(left_ms) = retry.wait_ms() {
-                        *left_ms = wait_ms.saturating_sub(started.elapsed().as_millis() as u64);
-                    }
-                    request = retry;
+            let is_outdated = || retry.is_some() && rules.has_changed().unwrap_or(false);
+            if !is_outdated() {
+                let response = call.await;
+                if response.is_ok() || !is_outdated() {
+                    return Ok(redact_unreadable(response?, namespace.as_ref(), identity));
                 }
+            }
+            request = retry.expect("only a long poll is outdated");
+            if let Some(left_ms) = request.wait_ms() {
+                *left_ms = wait_ms.saturating_sub(started.elapsed().as_millis() as u64);
             }
         }
     }
-}
-
-/// Whether a request must notice that authorization gets enabled while it waits. Claims are the hot path, so the client
-/// port cancels those itself.
-fn must_watch_rules(request: &Request, wait_ms: u64) -> bool {
-    wait_ms > 0 && !matches!(request, Request::Claim { .. })
 }
 
 /// The request arrived before authorization was enabled, so its credentials were not read.

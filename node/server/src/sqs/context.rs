@@ -102,8 +102,8 @@ impl Detached {
         }
     }
 
-    pub fn is_closing(&self) -> bool {
-        self.dispatcher.is_closing()
+    pub fn is_stopping(&self) -> bool {
+        self.dispatcher.facts().is_stopping
     }
 }
 

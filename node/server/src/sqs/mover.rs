@@ -63,7 +63,7 @@ impl Mover {
                 let moved = self.task.moved - moved_before;
                 sleep_until(started + Duration::from_secs(moved) / rate.max(1)).await;
             }
-            if self.task.is_active() && self.caller.is_closing() {
+            if self.task.is_active() && self.caller.is_stopping() {
                 self.fail(INTERRUPTED);
             }
             if !self.report().await {
@@ -168,7 +168,7 @@ impl Mover {
                 Err(error)
                     if is_transient(&error)
                         && Instant::now() < deadline
-                        && !self.caller.is_closing() =>
+                        && !self.caller.is_stopping() =>
                 {
                     sleep(RETRY_DELAY).await;
                 }

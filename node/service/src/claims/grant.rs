@@ -7,8 +7,9 @@
 use std::hash::{BuildHasher, Hash, Hasher};
 use std::sync::{Arc, Mutex};
 
+use crate::fast_map::FastMap;
+use crate::lock::lock;
 use crate::proposer::Proposer;
-use crate::{FastMap, lock};
 use state::commands::{Claim, Claimed, Command, Lease, Settle, SettleAction};
 use state::model::Name;
 

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use super::QueueKey;
-use crate::FastMap;
+use crate::fast_map::FastMap;
 
 /// Tasks that a claim in flight will probably get.
 pub struct Reservation {

@@ -8,8 +8,8 @@ use futures::future::join_all;
 use tokio::time::sleep;
 
 use super::{Clock, JUMP_MAX, since_epoch};
+use crate::peer::query_member;
 use crate::request::{Request, Response};
-use crate::routing::query_member;
 use raft::transport::peers::Peers;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -90,7 +90,7 @@ mod tests {
         let member = cluster.member(cluster.serving_leader().await);
         let all = loop {
             // On a busy machine, a single query can time out.
-            let clocks = query_voters(&member.above.clock, &member.peers).await;
+            let clocks = query_voters(&member.above.leader.clock, &member.peers).await;
             if let Some(all) = clocks.into_iter().collect::<Option<Vec<_>>>() {
                 break all;
             }

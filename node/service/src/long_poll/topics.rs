@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use tokio::sync::Notify;
 
-use crate::lock;
+use crate::lock::lock;
 use state::model::{Key, Name};
 
 type Registry<K> = Arc<Mutex<BTreeMap<K, Arc<Notify>>>>;

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 
 use tokio::sync::mpsc;
 
-use crate::lock;
+use crate::lock::lock;
 use state::model::{Key, Name};
 use storage::shared_state::SharedState;
 

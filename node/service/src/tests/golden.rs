@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use taskstore_api::v1;
 
-use crate::legacy;
+use crate::peer::response::{PeerResponse, Task};
 use crate::request::*;
 use state::commands::{Claimed, Command, Condition, Delete, Effect, Outcome, Write, WriteResult};
 use state::legacy::{LegacyCounters, LegacyTask};
@@ -12,7 +12,7 @@ use state::query::{QueueCursor, QueueFilter, Record, Selection, TaskPage};
 use state::testing::golden::Golden;
 use state::testing::{claim_of, id, name};
 
-pub(crate) fn task() -> legacy::Task {
+pub(crate) fn task() -> Task {
     let view = LegacyTask {
         seq: 1,
         namespace: name("ns"),
@@ -76,27 +76,27 @@ fn requests(golden: &mut Golden) {
 }
 
 fn responses(golden: &mut Golden) {
-    let mut ok = |what: &str, response| golden.line(what, Ok::<Response, Error>(response));
-    ok("answer/outcome", Response::Outcome(Outcome::Done));
+    let mut ok = |what: &str, response| golden.line(what, Ok::<PeerResponse, Error>(response));
+    ok("answer/outcome", PeerResponse::Outcome(Outcome::Done));
     let claimed = Claimed {
         task: task(),
         token: Token(2),
         lease_ms: 3,
     };
-    ok("answer/claimed", Response::LegacyClaimed(vec![claimed]));
-    ok("answer/task", Response::LegacyTask(Box::new(task())));
+    ok("answer/claimed", PeerResponse::LegacyClaimed(vec![claimed]));
+    ok("answer/task", PeerResponse::LegacyTask(Box::new(task())));
     let page = TaskPage {
         tasks: vec![task()],
         next_after_seq: 1,
         revision: 2,
     };
-    ok("answer/page", Response::LegacyPage(page));
+    ok("answer/page", PeerResponse::LegacyPage(page));
     let stats = LegacyCounters([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13]);
-    ok("answer/queue_stats", Response::LegacyStats(stats));
+    ok("answer/queue_stats", PeerResponse::LegacyStats(stats));
 }
 
 fn errors(golden: &mut Golden) {
-    let mut error = |what: &str, error| golden.line(what, Err::<Response, Error>(error));
+    let mut error = |what: &str, error| golden.line(what, Err::<PeerResponse, Error>(error));
     let rejection = Rejection::TaskNotFound { id: id("t1") };
     error("error/rejected", Error::Rejected(rejection));
     for (what, cause) in [
@@ -172,15 +172,18 @@ fn records(golden: &mut Golden) {
         more: true,
         revision: 5,
     };
-    let mut ok = |what: &str, response| golden.line(what, Ok::<Response, Error>(response));
-    ok("answer/records", Response::Records(records));
-    ok("answer/outcomes", Response::Outcomes(vec![Outcome::Done]));
+    let mut ok = |what: &str, response| golden.line(what, Ok::<PeerResponse, Error>(response));
+    ok("answer/records", PeerResponse::Records(records));
+    ok(
+        "answer/outcomes",
+        PeerResponse::Outcomes(vec![Outcome::Done]),
+    );
 }
 
 /// Added at feature level 2.
 fn of_level_2(golden: &mut Golden) {
-    let ok = Ok::<Response, Error>;
-    let counts = Response::LegacyCounts(LegacyCounters::default(), 14);
+    let ok = Ok::<PeerResponse, Error>;
+    let counts = PeerResponse::LegacyCounts(LegacyCounters::default(), 14);
     golden.line("2/answer/queue_counts", ok(counts));
     let position = QueueCursor {
         namespace: "ns".into(),
@@ -199,7 +202,7 @@ fn of_level_2(golden: &mut Golden) {
     golden.line("2/request/list_queues", Request::ListQueues(list));
     golden.line("2/request/list_members", Request::ListMembers);
     let queues = vec![("ns".into(), "q".into(), LegacyCounters::default(), 14)];
-    let queues = Response::LegacyQueues(queues, Some(position), vec![vec![[1, 2, 3, 4, 5]]]);
+    let queues = PeerResponse::LegacyQueues(queues, Some(position), vec![vec![[1, 2, 3, 4, 5]]]);
     golden.line("2/answer/queues", ok(queues));
     let actual = MemberStatus {
         leads: true,
@@ -215,12 +218,12 @@ fn of_level_2(golden: &mut Golden) {
         is_voter: true,
         status: Some(actual),
     };
-    golden.line("2/answer/members", ok(Response::Members(vec![member])));
+    golden.line("2/answer/members", ok(PeerResponse::Members(vec![member])));
 }
 
 /// Added at feature level 3.
 fn of_level_3(golden: &mut Golden) {
-    let ok = Ok::<Response, Error>;
+    let ok = Ok::<PeerResponse, Error>;
     let (namespace, queue) = (name("ns"), name("q"));
     golden.line(
         "3/request/get_queue",
@@ -231,12 +234,12 @@ fn of_level_3(golden: &mut Golden) {
         paused: true,
         ..v1::Queue::default()
     };
-    golden.line("3/answer/queue", ok(Response::queue(queue)));
-    let first = Box::new(Response::LegacyTask(Box::new(task())));
-    let more = Response::LegacyExtended(first, vec![Bytes::from_static(&[1, 2])]);
+    golden.line("3/answer/queue", ok(Response::queue(queue).into()));
+    let first = Box::new(PeerResponse::LegacyTask(Box::new(task())));
+    let more = PeerResponse::LegacyExtended(first, vec![Bytes::from_static(&[1, 2])]);
     golden.line("3/answer/more", ok(more));
     golden.line("3/request/tell_time", Request::GetTime);
-    golden.line("3/answer/time", ok(Response::Time { unix_ms: 300 }));
+    golden.line("3/answer/time", ok(PeerResponse::Time { unix_ms: 300 }));
 }
 
 fn of_level_5(golden: &mut Golden) {
@@ -266,7 +269,7 @@ fn of_level_5(golden: &mut Golden) {
     golden.line("5/request/list_labelled", Request::List(list));
     let called = Request::ListMembers.with_caller(Caller::Token("t".into()));
     golden.line("5/request/called", called);
-    let ok = Ok::<Response, Error>;
+    let ok = Ok::<PeerResponse, Error>;
     let shown = TaskView {
         seq: 1,
         task: v1::Task {
@@ -280,16 +283,22 @@ fn of_level_5(golden: &mut Golden) {
         token: Token(2),
         lease_ms: 3,
     };
-    golden.line("5/answer/claimed", ok(Response::Claimed(vec![claimed])));
-    golden.line("5/answer/task", ok(Response::Task(Box::new(shown.clone()))));
+    golden.line("5/answer/claimed", ok(PeerResponse::Claimed(vec![claimed])));
+    golden.line(
+        "5/answer/task",
+        ok(PeerResponse::Task(Box::new(shown.clone()))),
+    );
     let page = TaskPage {
         tasks: vec![shown],
         next_after_seq: 1,
         revision: 2,
     };
-    golden.line("5/answer/page", ok(Response::Page(page)));
-    golden.line("5/answer/queues", ok(Response::Queues(Vec::new(), None)));
-    golden.line("5/answer/acquired", ok(acquired()));
+    golden.line("5/answer/page", ok(PeerResponse::Page(page)));
+    golden.line(
+        "5/answer/queues",
+        ok(PeerResponse::Queues(Vec::new(), None)),
+    );
+    golden.line("5/answer/acquired", ok(acquired().into()));
 }
 
 pub(crate) fn acquired() -> Response {

@@ -1,6 +1,8 @@
 //! Tests the service on a real Raft cluster, with failovers, disconnected callers and full disks.
 
-pub(crate) mod golden;
+mod gate;
+mod golden;
+mod legacy;
 mod slow_follower;
 mod sustained_load;
 
@@ -13,11 +15,12 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
 use crate::claims::Grant;
+use crate::error::AttemptError;
 use crate::metrics::Metrics;
 use crate::request::{
     ChangesAfter, Error, List, LocalRequest, Request, Response, UnavailableCause,
 };
-use crate::{AttemptError, Origin, Service};
+use crate::{Origin, Service};
 use limits::{
     BATCH_ITEMS_MAX, COMMAND_BYTES_MAX, PIPELINED_COMMANDS_MIN, PROPOSALS_WAITING_BYTES_MAX,
     RESPONSE_BYTES_MAX, WAITERS_MAX,
@@ -206,7 +209,7 @@ async fn undelivered_tasks_are_released_without_counting_an_attempt() {
     let leader = cluster.serving_leader().await;
     cluster.ask(leader, create("a")).await.unwrap();
     // The caller disconnects after the response is sent and before it is read.
-    let claims = &cluster.member(leader).above.claims;
+    let claims = &cluster.member(leader).above.leader.claims;
     let Request::Claim { claim, .. } = claim("lost", 0) else {
         unreachable!()
     };
@@ -228,7 +231,7 @@ async fn tasks_delivered_by_a_retry_are_not_released() {
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
     cluster.ask(leader, create("a")).await.unwrap();
-    let claims = &cluster.member(leader).above.claims;
+    let claims = &cluster.member(leader).above.leader.claims;
     let Request::Claim { claim: first, .. } = claim("again", 0) else {
         unreachable!()
     };
@@ -249,7 +252,7 @@ async fn tasks_delivered_by_a_retry_are_not_released() {
 async fn a_retry_during_the_first_response_gets_the_same_tasks() {
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
-    let claims = &cluster.member(leader).above.claims;
+    let claims = &cluster.member(leader).above.leader.claims;
     let enter = |claim_id: &str| {
         let Request::Claim { claim, .. } = claim(claim_id, 0) else {
             unreachable!()
@@ -288,7 +291,7 @@ async fn a_cancelled_call_that_arrives_late_takes_no_task_from_its_retry() {
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
     cluster.ask(leader, create("a")).await.unwrap();
-    let claims = &cluster.member(leader).above.claims;
+    let claims = &cluster.member(leader).above.leader.claims;
     let enter = async || {
         let Request::Claim { claim, .. } = claim("c", 0) else {
             unreachable!()
@@ -312,7 +315,7 @@ async fn tasks_are_released_when_the_last_call_of_their_claim_ends() {
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
     cluster.ask(leader, create("a")).await.unwrap();
-    let claims = &cluster.member(leader).above.claims;
+    let claims = &cluster.member(leader).above.leader.claims;
     for is_first_gone_first in [true, false] {
         let enter = async || {
             let Request::Claim { claim, .. } = claim("c", 0) else {
@@ -615,7 +618,7 @@ async fn pending_proposals_are_limited_in_bytes() {
 async fn claims_over_the_waiter_limit_are_rejected() {
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
-    let claims = &cluster.member(leader).above.claims;
+    let claims = &cluster.member(leader).above.leader.claims;
     let until = Instant::now() + SOON;
     let mut waiting = Vec::new();
     for n in 0..WAITERS_MAX {
@@ -680,7 +683,7 @@ async fn waiting_for_a_deleted_task_returns_immediately() {
         action: Action::Delete,
     });
     cluster.ask(leader, Request::Write(delete)).await.unwrap();
-    let waits = &cluster.member(leader).above.long_polls;
+    let waits = &cluster.member(leader).above.leader.long_polls;
     let ended = waits.finished(&seen, Instant::now() + SOON);
     let ended = tokio::time::timeout(SOON / 2, ended).await;
     ended.expect("not only when its time is over").unwrap();
@@ -949,7 +952,7 @@ async fn an_interrupted_queue_delete_keeps_the_pause_and_the_limits() {
     };
 
     // The deadline leaves time for one entry at most, and one entry cannot delete all tasks.
-    let deadline = Instant::now() + crate::handlers::writes::ACT_MARGIN;
+    let deadline = Instant::now() + crate::leader::writes::ACT_MARGIN;
     let response = member
         .above
         .serve(delete.clone(), Origin::Client, deadline)

@@ -1,5 +1,8 @@
 //! Tests that a primary which was away or cut off from the bucket stops serving.
 
+use std::time::Duration;
+
+use member::config::Ports;
 use serde_json::json;
 use taskstore_api::v1::{self, Promotion};
 
@@ -128,4 +131,34 @@ async fn withdrawing_the_permission_ends_the_wait_for_the_bucket() {
     let client = primary.client(&[0]).with_deadline(TIMEOUT);
     client.create(create("t")).await.unwrap();
     assert_eq!(client.incarnation(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_primary_that_awaits_its_check_serves_no_watch_and_fails_the_probe() {
+    let bucket = Bucket::new();
+    let mut primary = bucket.primary(1).await;
+    primary.kill(0);
+    bucket.toggle_outage();
+    primary.start(0);
+    // The operator's view does not change, so it leaves the member alone.
+    primary.until(0, |status| status.ready).await;
+    primary.until_takeover(0, |it| it.awaits_check).await;
+
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let http = reqwest::Client::builder().no_proxy().build().unwrap();
+    let (address, port) = (primary.members[0].address, Ports::default().health);
+    let client = primary.client(&[0]).with_deadline(Duration::from_secs(5));
+    let observe = async || {
+        let probe = http.get(format!("http://{address}:{port}/ready")).send();
+        let watch = client.changes(v1::ChangesRequest {
+            namespace: "shop".into(),
+            ..Default::default()
+        });
+        let rejection = watch.await.err().map(|it| it.reason().to_owned());
+        (probe.await.unwrap().status().as_u16(), rejection)
+    };
+    assert_eq!(observe().await, (503, Some("NOT_READY".into())));
+    bucket.toggle_outage();
+    primary.until_takeover(0, |it| !it.awaits_check).await;
+    assert_eq!(observe().await, (200, None));
 }

@@ -40,7 +40,7 @@ use crate::net::connection::ConnectionState;
 use crate::net::http2::streaming_response;
 use crate::port::{self, ClientPort, REQUEST_TIMEOUT};
 use limits::{STREAM_CALLS_MAX, STREAM_REQUEST_BYTES_MAX, STREAMS_MAX};
-use service::Standing;
+use service::gate::RequestClass;
 
 /// A request plus its `CallRequest` envelope.
 const MESSAGE_BYTES_MAX: usize = STREAM_REQUEST_BYTES_MAX + (1 << 10);
@@ -50,7 +50,7 @@ const RETRY_MS: u64 = 50;
 pub fn connect(
     port: &Arc<ClientPort>,
     request: Request,
-    standing: Standing,
+    has_incarnation: bool,
 ) -> ApiResult<Response> {
     super::reject_idempotency_key(request.headers())?;
     super::reject_compression(request.headers())?;
@@ -72,7 +72,7 @@ pub fn connect(
         let session = Session {
             port: &port,
             connection: &connection,
-            opened_as: standing,
+            has_incarnation,
             requests: request.into_body(),
             arrivals: Branch::default(),
             frames: Frames::new(MESSAGE_BYTES_MAX),
@@ -104,7 +104,8 @@ enum Phase {
 struct Session<'a> {
     port: &'a ClientPort,
     connection: &'a Arc<ConnectionState>,
-    opened_as: Standing,
+    /// Whether the response headers carried the incarnation.
+    has_incarnation: bool,
     requests: Body,
     /// Polls `requests`.
     arrivals: Branch,
@@ -219,7 +220,7 @@ impl<'a> Session<'a> {
             let detail = format!("limit exceeded: {STREAM_CALLS_MAX} calls in flight");
             Problem::new(Reason::Quota, detail).retry_after_ms(RETRY_MS)
         })?;
-        self.check_standing()?;
+        self.check_serving()?;
         port::check_incarnation(port.incarnation, call.incarnation)?;
         let operation = super::require_operation(Operation::by_grpc_path(call.method))?;
         port.responses
@@ -247,18 +248,18 @@ impl<'a> Session<'a> {
         })
     }
 
-    fn check_standing(&self) -> ApiResult<()> {
-        let standing = self.port.dispatcher.standing();
+    fn check_serving(&self) -> ApiResult<()> {
+        let facts = self.port.dispatcher.facts();
         // A client learns the incarnation only when it opens a stream, so it must reopen one that omitted it.
-        let is_outdated = standing == Standing::Confirmed && self.opened_as != standing;
-        if is_outdated || standing == Standing::Sealed {
+        let is_outdated = !self.has_incarnation && facts.allow(RequestClass::Incarnation);
+        if is_outdated || facts.is_sealed {
             self.connection.stop.cancel();
         }
         if is_outdated {
             let detail = "the member has become ready; open a new stream";
             return Err(Problem::new(Reason::NotReady, detail));
         }
-        port::check_standing(standing)
+        Ok(facts.check(RequestClass::Port)?)
     }
 
     /// Fails the calls that have timed out, and returns when the next one may.

@@ -16,7 +16,8 @@ use crate::auth::origin_check::OriginCheck;
 use crate::handlers::dispatch::Dispatcher;
 use crate::net::backpressure::CHUNK_BYTES;
 use crate::net::http2::testing::Client;
-use service::{Backend, request};
+use service::request;
+use service::testing::FakeBackend;
 
 /// Blocks each call until `finish` has a permit for it. Only the list of members is immediate, and large.
 struct Slow {
@@ -33,7 +34,7 @@ impl Drop for Running<'_> {
     }
 }
 
-impl Backend for Slow {
+impl FakeBackend for Slow {
     fn call(
         &self,
         request: request::Request,

@@ -1,23 +1,38 @@
 //! Serves reads from this member's state and payload store.
 
+mod records;
+
 use std::slice;
-use std::time::Instant;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::records::get_records;
+use self::records::{get_records, list_records};
 use crate::clock::now_ms;
-use crate::request::{Error, List, ListQueues, Request, Response, UnavailableCause};
-use crate::{AttemptError, Service, unavailable};
+use crate::error::{AttemptError, unavailable};
+use crate::gate::{Gate, RequestClass};
+use crate::recent_stats::RecentStats;
+use crate::request::{
+    Error, List, ListQueues, ListSchedules, Request, Response, Schedules, UnavailableCause,
+};
+use limits::BATCH_BYTES_MAX;
 use state::State;
-use state::model::{Encoded, Permission, Rejection, TaskView};
+use state::model::{Caller, Encoded, Permission, Rejection, TaskView};
 use state::query::QueuePage;
+use storage::shared_state::SharedState;
 
-impl Service {
-    /// Reads local state. For a linearizable read, call `confirm` first.
-    pub(crate) async fn read(&self, request: &Request) -> Result<Response, AttemptError> {
+#[derive(Clone)]
+pub struct Reader {
+    pub state: Arc<SharedState>,
+    pub gate: Arc<Gate>,
+    pub recent: Arc<RecentStats>,
+}
+
+impl Reader {
+    /// Reads local state. For a linearizable read, confirm the leadership first.
+    pub async fn read(&self, request: &Request) -> Result<Response, AttemptError> {
         // The namespace may have moved while the leadership was being confirmed.
-        self.check_serves(request)?;
+        self.gate.check_request(RequestClass::Attempt, request)?;
         let (request, by) = request.content();
         match request {
             Request::Get {
@@ -63,8 +78,11 @@ impl Service {
                 let records = self.state.read(|state| get_records(state, namespace, keys));
                 Ok(Response::Records(records?))
             }
-            Request::ListRecords(list) => Ok(Response::Records(self.list_records(list, by).await)),
+            Request::ListRecords(list) => {
+                Ok(Response::Records(list_records(&self.state, list, by).await))
+            }
             Request::ListSchedules(list) => Ok(Response::Schedules(self.list_schedules(list, by))),
+            Request::GetRevision => Ok(Response::Revision(self.state.read(State::revision))),
             // Every member serves these itself.
             Request::ListMembers | Request::GetTime => Err(AttemptError::NotLeader),
             Request::Write(_)
@@ -81,15 +99,13 @@ impl Service {
         }
     }
 
-    pub(crate) async fn confirm(&self, deadline: Instant) -> Result<(), AttemptError> {
-        // Boxed, because this large future would otherwise be moved with the future of every call.
-        let confirmed = Box::pin(self.consensus.confirm_leadership());
-        match tokio::time::timeout_at(deadline.into(), confirmed).await {
-            // The store may have been sealed meanwhile.
-            Ok(Ok(())) if self.takeover_summary().is_sealed() => Err(AttemptError::NotLeader),
-            Ok(Ok(())) => Ok(()),
-            Ok(Err(_)) | Err(_) => Err(AttemptError::NotLeader),
-        }
+    /// Omits schedules that the caller may not read, so the page may be short.
+    fn list_schedules(&self, list: &ListSchedules, by: Option<&Caller>) -> Schedules {
+        let (count, bytes) = (list.page_size as usize, BATCH_BYTES_MAX);
+        let (schedules, next) = self
+            .state
+            .read(|state| state.schedules(by, &list.namespace, &list.from, count, bytes));
+        Schedules { schedules, next }
     }
 
     async fn page(&self, list: &List) -> Result<Response, AttemptError> {
@@ -103,7 +119,7 @@ impl Service {
         Ok(Response::Page(page))
     }
 
-    pub(crate) async fn payloads<'a>(
+    pub async fn payloads<'a>(
         &self,
         tasks: impl ExactSizeIterator<Item = &'a TaskView>,
     ) -> Result<Vec<Option<Bytes>>, AttemptError> {

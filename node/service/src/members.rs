@@ -1,25 +1,34 @@
 //! Lists the members by querying each one directly, which also works without a leader.
 
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
+use tokio::sync::watch;
 
-use crate::request::{MemberStatus, MemberView, Request, Response};
-use crate::routing::query_member;
-use crate::{Origin, Service};
+use crate::peer::query_member;
+use crate::request::{MemberStatus, MemberView, Origin, Request, Response};
+use raft::consensus::Consensus;
+use raft::transport::peers::Peers;
+use raft::transport::wire::MemberReport;
+use storage::shared_state::SharedState;
 
 /// A member that takes longer is listed as unreachable.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
-impl Service {
-    /// Records that the state as of this wall time is in a bucket.
-    pub fn record_backup(&self, wall_time_ms: u64) {
-        self.backup_ms.fetch_max(wall_time_ms, Ordering::Relaxed);
-    }
+pub struct Members {
+    pub consensus: Consensus,
+    pub state: Arc<SharedState>,
+    pub peers: Arc<Peers>,
+    pub own_report: watch::Receiver<MemberReport>,
+    /// Wall time of the newest state that this member has uploaded to a bucket.
+    pub backup_ms: AtomicU64,
+}
 
+impl Members {
     /// Returns all members to a client, and only this member to a peer.
-    pub(crate) async fn members(&self, origin: Origin, deadline: Instant) -> Vec<MemberView> {
+    pub async fn list(&self, origin: Origin, deadline: Instant) -> Vec<MemberView> {
         let metrics = self.consensus.metrics();
         let membership = raft::view::effective(&metrics);
         let until = deadline.min(Instant::now() + STATUS_TIMEOUT);

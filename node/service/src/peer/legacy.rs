@@ -1,5 +1,5 @@
 //! The peer response formats of feature levels 1 to 4. They encode the fields of level 1 by position; from level 3 on,
-//! `Response::LegacyExtended` adds the later fields. Only the two ends of a forwarded request see these formats.
+//! `PeerResponse::LegacyExtended` adds the later fields. Only the two ends of a forwarded request see these formats.
 
 use std::mem::take;
 
@@ -7,22 +7,17 @@ use bytes::Bytes;
 use prost::{DecodeError, Message};
 use taskstore_api::v1;
 
+use super::response::{PeerResponse, Queue, Sample, Task, revision_page};
 use crate::request::Response;
 use state::commands::Outcome;
 use state::legacy::{LegacyCounters, LegacyTask};
 use state::model::{Encoded, TaskView};
 
-pub type Task = (LegacyTask, Bytes);
-/// A queue's namespace, name, counters and number of cancelled tasks.
-pub type Queue = (String, String, LegacyCounters, u64);
-/// The fields of `v1::QueueSample`.
-pub type Sample = [u64; 5];
-
 /// Converts a response to the format that every member at this feature level can decode.
-pub(super) fn at_level(response: Response, level: u32) -> Response {
+pub fn at_level(response: Response, level: u32) -> PeerResponse {
     let mut more: Vec<Bytes> = Vec::new();
     let first = match response {
-        response if level >= 5 => return response,
+        response if level >= 5 => return response.into(),
         Response::Claimed(tasks) => {
             let in_claim = |rest| v1::ClaimedTask {
                 task: Some(rest),
@@ -30,26 +25,27 @@ pub(super) fn at_level(response: Response, level: u32) -> Response {
             };
             let tasks = tasks.into_iter();
             let tasks = tasks.map(|one| one.with(|task| split(task, in_claim, &mut more)));
-            Response::LegacyClaimed(tasks.collect())
+            PeerResponse::LegacyClaimed(tasks.collect())
         }
         Response::Task(task) => {
-            Response::LegacyTask(Box::new(split(*task, |rest| rest, &mut more)))
+            PeerResponse::LegacyTask(Box::new(split(*task, |rest| rest, &mut more)))
         }
         Response::Page(page) => {
-            Response::LegacyPage(page.with(|task| split(task, |rest| rest, &mut more)))
+            PeerResponse::LegacyPage(page.with(|task| split(task, |rest| rest, &mut more)))
         }
+        Response::Revision(revision) => PeerResponse::LegacyPage(revision_page(revision)),
         Response::Queue(queue) if level < 3 => {
             let (counters, cancelled) =
                 LegacyCounters::take(&mut queue.0.stats.unwrap_or_default());
             match level {
-                ..2 => Response::LegacyStats(counters),
-                2.. => Response::LegacyCounts(counters, cancelled),
+                ..2 => PeerResponse::LegacyStats(counters),
+                2.. => PeerResponse::LegacyCounts(counters, cancelled),
             }
         }
         Response::Queues(queues, next) => {
             let queues = queues.into_iter();
             let (queues, recent) = queues.map(|queue| split_queue(queue.0, &mut more)).unzip();
-            Response::LegacyQueues(queues, next, recent)
+            PeerResponse::LegacyQueues(queues, next, recent)
         }
         Response::Acquired { written, lease_ms } => {
             let lease_token = written.revision;
@@ -57,20 +53,20 @@ pub(super) fn at_level(response: Response, level: u32) -> Response {
                 lease_token,
                 lease_ms,
             }));
-            Response::Outcome(Outcome::Written(Ok(written)))
+            PeerResponse::Outcome(Outcome::Written(Ok(written)))
         }
-        response => return response,
+        response => return response.into(),
     };
     match level < 3 || more.iter().all(Bytes::is_empty) {
         true => first,
-        false => Response::LegacyExtended(Box::new(first), more),
+        false => PeerResponse::LegacyExtended(Box::new(first), more),
     }
 }
 
 /// Reverses `at_level`.
-pub(super) fn read(response: Response) -> Result<Response, DecodeError> {
+pub fn read(response: PeerResponse) -> Result<Response, DecodeError> {
     let (first, more) = match response {
-        Response::LegacyExtended(first, more) => (*first, more),
+        PeerResponse::LegacyExtended(first, more) => (*first, more),
         first => (first, Vec::new()),
     };
     let stats = |counters: LegacyCounters, cancelled| {
@@ -80,28 +76,41 @@ pub(super) fn read(response: Response) -> Result<Response, DecodeError> {
         })
     };
     Ok(match first {
-        Response::LegacyClaimed(tasks) => {
+        PeerResponse::LegacyClaimed(tasks) => {
             let mut rest = decoded::<v1::ClaimedTask>(more)?;
             let mut whole = |task| join(task, rest().task.unwrap_or_default());
             Response::Claimed(tasks.into_iter().map(|one| one.with(&mut whole)).collect())
         }
-        Response::LegacyTask(task) => Response::Task(Box::new(join(*task, decoded(more)?()))),
-        Response::LegacyPage(page) => {
+        PeerResponse::LegacyTask(task) => Response::Task(Box::new(join(*task, decoded(more)?()))),
+        PeerResponse::LegacyPage(page) => {
             let mut rest = decoded(more)?;
             Response::Page(page.with(|task| join(task, rest())))
         }
-        Response::LegacyStats(counters) => stats(counters, 0),
-        Response::LegacyCounts(counters, cancelled) => stats(counters, cancelled),
-        Response::LegacyQueues(queues, next, recent) => {
+        PeerResponse::LegacyStats(counters) => stats(counters, 0),
+        PeerResponse::LegacyCounts(counters, cancelled) => stats(counters, cancelled),
+        PeerResponse::LegacyQueues(queues, next, recent) => {
             let (mut rest, mut recent) = (decoded(more)?, recent.into_iter());
             let whole = |queue| join_queue(queue, recent.next().unwrap_or_default(), rest());
             Response::Queues(queues.into_iter().map(whole).map(Encoded).collect(), next)
         }
-        Response::Outcome(Outcome::Written(Ok(written))) if !more.is_empty() => {
+        PeerResponse::Outcome(Outcome::Written(Ok(written))) if !more.is_empty() => {
             let v1::RecordAcquired { lease_ms, .. } = decoded(more)?();
             Response::Acquired { written, lease_ms }
         }
-        response => response,
+        nested @ PeerResponse::LegacyExtended(..) => read(nested)?,
+        PeerResponse::Outcome(outcome) => Response::Outcome(outcome),
+        PeerResponse::Outcomes(outcomes) => Response::Outcomes(outcomes),
+        PeerResponse::Acquired { written, lease_ms } => Response::Acquired { written, lease_ms },
+        PeerResponse::Claimed(tasks) => Response::Claimed(tasks),
+        PeerResponse::Task(task) => Response::Task(task),
+        PeerResponse::Page(page) => Response::Page(page),
+        PeerResponse::Queue(queue) => Response::Queue(queue),
+        PeerResponse::Queues(queues, next) => Response::Queues(queues, next),
+        PeerResponse::Records(records) => Response::Records(records),
+        PeerResponse::Changes(changes) => Response::Changes(changes),
+        PeerResponse::Schedules(schedules) => Response::Schedules(schedules),
+        PeerResponse::Members(members) => Response::Members(members),
+        PeerResponse::Time { unix_ms } => Response::Time { unix_ms },
     })
 }
 
@@ -166,6 +175,3 @@ fn positional_fields(sample: &mut v1::QueueSample) -> [&mut u64; 5] {
         &mut sample.failed_total,
     ]
 }
-
-#[cfg(test)]
-mod tests;

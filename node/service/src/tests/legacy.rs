@@ -1,19 +1,25 @@
 //! Tests the conversion to and from the legacy formats, whose bytes the golden test pins.
 
-use super::*;
-use crate::tests::golden::{acquired, task};
-use state::commands::Claimed;
-use state::model::{Carried, Token};
+use taskstore_api::v1;
+
+use super::golden::{acquired, task};
+use crate::peer::legacy::{at_level, read};
+use crate::peer::response::PeerResponse;
+use crate::peer::{decode_request, decode_response, encode_request, encode_response};
+use crate::request::{Request, Response};
+use state::commands::{Claimed, Outcome};
+use state::legacy::{LegacyCounters, LegacyTask};
+use state::model::{Carried, Encoded, TaskView, Token};
 use state::query::TaskPage;
 
 /// Checks that a response has this legacy form at a level, and that it round-trips.
-fn is_translated(new: Response, level: u32, old: Response) {
+fn is_translated(new: Response, level: u32, old: PeerResponse) {
     assert_eq!(at_level(new.clone(), level), old);
     assert_eq!(read(old), Ok(new));
 }
 
-fn more(first: Response, rest: impl prost::Message) -> Response {
-    Response::LegacyExtended(Box::new(first), vec![rest.encode_to_vec().into()])
+fn more(first: PeerResponse, rest: impl prost::Message) -> PeerResponse {
+    PeerResponse::LegacyExtended(Box::new(first), vec![rest.encode_to_vec().into()])
 }
 
 #[test]
@@ -57,10 +63,10 @@ fn tasks_use_the_legacy_format_below_level_5() {
         },
         carried: Carried::default(),
     };
-    let first = Response::LegacyTask(Box::new(old.clone()));
+    let first = PeerResponse::LegacyTask(Box::new(old.clone()));
     let plain = Response::Task(Box::new(current(&v1::Task::default())));
     is_translated(plain.clone(), 4, first.clone());
-    is_translated(plain.clone(), 5, plain);
+    is_translated(plain.clone(), 5, plain.into());
     let grouped = Response::Task(Box::new(current(&rest)));
     assert_eq!(at_level(grouped.clone(), 2), first, "nothing later");
     is_translated(grouped, 3, more(first, rest.clone()));
@@ -70,7 +76,7 @@ fn tasks_use_the_legacy_format_below_level_5() {
         next_after_seq: 1,
         revision: 2,
     };
-    let first = Response::LegacyPage(page.clone().with(|_| old.clone()));
+    let first = PeerResponse::LegacyPage(page.clone().with(|_| old.clone()));
     is_translated(Response::Page(page), 4, more(first, rest.clone()));
 
     let claimed = Claimed {
@@ -78,7 +84,7 @@ fn tasks_use_the_legacy_format_below_level_5() {
         token: Token(2),
         lease_ms: 3,
     };
-    let first = Response::LegacyClaimed(vec![claimed.clone().with(|_| old)]);
+    let first = PeerResponse::LegacyClaimed(vec![claimed.clone().with(|_| old)]);
     let rest = v1::ClaimedTask {
         task: Some(rest),
         ..Default::default()
@@ -115,9 +121,13 @@ fn queues_and_acquires_use_the_legacy_format_below_level_5() {
             ..Default::default()
         })
     };
-    is_translated(queue(stats(0, 0)), 1, Response::LegacyStats(counters));
-    is_translated(queue(stats(14, 0)), 2, Response::LegacyCounts(counters, 14));
-    is_translated(queue(stats(14, 15)), 3, queue(stats(14, 15)));
+    is_translated(queue(stats(0, 0)), 1, PeerResponse::LegacyStats(counters));
+    is_translated(
+        queue(stats(14, 0)),
+        2,
+        PeerResponse::LegacyCounts(counters, 14),
+    );
+    is_translated(queue(stats(14, 15)), 3, queue(stats(14, 15)).into());
 
     let rest = v1::ListedQueue {
         paused: true,
@@ -141,7 +151,7 @@ fn queues_and_acquires_use_the_legacy_format_below_level_5() {
         ..rest.clone()
     };
     let old = vec![("ns".into(), "q".into(), counters, 14)];
-    let first = Response::LegacyQueues(old, None, vec![vec![[1, 2, 3, 4, 5]]]);
+    let first = PeerResponse::LegacyQueues(old, None, vec![vec![[1, 2, 3, 4, 5]]]);
     is_translated(
         Response::Queues(vec![Encoded(listed)], None),
         4,
@@ -149,10 +159,29 @@ fn queues_and_acquires_use_the_legacy_format_below_level_5() {
     );
 
     let first = at_level(acquired(), 2);
-    assert!(matches!(first, Response::Outcome(Outcome::Written(Ok(_)))));
+    assert!(matches!(
+        first,
+        PeerResponse::Outcome(Outcome::Written(Ok(_)))
+    ));
     let rest = v1::RecordAcquired {
         lease_token: 1,
         lease_ms: 2,
     };
     is_translated(acquired(), 3, more(first, rest));
+}
+
+#[test]
+fn the_revision_travels_as_an_empty_page() {
+    let request = Request::GetRevision;
+    let body = encode_request(&request);
+    let list = b"\x03\x03any\x03any\x00\x01\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01\x00";
+    assert_eq!(&body[..], list);
+    assert_eq!(decode_request(&body), Ok((request.clone(), None)));
+    for (level, page) in [(4, [0, 3, 0, 0, 7]), (5, [0, 17, 0, 0, 7])] {
+        assert_eq!(encode_response(Ok(Response::Revision(7)), level), page[..]);
+        assert_eq!(
+            decode_response(&request, &page).unwrap(),
+            Response::Revision(7)
+        );
+    }
 }

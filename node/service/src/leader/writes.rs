@@ -3,15 +3,12 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use tokio::sync::oneshot::error::RecvError;
-use tokio::time::error::Elapsed;
 
+use super::{Leader, with_caller};
 use crate::clock::now_ms;
-use crate::proposer::{RETRY_AFTER, Receiver};
+use crate::error::{AttemptError, RETRY_AFTER, commit_timeout, flatten, stopping};
+use crate::proposer::Receiver;
 use crate::request::{Error, Response};
-use crate::routing::with_caller;
-use crate::{AttemptError, Service};
-use raft::consensus::ProposeError;
 use state::State;
 use state::commands::{
     Action, Claim, Command, ConfigureQueue, Outcome, SettingsChange, Target, TaskAction, TaskFilter,
@@ -26,8 +23,8 @@ pub(crate) const ACT_MARGIN: Duration = Duration::from_secs(2);
 /// How long a peer's report of a nearly full disk stays valid.
 const DISK_REPORT_TTL: Duration = Duration::from_secs(5);
 
-impl Service {
-    pub(crate) async fn write(
+impl Leader {
+    pub async fn write(
         &self,
         command: &Command,
         deadline: Instant,
@@ -38,7 +35,7 @@ impl Service {
     }
 
     /// Writes a command that a peer has encoded. The peer enforces the deadline by cancelling this call.
-    pub(crate) async fn write_forwarded(
+    pub(super) async fn write_forwarded(
         &self,
         command: &Command,
         encoded: Bytes,
@@ -59,7 +56,7 @@ impl Service {
             return Err(AttemptError::Final(Error::DiskHighWater));
         }
         if may_grow && self.memory.is_full() {
-            Box::pin(self.admit_while_full(command, deadline)).await?;
+            Box::pin(self.memory.admit_while_full(command, deadline)).await?;
         }
         let encoded = self.proposer.encode(command, encoded)?;
         if may_grow && !self.consensus.budget().try_acquire(encoded.len()) {
@@ -88,7 +85,7 @@ impl Service {
 
     /// Applies an action to tasks. A filter may take several entries, interleaved with other commands. If time runs out
     /// or a later entry fails, the outcome reports partial progress.
-    pub(crate) async fn act(
+    pub(super) async fn act(
         &self,
         mut act: TaskAction,
         by: Option<&Caller>,
@@ -122,7 +119,7 @@ impl Service {
 
     /// Deletes a queue: first its tasks, in several entries if there are many, and then its settings. If this is
     /// interrupted, the queue stays paused and limited, and is returned with its remaining tasks.
-    pub(crate) async fn delete_queue(
+    pub(super) async fn delete_queue(
         &self,
         (namespace, queue): (&Name, &Name),
         with_tasks: bool,
@@ -178,13 +175,7 @@ impl Service {
         }
     }
 
-    /// Proposes an internal command, never a client's, and waits for its outcome.
-    pub async fn propose(&self, command: Command, deadline: Instant) -> Result<Outcome, Error> {
-        let outcome = self.write(&command, deadline).await;
-        outcome.map_err(AttemptError::into_error)
-    }
-
-    pub(crate) async fn claim(
+    pub(super) async fn claim(
         &self,
         claim: &Claim,
         wait_ms: u64,
@@ -202,7 +193,10 @@ impl Service {
         self.state
             .read(|state| tasks.extend(grant.tasks().filter_map(|one| state.view_claimed(one))));
         // `grant` holds the tasks until their payloads are read, so they are released if the caller disconnects first.
-        let payloads = self.payloads(tasks.iter().map(|one| &one.task)).await?;
+        let payloads = self
+            .reader
+            .payloads(tasks.iter().map(|one| &one.task))
+            .await?;
         grant.take();
         let mut payloads = payloads.into_iter();
         tasks.retain_mut(|one| {
@@ -220,18 +214,4 @@ impl Service {
     fn disk_high_water(&self) -> bool {
         self.own_report.borrow().disk_high_water || self.peers.has_high_disk(DISK_REPORT_TTL)
     }
-}
-
-pub(crate) fn commit_timeout(_: Elapsed) -> AttemptError {
-    AttemptError::Unknown("timed out waiting for the commit".into())
-}
-
-fn stopping(_: RecvError) -> AttemptError {
-    AttemptError::Unknown("the member is stopping".into())
-}
-
-pub(crate) fn flatten(
-    outcome: Result<Result<Outcome, ProposeError>, RecvError>,
-) -> Result<Outcome, AttemptError> {
-    Ok(outcome.map_err(stopping)??)
 }

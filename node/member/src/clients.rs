@@ -1,0 +1,79 @@
+//! A member as its clients and the readiness probe see it. The ports open long before the service exists.
+
+use std::future::ready;
+use std::time::Instant;
+
+use futures::future::BoxFuture;
+
+use super::running::Running;
+use super::{Member, Phase, Readiness};
+use service::gate::{Facts, RequestClass, ServingState};
+use service::request::{Error, Request, Response, UnavailableCause};
+use service::{AccessRules, Backend, Service};
+
+const STARTING_RETRY_MS: u64 = 500;
+
+impl Member {
+    /// Passes client requests to the service from now on.
+    pub fn open(&self, running: &Running) {
+        let _ = self.open.set(running.service.clone());
+    }
+
+    pub fn readiness(&self) -> Readiness {
+        let state = match self.facts().state_for(RequestClass::Probe) {
+            ServingState::Serving => return Readiness::Ready,
+            ServingState::Sealed => "sealed".into(),
+            ServingState::Fenced => "fenced".into(),
+            ServingState::AwaitsCheck => "awaiting the successor check".into(),
+            _ => self.phase_name(),
+        };
+        Readiness::NotReady(format!("the member is {state}"))
+    }
+
+    /// If the disk is rejected, the service never opens.
+    fn service(&self) -> Result<&Service, Error> {
+        let not_open = || Error::Unavailable {
+            cause: UnavailableCause::NotReady,
+            reason: format!("the member is {}", self.phase_name()),
+            retry_after_ms: STARTING_RETRY_MS,
+        };
+        self.open.get().map(AsRef::as_ref).ok_or_else(not_open)
+    }
+}
+
+impl Backend for Member {
+    fn call(&self, request: Request, deadline: Instant) -> BoxFuture<'_, Result<Response, Error>> {
+        match self.service() {
+            Ok(service) => service.call(request, deadline),
+            Err(error) => Box::pin(ready(Err(error))),
+        }
+    }
+
+    fn feature_level(&self) -> Result<u32, Error> {
+        self.service()?.feature_level()
+    }
+
+    fn access_rules(&self) -> Option<&AccessRules> {
+        self.open.get()?.access_rules()
+    }
+
+    fn store_id(&self) -> &str {
+        &self.config.member.cluster_id
+    }
+
+    fn leader(&self) -> Option<String> {
+        self.open.get()?.leader()
+    }
+
+    fn facts(&self) -> Facts {
+        match self.running.get() {
+            Some(running) => running.service.facts(),
+            None => Facts {
+                is_fenced: *self.fenced.borrow(),
+                is_ready: self.own.borrow().ready,
+                is_stopping: self.phase() == Phase::Stopping,
+                ..Facts::default()
+            },
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! Routes a request to the leader: serves it locally or forwards it, and retries across failovers.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use tokio::sync::watch;
+
+use crate::error::{AttemptError, unavailable};
+use crate::gate::{Gate, RequestClass};
+use crate::leader::Leader;
+use crate::peer;
+use crate::request::{Error, Request, Response, UnavailableCause};
+use raft::consensus::{Consensus, Role};
+use raft::transport::peers::{ForwardError, Peers};
+
+/// How long a request waits for a leader before it fails with `NoLeader`.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
+/// Pause before a request is sent to the same member again.
+const RETRY_PAUSE: Duration = Duration::from_millis(10);
+
+pub struct Router {
+    pub consensus: Consensus,
+    pub peers: Arc<Peers>,
+    pub gate: Arc<Gate>,
+    pub leader: Arc<Leader>,
+}
+
+impl Router {
+    /// Serves or forwards the request, and retries until a leader responds.
+    pub fn route(
+        &self,
+        mut request: Request,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<Response, Error>> {
+        let began = Instant::now();
+        // An `async fn` would hold two copies of the request.
+        async move {
+            let wait_ms_max = request.wait_ms().map_or(0, |wait_ms| *wait_ms);
+            let mut leader_timeout = LEADER_TIMEOUT;
+            let mut role = self.consensus.watch_role();
+            let (mut unknown_outcome, mut rejections): (Option<String>, usize) = (None, 0);
+            let mut attempt_started = began;
+            loop {
+                let seen = *role.borrow_and_update();
+                if let Some(wait_ms) = request.wait_ms() {
+                    // Time spent waiting on earlier leaders counts against the long poll.
+                    *wait_ms =
+                        wait_ms_max.saturating_sub((attempt_started - began).as_millis() as u64);
+                }
+                let failure = match seen {
+                    _ if let Err(error) =
+                        self.gate.check_request(RequestClass::Attempt, &request) =>
+                    {
+                        Err(error.into())
+                    }
+                    Role::Leads { .. } => self.leader.serve(&request, None, deadline).await,
+                    Role::Follows { leader } => {
+                        let to = self.target(leader, rejections);
+                        Box::pin(self.forward_until_change(
+                            to,
+                            &request,
+                            deadline,
+                            (&mut role, seen),
+                        ))
+                        .await
+                    }
+                };
+                let failure = match failure {
+                    Ok(response) => return Ok(response),
+                    Err(failure) => failure,
+                };
+                match (failure, unknown_outcome.take()) {
+                    // An earlier attempt may have taken effect, so the outcome is still unknown.
+                    (AttemptError::Final(error), Some(reason))
+                        if !matches!(error, Error::Rejected(_)) =>
+                    {
+                        return Err(Error::OutcomeUnknown { reason });
+                    }
+                    (AttemptError::Final(error), _) => return Err(error),
+                    (AttemptError::Unknown(reason), _) => unknown_outcome = Some(reason),
+                    (AttemptError::NotLeader, before) => {
+                        rejections += 1;
+                        unknown_outcome = before;
+                    }
+                }
+                if let Some(wait_ms) = request.wait_ms() {
+                    // Long polling on a leader does not count as time without a leader.
+                    leader_timeout += attempt_started
+                        .elapsed()
+                        .min(Duration::from_millis(*wait_ms));
+                }
+                let limit = match unknown_outcome {
+                    Some(_) => deadline,
+                    None => deadline.min(began + leader_timeout),
+                };
+                if Instant::now() + RETRY_PAUSE >= limit {
+                    return Err(match unknown_outcome {
+                        Some(reason) => Error::OutcomeUnknown { reason },
+                        None => unavailable(UnavailableCause::NoLeader, "no leader is known"),
+                    });
+                }
+                Box::pin(pause_before_retry(&mut role)).await;
+                attempt_started = Instant::now();
+            }
+        }
+    }
+
+    /// Serves a request from a member that believes this one is the leader.
+    pub async fn serve_forwarded(
+        &self,
+        request: &Request,
+        command: Option<Bytes>,
+        deadline: Instant,
+    ) -> Result<Response, AttemptError> {
+        match self.consensus.role() {
+            Role::Follows { .. } => Err(AttemptError::NotLeader),
+            Role::Leads { .. } => self.leader.serve(request, command, deadline).await,
+        }
+    }
+
+    /// Forwards a request, and gives up when the role is no longer `seen`: the old leader may have died without
+    /// closing its connection.
+    async fn forward_until_change(
+        &self,
+        to: Option<u64>,
+        request: &Request,
+        deadline: Instant,
+        (role, seen): (&mut watch::Receiver<Role>, Role),
+    ) -> Result<Response, AttemptError> {
+        tokio::select! {
+            response = self.forward(to, request, deadline) => response,
+            Ok(_) = role.wait_for(|now| *now != seen) => {
+                Err(AttemptError::Unknown("the leader changed during the request".into()))
+            }
+        }
+    }
+
+    async fn forward(
+        &self,
+        to: Option<u64>,
+        request: &Request,
+        deadline: Instant,
+    ) -> Result<Response, AttemptError> {
+        let named = to.and_then(|to| Some((to, self.consensus.name_of(to)?)));
+        let (to, name) = named.ok_or(AttemptError::NotLeader)?;
+        let body = peer::encode_request(request);
+        match self.peers.forward(to, &name, body, deadline.into()).await {
+            Ok(response) => peer::decode_response(request, &response),
+            Err(ForwardError::NotSent(_)) => Err(AttemptError::NotLeader),
+            Err(ForwardError::Unknown(reason)) => Err(AttemptError::Unknown(reason)),
+        }
+    }
+
+    /// Picks the member to forward to. A stopping member tries each other member in turn, because it learns of no new
+    /// leader once it was removed from the cluster.
+    fn target(&self, known: Option<u64>, rejections: usize) -> Option<u64> {
+        if rejections == 0 || !self.gate.facts().is_stopping {
+            return known;
+        }
+        let others = self.consensus.others();
+        let next = rejections.checked_rem(others.len())?;
+        others.get(next).copied()
+    }
+}
+
+async fn pause_before_retry(role: &mut watch::Receiver<Role>) {
+    tokio::select! {
+        // After Raft has shut down, `changed` fails immediately and only the pause limits retries.
+        Ok(()) = role.changed() => {}
+        () = tokio::time::sleep(RETRY_PAUSE) => {}
+    }
+}

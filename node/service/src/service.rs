@@ -1,0 +1,300 @@
+//! Connects the parts of the service, and hands each request to one of them.
+
+use std::future::ready;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Instant;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use tokio::sync::watch;
+
+use crate::backend::{AccessRules, Backend};
+use crate::claims::Claims;
+use crate::clock::{self, Clock};
+use crate::error::{AttemptError, unavailable};
+use crate::gate::{Facts, Gate, RequestClass};
+use crate::leader::{Leader, schedules};
+use crate::level::{self, LevelGate};
+use crate::local::LocalReads;
+use crate::long_poll::LongPolls;
+use crate::members::Members;
+use crate::memory::MemoryGuard;
+use crate::metrics::Metrics;
+use crate::proposer::Proposer;
+use crate::reader::Reader;
+use crate::recent_stats::{self, RecentStats};
+use crate::request::{Error, Origin, Request, Response, UnavailableCause};
+use crate::router::Router;
+use crate::{peer, ticker};
+use raft::consensus::{Consensus, Role};
+use raft::transport::peers::Peers;
+use raft::transport::wire::MemberReport;
+use state::commands::{Command, Outcome};
+use storage::shared_state::SharedState;
+
+pub struct Service {
+    gate: Arc<Gate>,
+    level_gate: Arc<LevelGate>,
+    access_rules: AccessRules,
+    router: Arc<Router>,
+    pub(crate) leader: Arc<Leader>,
+    local: LocalReads,
+    members: Members,
+}
+
+impl Service {
+    /// Requests are served only while `own_report` is ready.
+    pub fn new(
+        consensus: Consensus,
+        state: Arc<SharedState>,
+        peers: Arc<Peers>,
+        own_report: watch::Receiver<MemberReport>,
+        metrics: Arc<Metrics>,
+    ) -> Service {
+        let clock = Clock::start(
+            consensus.clone(),
+            state.clone(),
+            peers.clone(),
+            metrics.clone(),
+        );
+        let level_gate = Arc::new(LevelGate::new(state.clone()));
+        let proposer = Proposer::start(
+            consensus.clone(),
+            clock.clone(),
+            level_gate.clone(),
+            metrics,
+        );
+        let claims = Claims::start(consensus.clone(), state.clone(), proposer.clone());
+        let long_polls = LongPolls::start(consensus.clone(), state.clone(), peers.clone());
+        let recent = Arc::new(RecentStats::default());
+        tokio::spawn(recent_stats::run(
+            Arc::downgrade(&recent),
+            Arc::downgrade(&state),
+            own_report.clone(),
+        ));
+        tokio::spawn(ticker::run(
+            consensus.clone(),
+            state.clone(),
+            clock.clone(),
+            proposer.clone(),
+        ));
+        let gate = Gate::start(state.clone(), own_report.clone());
+        let reader = Reader {
+            state: state.clone(),
+            gate: gate.clone(),
+            recent,
+        };
+        let memory = MemoryGuard::new(state.clone(), clock.clone(), proposer.clone());
+        let leader = Arc::new(Leader {
+            consensus: consensus.clone(),
+            state: state.clone(),
+            gate: gate.clone(),
+            level_gate: level_gate.clone(),
+            clock,
+            proposer,
+            claims,
+            long_polls: long_polls.clone(),
+            memory: Arc::new(memory),
+            reader: reader.clone(),
+            own_report: own_report.clone(),
+            peers: peers.clone(),
+        });
+        tokio::spawn(schedules::run(Arc::downgrade(&leader)));
+        let router = Arc::new(Router {
+            consensus: consensus.clone(),
+            peers: peers.clone(),
+            gate: gate.clone(),
+            leader: leader.clone(),
+        });
+        Service {
+            gate,
+            level_gate,
+            access_rules: state.rules(),
+            router: router.clone(),
+            leader,
+            local: LocalReads {
+                long_polls,
+                reader,
+                router,
+            },
+            members: Members {
+                consensus,
+                state,
+                peers,
+                own_report,
+                backup_ms: AtomicU64::new(0),
+            },
+        }
+    }
+
+    pub fn gate(&self) -> &Gate {
+        &self.gate
+    }
+
+    pub fn proposer(&self) -> &Proposer {
+        &self.leader.proposer
+    }
+
+    pub fn memory_guard(&self) -> Weak<MemoryGuard> {
+        Arc::downgrade(&self.leader.memory)
+    }
+
+    pub fn waiters(&self) -> u64 {
+        self.leader.claims.parked() + self.local.long_polls.waiting()
+    }
+
+    /// Records that the state as of this wall time is in a bucket.
+    pub fn record_backup(&self, wall_time_ms: u64) {
+        self.members
+            .backup_ms
+            .fetch_max(wall_time_ms, Ordering::Relaxed);
+    }
+
+    /// Proposes an internal command, never a client's, and waits for its outcome.
+    pub async fn propose(&self, command: Command, deadline: Instant) -> Result<Outcome, Error> {
+        let outcome = self.leader.write(&command, deadline).await;
+        outcome.map_err(AttemptError::into_error)
+    }
+
+    /// Waits until this member has applied every write that was acknowledged before the call.
+    pub async fn catch_up(&self, deadline: Instant) -> Result<(), Error> {
+        match self.leader_revision(deadline).await {
+            Ok(revision) => self.local.long_polls.applied(revision, deadline).await,
+            // No write follows the seal.
+            Err(_) if self.gate.is_sealed() => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Reads the store's revision from a leader that is serving clients.
+    pub async fn leader_revision(&self, deadline: Instant) -> Result<u64, Error> {
+        let response = self.router.route(Request::GetRevision, deadline).await?;
+        let Response::Revision(revision) = response else {
+            let reason = "unexpected response from the leader";
+            return Err(unavailable(UnavailableCause::NotReady, reason));
+        };
+        Ok(revision)
+    }
+
+    /// Decodes and serves a forwarded request, and encodes the response.
+    pub async fn serve_peer(&self, body: Bytes, deadline: Instant) -> Bytes {
+        let response = match peer::decode_request(&body) {
+            Ok((request, None)) => self.serve(request, Origin::Peer, deadline),
+            Ok((write, command)) => self.dispatch(write, command, Origin::Peer, deadline),
+            Err(error) => Box::pin(ready(Err(error))),
+        };
+        let response = response.await;
+        peer::encode_response(response, self.level_gate.level())
+    }
+
+    pub fn serve(
+        &self,
+        mut request: Request,
+        origin: Origin,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<Response, Error>> {
+        if request.wait_ms().is_none_or(|wait_ms| *wait_ms == 0) {
+            return self.dispatch(request, None, origin, deadline);
+        }
+        let ended = match self.gate.end_of_long_poll(&request, origin) {
+            Ok(ended) => ended,
+            Err(error) => return Box::pin(ready(Err(error))),
+        };
+        let response = self.dispatch(request, None, origin, deadline);
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                response = response => response,
+                error = ended => Err(error),
+            }
+        })
+    }
+
+    /// `command` is the encoded command of a forwarded write, if it can be appended unchanged. Each kind of request
+    /// gets its own future, so that a write does not pay for the size of the others.
+    fn dispatch(
+        &self,
+        request: Request,
+        command: Option<Bytes>,
+        origin: Origin,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<Response, Error>> {
+        if let Err(error) = self.check(&request, origin) {
+            return Box::pin(ready(Err(error)));
+        }
+        match (request, origin) {
+            (Request::ListMembers, _) => {
+                Box::pin(
+                    async move { Ok(Response::Members(self.members.list(origin, deadline).await)) },
+                )
+            }
+            (Request::GetTime, _) => {
+                let unix_ms = clock::now_ms();
+                Box::pin(ready(Ok(Response::Time { unix_ms })))
+            }
+            (Request::Local(local), _) => Box::pin(self.local.serve(local, deadline)),
+            (request, Origin::Client) => Box::pin(self.router.route(request, deadline)),
+            (request, Origin::Peer) => Box::pin(async move {
+                let response = self
+                    .router
+                    .serve_forwarded(&request, command, deadline)
+                    .await;
+                response.map_err(AttemptError::into_error)
+            }),
+        }
+    }
+
+    /// Checks that this member may serve the request, and that the store's feature level allows it.
+    fn check(&self, request: &Request, origin: Origin) -> Result<(), Error> {
+        match RequestClass::of(request, origin) {
+            RequestClass::Local => self.gate.check_request(RequestClass::Local, request)?,
+            // Each attempt checks the namespace of a routed request.
+            class => drop(self.gate.check(class)?),
+        }
+        let Err(inactive) = self.level_gate.admit(|| level::of_request(request)) else {
+            return Ok(());
+        };
+        // A member that has not caught up may not know the level yet.
+        self.gate.check(RequestClass::Routed)?;
+        Err(match origin {
+            Origin::Client => inactive,
+            // The sender has already applied the new level, and will retry.
+            Origin::Peer => unavailable(
+                UnavailableCause::NotReady,
+                "the member has not yet reached the feature level that the request requires",
+            ),
+        })
+    }
+}
+
+impl Backend for Service {
+    fn call(&self, request: Request, deadline: Instant) -> BoxFuture<'_, Result<Response, Error>> {
+        self.serve(request, Origin::Client, deadline)
+    }
+
+    fn feature_level(&self) -> Result<u32, Error> {
+        self.gate.check(RequestClass::Routed)?;
+        Ok(self.level_gate.level())
+    }
+
+    fn access_rules(&self) -> Option<&AccessRules> {
+        Some(&self.access_rules)
+    }
+
+    fn store_id(&self) -> &str {
+        &self.router.peers.member().cluster_id
+    }
+
+    fn leader(&self) -> Option<String> {
+        let consensus = &self.router.consensus;
+        match consensus.role() {
+            Role::Follows { leader: Some(id) } => Some(consensus.name_of(id)?.0),
+            _ => None,
+        }
+    }
+
+    fn facts(&self) -> Facts {
+        self.gate.facts()
+    }
+}

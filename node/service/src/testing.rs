@@ -1,0 +1,49 @@
+//! A backend for tests of the servers.
+
+use std::time::Instant;
+
+use futures::future::BoxFuture;
+
+use crate::backend::{AccessRules, Backend};
+use crate::gate::Facts;
+use crate::level;
+use crate::request::{Error, Request, Response};
+
+/// A member that always serves. By default, its store is new and has no access rules.
+pub trait FakeBackend: Send + Sync + 'static {
+    fn call(&self, request: Request, deadline: Instant) -> BoxFuture<'_, Result<Response, Error>>;
+
+    fn feature_level(&self) -> Result<u32, Error> {
+        Ok(level::FIRST)
+    }
+
+    fn access_rules(&self) -> Option<&AccessRules> {
+        None
+    }
+}
+
+impl<T: FakeBackend> Backend for T {
+    fn call(&self, request: Request, deadline: Instant) -> BoxFuture<'_, Result<Response, Error>> {
+        FakeBackend::call(self, request, deadline)
+    }
+
+    fn feature_level(&self) -> Result<u32, Error> {
+        FakeBackend::feature_level(self)
+    }
+
+    fn access_rules(&self) -> Option<&AccessRules> {
+        FakeBackend::access_rules(self)
+    }
+
+    fn store_id(&self) -> &str {
+        ""
+    }
+
+    fn leader(&self) -> Option<String> {
+        None
+    }
+
+    fn facts(&self) -> Facts {
+        Facts::SERVING
+    }
+}
