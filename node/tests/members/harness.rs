@@ -28,7 +28,7 @@ pub struct Cluster {
     pub dir: TempDir,
     pub authority: Authority,
     pub members: Vec<Process>,
-    /// The port at which members know each other: their own, or that of relays between them.
+    /// The port at which members know each other: their own, or that of proxies between them.
     peer_port: u16,
 }
 

@@ -3,12 +3,12 @@
 //! - `clients`: runs closed-loop clients and measures throughput and latency.
 //! - `work`: producers and workers that keep going through failures, with a `ledger` of acknowledged writes.
 //! - `queue`: the API calls that both use.
-//! - `relays`: network partitions between local members.
+//! - `proxies`: network partitions between local members.
 //! - `build`: builds the binary to run.
 
 pub mod build;
 pub mod clients;
 pub mod ledger;
+pub mod proxies;
 pub mod queue;
-pub mod relays;
 pub mod work;

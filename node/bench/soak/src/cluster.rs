@@ -1,4 +1,4 @@
-//! The three members under test, with relays between them, managed as the operator would.
+//! The three members under test, with proxies between them, managed as the operator would.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail, ensure};
 use bench::cluster::LocalCluster;
 use futures::future::try_join_all;
-use load::relays::Relays;
+use load::proxies::Proxies;
 use member::config::Ports;
 use rustix::process::{Pid, Signal, kill_process};
 use taskstore_api::v1::change_membership_request::Change;
@@ -19,7 +19,7 @@ use crate::verdict::hashes::Hashes;
 use crate::volume::SmallVolume;
 use crate::wait::eventually;
 
-/// Members listen here. Their relays have the default peer port.
+/// Members listen here. Their proxies have the default peer port.
 const PEER_PORT: u16 = 7404;
 /// A snapshot is due after a quarter of this, which is more than the payloads that stay in memory. So payloads spill.
 const LOG_BUDGET_BYTES: u64 = 256 << 20;
@@ -28,7 +28,7 @@ const OUTPUT_BYTES_MAX: u64 = 8 << 20;
 
 pub struct Cluster {
     pub local: LocalCluster,
-    pub relays: Relays,
+    pub proxies: Proxies,
     /// The index in `local` of the member in each slot.
     pub members: [usize; SLOTS.len()],
     /// The data directory of each slot.
@@ -52,7 +52,7 @@ impl Cluster {
         ];
         Ok(Cluster {
             local: LocalCluster::empty(binary, dir, arguments)?,
-            relays: Relays::default(),
+            proxies: Proxies::default(),
             members: SLOTS,
             volumes: watch::Sender::default(),
             small_volume,
@@ -96,11 +96,11 @@ impl Cluster {
         self.members[slot] = self.local.add()?;
         self.volumes.send_modify(|all| all[slot] = volume);
         let pid = self.pid(slot)?;
-        self.relays.set_process(index, pid);
+        self.proxies.set_process(index, pid);
         let ip = self.local.descriptor(index).name.parse()?;
         let at = |port: u16| SocketAddr::new(ip, port);
-        let (relay, target) = (at(Ports::default().peer), at(PEER_PORT));
-        self.relays.add(index, relay, target).await?;
+        let (proxy, target) = (at(Ports::default().peer), at(PEER_PORT));
+        self.proxies.add(index, proxy, target).await?;
         let format = async || self.local.format(index).await;
         eventually("a new member to start", format).await
     }
@@ -139,7 +139,7 @@ impl Cluster {
     pub fn start(&mut self, slot: Slot) -> Result<()> {
         self.local.respawn(self.members[slot])?;
         let pid = self.pid(slot)?;
-        self.relays.set_process(self.members[slot], pid);
+        self.proxies.set_process(self.members[slot], pid);
         Ok(())
     }
 
@@ -226,7 +226,7 @@ impl Cluster {
     /// Deletes a member that has exited, with its volume, and makes a new member a voter in its place.
     pub async fn replace(&mut self, slot: Slot) -> Result<()> {
         let old = self.members[slot];
-        self.relays.remove(old);
+        self.proxies.remove(old);
         fs::remove_dir_all(&self.volumes.borrow()[slot])?;
         self.add(slot).await?;
         let promote = async || self.promote(slot).await;

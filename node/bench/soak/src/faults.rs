@@ -47,12 +47,12 @@ pub async fn inject(
             cluster.signal(target, Signal::CONT)
         }
         Fault::Partition | Fault::PartialPartition => {
-            cluster.relays.cut(match step.fault {
+            cluster.proxies.cut(match step.fault {
                 Fault::Partition => vec![link(1), link(2)],
                 _ => vec![link(1)],
             });
             sleep(hold).await;
-            cluster.relays.cut(Vec::new());
+            cluster.proxies.cut(Vec::new());
             Ok(())
         }
         Fault::FullDisk => fill_disk(step, cluster, store).await,

@@ -1,6 +1,6 @@
 //! Fault injection for members. Each fault lasts until the others have completed some writes without the member.
 
-use load::relays::Relays;
+use load::proxies::Proxies;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::history::History;
@@ -30,7 +30,7 @@ impl Fault {
 
 pub struct Faults {
     pub cluster: Cluster,
-    pub relays: Relays,
+    pub proxies: Proxies,
 }
 
 impl Faults {
@@ -46,8 +46,8 @@ impl Faults {
         match fault {
             Fault::Killed => self.cluster.kill(member),
             Fault::Paused => self.signal(member, Signal::STOP),
-            Fault::CutOff => self.relays.cut(others.to_vec()),
-            Fault::HalfCutOff => self.relays.cut(vec![others[any % 2]]),
+            Fault::CutOff => self.proxies.cut(others.to_vec()),
+            Fault::HalfCutOff => self.proxies.cut(vec![others[any % 2]]),
         }
         history.writes(WRITES).await;
         println!("{began} to {} µs: member {member} {fault:?}", history.now());
@@ -55,10 +55,10 @@ impl Faults {
             Fault::Killed => {
                 self.cluster.start(member);
                 let pid = self.cluster.members[member].child.id();
-                self.relays.set_process(member, pid);
+                self.proxies.set_process(member, pid);
             }
             Fault::Paused => self.signal(member, Signal::CONT),
-            Fault::CutOff | Fault::HalfCutOff => self.relays.cut(Vec::new()),
+            Fault::CutOff | Fault::HalfCutOff => self.proxies.cut(Vec::new()),
         }
         self.cluster.until(member, |status| status.ready).await;
         history.writes(WRITES).await;

@@ -2,9 +2,9 @@
 //! other: each record is linearizable, and each holder of a lease has its own token.
 //!
 //! ```text
-//! clients ──calls──▶ members ◀──relays──▶ members
-//!    │                  ▲           ▲
-//!    ▼                  └─ faults ──┘
+//! clients ──calls──▶ members ◀──proxies──▶ members
+//!    │                  ▲            ▲
+//!    ▼                  └── faults ──┘
 //! history ──▶ search for an order that explains it
 //! ```
 
@@ -12,8 +12,8 @@ mod call;
 mod clients;
 mod faults;
 mod history;
+mod proxies;
 mod register;
-mod relays;
 mod search;
 mod takeover;
 
@@ -27,7 +27,7 @@ use crate::harness::{Cluster, TIMEOUT};
 use clients::Client;
 use faults::{Fault, Faults};
 use history::History;
-use relays::RELAY_PORT;
+use proxies::PROXY_PORT;
 
 const CLIENTS: usize = 8;
 /// How long clients try. Impatient ones leave writes of unknown outcome behind, and patient ones send theirs
@@ -44,8 +44,8 @@ async fn records_are_linearizable_while_members_are_killed_paused_and_cut_off() 
 }
 
 async fn run(mut rng: fastrand::Rng) -> String {
-    let cluster = Cluster::known_at(RELAY_PORT, 3);
-    let relays = relays::start(&cluster).await;
+    let cluster = Cluster::known_at(PROXY_PORT, 3);
+    let proxies = proxies::start(&cluster).await;
     cluster.initialize().await;
     let history = Arc::new(History::new());
     let (over, is_over) = watch::channel(false);
@@ -60,7 +60,7 @@ async fn run(mut rng: fastrand::Rng) -> String {
     }
     let store = cluster.client(&[0, 1, 2]).with_deadline(TIMEOUT);
     let mut last = Client::new(CLIENTS, store, &history, rng.fork());
-    let mut faults = Faults { cluster, relays };
+    let mut faults = Faults { cluster, proxies };
     let mut kinds = Fault::ALL;
     for _ in 0..trials::count(1, 3) {
         rng.shuffle(&mut kinds);

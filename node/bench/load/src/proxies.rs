@@ -1,6 +1,6 @@
-//! Proxies the connections between local members and can partition them, dropping traffic silently.
+//! TCP proxies between local members, which can partition them by dropping traffic silently.
 //!
-//! Members know each other by the relays' ports. All loopback connections come from one address, so a relay identifies
+//! Members know each other by the proxies' ports. All loopback connections come from one address, so a proxy identifies
 //! the calling member by the process that owns the socket.
 
 use std::collections::BTreeMap;
@@ -16,28 +16,28 @@ use tokio::task::JoinHandle;
 pub type Pair = (usize, usize);
 
 #[derive(Default)]
-pub struct Relays {
+pub struct Proxies {
     cut: watch::Sender<Vec<Pair>>,
     processes: watch::Sender<BTreeMap<usize, u32>>,
     listeners: BTreeMap<usize, JoinHandle<()>>,
 }
 
-impl Relays {
-    /// Listens at `relay`, and forwards to the member's peer port at `target`.
+impl Proxies {
+    /// Listens at `proxy`, and forwards to the member's peer port at `target`.
     pub async fn add(
         &mut self,
         member: usize,
-        relay: SocketAddr,
+        proxy: SocketAddr,
         target: SocketAddr,
     ) -> io::Result<()> {
-        let listener = TcpListener::bind(relay).await?;
+        let listener = TcpListener::bind(proxy).await?;
         let (cut, processes) = (self.cut.subscribe(), self.processes.subscribe());
         let accept = async move {
-            while let Ok((near, _)) = listener.accept().await {
+            while let Ok((inbound, _)) = listener.accept().await {
                 let processes = processes.borrow().clone();
                 // A caller that has already gone has no process.
-                if let Some(from) = caller(&near, &processes) {
-                    tokio::spawn(carry(near, target, (from, member), cut.clone()));
+                if let Some(from) = caller(&inbound, &processes) {
+                    tokio::spawn(forward(inbound, target, (from, member), cut.clone()));
                 }
             }
         };
@@ -45,7 +45,7 @@ impl Relays {
         Ok(())
     }
 
-    /// Closes the relay of a member that is gone for good.
+    /// Closes the proxy of a member that is gone for good.
     pub fn remove(&mut self, member: usize) {
         self.processes.send_modify(|all| {
             all.remove(&member);
@@ -68,8 +68,8 @@ impl Relays {
     }
 }
 
-async fn carry(
-    mut near: TcpStream,
+async fn forward(
+    mut inbound: TcpStream,
     to: SocketAddr,
     (from, into): Pair,
     mut cut: watch::Receiver<Vec<Pair>>,
@@ -79,14 +79,18 @@ async fn carry(
     if now.wait_for(|cut| !is_cut(cut)).await.is_err() {
         return;
     }
-    let Ok(mut far) = TcpStream::connect(to).await else {
+    let Ok(mut outbound) = TcpStream::connect(to).await else {
         return;
     };
     // Nagle's algorithm would add up to 40 ms to a commit.
-    if near.set_nodelay(true).and(far.set_nodelay(true)).is_err() {
+    if inbound
+        .set_nodelay(true)
+        .and(outbound.set_nodelay(true))
+        .is_err()
+    {
         return;
     }
-    let mut copy = std::pin::pin!(copy_bidirectional(&mut near, &mut far));
+    let mut copy = std::pin::pin!(copy_bidirectional(&mut inbound, &mut outbound));
     loop {
         let silence = async { cut.wait_for(is_cut).await.is_ok() };
         tokio::select! {
@@ -100,8 +104,8 @@ async fn carry(
 }
 
 /// Returns the member at the other end of a connection.
-fn caller(near: &TcpStream, processes: &BTreeMap<usize, u32>) -> Option<usize> {
-    let (here, there) = (near.local_addr().ok()?, near.peer_addr().ok()?);
+fn caller(inbound: &TcpStream, processes: &BTreeMap<usize, u32>) -> Option<usize> {
+    let (here, there) = (inbound.local_addr().ok()?, inbound.peer_addr().ok()?);
     let ends = format!("{} {}", in_table(there)?, in_table(here)?);
     let table = fs::read_to_string("/proc/net/tcp").ok()?;
     let socket = table.lines().find(|line| line.contains(&ends))?;
