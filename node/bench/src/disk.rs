@@ -2,6 +2,7 @@
 
 use std::fs::{self, File, Metadata};
 use std::io::{self, Seek, SeekFrom, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -35,6 +36,14 @@ fn measure(path: &Path, bytes: usize) -> io::Result<f64> {
         writes += 1;
     }
     Ok(f64::from(writes) / begin.elapsed().as_secs_f64())
+}
+
+/// Returns the disk space that the files under a directory take.
+pub fn allocated_bytes(dir: &Path) -> io::Result<u64> {
+    Ok(files(dir)?
+        .iter()
+        .map(|(_, file)| file.blocks() * 512)
+        .sum())
 }
 
 /// Lists the files under a directory, recursively.

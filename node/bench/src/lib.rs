@@ -1,15 +1,16 @@
 //! The benchmarks behind `taskstore bench`.
 //!
-//! `run` starts a `cluster` of three member processes with TLS, unless it is given an existing store. Each of the
-//! `scenarios` drives a `workload` against it and prints a `report`. The clients come from the crate in `load/`;
-//! `redis/` compares the results with Redis, and `examples/` measures the state machine alone.
+//! `run` starts a `store` of three member processes with TLS, unless it is given an existing store. Each of the
+//! `scenarios` drives a `workload` against it and prints a `report`. The crates in `cluster/` and `load/` provide the
+//! members and the clients. `redis/` compares the results with Redis, and `examples/` measures the state machine alone.
 
-pub mod cluster;
 pub mod disk;
-mod http;
+pub mod http;
 mod report;
 mod scenarios;
 mod scrape;
+pub mod store;
+mod usage;
 mod workload;
 
 use std::fmt::Arguments;
@@ -95,7 +96,7 @@ pub enum Scenario {
     LeaderKill,
     /// Memory, disk, restarts, claims and snapshots with a large backlog.
     Volume,
-    /// Soak test: checks that memory and disk usage stay flat.
+    /// Throughput, memory and disk usage over time, with a constant backlog.
     Steady,
     /// Backup, restore test, restore and log shipping with a large backlog, under load.
     Backup,
@@ -136,8 +137,6 @@ pub async fn run(
     existing: Option<ExistingStore>,
     print: PrintLine,
 ) -> anyhow::Result<()> {
-    // reqwest needs a provider even without TLS.
-    let _ = rustls::crypto::ring::default_provider().install_default();
     // Match real applications: without any subscriber, libraries format spans for the `log` crate.
     let _ = tracing::subscriber::set_global_default(NoSubscriber::default());
     scenarios::run(options, existing, print).await

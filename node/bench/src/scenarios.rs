@@ -1,18 +1,18 @@
 //! Runs the selected scenarios in order.
 
-use std::path::PathBuf;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use cluster::Cluster;
 use hdrhistogram::Histogram;
 use load::clients::Measured;
 use taskstore_api::Endpoints;
 use uuid::Uuid;
 
-use crate::cluster::LocalCluster;
 use crate::report::{Report, print_header};
 use crate::workload::{Kind, Workload};
-use crate::{ExistingStore, Options, PrintLine, Protocol, Scenario, disk};
+use crate::{ExistingStore, Options, PrintLine, Protocol, Scenario, disk, store, usage};
 
 mod backup;
 mod standby;
@@ -30,10 +30,9 @@ const WARM_UP: Duration = Duration::from_secs(1);
 struct Runner {
     options: Options,
     /// `None` for an existing store.
-    store: Option<LocalCluster>,
+    store: Option<Cluster>,
     existing: Option<ExistingStore>,
     print: PrintLine,
-    dir: PathBuf,
     protocol: Protocol,
 }
 
@@ -52,9 +51,8 @@ pub async fn run(
     );
     let store = match existing {
         Some(_) => None,
-        None => Some(LocalCluster::start(&options).await?),
+        None => Some(start_store(&options).await?),
     };
-    let dir = store.as_ref().map_or(&options.dir, |it| &it.dir).clone();
     let scenarios = options.scenarios.clone();
     if !options.json && !scenarios.iter().all(|it| it.needs_fresh_store()) {
         print_header(print);
@@ -64,7 +62,6 @@ pub async fn run(
         store,
         existing,
         print,
-        dir,
         protocol: Protocol::Grpc,
     };
     let mut last = None;
@@ -87,7 +84,23 @@ pub async fn run(
     Ok(())
 }
 
+async fn start_store(options: &Options) -> anyhow::Result<Cluster> {
+    let binary = std::env::current_exe().context("cannot find the current executable")?;
+    let mut store = store::start(&binary, &options.dir, options.rbac).await?;
+    if options.keep {
+        store.dir.disable_cleanup(true);
+        eprintln!("keeping {}", store.dir.path().display());
+    }
+    Ok(store)
+}
+
 impl Runner {
+    /// A directory on the members' disk.
+    fn dir(&self) -> &Path {
+        let store = self.store.as_ref();
+        store.map_or(&self.options.dir, |it| it.dir.path())
+    }
+
     async fn scenario(&mut self, scenario: Scenario) -> anyhow::Result<()> {
         match scenario {
             Scenario::Create => self.creates().await,
@@ -105,7 +118,7 @@ impl Runner {
 
     async fn replace_store(&mut self) -> anyhow::Result<()> {
         if self.store.take().is_some() {
-            self.store = Some(LocalCluster::start(&self.options).await?);
+            self.store = Some(start_store(&self.options).await?);
         }
         Ok(())
     }
@@ -114,7 +127,13 @@ impl Runner {
     async fn rotated_endpoints(&self) -> anyhow::Result<Vec<Endpoints>> {
         let endpoints = match &self.existing {
             Some(existing) => existing.endpoints.clone(),
-            None => self.store.as_ref().context("no store")?.endpoints().await?,
+            None => {
+                self.store
+                    .as_ref()
+                    .context("no store")?
+                    .leader_first()
+                    .await?
+            }
         };
         let rotated = |by: usize| {
             let mut rotated = endpoints.clone();
@@ -135,21 +154,21 @@ impl Runner {
             payload_bytes: self.options.payload_bytes,
             endpoints: self.rotated_endpoints().await?,
             token_file: match store {
-                Some(store) => store.has_rbac.then(|| store.token_file()),
+                Some(store) => self.options.rbac.then(|| store::token_file(store)),
                 None => self.existing.as_ref().and_then(|it| it.token_file.clone()),
             },
             is_shared: self.options.shared_client,
-            processes: store.map_or(Vec::new(), LocalCluster::processes),
+            processes: store.map_or(Vec::new(), Cluster::pids),
         })
     }
 
     /// Resets peak memory and returns the disk's current fdatasync rate.
     fn begin_scenario(&self) -> anyhow::Result<f64> {
         if let Some(store) = &self.store {
-            store.reset_peak_memory();
+            usage::reset_peak_memory(store);
         }
         let bytes = self.options.payload_bytes;
-        Ok(disk::fdatasync_per_second(&self.dir, bytes)?)
+        Ok(disk::fdatasync_per_second(self.dir(), bytes)?)
     }
 
     async fn creates(&self) -> anyhow::Result<()> {
@@ -211,7 +230,7 @@ impl Runner {
     /// Creates tasks during back-to-back snapshots. Also returns the time span of each snapshot.
     async fn creates_during_snapshots(
         &self,
-        store: &LocalCluster,
+        store: &Cluster,
         load: &Workload,
     ) -> anyhow::Result<(Measured, Vec<Span>)> {
         let until = Instant::now() + WARM_UP + Duration::from_secs(self.options.seconds);
@@ -219,7 +238,7 @@ impl Runner {
             let mut spans = Vec::new();
             while Instant::now() < until {
                 let from = Instant::now();
-                store.snapshot_leader().await?;
+                store.snapshot(store.leader().await?).await?;
                 spans.push((from, Instant::now()));
             }
             Ok(spans)
@@ -236,12 +255,14 @@ impl Runner {
         };
         let (before, after) = (Duration::from_secs(2), Duration::from_secs(5));
         let kill = async {
-            let killed = store.kill_leader().await?;
+            let killed = store.leader().await?;
+            store.kill(killed);
             tokio::time::sleep(after).await;
             Ok(killed)
         };
         let (measured, killed, from) = load.run_around(before, kill).await?;
-        store.restart(killed).await?;
+        store.start(killed)?;
+        store.until_ready(killed).await?;
         let mut report = self.report("leader-kill", &load, &measured, fdatasync);
         // The longest time without an acknowledged create.
         let gap = measured.longest_gap(from);
@@ -257,8 +278,8 @@ impl Runner {
         fdatasync: f64,
     ) -> Report {
         let (options, store) = (&self.options, self.store.as_ref());
-        let members = store.map_or(load.endpoints[0].addresses.len(), LocalCluster::members);
-        let resident_bytes_max = store.map_or(0, LocalCluster::resident_bytes_max);
+        let members = store.map_or(load.endpoints[0].addresses.len(), |it| it.members.len());
+        let resident_bytes_max = store.map_or(0, usage::resident_bytes_max);
         let mut report = Report::new(workload, self.print);
         report.add("protocol", self.protocol);
         report.add("members", members);

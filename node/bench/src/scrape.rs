@@ -4,13 +4,15 @@ use std::pin::pin;
 use std::time::Duration;
 
 use anyhow::Context;
+use cluster::Cluster;
 
 const SCRAPE_INTERVAL: Duration = Duration::from_millis(200);
 const HEARTBEATS_MISSED: &str = "taskstore_heartbeats_missed_total";
 
 /// Runs `work`, and also returns the maximum of a gauge during it.
 pub async fn gauge_during<T>(
-    address: &str,
+    store: &Cluster,
+    index: usize,
     name: &str,
     work: impl Future<Output = anyhow::Result<T>>,
 ) -> anyhow::Result<(T, u64)> {
@@ -19,7 +21,7 @@ pub async fn gauge_during<T>(
     loop {
         let scrape = async {
             tokio::time::sleep(SCRAPE_INTERVAL).await;
-            gauge(&metrics(address).await?, name)
+            gauge(&store.probe(index, "/metrics").await?, name)
         };
         tokio::select! {
             done = &mut work => return Ok((done?, max)),
@@ -28,19 +30,13 @@ pub async fn gauge_during<T>(
     }
 }
 
-/// Returns how many heartbeats of a leader these members have missed since they started.
-pub async fn heartbeats_missed(addresses: &[String]) -> anyhow::Result<u64> {
+/// Returns how many heartbeats of a leader the members have missed since they started.
+pub async fn heartbeats_missed(store: &Cluster) -> anyhow::Result<u64> {
     let mut all = 0;
-    for address in addresses {
-        all += gauge(&metrics(address).await?, HEARTBEATS_MISSED)?;
+    for index in 0..store.members.len() {
+        all += gauge(&store.probe(index, "/metrics").await?, HEARTBEATS_MISSED)?;
     }
     Ok(all)
-}
-
-async fn metrics(address: &str) -> reqwest::Result<String> {
-    let client = reqwest::Client::builder().no_proxy().build()?;
-    let response = client.get(format!("http://{address}/metrics")).send();
-    response.await?.error_for_status()?.text().await
 }
 
 fn gauge(text: &str, name: &str) -> anyhow::Result<u64> {

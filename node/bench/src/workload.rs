@@ -15,7 +15,7 @@ use tonic::Code;
 use uuid::Uuid;
 
 use super::Protocol;
-use super::http::HttpClient;
+use super::http::{Http, HttpQueue};
 
 pub const NAMESPACE: &str = "bench";
 /// How long a claim waits. Another client may have taken the task that this one has created.
@@ -133,9 +133,8 @@ impl Workload {
                     Protocol::Grpc => Transport::Grpc(self.queue(number)?),
                     Protocol::Http => {
                         let token = self.token_file.as_ref().map(fs::read_to_string);
-                        let (queue, token) = (&self.queue, token.transpose()?);
-                        let client = HttpClient::new(endpoints, queue, &payload, token)?;
-                        Transport::Http(Box::new(client))
+                        let http = Http::new(endpoints, NAMESPACE, token.transpose()?)?;
+                        Transport::Http(Box::new(HttpQueue::new(http, &self.queue, &payload)))
                     }
                 },
             })
@@ -155,7 +154,7 @@ struct BenchClient {
 
 enum Transport {
     Grpc(Queue),
-    Http(Box<HttpClient>),
+    Http(Box<HttpQueue>),
 }
 
 impl Client for BenchClient {

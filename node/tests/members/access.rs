@@ -3,14 +3,14 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use cluster::POLL_INTERVAL;
 use raft::certs::Authority;
 use serde_json::json;
 use server::auth::signer::Signer;
 use service::clock::now_ms;
-use taskstore_api::{CallError, Endpoints, Identity, Pem, TaskStoreClient, Trust, v1};
+use taskstore_api::{CallError, Identity, Pem, TaskStoreClient, Trust, v1};
 
-use crate::harness::{Cluster, POLL_INTERVAL, SERVER_NAME};
-use crate::tasks::{claim, claim_one, create};
+use crate::support::{Cluster, claim, claim_one, complete, create};
 
 const ISSUER: &str = "https://kubernetes.default.svc";
 const AUDIENCE: &str = "https://demo.shop.svc";
@@ -29,10 +29,15 @@ impl Issuer {
         }
     }
 
-    fn shown(&self) -> v1::Issuer {
-        v1::Issuer {
-            url: ISSUER.into(),
-            keys: self.signer.keys(),
+    fn access(&self, rules: Vec<v1::AccessRule>) -> v1::Access {
+        v1::Access {
+            rules,
+            audiences: vec![AUDIENCE.into()],
+            issuer: Some(v1::Issuer {
+                url: ISSUER.into(),
+                keys: self.signer.keys(),
+            }),
+            ..Default::default()
         }
     }
 
@@ -64,18 +69,8 @@ fn rule(account: &str, may: &[&str], queue: &str) -> v1::AccessRule {
 }
 
 async fn set(cluster: &Cluster, issuer: &Issuer, rules: Vec<v1::AccessRule>) {
-    let access = v1::Access {
-        rules,
-        audiences: vec![AUDIENCE.into()],
-        issuer: Some(issuer.shown()),
-        ..Default::default()
-    };
-    let request = v1::SetAccessRequest {
-        access: Some(access),
-    };
-    let leader = cluster.leader().await;
-    let admin = &mut cluster.admin(leader).await;
-    admin.set_access(request).await.unwrap();
+    let (leader, access) = (cluster.leader().await, issuer.access(rules));
+    cluster.set_access(leader, Some(access)).await.unwrap();
 }
 
 fn reason<T: std::fmt::Debug>(answer: Result<T, CallError>) -> String {
@@ -120,11 +115,7 @@ async fn access_rules_take_effect_without_a_restart() {
         assert_eq!(reason(web.claim(claim(0)).await), "NOT_ALLOWED");
         assert_eq!(reason(mailer.create(create("x")).await), "NOT_ALLOWED");
         assert_eq!(reason(other.create(create("x")).await), "NOT_ALLOWED");
-        let lease = claim_one(&mailer).await;
-        let done = v1::CompleteRequest {
-            lease: Some(lease),
-            ..Default::default()
-        };
+        let done = complete(claim_one(&mailer).await);
         // A reader who sees the token of a lease may still not settle.
         assert_eq!(reason(web.complete(done.clone()).await), "NOT_ALLOWED");
         mailer.complete(done).await.unwrap();
@@ -164,23 +155,10 @@ async fn a_store_with_initial_rules_serves_nobody_before_they_apply() {
     let cluster = Cluster::blank(3);
     let issuer = Issuer::new(cluster.dir.path());
     for index in 0..3 {
-        let access = v1::Access {
-            rules: vec![rule("web", &["Create"], "mail")],
-            audiences: vec![AUDIENCE.into()],
-            issuer: Some(issuer.shown()),
-            ..Default::default()
-        };
-        let request = v1::SetAccessRequest {
-            access: Some(access),
-        };
-        cluster
-            .admin(index)
-            .await
-            .set_access(request)
-            .await
-            .unwrap();
+        let access = issuer.access(vec![rule("web", &["Create"], "mail")]);
+        cluster.set_access(index, Some(access)).await.unwrap();
     }
-    cluster.initialize().await;
+    cluster.bootstrap().await.unwrap();
     for index in 0..3 {
         let stranger = cluster.client(&[index]);
         assert_eq!(reason(stranger.create(create("x")).await), "TOKEN_MISSING");
@@ -230,7 +208,7 @@ async fn callers_authenticate_with_a_certificate_or_a_revocable_token() {
         format!("--clients-ca-file={}", clients_ca.display()),
     ];
     cluster.start_with(0, &more);
-    cluster.initialize().await;
+    cluster.bootstrap().await.unwrap();
     let caller = |caller| v1::AccessRule {
         to: vec![caller],
         ..rule("", &["Create"], "mail")
@@ -254,18 +232,14 @@ async fn callers_authenticate_with_a_certificate_or_a_revocable_token() {
     until_rules_hold(&cluster, 0).await;
 
     let issued = clients.issue(vec!["mailer".into()]).unwrap();
-    let known = TaskStoreClient::connect(&Endpoints {
-        addresses: vec![cluster.members[0].client_address()],
-        trust: Trust::Tls {
-            ca: Pem::Text(cluster.authority.ca_pem()),
-            server_name: Some(SERVER_NAME.into()),
-            identity: Some(Identity {
-                certificate: Pem::Text(issued.certificate_pem),
-                key: Pem::Text(issued.key_pem),
-            }),
-        },
-    });
-    let known = known.unwrap();
+    let mut endpoints = cluster.endpoints(&[0]);
+    if let Trust::Tls { identity, .. } = &mut endpoints.trust {
+        *identity = Some(Identity {
+            certificate: Pem::Text(issued.certificate_pem),
+            key: Pem::Text(issued.key_pem),
+        });
+    }
+    let known = TaskStoreClient::connect(&endpoints).unwrap();
     known.create(create("a")).await.unwrap();
     let refused = known.claim(claim(0)).await.unwrap_err();
     let said = "certificate taskstore lacks the Work permission on queue mail in namespace shop";

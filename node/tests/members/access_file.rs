@@ -1,23 +1,15 @@
 //! Tests what callers can see of a store with an access file, as `taskstore dev --access` reads it.
 
 use std::fs;
-use std::process::Command;
-use std::time::Instant;
 
 use http::Method;
-use member::config::Ports;
-use raft::loopback::own_address;
 use serde_json::{Value, json};
 use server::handlers::operations;
 use taskstore_api::v1;
 use tempfile::TempDir;
 
-use crate::backup::{ordered, request, text};
-use crate::command_line::{Store, TASKSTORE, dev, run};
-use crate::damage::dev_client;
-use crate::harness::{Cluster, POLL_INTERVAL, TIMEOUT};
 use crate::records;
-use crate::tasks::{claim, claim_one, create};
+use crate::support::{Cluster, Output, Store, claim, claim_one, create, new_bucket, run_restore};
 
 const EVERYTHING: [&str; 5] = ["Create", "Work", "Read", "Write", "Manage"];
 
@@ -27,7 +19,7 @@ pub fn token(caller: &str) -> String {
 
 /// Starts a store in this directory, with tokens for `owner` and `guest`.
 pub fn begin(dir: TempDir, rules: &Value) -> Store {
-    let (ip, tokens) = (own_address().to_string(), dir.path().join("tokens"));
+    let tokens = dir.path().join("tokens");
     fs::create_dir(&tokens).unwrap();
     for caller in ["owner", "guest"] {
         fs::write(tokens.join(caller), token(caller)).unwrap();
@@ -35,20 +27,9 @@ pub fn begin(dir: TempDir, rules: &Value) -> Store {
     let file = dir.path().join("access.yaml");
     let access = json!({"tokensSecretName": "tokens", "rules": rules});
     fs::write(&file, access.to_string()).unwrap();
-    let more = ["--listen-ip", &ip, "--access", file.to_str().unwrap()];
-    let store = Store {
-        child: dev(dir.path(), &more),
-        dir,
-        address: format!("{ip}:{}", Ports::default().client),
-    };
-    let deadline = Instant::now() + TIMEOUT;
-    while !run(&store.address, &["task", "stats", "any"])
-        .err
-        .contains("TOKEN_MISSING")
-    {
-        assert!(Instant::now() < deadline, "{}", store.log());
-        std::thread::sleep(POLL_INTERVAL);
-    }
+    let store = Store::spawn(dir, &["--access", file.to_str().unwrap()]);
+    let anonymous = || store.run(&["task", "stats", "any"]);
+    store.until(|| anonymous().err.contains("TOKEN_MISSING"));
     store
 }
 
@@ -167,14 +148,10 @@ fn lists_and_watches_show_the_intersection_of_prefix_and_rules() {
     assert_eq!(keys, ["mine/a"]);
     assert_eq!(ask(&store, "guest", "GET", "records?prefix=t", "").0, 403);
     let listed_to = |caller: &str| {
-        let mut list = Command::new(TASKSTORE);
-        list.args(["queue", "list", "--namespace", "n"])
-            .env("TASKSTORE_ENDPOINTS", &store.address)
-            .env(
-                "TASKSTORE_TOKEN_FILE",
-                store.dir.path().join("tokens").join(caller),
-            );
-        text(&list.output().unwrap()).contains("theirs")
+        let mut list = store.command(&["queue", "list", "--namespace", "n"]);
+        let token_file = store.dir.path().join("tokens").join(caller);
+        list.env("TASKSTORE_TOKEN_FILE", token_file);
+        Output::of(&mut list).ok().contains("theirs")
     };
     assert_eq!((listed_to("owner"), listed_to("guest")), (true, false));
 
@@ -202,27 +179,17 @@ async fn a_restored_store_follows_its_own_rules_and_not_those_of_the_backup() {
         rules: vec![rule],
         ..Default::default()
     };
-    let access = Some(access);
-    let admin = &mut cluster.admin(0).await;
-    admin
-        .set_access(v1::SetAccessRequest { access })
-        .await
-        .unwrap();
-    let bucket = tempfile::tempdir().unwrap();
-    let url = format!("file://{}", bucket.path().display());
-    ordered(&cluster, 0, request(&url, "b-1")).await.unwrap();
+    cluster.set_access(0, Some(access)).await.unwrap();
+    let bucket = new_bucket();
+    cluster.backup(0, bucket.backup("b-1")).await;
     cluster.kill(0);
 
     let dir = tempfile::tempdir().unwrap();
-    let mut restore = Command::new(TASKSTORE);
-    restore.args(["restore", "--json", "--url", &url, "--data-dir"]);
-    let summary = text(&restore.arg(dir.path().join("data")).output().unwrap());
+    let summary = run_restore(&bucket, &dir, &["--json"]).ok();
     assert!(summary.contains("had_access_rules"), "{summary}");
     let rules = json!([{"to": [{"token": "guest"}], "may": ["Work"], "namespaces": ["shop"]}]);
     let mut store = begin(dir, &rules);
-    let (ip, _) = store.address.split_once(':').unwrap();
-    let (ip, tokens) = (ip.to_owned(), store.dir.path().join("tokens"));
-    let client = dev_client(ip.parse().unwrap());
+    let (client, tokens) = (store.client(), store.dir.path().join("tokens"));
     let owner = client.clone().with_token_file(tokens.join("owner"));
     let refused = owner.claim(claim(0)).await.unwrap_err();
     assert_eq!(refused.reason(), "NOT_ALLOWED");
@@ -230,8 +197,6 @@ async fn a_restored_store_follows_its_own_rules_and_not_those_of_the_backup() {
     assert_eq!(claim_one(&guest).await.id, "kept");
 
     // Without the file, the store is open again.
-    store.child.kill().unwrap();
-    store.child.wait().unwrap();
-    store.child = dev(store.dir.path(), &["--listen-ip", &ip]);
+    store.restart();
     client.create(create("new")).await.unwrap();
 }

@@ -1,60 +1,29 @@
 //! Tests the admin API: format, initialize, membership, id reservations, leadership transfer and snapshots.
 
+use cluster::member_id;
+use raft::transport::tls::member_name;
 use taskstore_api::v1::change_membership_request::Change;
 use taskstore_api::{admin, tls::ClientTls, v1};
 use tonic::Code;
 
-use crate::harness::{Cluster, member_name};
-use crate::tasks::create;
-
-async fn change(cluster: &Cluster, change: Change) -> v1::Membership {
-    change_at(cluster, cluster.leader().await, change).await
-}
-
-/// Changes the membership through this leader.
-pub async fn change_at(cluster: &Cluster, leader: usize, change: Change) -> v1::Membership {
-    let raft = cluster.status(leader).await.raft.unwrap();
-    let request = v1::ChangeMembershipRequest {
-        change: Some(change),
-        expected_membership: raft.membership.unwrap().log_id,
-        expected_term: raft.term,
-    };
-    let answer = cluster.admin(leader).await.change_membership(request).await;
-    answer
-        .unwrap_or_else(|error| panic!("{error}\n{}", cluster.log_tails()))
-        .into_inner()
-        .membership
-        .unwrap()
-}
+use crate::support::{CLUSTER, Cluster, create, rejection};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn format_and_initialize_are_guarded_and_idempotent() {
     let cluster = Cluster::serving(3).await;
-    let mut identity = cluster.members[0].identity();
+    let mut identity = cluster.identity(0);
     assert_eq!(
-        cluster.format(0).await.unwrap_err().code(),
+        rejection(cluster.format(0).await).code(),
         Code::FailedPrecondition,
         "once a volume"
     );
     identity.volume_uid = "another".into();
-    let refused = cluster
-        .admin(0)
-        .await
-        .format(v1::FormatRequest {
-            identity: Some(identity),
-        })
-        .await;
+    let identity = Some(identity);
+    let mut admin = cluster.admin(0).await;
+    let refused = admin.format(v1::FormatRequest { identity }).await;
     assert_eq!(refused.unwrap_err().code(), Code::FailedPrecondition);
     for index in 0..3 {
-        let request = v1::InitializeRequest {
-            voters: cluster.founders(),
-        };
-        cluster
-            .admin(index)
-            .await
-            .initialize(request)
-            .await
-            .unwrap();
+        cluster.initialize(index).await.unwrap();
     }
     let member = cluster.authority.member(cluster.members[1].id).unwrap();
     let tls = ClientTls {
@@ -62,8 +31,9 @@ async fn format_and_initialize_are_guarded_and_idempotent() {
         cert_pem: member.certificate_pem,
         key_pem: member.key_pem,
     };
-    let address = cluster.members[0].admin_address();
-    let refused = match admin::connect(&address, &member_name(cluster.members[0].id), tls).await {
+    let address = cluster.members[0].address(|ports| ports.admin);
+    let name = member_name(CLUSTER, cluster.members[0].id);
+    let refused = match admin::connect(&address, &name, tls).await {
         Ok(mut client) => client
             .watch_status(v1::WatchStatusRequest {})
             .await
@@ -82,97 +52,36 @@ async fn a_fourth_member_joins_leads_and_leaves_and_a_restart_begins_at_the_snap
         operation_id: "scale".into(),
         count: 1,
     };
-    let first = cluster
-        .admin(leader)
-        .await
-        .reserve_members(reserve.clone())
-        .await
-        .unwrap()
-        .into_inner();
-    let again = cluster
-        .admin(leader)
-        .await
-        .reserve_members(reserve)
-        .await
-        .unwrap()
-        .into_inner();
-    assert_eq!(first, again);
-    let fourth = cluster.add(first.member_ids[0] & 0xffff_ffff);
+    let mut admin = cluster.admin(leader).await;
+    let first = admin.reserve_members(reserve.clone()).await.unwrap();
+    let again = admin.reserve_members(reserve).await.unwrap();
+    assert_eq!(first.get_ref(), again.get_ref());
+    let fourth = cluster.add(first.get_ref().member_ids[0]).unwrap();
     cluster.format(fourth).await.unwrap();
     let outdated = v1::ChangeMembershipRequest {
         change: Some(Change::SetVoters(v1::SetVoters { voters: vec![1] })),
         expected_membership: Some(v1::LogId { term: 0, index: 99 }),
         expected_term: 1,
     };
-    let refused = cluster
-        .admin(leader)
-        .await
-        .change_membership(outdated)
-        .await;
+    let refused = admin.change_membership(outdated).await;
     assert_eq!(refused.unwrap_err().code(), Code::Aborted);
-    let learner = cluster.members[fourth].member();
-    let founders: Vec<_> = cluster.members[..3]
-        .iter()
-        .map(|member| member.id)
-        .collect();
-    let mut all = founders.clone();
-    all.push(learner.id);
-    change(
-        &cluster,
-        Change::AddLearners(v1::AddLearners {
-            members: vec![learner],
-        }),
-    )
-    .await;
-    cluster.until(fourth, |status| status.ready).await;
-    let grown = change(
-        &cluster,
-        Change::SetVoters(v1::SetVoters {
-            voters: all.clone(),
-        }),
-    )
-    .await;
-    assert_eq!(grown.voters, all);
-    let to = cluster.members[fourth].id;
-    let transfer = v1::TransferLeaderRequest {
-        to,
-        expected_term: 0,
-    };
+    let ids: Vec<u64> = cluster.members.iter().map(|member| member.id).collect();
     let leader = cluster.leader().await;
-    let answer = cluster
-        .admin(leader)
-        .await
-        .transfer_leader(transfer)
-        .await
-        .unwrap()
-        .into_inner();
-    assert_eq!(answer.leader_id, to);
-    let back = v1::TransferLeaderRequest {
-        to: founders[0],
-        expected_term: 0,
-    };
-    cluster
-        .admin(fourth)
-        .await
-        .transfer_leader(back)
-        .await
-        .unwrap();
-    change(
-        &cluster,
-        Change::SetVoters(v1::SetVoters { voters: founders }),
-    )
-    .await;
+    cluster.add_learners(leader, &[fourth]).await.unwrap();
+    cluster.until_ready(fourth).await;
+    let leader = cluster.leader().await;
+    let grown = cluster.set_voters(leader, &[0, 1, 2, fourth]).await;
+    assert_eq!(grown.unwrap().voters, ids);
+    let (leader, to) = (cluster.leader().await, ids[fourth]);
+    assert_eq!(hand_over(&cluster, leader, to).await, Ok(to));
+    hand_over(&cluster, fourth, ids[0]).await.unwrap();
+    let leader = cluster.leader().await;
+    cluster.set_voters(leader, &[0, 1, 2]).await.unwrap();
     cluster.kill(fourth);
-    let cut = cluster
-        .admin(1)
-        .await
-        .snapshot(v1::SnapshotRequest {})
-        .await
-        .unwrap()
-        .into_inner();
+    let cut = cluster.snapshot(1).await.unwrap();
     cluster.kill(1);
     cluster.start(1);
-    let status = cluster.until(1, |status| status.ready).await;
+    let status = cluster.until_ready(1).await;
     assert!(status.raft.unwrap().snapshot_index >= cut.log_id.unwrap().index);
 }
 
@@ -192,8 +101,8 @@ async fn a_transfer_to_an_ineligible_member_fails_and_writes_continue() {
     let mut cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;
     let (follower, away) = ((leader + 1) % 3, (leader + 2) % 3);
-    let id = |index: usize| (1 << 32) + index as u64 + 1;
-    let term = cluster.status(leader).await.raft.unwrap().term;
+    let id = |index: usize| member_id(1, index as u64 + 1);
+    let term = cluster.raft(leader).await.term;
     cluster.kill(away);
     let refused = Err(Code::FailedPrecondition);
     for (at, to, why) in [
@@ -211,14 +120,14 @@ async fn a_transfer_to_an_ineligible_member_fails_and_writes_continue() {
         let client = cluster.client(&[leader]);
         client.create(create(&format!("{at}-{to}"))).await.unwrap();
     }
-    assert_eq!(cluster.status(leader).await.raft.unwrap().term, term);
+    assert_eq!(cluster.raft(leader).await.term, term);
     assert_eq!(hand_over(&cluster, leader, 0).await, Ok(id(follower)));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_single_voter_cannot_transfer_leadership() {
     let cluster = Cluster::serving(1).await;
-    for to in [0, cluster.members[0].id, (1 << 32) + 2] {
+    for to in [0, cluster.members[0].id, member_id(1, 2)] {
         let refused = Err(Code::FailedPrecondition);
         assert_eq!(hand_over(&cluster, 0, to).await, refused, "{to}");
     }

@@ -2,13 +2,14 @@
 
 use std::io;
 use std::net::Ipv4Addr;
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 use axum::Json;
 use axum::routing::post;
 use base64::Engine;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
+use cluster::Process;
 use raft::certs::Authority;
 use raft::loopback::own_address;
 use rustls::pki_types::pem::PemObject;
@@ -17,27 +18,14 @@ use serde_json::{Value, json};
 use service::clock::now_ms;
 use taskstore_api::v1;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{Instant, sleep};
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
-use crate::backup::{applied_index, ordered, shipped, text};
-use crate::harness::{Cluster, POLL_INTERVAL, TIMEOUT};
-use crate::tasks::create;
+use crate::support::{Cluster, Output, TASKSTORE, create};
 
 const ACCOUNT: &str = "acme";
 const PORT: u16 = 10_000;
 /// The token that a kubelet gives a pod to prove its identity.
 const POD_TOKEN: &str = "token-of-the-pod";
-
-/// The running emulator, which is killed when this is dropped.
-struct Emulator(Child);
-
-impl Drop for Emulator {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "cargo verify azure brings the emulator and runs this"]
@@ -76,10 +64,9 @@ async fn azure_backups_work_with_an_account_key_and_with_workload_identity() {
         name: "b-1".into(),
         ..Default::default()
     };
-    let (_, facts) = ordered(&cluster, 0, order).await.unwrap();
+    let facts = cluster.backup(0, order).await;
     client.create(create("t-2")).await.unwrap();
-    let last = applied_index(&cluster, 0).await;
-    shipped(&cluster, 0, Some(destination.clone()), last).await;
+    cluster.ship(destination.clone()).await;
 
     // A process in a pod of Azure's Kubernetes has these variables and no key.
     let token = cluster.dir.path().join("pod-token");
@@ -87,7 +74,7 @@ async fn azure_backups_work_with_an_account_key_and_with_workload_identity() {
     let ca = cluster.dir.path().join("ca.crt");
     std::fs::write(&ca, &destination.ca_pem).unwrap();
     let by_identity = |arguments: &[&str]| -> Output {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_taskstore"));
+        let mut command = Command::new(TASKSTORE);
         command
             .args(["backup", "--path-style", "--account", ACCOUNT])
             .args(["--url", &destination.url])
@@ -99,20 +86,19 @@ async fn azure_backups_work_with_an_account_key_and_with_workload_identity() {
             .env("AZURE_TENANT_ID", "tenant")
             .env("AZURE_CLIENT_ID", "taskstore")
             .env("AZURE_FEDERATED_TOKEN_FILE", &token);
-        command.output().unwrap()
+        Output::of(&mut command)
     };
-    let verified = text(&by_identity(&["verify", "b-1", "--with-log"]));
+    let verified = by_identity(&["verify", "b-1", "--with-log"]).ok();
     assert!(verified.contains(&facts.state_hash), "{verified}");
-    let drilled = text(&by_identity(&["drill", "--json"]));
-    let drilled: Value = serde_json::from_str(&drilled).unwrap();
+    let drilled = by_identity(&["drill", "--json"]).json();
     assert_eq!(drilled["restorable"]["tasks"], 2, "{drilled}");
-    text(&by_identity(&["check"]));
+    by_identity(&["check"]).ok();
     std::fs::write(&token, "token-of-another-pod").unwrap();
     let refused = by_identity(&["check"]);
-    assert!(!refused.status.success(), "{refused:?}");
+    assert_ne!(refused.code, Some(0), "{refused:?}");
 }
 
-fn emulator(cluster: &Cluster, address: Ipv4Addr, key: &str) -> Emulator {
+fn emulator(cluster: &Cluster, address: Ipv4Addr, key: &str) -> Process {
     let program = std::env::var_os("TASKSTORE_AZURITE").expect("cargo verify azure sets it");
     let dir = cluster.dir.path().join("azure");
     std::fs::create_dir(&dir).unwrap();
@@ -128,17 +114,14 @@ fn emulator(cluster: &Cluster, address: Ipv4Addr, key: &str) -> Emulator {
         .current_dir(dir)
         .stdin(Stdio::null())
         .spawn();
-    Emulator(child.unwrap())
+    Process(child.unwrap())
 }
 
 /// Creates the container with a token that the emulator accepts: it reads who signed a token but checks no
 /// signature.
 async fn make_container(cluster: &Cluster, address: Ipv4Addr) {
-    let deadline = Instant::now() + TIMEOUT;
-    while TcpStream::connect((address, PORT)).await.is_err() {
-        assert!(Instant::now() < deadline, "the emulator does not listen");
-        sleep(POLL_INTERVAL).await;
-    }
+    let listens = async || TcpStream::connect((address, PORT)).await.is_ok();
+    cluster.until_true("the emulator", listens).await;
     let mut roots = rustls::RootCertStore::empty();
     let ca = CertificateDer::from_pem_slice(cluster.authority.ca_pem().as_bytes());
     roots.add(ca.unwrap()).unwrap();

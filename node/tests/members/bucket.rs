@@ -2,13 +2,14 @@
 //! keeps its entries.
 
 use std::fs;
-use std::path::Path;
 
-use crate::backup::{applied_index, heard, ordered, request, shipped, taskstore, text};
-use crate::harness::{Cluster, TIMEOUT};
-use crate::tasks::{claim_one, create};
+use cluster::Bucket;
 use limits::{LOG_BUDGET_BYTES_MIN, PAYLOAD_BYTES_MAX};
 use taskstore_api::{TaskStoreClient, v1};
+
+use crate::support::{
+    Cluster, TIMEOUT, complete_one, create, create_with, new_bucket, rejection, run_backup,
+};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_encrypted_backup_can_be_read_only_with_its_key() {
@@ -17,48 +18,37 @@ async fn an_encrypted_backup_can_be_read_only_with_its_key() {
     client.create(create("t")).await.unwrap();
     let keys = cluster.credentials_dir().join("keys");
     fs::create_dir_all(&keys).unwrap();
-    let bucket = tempfile::tempdir().unwrap();
-    let url = format!("file://{}", bucket.path().display());
-    let mut order = request(&url, "b");
+    let bucket = new_bucket();
+    let mut order = bucket.backup("b");
     order.destination.as_mut().unwrap().encryption_keys = "keys".into();
-    let refused = ordered(&cluster, 0, order.clone()).await.unwrap_err();
+    let refused = rejection(cluster.back_up(0, order.clone()).await);
     assert_eq!(refused.message(), "encryption_keys contains no key");
     fs::write(keys.join("2026-01"), "A".repeat(43) + "=").unwrap();
-    let (_, facts) = ordered(&cluster, 0, order.clone()).await.unwrap();
+    let facts = cluster.backup(0, order.clone()).await;
     assert_eq!((facts.tasks, facts.state_hash.as_str()), (1, ""));
     client.create(create("u")).await.unwrap();
-    let last = applied_index(&cluster, 0).await;
-    shipped(&cluster, 0, order.destination, last).await;
+    cluster.ship(order.destination.unwrap()).await;
 
-    let listed = text(&taskstore(&url, &["list"]));
+    let listed = run_backup(&bucket, &["list"]).ok();
     assert!(listed.contains("2026-01"), "{listed}");
     let verify = ["verify", "b", "--with-log"];
-    let refused = taskstore(&url, &verify);
-    let complaint = String::from_utf8_lossy(&refused.stderr).into_owned();
-    let words = ".part is encrypted with the key 2026-01, and no encryption keys were given";
-    assert!(
-        !refused.status.success() && complaint.contains(words),
-        "{complaint}"
+    let refused = run_backup(&bucket, &verify);
+    refused.assert_failed(
+        ".part is encrypted with the key 2026-01, and no encryption keys were given",
     );
     let keys = keys.display().to_string();
-    let verified = text(&taskstore(
-        &url,
-        &[&verify[..], &["--encryption-keys-dir", &keys]].concat(),
-    ));
+    let with_keys = [&verify[..], &["--encryption-keys-dir", &keys]].concat();
+    let verified = run_backup(&bucket, &with_keys).ok();
     assert!(verified.contains("shipped log verified"), "{verified}");
 }
 
 /// Creates and settles this many tasks, each of which fills a log entry.
 async fn work(client: &TaskStoreClient, tasks: usize) {
     for _ in 0..tasks {
-        let mut request = create(&format!("t-{}", fastrand::u64(..)));
-        request.task.as_mut().unwrap().payload = vec![7; PAYLOAD_BYTES_MAX].into();
+        let id = format!("t-{}", fastrand::u64(..));
+        let request = create_with(&id, vec![7; PAYLOAD_BYTES_MAX]);
         client.create(request).await.unwrap();
-        let done = v1::CompleteRequest {
-            lease: Some(claim_one(client).await),
-            ..Default::default()
-        };
-        client.complete(done).await.unwrap();
+        complete_one(client).await;
     }
 }
 
@@ -66,40 +56,29 @@ async fn work(client: &TaskStoreClient, tasks: usize) {
 /// report of shipping before the outage, and all reports after it.
 async fn outage(
     cluster: &Cluster,
-    url: &str,
-    bucket: &Path,
+    bucket: &Bucket,
     (before, meanwhile): (usize, usize),
 ) -> (v1::LogShipped, Vec<v1::LogShipped>) {
     let client = cluster.client(&[0]).with_deadline(TIMEOUT);
-    let aside = bucket.with_extension("aside");
-    let destination = request(url, "").destination;
     client.create(create("before")).await.unwrap();
     work(&client, before).await;
-    let last = applied_index(cluster, 0).await;
-    let first = shipped(cluster, 0, destination.clone(), last).await;
+    let first = cluster.ship(bucket.destination()).await;
     assert_eq!((first.chains_started, first.gap_to_ms), (1, 0));
 
-    fs::rename(bucket, &aside).unwrap();
-    // A file in the bucket's place keeps the member from creating a new directory there.
-    fs::write(bucket, "").unwrap();
+    bucket.toggle_outage().unwrap();
     // Each snapshot may purge the log after an earlier one.
     for _ in 0..3 {
         work(&client, meanwhile / 3).await;
-        let mut admin = cluster.admin(0).await;
-        admin.snapshot(v1::SnapshotRequest {}).await.unwrap();
+        cluster.snapshot(0).await.unwrap();
     }
-    fs::remove_file(bucket).unwrap();
-    fs::rename(&aside, bucket).unwrap();
+    bucket.toggle_outage().unwrap();
 
     // Request shipping again, because its own retry would come only after a minute.
-    let stop = v1::ShipLogRequest::default();
-    cluster.admin(0).await.ship_log(stop).await.unwrap();
-    let last = applied_index(cluster, 0).await;
-    let order = v1::ShipLogRequest {
-        destination,
-        ..Default::default()
-    };
-    (first, heard(cluster, 0, order, last).await)
+    cluster.ship_log(0, None).await.unwrap();
+    let last = cluster.raft(0).await.applied_index;
+    let stream = cluster.ship_log(0, Some(bucket.destination())).await;
+    let reports = cluster.until_shipped(stream.unwrap(), last).await;
+    (first, reports.unwrap())
 }
 
 /// How many entries of the largest size the smallest log holds.
@@ -109,11 +88,8 @@ const LOG: usize = LOG_BUDGET_BYTES_MIN as usize / PAYLOAD_BYTES_MAX;
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bucket_outage_shorter_than_half_the_log_leaves_no_gap() {
     let cluster = Cluster::serving(1).await;
-    let bucket = tempfile::tempdir().unwrap();
-    let bucket = bucket.path().join("bucket");
-    fs::create_dir(&bucket).unwrap();
-    let url = format!("file://{}", bucket.display());
-    let (_, again) = outage(&cluster, &url, &bucket, (LOG / 8, LOG * 3 / 8)).await;
+    let bucket = new_bucket();
+    let (_, again) = outage(&cluster, &bucket, (LOG / 8, LOG * 3 / 8)).await;
     let again = again.last().unwrap();
     let facts = (
         again.chains_started,
@@ -126,12 +102,9 @@ async fn a_bucket_outage_shorter_than_half_the_log_leaves_no_gap() {
 #[tokio::test(flavor = "multi_thread")]
 async fn after_a_long_bucket_outage_a_new_chain_starts_and_the_gap_is_reported() {
     let cluster = Cluster::serving(1).await;
-    let bucket = tempfile::tempdir().unwrap();
-    let bucket = bucket.path().join("bucket");
-    fs::create_dir(&bucket).unwrap();
-    let url = format!("file://{}", bucket.display());
+    let bucket = new_bucket();
     // This work exceeds the log's budget, so entries that were not shipped are gone.
-    let (first, mut heard) = outage(&cluster, &url, &bucket, (0, LOG + 30)).await;
+    let (first, mut heard) = outage(&cluster, &bucket, (0, LOG + 30)).await;
     let again = heard.pop().unwrap();
     // The member writes a whole backup first. Until then no waiting entry is in the bucket.
     assert!(heard.iter().all(|said| said.starting), "{heard:?}");
@@ -140,12 +113,10 @@ async fn after_a_long_bucket_outage_a_new_chain_starts_and_the_gap_is_reported()
         again.gap_from_ms >= first.wall_time_ms && again.gap_to_ms > again.gap_from_ms,
         "{again:?}"
     );
-    let listed = text(&taskstore(&url, &["list", "--json"]));
-    let listed: serde_json::Value = serde_json::from_str(&listed).unwrap();
+    let listed = run_backup(&bucket, &["list", "--json"]).json();
     let last = again.shipped_to.map_or(0, |to| to.index);
     let newest = listed[1]["name"].as_str().expect("two chains").to_owned();
-    let verified = taskstore(&url, &["verify", &newest, "--with-log", "--json"]);
-    let verified: serde_json::Value = serde_json::from_str(&text(&verified)).unwrap();
+    let verified = run_backup(&bucket, &["verify", &newest, "--with-log", "--json"]).json();
     assert!(
         verified["log"]["index"].as_u64() >= Some(last),
         "{verified}"

@@ -1,123 +1,14 @@
-//! Tests the CLI against `taskstore dev`, and provides the fixture for other CLI tests.
+//! Tests the CLI against `taskstore dev`.
 
-use std::fs::File;
-use std::io::{Read, Write, pipe};
-use std::net::{Ipv6Addr, TcpListener, TcpStream};
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::io::pipe;
 use std::time::{Duration, Instant};
 
 use member::config::Ports;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use raft::loopback::own_address;
-use serde_json::{Value, json};
-use tempfile::TempDir;
+use serde_json::json;
 
-use crate::harness::{Cluster, POLL_INTERVAL, TIMEOUT};
-
-pub const TASKSTORE: &str = env!("CARGO_BIN_EXE_taskstore");
-
-pub struct Store {
-    pub child: Child,
-    pub dir: TempDir,
-    /// Client port.
-    pub address: String,
-}
-
-impl Drop for Store {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-/// What a command printed, and its exit code.
-#[derive(Debug)]
-pub struct Output {
-    pub code: Option<i32>,
-    pub out: String,
-    pub err: String,
-}
-
-pub fn run(endpoint: &str, arguments: &[&str]) -> Output {
-    let mut command = Command::new(TASKSTORE);
-    let exited = command
-        .args(arguments)
-        .env("TASKSTORE_ENDPOINTS", endpoint)
-        .stdin(Stdio::null())
-        .output()
-        .unwrap();
-    let text = |bytes| String::from_utf8(bytes).unwrap();
-    Output {
-        code: exited.status.code(),
-        out: text(exited.stdout),
-        err: text(exited.stderr),
-    }
-}
-
-pub fn dev(dir: &Path, more: &[&str]) -> Child {
-    let log = File::create(dir.join("log")).unwrap();
-    Command::new(TASKSTORE)
-        .args(["dev", "--data-dir"])
-        .arg(dir.join("data"))
-        .args(more)
-        .stdout(Stdio::null())
-        .stderr(log)
-        .spawn()
-        .unwrap()
-}
-
-impl Store {
-    pub fn start() -> Store {
-        let (dir, ip) = (tempfile::tempdir().unwrap(), own_address().to_string());
-        let store = Store {
-            child: dev(dir.path(), &["--listen-ip", &ip]),
-            dir,
-            address: format!("{ip}:{}", Ports::default().client),
-        };
-        let deadline = Instant::now() + TIMEOUT;
-        while run(&store.address, &["task", "stats", "any"]).code != Some(0) {
-            assert!(Instant::now() < deadline, "{}", store.log());
-            std::thread::sleep(POLL_INTERVAL);
-        }
-        store
-    }
-
-    pub fn log(&self) -> String {
-        std::fs::read_to_string(self.dir.path().join("log")).unwrap()
-    }
-
-    pub fn run(&self, arguments: &[&str]) -> Output {
-        run(&self.address, arguments)
-    }
-
-    /// Runs a command that must succeed, and returns its output.
-    pub fn done(&self, arguments: &[&str]) -> String {
-        let output = self.run(arguments);
-        assert_eq!(
-            output.code,
-            Some(0),
-            "{arguments:?}: {output:?}\n{}",
-            self.log()
-        );
-        output.out
-    }
-
-    /// Sends an HTTP request and returns the response body.
-    pub fn http(&self, method: &str, path: &str, body: &str) -> Value {
-        let mut stream = TcpStream::connect(&self.address).unwrap();
-        let bytes = body.len();
-        write!(
-            stream,
-            "{method} {path} HTTP/1.1\r\nhost: s\r\nconnection: close\r\ncontent-length: {bytes}\r\n\r\n{body}"
-        )
-        .unwrap();
-        let mut response = String::new();
-        stream.read_to_string(&mut response).unwrap();
-        let (_, body) = response.split_once("\r\n\r\n").unwrap();
-        serde_json::from_str(body).unwrap_or_else(|_| panic!("{response}"))
-    }
-}
+use crate::support::{Cluster, Output, Store, TIMEOUT, new_bucket, run};
 
 #[test]
 fn any_task_id_works_through_the_cli_and_http() {
@@ -191,8 +82,7 @@ fn an_empty_list_is_reported_on_stderr() {
     let output = store.run(&["task", "list", "none"]);
     assert_eq!((output.code, output.out.as_str()), (Some(0), ""));
     assert_eq!(output.err, "no tasks in default/none\n");
-    let json: Value =
-        serde_json::from_str(&store.done(&["task", "list", "none", "--json"])).unwrap();
+    let json = store.run(&["task", "list", "none", "--json"]).json();
     assert_eq!(json["tasks"], json!([]));
 }
 
@@ -200,27 +90,19 @@ fn an_empty_list_is_reported_on_stderr() {
 fn commands_exit_quietly_on_a_closed_pipe() {
     let store = Store::start();
     store.done(&["task", "create", "q", "--id", "a", "--payload", "b"]);
-    let bucket = tempfile::tempdir().unwrap();
-    let url = format!("file://{}", bucket.path().display());
+    let bucket = new_bucket();
     for arguments in [
         &["task", "list", "q"][..],
         &["task", "list", "q", "--json"],
         &["task", "get", "a", "--full"],
         &["task", "stats", "q"],
-        &["backup", "list", "--json", "--url", &url],
+        &["backup", "list", "--json", "--url", &bucket.url()],
         &["task", "--help"],
     ] {
         let (reader, writer) = pipe().unwrap();
         drop(reader);
-        let mut command = Command::new(TASKSTORE);
-        let command = command.env("TASKSTORE_ENDPOINTS", &store.address);
-        let exited = command.args(arguments).stdout(writer).output().unwrap();
-        let output = String::from_utf8(exited.stderr).unwrap();
-        assert_eq!(
-            (exited.status.code(), output.as_str()),
-            (Some(0), ""),
-            "{arguments:?}"
-        );
+        let output = Output::of(store.command(arguments).stdout(writer));
+        assert_eq!((output.code, &*output.err), (Some(0), ""), "{arguments:?}");
     }
 }
 
@@ -237,7 +119,7 @@ fn an_unreachable_store_fails_fast_with_its_endpoint_and_a_hint() {
     }
     // The client port of a member opens before its volume is formatted.
     let cluster = Cluster::blank(1);
-    let member = cluster.members[0].client_address();
+    let member = cluster.members[0].address(|ports| ports.client);
     let deadline = Instant::now() + TIMEOUT;
     let output = loop {
         let output = run(&member, &["task", "stats", "q"]);
@@ -246,33 +128,6 @@ fn an_unreachable_store_fails_fast_with_its_endpoint_and_a_hint() {
         }
     };
     assert!(output.err.contains("it expects TLS"), "{output:?}");
-}
-
-#[test]
-fn dev_listens_on_both_localhost_addresses() {
-    let Ok(listener) = TcpListener::bind((Ipv6Addr::LOCALHOST, 0)) else {
-        // The machine has no IPv6.
-        return;
-    };
-    let free = |listener: TcpListener| listener.local_addr().unwrap().port().to_string();
-    let health = free(TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).unwrap());
-    let client = free(listener);
-    let dir = tempfile::tempdir().unwrap();
-    let store = Store {
-        child: dev(
-            dir.path(),
-            &["--client-port", &client, "--health-port", &health],
-        ),
-        dir,
-        address: format!("127.0.0.1:{client}"),
-    };
-    for endpoint in [store.address.clone(), format!("[::1]:{client}")] {
-        let deadline = Instant::now() + TIMEOUT;
-        while run(&endpoint, &["task", "stats", "any"]).code != Some(0) {
-            assert!(Instant::now() < deadline, "{endpoint}: {}", store.log());
-            std::thread::sleep(POLL_INTERVAL);
-        }
-    }
 }
 
 #[test]

@@ -2,32 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use taskstore_api::{TaskStoreClient, v1};
+use taskstore_api::TaskStoreClient;
 
-use crate::harness::{Cluster, TIMEOUT};
-use crate::tasks::{claim_one, create};
+use crate::support::{Cluster, TIMEOUT, claim_one, complete_one, create, totals};
 
 async fn settle(client: &TaskStoreClient, count: usize) {
     for _ in 0..count {
-        let lease = Some(claim_one(client).await);
-        client
-            .complete(v1::CompleteRequest {
-                lease,
-                result: "x".into(),
-            })
-            .await
-            .unwrap();
+        complete_one(client).await;
     }
-}
-
-pub async fn stats(client: &TaskStoreClient) -> (u64, u64) {
-    let request = v1::QueueStatsRequest {
-        namespace: "shop".into(),
-        queue: "mail".into(),
-        ..Default::default()
-    };
-    let stats = client.queue_stats(request).await.unwrap();
-    (stats.created_total, stats.completed_total)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -54,8 +36,8 @@ async fn a_killed_leader_and_a_kill_of_all_lose_nothing_acknowledged() {
     println!("write gap at the kill: {:?}", writes.await.unwrap());
     settle(&client, 100).await;
     cluster.start(leader);
-    cluster.until(leader, |status| status.ready).await;
-    assert_eq!(stats(&client).await, (200, 100));
+    cluster.until_ready(leader).await;
+    assert_eq!(totals(&client).await, (200, 100));
     for index in 0..3 {
         cluster.kill(index);
     }
@@ -63,7 +45,7 @@ async fn a_killed_leader_and_a_kill_of_all_lose_nothing_acknowledged() {
         cluster.start(index);
     }
     settle(&client, 100).await;
-    assert_eq!(stats(&client).await, (200, 200));
+    assert_eq!(totals(&client).await, (200, 200));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -86,7 +68,7 @@ async fn a_stopping_leader_transfers_leadership_and_exits_cleanly() {
         create.await.unwrap().unwrap();
     }
     let left = [(leader + 1) % 3, (leader + 2) % 3];
-    assert_eq!(stats(&cluster.client(&left)).await, (20, 0));
+    assert_eq!(totals(&cluster.client(&left)).await, (20, 0));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -107,7 +89,7 @@ async fn a_waiting_claim_neither_delays_a_stop_nor_is_lost() {
     let took = asked.elapsed();
     assert!(took < Duration::from_secs(3), "the stop took {took:?}");
     assert!(
-        cluster.output(leader).contains("transferred leadership"),
+        cluster.log(leader).contains("transferred leadership"),
         "{}",
         cluster.log_tails()
     );

@@ -1,17 +1,12 @@
 //! Tests volumes on which a member must not start Raft, and the volume of `taskstore dev`.
 
 use std::fs;
-use std::io::{BufRead, BufReader};
-use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
-use member::config::Ports;
-use raft::loopback::own_address;
-use taskstore_api::{Endpoints, TaskStoreClient, Trust, v1};
+use taskstore_api::v1;
 
-use crate::harness::{Cluster, POLL_INTERVAL, TIMEOUT};
-use crate::tasks::create;
+use crate::support::{Cluster, Store, TIMEOUT, create, get};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn foreign_wiped_and_damaged_volumes_are_reported_without_starting_raft() {
@@ -24,24 +19,13 @@ async fn foreign_wiped_and_damaged_volumes_are_reported_without_starting_raft() 
     cluster.kill(0);
     cluster.members[0].volume_uid = "another".into();
     cluster.start(0);
-    let status = cluster
-        .until(0, |status| status.phase() == v1::MemberPhase::Damaged)
-        .await;
+    let status = cluster.until_phase(0, v1::MemberPhase::Damaged).await;
     assert!(status.raft.is_none() && !status.damage.is_empty());
     cluster.kill(0);
     cluster.members[0].volume_uid = right;
     let data = cluster.data_dir(0);
-    let (mut directories, mut files) = (vec![data], Vec::new());
-    while let Some(directory) = directories.pop() {
-        for entry in fs::read_dir(directory).unwrap() {
-            let path = entry.unwrap().path();
-            if path.is_dir() {
-                directories.push(path)
-            } else {
-                files.push(path)
-            }
-        }
-    }
+    let files = bench::disk::files(&data).unwrap().into_iter();
+    let mut files: Vec<_> = files.map(|(path, _)| path).collect();
     files.retain(|path| path.to_string_lossy().contains("segment"));
     files.sort();
     let mut flipped = false;
@@ -57,22 +41,18 @@ async fn foreign_wiped_and_damaged_volumes_are_reported_without_starting_raft() 
     }
     assert!(flipped, "no frame with the task was found");
     cluster.start(0);
-    let status = cluster
-        .until(0, |status| status.phase() == v1::MemberPhase::Damaged)
-        .await;
+    let status = cluster.until_phase(0, v1::MemberPhase::Damaged).await;
     assert!(status.raft.is_none(), "a damaged member starts no Raft");
     cluster.kill(0);
     fs::remove_dir_all(cluster.data_dir(0)).unwrap();
     cluster.start(0);
-    let status = cluster
-        .until(0, |status| status.phase() == v1::MemberPhase::Blank)
-        .await;
+    let status = cluster.until_phase(0, v1::MemberPhase::Blank).await;
     assert!(status.raft.is_none(), "a wiped member does not vote");
     client.create(create("after")).await.unwrap();
 }
 
 /// Copies a directory with its sparse files.
-fn copy(from: &Path, to: &Path) {
+pub fn copy(from: &Path, to: &Path) {
     let copied = Command::new("cp").arg("-a").args([from, to]).status();
     assert!(copied.unwrap().success());
 }
@@ -92,23 +72,18 @@ async fn leader_heartbeats_detect_a_disk_that_was_rolled_back() {
     for number in 0..20 {
         client.create(create(&format!("b{number}"))).await.unwrap();
     }
-    let written = cluster.status(leader).await.raft.unwrap().last_log_index;
-    let has_all = |status: &v1::MemberStatus| {
-        let raft = status.raft.as_ref();
-        raft.is_some_and(|raft| raft.applied_index >= written)
-    };
-    cluster.until(back, has_all).await;
+    let written = cluster.raft(leader).await.last_log_index;
+    cluster
+        .until_raft(back, |raft| raft.applied_index >= written)
+        .await;
     // Only what the leader knows to be on a disk can go missing there.
-    let id = cluster.members[back].identity().member_id;
-    let knows_that = |status: &v1::MemberStatus| {
-        let mut peers = status.raft.iter().flat_map(|raft| &raft.peers);
-        peers.any(|peer| {
-            peer.member_id == id
-                && peer.health() == v1::PeerHealth::CaughtUp
-                && peer.lag_entries == 0
-        })
+    let id = cluster.members[back].id;
+    let has_all = |peer: &v1::PeerStatus| {
+        peer.member_id == id && peer.health() == v1::PeerHealth::CaughtUp && peer.lag_entries == 0
     };
-    cluster.until(leader, knows_that).await;
+    cluster
+        .until_raft(leader, |raft| raft.peers.iter().any(has_all))
+        .await;
 
     cluster.kill(back);
     fs::remove_dir_all(&data).unwrap();
@@ -117,54 +92,21 @@ async fn leader_heartbeats_detect_a_disk_that_was_rolled_back() {
     let ended = cluster.exit(back, TIMEOUT).await;
     assert_eq!(ended.code(), Some(74), "{}", cluster.log_tails());
     cluster.start(back);
-    let status = cluster
-        .until(back, |status| status.phase() == v1::MemberPhase::Damaged)
-        .await;
+    let status = cluster.until_phase(back, v1::MemberPhase::Damaged).await;
     assert!(status.raft.is_none(), "it does not vote");
     assert!(status.damage.contains("went back"), "{}", status.damage);
     client.create(create("after")).await.unwrap();
     assert_eq!(cluster.leader().await, leader);
 }
 
-pub fn dev(dir: &Path, address: Ipv4Addr) -> Child {
-    Command::new(env!("CARGO_BIN_EXE_taskstore"))
-        .args(["dev", "--listen-ip", &address.to_string(), "--data-dir"])
-        .arg(dir)
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .unwrap()
-}
-
-pub fn dev_client(address: Ipv4Addr) -> TaskStoreClient {
-    let addresses = vec![format!("{address}:{}", Ports::default().client)];
-    let client = TaskStoreClient::connect(&Endpoints {
-        addresses,
-        trust: Trust::Plain,
-    });
-    client.unwrap().with_deadline(TIMEOUT)
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_task_in_dev_survives_a_kill() {
-    let (dir, address) = (tempfile::tempdir().unwrap(), own_address());
-    let client = dev_client(address);
-    let mut process = dev(dir.path(), address);
-    let created = client.create(create("kept")).await;
-    process.kill().unwrap();
-    process.wait().unwrap();
-    created.unwrap();
-    let mut process = dev(dir.path(), address);
-    let get = v1::GetRequest {
-        namespace: "shop".into(),
-        id: "kept".into(),
-        view: 0,
-        ..Default::default()
-    };
-    let got = client.get(get).await;
-    process.kill().unwrap();
-    process.wait().unwrap();
-    assert_eq!(got.unwrap().state(), v1::TaskState::Available);
+    let mut store = Store::start();
+    let client = store.client();
+    client.create(create("kept")).await.unwrap();
+    store.restart();
+    let task = client.get(get("kept")).await.unwrap();
+    assert_eq!(task.state(), v1::TaskState::Available);
 }
 
 /// Returns the file with the number of the newest frame that was on the disk.
@@ -177,57 +119,36 @@ fn mark(data: &Path) -> PathBuf {
 /// The files of a running store are copied one after the other, so the mark can be later than the log.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_of_a_running_store_has_what_was_acknowledged_before() {
-    let (dir, address) = (tempfile::tempdir().unwrap(), own_address());
-    let (data, copied) = (dir.path().join("data"), dir.path().join("copied"));
-    let client = dev_client(address);
-    let mut process = dev(&data, address);
+    let (store, dir) = (Store::start(), tempfile::tempdir().unwrap());
+    let (data, copied) = (store.dir.path().join("data"), dir.path().join("data"));
+    let client = store.client();
     client.create(create("before")).await.unwrap();
     copy(&data, &copied);
     client.create(create("meanwhile")).await.unwrap();
     let (mark, copied_mark) = (mark(&data), mark(&copied));
     let before = fs::read(&copied_mark).unwrap();
-    while fs::read(&mark).unwrap() == before {
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
+    store.until(|| fs::read(&mark).unwrap() != before);
     fs::copy(&mark, &copied_mark).unwrap();
-    process.kill().unwrap();
-    process.wait().unwrap();
+    drop(store);
 
-    let address = own_address();
+    let mut store = Store::spawn(dir, &[]);
     for _ in 0..2 {
-        let mut process = dev(&copied, address);
-        let get = v1::GetRequest {
-            namespace: "shop".into(),
-            id: "before".into(),
-            ..Default::default()
-        };
-        let got = dev_client(address).get(get).await;
-        process.kill().unwrap();
-        process.wait().unwrap();
-        assert_eq!(got.unwrap().state(), v1::TaskState::Available);
+        let task = store.client().get(get("before")).await.unwrap();
+        assert_eq!(task.state(), v1::TaskState::Available);
+        store.restart();
     }
 }
 
-#[test]
-fn dev_exits_with_the_reason_if_it_cannot_start() {
-    let (dir, address) = (tempfile::tempdir().unwrap(), own_address().to_string());
-    let start = || {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_taskstore"));
-        command.args(["dev", "--listen-ip", &address, "--data-dir"]);
-        let command = command.arg(dir.path()).stdout(Stdio::null());
-        command.stderr(Stdio::piped()).spawn().unwrap()
-    };
-    let mut process = start();
-    let served = BufReader::new(process.stderr.take().unwrap()).lines();
-    let mut served = served.map(Result::unwrap);
-    assert!(served.any(|line| line.contains("Serving")));
-    process.kill().unwrap();
-    process.wait().unwrap();
-    fs::remove_file(mark(dir.path())).unwrap();
-    let mut process = start();
-    // The log ends with the process.
-    let log = std::io::read_to_string(process.stderr.take().unwrap()).unwrap();
-    assert_eq!(process.wait().unwrap().code(), Some(74), "{log}");
+#[tokio::test]
+async fn dev_exits_with_the_reason_if_it_cannot_start() {
+    let mut store = Store::start();
+    store.until(|| store.log().contains("Serving"));
+    store.0.process.kill();
+    fs::remove_file(mark(&store.dir.path().join("data"))).unwrap();
+    store.restart();
+    let status = store.0.process.exit(TIMEOUT).await.unwrap();
+    let log = store.log();
+    assert_eq!(status.code(), Some(74), "{log}");
     assert!(
         log.lines().last().unwrap().contains("synced is missing"),
         "{log}"

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Command;
 
 use axum::extract::Query;
 use axum::routing::{get, post};
@@ -13,7 +13,7 @@ use tokio::net::TcpListener;
 use tokio::task::spawn_blocking;
 
 use crate::azure::encrypted;
-use crate::backup::text;
+use crate::support::{Output, TASKSTORE};
 
 /// The token that a kubelet gives a pod to prove its identity.
 const POD_TOKEN: &str = "token-of-the-pod";
@@ -67,14 +67,14 @@ async fn store() -> String {
 
 /// Lists the bucket with these variables and no others.
 async fn list(home: &Path, variables: &[(&str, &str)]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_taskstore"));
+    let mut command = Command::new(TASKSTORE);
     command
         .args(["backup", "--url", "s3://backups", "list", "--json"])
         .env_clear()
         .env("HOME", home)
         .envs(variables.iter().copied());
-    let run = spawn_blocking(move || command.output());
-    run.await.unwrap().unwrap()
+    let run = spawn_blocking(move || Output::of(&mut command));
+    run.await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -97,7 +97,7 @@ async fn the_standard_aws_variables_configure_the_bucket() {
         ("AWS_CA_BUNDLE", &*ca),
         ("AWS_REGION", "eu-north-1"),
     ];
-    assert_eq!(text(&list(home.path(), &by_identity).await), "[]\n");
+    assert_eq!(list(home.path(), &by_identity).await.ok(), "[]\n");
     let by_key = [
         ("AWS_ACCESS_KEY_ID", "id"),
         ("AWS_SECRET_ACCESS_KEY", "s"),
@@ -105,7 +105,7 @@ async fn the_standard_aws_variables_configure_the_bucket() {
         ("AWS_ENDPOINT_URL", &*store),
         ("AWS_DEFAULT_REGION", "eu-north-1"),
     ];
-    assert_eq!(text(&list(home.path(), &by_key).await), "[]\n");
+    assert_eq!(list(home.path(), &by_key).await.ok(), "[]\n");
 
     // `aws configure` writes these files.
     let dir = home.path().join(".aws");
@@ -116,14 +116,9 @@ async fn the_standard_aws_variables_configure_the_bucket() {
     std::fs::write(dir.join("credentials"), credentials).unwrap();
     let config = format!("[default]\nregion = eu-north-1\nendpoint_url = {store}\n");
     std::fs::write(dir.join("config"), config).unwrap();
-    assert_eq!(text(&list(home.path(), &[]).await), "[]\n");
+    assert_eq!(list(home.path(), &[]).await.ok(), "[]\n");
 
     std::fs::write(&token, "token-of-another-pod").unwrap();
     let rejected = list(home.path(), &by_identity).await;
-    let stderr = String::from_utf8_lossy(&rejected.stderr).into_owned();
-    let words = "credentials are not accepted: InvalidIdentityToken: Not a pod.";
-    assert!(
-        !rejected.status.success() && stderr.contains(words),
-        "{stderr}"
-    );
+    rejected.assert_failed("credentials are not accepted: InvalidIdentityToken: Not a pod.");
 }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::command_line::Store;
+use crate::support::Store;
 
 const QUEUE: &str = "/v1/namespaces/default/queues/mail/tasks";
 const TASK: &str = "/v1/namespaces/default/tasks/a";

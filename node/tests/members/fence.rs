@@ -3,8 +3,7 @@
 
 use taskstore_api::v1;
 
-use crate::harness::Cluster;
-use crate::tasks::create;
+use crate::support::{Cluster, create};
 
 async fn fence(cluster: &Cluster, index: usize, fenced: bool) {
     let request = v1::SetFencedRequest { fenced };
@@ -50,11 +49,7 @@ async fn a_fenced_leader_steps_down_and_serves_nobody_until_the_fence_is_lifted(
     assert_ne!(leader, fenced);
     cluster.kill(leader);
     let last = others.into_iter().find(|index| *index != leader).unwrap();
-    cluster
-        .until(last, |status| {
-            status.raft.as_ref().is_some_and(|raft| raft.leads)
-        })
-        .await;
+    cluster.until_raft(last, |raft| raft.leads).await;
     let client = cluster.client(&[last]);
     client.create(create("with-its-vote")).await.unwrap();
 
@@ -70,34 +65,20 @@ async fn a_fenced_leader_steps_down_and_serves_nobody_until_the_fence_is_lifted(
 async fn a_fenced_member_never_transfers_leadership_to_another_fenced_one() {
     let cluster = Cluster::serving(5).await;
     let (second, last) = (3, 4);
-    let request = v1::TransferLeaderRequest {
-        to: cluster.members[last].id,
-        expected_term: 0,
-    };
-    let leader = cluster.leader().await;
-    if leader != last {
-        let handed = cluster.admin(leader).await.transfer_leader(request).await;
-        handed.unwrap_or_else(|error| panic!("{error}\n{}", cluster.log_tails()));
-    }
+    cluster.make_leader(last).await;
     fence(&cluster, second, true).await;
     cluster.until(second, |status| status.fenced).await;
+    let id = cluster.members[second].id;
+    let is_fenced = |peer: &v1::PeerStatus| peer.member_id == id && !peer.ready;
     cluster
-        .until(last, |status| {
-            let raft = status.raft.as_ref();
-            let mut peers = raft.into_iter().flat_map(|raft| &raft.peers);
-            peers.any(|peer| peer.member_id == cluster.members[second].id && !peer.ready)
-        })
+        .until_raft(last, |raft| raft.peers.iter().any(is_fenced))
         .await;
-    let term = cluster.status(last).await.raft.unwrap().term;
+    let term = cluster.raft(last).await.term;
     fence(&cluster, last, true).await;
+    let free: Vec<u64> = cluster.members[..second].iter().map(|it| it.id).collect();
     cluster
-        .until(last, |status| {
-            status.raft.as_ref().is_some_and(|raft| {
-                let free = &cluster.members[..second];
-                free.iter().any(|member| member.id == raft.leader_id)
-            })
-        })
+        .until_raft(last, |raft| free.contains(&raft.leader_id))
         .await;
-    let now = cluster.status(last).await.raft.unwrap().term;
+    let now = cluster.raft(last).await.term;
     assert_eq!(now, term + 1, "one hand-over");
 }

@@ -1,44 +1,36 @@
 //! Tests the feature level: when it may be raised, and what a member does that is too old for its volume.
 
 use std::fs;
-use std::process::Command;
 use std::time::Duration;
 
-use member::config::Ports;
-use raft::loopback::own_address;
+use cluster::Dev;
 use storage::identity::{Content, Volume};
 use storage::version::feature_level_known;
-use taskstore_api::{CallError, Endpoints, TaskStoreClient, Trust, v1};
+use taskstore_api::{CallError, v1};
 use tonic::Code;
 
-use crate::harness::Cluster;
-use crate::tasks::create;
+use crate::support::{Cluster, NEXT_VERSION, Store, create, rejection};
 
 fn unknown() -> u32 {
     feature_level_known() + 1
 }
 
-pub async fn raise(cluster: &Cluster, index: usize, level: u32) -> Result<(), tonic::Status> {
-    let request = v1::RaiseFeatureLevelRequest { level };
-    let mut admin = cluster.admin(index).await;
-    admin.raise_feature_level(request).await.map(drop)
+/// Waits until the leader knows that both other members support this level.
+pub async fn until_peers_support(cluster: &Cluster, leader: usize, level: u32) -> v1::RaftStatus {
+    let supports = |peer: &v1::PeerStatus| peer.feature_level_max == level;
+    let all_do = |raft: &v1::RaftStatus| raft.peers.len() == 2 && raft.peers.iter().all(supports);
+    cluster.until_raft(leader, all_do).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_level_that_a_member_does_not_support_is_rejected_with_its_name() {
     let cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;
-    let status = cluster
-        .until(leader, |status| {
-            let peers = status.raft.iter().flat_map(|raft| &raft.peers);
-            let knows = |peer: &&v1::PeerStatus| peer.feature_level_max == feature_level_known();
-            peers.filter(knows).count() == 2
-        })
-        .await;
-    assert_eq!(status.raft.unwrap().feature_level, feature_level_known());
-    raise(&cluster, leader, 1).await.unwrap();
+    let raft = until_peers_support(&cluster, leader, feature_level_known()).await;
+    assert_eq!(raft.feature_level, feature_level_known());
+    cluster.raise_feature_level(leader, 1).await.unwrap();
     for index in 0..3 {
-        let refused = raise(&cluster, index, unknown()).await.unwrap_err();
+        let refused = rejection(cluster.raise_feature_level(index, unknown()).await);
         assert_eq!(refused.code(), Code::FailedPrecondition);
         let why = match index == leader {
             true => format!("supports up to feature level {}", feature_level_known()),
@@ -65,16 +57,14 @@ async fn a_member_too_old_for_its_volume_reports_it_and_changes_nothing() {
     }
 
     cluster.start(old);
-    let status = cluster
-        .until(old, |status| status.phase() == v1::MemberPhase::TooOld)
-        .await;
+    let status = cluster.until_phase(old, v1::MemberPhase::TooOld).await;
     assert_eq!(
         (status.feature_level_max, status.feature_level_needed),
         (feature_level_known(), unknown())
     );
     assert!(status.raft.is_none() && status.damage.is_empty() && !status.ready);
     let words = format!("the store is at feature level {}", unknown());
-    assert!(cluster.output(old).contains(&words));
+    assert!(cluster.log(old).contains(&words));
     let others: Vec<usize> = (0..3).filter(|index| *index != old).collect();
     let client = cluster.client(&others);
     client.create(create("without-it")).await.unwrap();
@@ -83,7 +73,7 @@ async fn a_member_too_old_for_its_volume_reports_it_and_changes_nothing() {
     cluster.kill(old);
     fs::write(&stamp, before).unwrap();
     cluster.start(old);
-    cluster.until(old, |status| status.ready).await;
+    cluster.until_ready(old).await;
     let client = cluster.client(&[old]);
     client.create(create("with-it")).await.unwrap();
 }
@@ -103,26 +93,9 @@ async fn create_new_kind(cluster: &Cluster, index: usize, id: &str) -> Result<()
 
 #[tokio::test]
 async fn a_store_without_an_operator_raises_its_level_itself() {
-    let (dir, address) = (tempfile::tempdir().unwrap(), own_address().to_string());
-    let mut command = Command::new(env!("CARGO_BIN_EXE_taskstore-next-version"));
-    let command = command.args(["dev", "--listen-ip", &address, "--data-dir"]);
-    let log = fs::File::create(dir.path().join("log")).unwrap();
-    let mut store = command
-        .arg(dir.path().join("data"))
-        .stdout(log.try_clone().unwrap())
-        .stderr(log)
-        .spawn()
-        .unwrap();
-    let endpoints = Endpoints {
-        addresses: vec![format!("{address}:{}", Ports::default().client)],
-        trust: Trust::Plain,
-    };
-    let client = TaskStoreClient::connect(&endpoints).unwrap();
-    let created = client.create(of_new_kind("a")).await;
-    store.kill().unwrap();
-    store.wait().unwrap();
-    let said = fs::read_to_string(dir.path().join("log")).unwrap();
-    created.unwrap_or_else(|error| panic!("{error}\n{said}"));
+    let store = Store(Dev::start(NEXT_VERSION, tempfile::tempdir().unwrap(), &[]).unwrap());
+    let created = store.client().create(of_new_kind("a")).await;
+    created.unwrap_or_else(|error| panic!("{error}\n{}", store.log()));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -131,17 +104,12 @@ async fn a_new_store_serves_at_the_highest_level_that_all_members_support() {
         let mut cluster = Cluster::blank(3);
         for index in (0..3).filter(|index| Some(*index) != old) {
             cluster.kill(index);
-            cluster.start_next_version(index);
+            cluster.start_binary(index, NEXT_VERSION);
         }
         for index in 0..3 {
             cluster.format(index).await.unwrap();
         }
-        let voters = cluster.founders();
-        let mut founder = cluster.admin(0).await;
-        founder
-            .initialize(v1::InitializeRequest { voters })
-            .await
-            .unwrap();
+        cluster.initialize(0).await.unwrap();
         // The clients do not wait until the members report that they are ready.
         for index in 0..3 {
             match old {
@@ -152,26 +120,10 @@ async fn a_new_store_serves_at_the_highest_level_that_all_members_support() {
                 }
             }
             .unwrap();
-            let status = cluster.until(index, |status| status.ready).await;
+            let status = cluster.until_ready(index).await;
             assert_eq!(status.raft.unwrap().feature_level, level, "{old:?}");
         }
     }
-}
-
-pub async fn hand_over(cluster: &Cluster, to: usize) {
-    let leader = cluster.leader().await;
-    if leader == to {
-        return;
-    }
-    let raft = cluster.status(leader).await.raft.unwrap();
-    let request = v1::TransferLeaderRequest {
-        to: cluster.members[to].id,
-        expected_term: raft.term,
-    };
-    let mut admin = cluster.admin(leader).await;
-    admin.transfer_leader(request).await.unwrap();
-    let leads = |status: &v1::MemberStatus| status.raft.as_ref().is_some_and(|raft| raft.leads);
-    cluster.until(to, leads).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -180,11 +132,11 @@ async fn features_of_the_next_level_wait_for_it_whichever_version_leads() {
     let (old, new) = (0, [1, 2]);
     for index in new {
         cluster.kill(index);
-        cluster.start_next_version(index);
-        cluster.until(index, |status| status.ready).await;
+        cluster.start_binary(index, NEXT_VERSION);
+        cluster.until_ready(index).await;
     }
     for leader in [old, new[0]] {
-        hand_over(&cluster, leader).await;
+        cluster.make_leader(leader).await;
         for index in 0..3 {
             let client = cluster.client(&[index]);
             let id = format!("known-{leader}-{index}");
@@ -198,26 +150,22 @@ async fn features_of_the_next_level_wait_for_it_whichever_version_leads() {
             assert_eq!(refused.facts, [level]);
         }
     }
-    let refused = raise(&cluster, new[0], unknown()).await.unwrap_err();
+    let refused = rejection(cluster.raise_feature_level(new[0], unknown()).await);
     assert!(refused.message().contains("supports up to"), "{refused}");
 
     cluster.kill(old);
-    cluster.start_next_version(old);
-    cluster.until(old, |status| status.ready).await;
+    cluster.start_binary(old, NEXT_VERSION);
+    cluster.until_ready(old).await;
     let leader = cluster.leader().await;
-    let knows = |peer: &v1::PeerStatus| peer.feature_level_max == unknown();
-    let is_known = |status: &v1::MemberStatus| {
-        let raft = status.raft.as_ref();
-        raft.is_some_and(|raft| raft.peers.len() == 2 && raft.peers.iter().all(knows))
-    };
-    cluster.until(leader, is_known).await;
-    raise(&cluster, leader, unknown()).await.unwrap();
+    until_peers_support(&cluster, leader, unknown()).await;
+    cluster
+        .raise_feature_level(leader, unknown())
+        .await
+        .unwrap();
     for index in 0..3 {
-        let has_risen = |status: &v1::MemberStatus| {
-            let raft = status.raft.as_ref();
-            raft.is_some_and(|raft| raft.feature_level == unknown())
-        };
-        cluster.until(index, has_risen).await;
+        cluster
+            .until_raft(index, |raft| raft.feature_level == unknown())
+            .await;
         create_new_kind(&cluster, index, &format!("new-{index}"))
             .await
             .unwrap();

@@ -2,9 +2,7 @@
 
 use taskstore_api::{TaskStoreClient, v1};
 
-use crate::backup::{ordered, request};
-use crate::harness::Cluster;
-use crate::tasks::create;
+use crate::support::{Cluster, create, new_bucket};
 
 async fn members(client: &TaskStoreClient) -> Vec<v1::ListedMember> {
     let asked = v1::ListMembersRequest {};
@@ -16,9 +14,8 @@ async fn each_member_names_all_members_even_those_that_are_gone() {
     let mut cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;
     let others = [(leader + 1) % 3, (leader + 2) % 3];
-    let bucket = tempfile::tempdir().unwrap();
-    let backup = request(&format!("file://{}", bucket.path().display()), "b");
-    let (_, facts) = ordered(&cluster, others[0], backup).await.unwrap();
+    let bucket = new_bucket();
+    let facts = cluster.backup(others[0], bucket.backup("b")).await;
     for index in 0..3 {
         let listed = members(&cluster.client(&[index])).await;
         assert_eq!(listed.len(), 3);

@@ -3,8 +3,10 @@
 use std::io::{BufRead, BufReader, Lines};
 use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
 
-use crate::command_line::{Store, TASKSTORE};
-use crate::harness::POLL_INTERVAL;
+use cluster::{POLL_INTERVAL, Signal};
+use rustix::process::{Pid, kill_process};
+
+use crate::support::{Store, TASKSTORE};
 
 /// A command under a lock, whose output is read line by line.
 struct Locked {
@@ -14,11 +16,10 @@ struct Locked {
 
 impl Locked {
     fn start(store: &Store, options: &[&str], script: &str) -> Locked {
-        let mut child = Command::new(TASKSTORE)
-            .args(["lock", "deploy"])
+        let mut child = store
+            .command(&["lock", "deploy"])
             .args(options)
             .args(["--", "sh", "-c", script])
-            .env("TASKSTORE_ENDPOINTS", &store.address)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -41,15 +42,8 @@ impl Locked {
     }
 }
 
-fn signal(child: &Child, signal: &str) {
-    let pid = child.id().to_string();
-    assert!(
-        Command::new("kill")
-            .args([signal, &pid])
-            .status()
-            .unwrap()
-            .success()
-    );
+fn terminate(child: &Child) {
+    kill_process(Pid::from_child(child), Signal::TERM).unwrap();
 }
 
 /// Waits until the process has a handler for SIGTERM. Before that, the signal would end it.
@@ -106,9 +100,9 @@ fn exit_codes_and_signals_are_forwarded() {
     traps.line();
     let waits = Locked::start(&store, &[], "exit 0");
     until_term_is_caught(&waits.child);
-    signal(&waits.child, "-TERM");
+    terminate(&waits.child);
     assert_eq!(waits.end().code(), Some(143), "a signal ends the wait, too");
-    signal(&traps.child, "-TERM");
+    terminate(&traps.child);
     assert_eq!(traps.end().code(), Some(3));
 }
 
@@ -119,10 +113,10 @@ fn losing_the_lock_terminates_the_command() {
     let mut ignores_term = Locked::start(&store, &["--lease", "3s", "-E", "9"], script);
     ignores_term.line();
     // The store stops responding, so the lease cannot be extended.
-    signal(&store.child, "-STOP");
+    store.process.signal(Signal::STOP).unwrap();
     assert_eq!(ignores_term.line(), "asked");
     let ended = ignores_term.end();
-    signal(&store.child, "-CONT");
+    store.process.signal(Signal::CONT).unwrap();
     assert_eq!(ended.code(), Some(9));
 }
 
@@ -166,7 +160,7 @@ fn no_descendant_survives_sigterm_of_the_holder() {
     let store = Store::start();
     let mut holder = Locked::start(&store, &["--lease", "3s"], &format!("{NESTED} cat"));
     let nested = holder.line();
-    signal(&holder.child, "-TERM");
+    terminate(&holder.child);
     assert_eq!(store.run(&["lock", "deploy", "true"]).code, Some(0));
     assert!(!is_running(&nested));
     holder.end();
@@ -190,7 +184,7 @@ fn losing_the_lock_terminates_descendants_on_a_terminal() {
     terminal.args(["-qec", &typed, "/dev/null"]);
     terminal
         .env("NESTED", NESTED)
-        .env("TASKSTORE_ENDPOINTS", &store.address)
+        .env("TASKSTORE_ENDPOINTS", store.address())
         .stdin(Stdio::null())
         .stdout(Stdio::piped());
     let mut child = terminal.spawn().unwrap();
@@ -198,9 +192,9 @@ fn losing_the_lock_terminates_descendants_on_a_terminal() {
     let mut typed = Locked { child, lines };
     let nested = typed.line().trim().to_owned();
     assert!(is_running(&nested));
-    signal(&store.child, "-STOP");
+    store.process.signal(Signal::STOP).unwrap();
     let ended = typed.end();
-    signal(&store.child, "-CONT");
+    store.process.signal(Signal::CONT).unwrap();
     assert!(!is_running(&nested));
     assert_eq!(ended.code(), Some(9));
 }

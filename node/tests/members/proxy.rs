@@ -10,8 +10,8 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::azure::encrypted;
-use crate::backup::{ordered, request};
-use crate::harness::Cluster;
+use crate::backup::request;
+use crate::support::{Cluster, rejection};
 
 /// `me:secret` in Base64.
 const CREDENTIALS: &str = "Basic bWU6c2VjcmV0";
@@ -63,9 +63,9 @@ async fn a_member_uses_the_proxy_for_its_bucket_unless_no_proxy_lists_it() {
             format!("HTTPS_PROXY={proxy}"),
             format!("NO_PROXY={no_proxy}"),
         ]);
-        cluster.start_within(0, cluster.members[0].id, &mut env);
-        cluster.until(0, |status| status.ready).await;
-        let denied = ordered(&cluster, 0, backup.clone()).await.unwrap_err();
+        cluster.start_within(0, &mut env);
+        cluster.until_ready(0).await;
+        let denied = rejection(cluster.back_up(0, backup.clone()).await);
         assert!(requests.swap(0, Ordering::Relaxed) > 0, "{denied}");
         assert_eq!(
             tunnels.swap(0, Ordering::Relaxed) > 0,

@@ -1,11 +1,11 @@
 //! Tests `taskstore queue` and `taskstore apply`.
 
 use std::io::Write;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use serde_json::Value;
 
-use crate::command_line::{Store, TASKSTORE};
+use crate::support::{Output, Store};
 
 const FILE: &str = "\
 queues:
@@ -21,8 +21,14 @@ queues:
 ";
 
 fn queue(store: &Store, name: &str) -> Value {
-    let shown = store.done(&["queue", "show", name, "--json"]);
-    serde_json::from_str(&shown).unwrap()
+    store.run(&["queue", "show", name, "--json"]).json()
+}
+
+/// Runs `taskstore apply` on a file with this text.
+fn apply(store: &Store, text: &str, more: &[&str]) -> Output {
+    let file = store.dir.path().join("queues.yaml");
+    std::fs::write(&file, text).unwrap();
+    store.run(&[&["apply", "-f", file.to_str().unwrap()], more].concat())
 }
 
 #[test]
@@ -87,11 +93,7 @@ fn a_pause_shows_in_the_queue_list_and_in_the_wait_reason() {
 #[test]
 fn apply_validates_first_and_is_idempotent() {
     let store = Store::start();
-    let file = store.dir.path().join("queues.yaml");
-    let apply = |text: &str, more: &[&str]| {
-        std::fs::write(&file, text).unwrap();
-        store.run(&[&["apply", "-f", file.to_str().unwrap()], more].concat())
-    };
+    let apply = |text: &str, more: &[&str]| apply(&store, text, more);
     let changes = "queue mail: max_concurrency default -> 5\nqueue mail: retention default -> 2d\n\
                    queue mail: paused false -> true\n\
                    queue sms: rate_limit default -> 100\nqueue sms: rate_period default -> 1m\n";
@@ -139,9 +141,8 @@ fn apply_validates_first_and_is_idempotent() {
         "{rejected:?}"
     );
 
-    let mut input = Command::new(TASKSTORE)
-        .args(["apply", "-f", "-"])
-        .env("TASKSTORE_ENDPOINTS", &store.address)
+    let mut input = store
+        .command(&["apply", "-f", "-"])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
@@ -163,7 +164,7 @@ fn a_queue_is_deleted_with_its_tasks_only_on_request() {
     assert!(store.done(&["task", "get", "a"]).contains("available"));
     let deleted = store.done(&["queue", "delete", "mail", "--with-tasks"]);
     assert_eq!(deleted, "mail deleted\n");
-    let listed: Value = serde_json::from_str(&store.done(&["queue", "list", "--json"])).unwrap();
+    let listed = store.run(&["queue", "list", "--json"]).json();
     assert_eq!(listed["queues"], serde_json::json!([]));
     assert_eq!(queue(&store, "mail")["rules"]["running_max"], 0);
 }
@@ -177,11 +178,7 @@ fn apply_reports_unmanaged_entries_and_prunes_them_on_request() {
     // `apply` ignores queues created through SQS `CreateQueue`.
     store.done(&["queue", "set", "of-sqs", "--retention", "2d"]);
     store.done(&["record", "put", "sqs/queues/of-sqs", "{}"]);
-    let file = store.dir.path().join("queues.yaml");
-    let apply = |text: &str, more: &[&str]| {
-        std::fs::write(&file, text).unwrap();
-        store.run(&[&["apply", "-f", file.to_str().unwrap()], more].concat())
-    };
+    let apply = |text: &str, more: &[&str]| apply(&store, text, more);
     let queues = "queues: {mail: {max_concurrency: 5}}";
     let reported = apply(queues, &[]).err;
     assert!(
@@ -234,15 +231,12 @@ fn workers_are_listed_with_their_tasks() {
 #[test]
 fn a_schedule_in_a_file_takes_a_list_of_labels() {
     let store = Store::start();
-    let file = store.dir.path().join("queues.yaml");
     let yaml = "schedules: {report: {queue: q, every: 1h, task: {labels: [yearly, two words]}}}";
-    std::fs::write(&file, yaml).unwrap();
-    let apply = ["apply", "-f", file.to_str().unwrap()];
-    assert_eq!(store.done(&apply), "schedule report: created\n");
-    assert_eq!(store.done(&apply), "schedule report: unchanged\n");
+    let apply = || apply(&store, yaml, &[]).ok();
+    assert_eq!(apply(), "schedule report: created\n");
+    assert_eq!(apply(), "schedule report: unchanged\n");
     store.done(&["schedule", "run", "report"]);
-    let listed: Value =
-        serde_json::from_str(&store.done(&["task", "list", "q", "--json"])).unwrap();
+    let listed = store.run(&["task", "list", "q", "--json"]).json();
     assert_eq!(
         listed["tasks"][0]["labels"],
         serde_json::json!(["yearly", "two words"])
@@ -264,14 +258,9 @@ fn length_and_size_limits_are_set_by_flag_and_by_file() {
     let settings = &queue(&store, "mail")["rules"];
     assert_eq!(settings["max_length"], 100);
     assert_eq!(settings["max_bytes"], 200 << 20);
-    let file = store.dir.path().join("queues.yaml");
-    std::fs::write(
-        &file,
-        "queues: {mail: {max_length: default, max_bytes: 1GiB}}",
-    )
-    .unwrap();
+    let yaml = "queues: {mail: {max_length: default, max_bytes: 1GiB}}";
     assert_eq!(
-        store.done(&["apply", "-f", file.to_str().unwrap()]),
+        apply(&store, yaml, &[]).ok(),
         "queue mail: max_length 100 -> default\nqueue mail: max_bytes 200MiB -> 1GiB\n"
     );
 }

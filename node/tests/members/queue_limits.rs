@@ -8,9 +8,7 @@ use taskstore_api::v1::settle::Action;
 use taskstore_api::{Records, TaskStoreClient, v1};
 use tokio::sync::watch;
 
-use crate::command_line::Store;
-use crate::harness::{Cluster, TIMEOUT};
-use crate::tasks::{claim_one, create};
+use crate::support::{Cluster, Store, TIMEOUT, claim_one, complete, create};
 
 const LIMIT: u64 = 20;
 
@@ -35,11 +33,7 @@ async fn length(client: &TaskStoreClient) -> u64 {
 
 /// Claims a task and completes it: alone, or in a transaction that creates its successor.
 async fn work(client: &TaskStoreClient, has_successor: bool) {
-    let lease = Some(claim_one(client).await);
-    let complete = Action::Complete(v1::CompleteRequest {
-        lease,
-        ..Default::default()
-    });
+    let complete = Action::Complete(complete(claim_one(client).await));
     let mut write = Records::new(client.clone(), "shop")
         .write()
         .settle(complete);
@@ -93,7 +87,7 @@ async fn a_flooded_queue_stays_within_its_limit_across_a_failover_and_blocks_nob
             cluster.kill(leader);
             work(&client, true).await;
             cluster.start(leader);
-            cluster.until(leader, |status| status.ready).await;
+            cluster.until_ready(leader).await;
         }
     }
 

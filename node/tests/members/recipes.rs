@@ -4,7 +4,7 @@
 #[allow(dead_code)]
 mod example;
 
-use crate::harness::Cluster;
+use crate::support::Cluster;
 
 #[tokio::test]
 async fn each_recipe_does_what_it_says() {

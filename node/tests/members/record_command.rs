@@ -1,13 +1,12 @@
 //! Tests `taskstore record`.
 
 use std::io::{BufRead, BufReader, Write};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use member::config::Ports;
 use raft::loopback::own_address;
-use serde_json::Value;
 
-use crate::command_line::{Store, TASKSTORE, run};
+use crate::support::{Store, run};
 
 #[test]
 fn values_round_trip_unchanged() {
@@ -23,20 +22,15 @@ fn values_round_trip_unchanged() {
     let file = store.dir.path().join("value");
     std::fs::write(&file, bytes).unwrap();
     store.done(&["record", "put", "file", "--file", file.to_str().unwrap()]);
-    let mut put = Command::new(TASKSTORE)
-        .args(["record", "put", "input", "--file", "-"])
-        .env("TASKSTORE_ENDPOINTS", &store.address)
+    let mut put = store
+        .command(&["record", "put", "input", "--file", "-"])
         .stdin(Stdio::piped())
         .spawn()
         .unwrap();
     put.stdin.take().unwrap().write_all(bytes).unwrap();
     assert!(put.wait().unwrap().success());
     for key in ["file", "input"] {
-        let get = Command::new(TASKSTORE)
-            .args(["record", "get", key])
-            .env("TASKSTORE_ENDPOINTS", &store.address)
-            .output()
-            .unwrap();
+        let get = store.command(&["record", "get", key]).output().unwrap();
         assert_eq!(get.stdout, bytes, "{key}");
     }
 }
@@ -53,8 +47,7 @@ fn a_script_can_tell_an_unmet_condition_from_an_error() {
         "{exists:?}"
     );
 
-    let json = store.done(&["record", "get", "k", "--json"]);
-    let record: Value = serde_json::from_str(&json).unwrap();
+    let record = store.run(&["record", "get", "k", "--json"]).json();
     let revision = record["revision"].as_str().unwrap();
     assert_eq!(put(&["b", "--if-revision", revision]).code, Some(0));
     assert_eq!(put(&["c", "--if-revision", revision]).code, Some(1));
@@ -105,9 +98,8 @@ fn a_list_has_all_pages_in_the_order_of_the_keys() {
 fn a_watch_lists_the_records_and_then_streams_changes() {
     let store = Store::start();
     store.done(&["record", "put", "session/1", "ada"]);
-    let mut watch = Command::new(TASKSTORE)
-        .args(["record", "watch", "session/"])
-        .env("TASKSTORE_ENDPOINTS", &store.address)
+    let mut watch = store
+        .command(&["record", "watch", "session/"])
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();

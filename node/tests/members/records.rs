@@ -1,68 +1,17 @@
 //! Tests records as clients use them: over HTTP, on each member, while they wait, and across leader changes.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use taskstore_api::{Change, Records, TaskStoreClient, Watched, v1};
 use tokio::task::JoinSet;
 
-use crate::command_line::Store;
-use crate::harness::Cluster;
-use crate::tasks::{claim_one, create};
-
-/// A response over HTTP.
-pub struct HttpResponse {
-    pub status: u16,
-    etag: String,
-    body: Vec<u8>,
-}
-
-impl HttpResponse {
-    pub fn json(&self) -> Value {
-        serde_json::from_slice(&self.body)
-            .unwrap_or_else(|_| panic!("{}", String::from_utf8_lossy(&self.body)))
-    }
-}
+use crate::support::{Cluster, HttpResponse, Store, claim_one, complete, create, get};
 
 /// Sends a request to `/v1/namespaces/n/` and `path`. Each header is a whole line.
 pub fn ask(store: &Store, method: &str, path: &str, headers: &[&str], body: &[u8]) -> HttpResponse {
     let path = format!("/v1/namespaces/n/{path}");
-    send(store, method, &path, headers, body)
-}
-
-/// Sends a request to an absolute path, with the host `s`.
-pub fn send(
-    store: &Store,
-    method: &str,
-    path: &str,
-    headers: &[&str],
-    body: &[u8],
-) -> HttpResponse {
-    let mut stream = TcpStream::connect(&store.address).unwrap();
-    let headers: String = headers.iter().map(|line| format!("{line}\r\n")).collect();
-    let bytes = body.len();
-    write!(
-        stream,
-        "{method} {path} HTTP/1.1\r\nhost: s\r\nconnection: close\r\n\
-         content-length: {bytes}\r\n{headers}\r\n"
-    )
-    .unwrap();
-    stream.write_all(body).unwrap();
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).unwrap();
-    let end = answer
-        .windows(4)
-        .position(|end| end == b"\r\n\r\n")
-        .unwrap();
-    let head = String::from_utf8(answer[..end].to_vec()).unwrap();
-    let etag = head.lines().find_map(|line| line.strip_prefix("etag: "));
-    HttpResponse {
-        status: head[9..12].parse().unwrap(),
-        etag: etag.unwrap_or_default().to_owned(),
-        body: answer[end + 4..].to_vec(),
-    }
+    store.send(method, &path, headers, body)
 }
 
 #[test]
@@ -261,10 +210,6 @@ async fn a_write_is_visible_on_another_member() {
     assert_eq!(anywhere.get::<i64>("n").await.unwrap().unwrap().value, 5);
 }
 
-async fn last_index(cluster: &Cluster, index: usize) -> u64 {
-    cluster.status(index).await.raft.unwrap().last_log_index
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn locks_are_granted_in_order_and_waiting_writes_no_entry() {
     let cluster = Cluster::serving(3).await;
@@ -283,10 +228,14 @@ async fn locks_are_granted_in_order_and_waiting_writes_no_entry() {
             .until_metric(leader, &format!("taskstore_waiters {n}"))
             .await;
     }
-    let index = last_index(&cluster, leader).await;
+    let index = cluster.raft(leader).await.last_log_index;
     // Three writes wait while a second of real time passes.
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!(last_index(&cluster, leader).await, index, "a wait wrote");
+    assert_eq!(
+        cluster.raft(leader).await.last_log_index,
+        index,
+        "a wait wrote"
+    );
 
     let mut token = held.token();
     held.release().await.unwrap();
@@ -388,7 +337,7 @@ async fn a_thousand_watchers_are_notified_promptly() {
     }
     let waiting = format!("taskstore_waiters {WATCHERS}");
     cluster.until_metric(follower, &waiting).await;
-    let index = last_index(&cluster, leader).await;
+    let index = cluster.raft(leader).await.last_log_index;
     let began = Instant::now();
     writer.put("revoked/1", &1).await.unwrap();
     while let Some(told) = watching.join_next().await {
@@ -399,7 +348,7 @@ async fn a_thousand_watchers_are_notified_promptly() {
     println!("{WATCHERS} watchers were told within {took:?}");
     // The limit is far above the usual time, because the machine may be busy with other work.
     assert!(took < Duration::from_secs(5), "{took:?}");
-    assert_eq!(last_index(&cluster, leader).await, index + 1);
+    assert_eq!(cluster.raft(leader).await.last_log_index, index + 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -480,20 +429,14 @@ async fn a_get_waits_on_any_member_until_the_task_is_finished() {
     for (index, min_revision) in [(leader, None), ((leader + 1) % 3, Some(0))] {
         let client = cluster.client(&[index]);
         let get = v1::GetRequest {
-            namespace: "shop".into(),
-            id: "a".into(),
             wait_ms: 60_000,
             min_revision,
-            ..Default::default()
+            ..get("a")
         };
         waiting.spawn(async move { client.get(get).await });
         cluster.until_metric(index, "taskstore_waiters 1").await;
     }
-    let done = v1::CompleteRequest {
-        lease: Some(lease),
-        result: "sent".into(),
-    };
-    client.complete(done).await.unwrap();
+    client.complete(complete(lease)).await.unwrap();
     while let Some(task) = waiting.join_next().await {
         let task = task.unwrap().unwrap();
         assert_eq!(task.state(), v1::TaskState::Completed);

@@ -4,15 +4,10 @@
 use std::process::Command;
 use std::time::Duration;
 
-use member::config::Ports;
 use taskstore_api::v1;
-use taskstore_api::v1::change_membership_request::Change;
 use tokio::net::TcpStream;
-use tokio::time::{Instant, sleep};
 
-use crate::admin::change_at;
-use crate::harness::{Cluster, POLL_INTERVAL, TIMEOUT};
-use crate::tasks::create;
+use crate::support::{Cluster, TIMEOUT, create};
 
 /// openraft logs this when a member without a leader asks the others for a pre-vote.
 const ASKS: &str = "new pre-candidate";
@@ -20,28 +15,20 @@ const ASKS: &str = "new pre-candidate";
 pub async fn set_voters(cluster: &Cluster, leader: usize, indexes: &[usize]) {
     let mut voters: Vec<_> = indexes.iter().map(|i| cluster.members[*i].id).collect();
     voters.sort_unstable();
-    let change = v1::SetVoters {
-        voters: voters.clone(),
-    };
-    let changed = change_at(cluster, leader, Change::SetVoters(change)).await;
+    let changed = cluster.set_voters(leader, indexes).await.unwrap();
     assert_eq!((changed.voters, changed.committed), (voters, true));
 }
 
 /// Starts the member with a log level that shows elections.
 fn start_again(cluster: &mut Cluster, index: usize) {
-    let id = cluster.members[index].id;
-    let mut command = Command::new("env");
-    cluster.start_within(index, id, command.arg("RUST_LOG=info"));
+    cluster.start_within(index, Command::new("env").arg("RUST_LOG=info"));
 }
 
 /// Waits until the member has asked for votes a few more times.
 async fn asks_for_votes(cluster: &Cluster, index: usize) {
-    let asked = || cluster.output(index).matches(ASKS).count();
-    let (before, deadline) = (asked(), Instant::now() + TIMEOUT);
-    while asked() < before + 4 {
-        assert!(Instant::now() < deadline, "{}", cluster.log_tails());
-        sleep(POLL_INTERVAL).await;
-    }
+    let asked = || cluster.log(index).matches(ASKS).count();
+    let wanted = asked() + 4;
+    cluster.until_true(ASKS, async || asked() >= wanted).await;
 }
 
 async fn serves_nobody(cluster: &Cluster, index: usize) {
@@ -54,12 +41,11 @@ async fn serves_nobody(cluster: &Cluster, index: usize) {
 }
 
 async fn closes_its_peer_port(cluster: &Cluster, index: usize) {
-    let address = (cluster.members[index].address, Ports::default().peer);
-    let deadline = Instant::now() + TIMEOUT;
-    while TcpStream::connect(address).await.is_ok() {
-        assert!(Instant::now() < deadline, "{}", cluster.log_tails());
-        sleep(POLL_INTERVAL).await;
-    }
+    let address = cluster.members[index].address(|ports| ports.peer);
+    let is_closed = async || TcpStream::connect(&address).await.is_err();
+    cluster
+        .until_true("the peer port to close", is_closed)
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -98,7 +84,7 @@ async fn a_former_quorum_that_never_learned_of_its_removal_elects_nobody() {
     cluster.kill(stays);
     cluster.start(stays);
     assert!(client.create(create("without-them")).await.unwrap().existed);
-    let term = cluster.status(stays).await.raft.unwrap().term;
+    let term = cluster.raft(stays).await.term;
 
     for index in removed {
         start_again(&mut cluster, index);
@@ -107,7 +93,7 @@ async fn a_former_quorum_that_never_learned_of_its_removal_elects_nobody() {
         asks_for_votes(&cluster, index).await;
         serves_nobody(&cluster, index).await;
     }
-    let raft = cluster.status(stays).await.raft.unwrap();
+    let raft = cluster.raft(stays).await;
     assert_eq!((raft.leads, raft.term), (true, term), "it is disturbed");
 
     // The removed members elect nobody, even when no member is left that would reject their votes.

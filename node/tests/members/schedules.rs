@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
+use cluster::POLL_INTERVAL;
 use service::clock::now_ms;
 use taskstore_api::{TaskStoreClient, v1};
 use tokio::time::{Instant, sleep};
 
-use crate::command_line::Store;
-use crate::harness::{Cluster, POLL_INTERVAL, TIMEOUT};
+use crate::support::{Cluster, NEXT_VERSION, Store, TIMEOUT};
 
 const EVERY_MS: u64 = 1_000;
 
@@ -73,7 +72,7 @@ async fn each_tick_has_one_task_while_leaders_die_and_one_comes_back_as_the_next
         cluster.kill(leader);
         let killed_ms = now_ms();
         match round {
-            0 => cluster.start_next_version(leader),
+            0 => cluster.start_binary(leader, NEXT_VERSION),
             _ => cluster.start(leader),
         }
         ticked_after(&client, killed_ms).await;
@@ -105,10 +104,10 @@ async fn an_idle_schedule_writes_nothing() {
     let client = cluster.client(&[0]);
     let day = schedule("daily", 24 * 3_600_000);
     let set = client.set_schedule(day.clone()).await.unwrap();
-    let index = cluster.status(0).await.raft.unwrap().last_log_index;
+    let index = cluster.raft(0).await.last_log_index;
     // This test needs real time to pass: longer than the leader ever sleeps.
     sleep(Duration::from_millis(1_500)).await;
-    let now = cluster.status(0).await.raft.unwrap().last_log_index;
+    let now = cluster.raft(0).await.last_log_index;
     assert_eq!(now, index);
     assert_eq!(client.set_schedule(day).await.unwrap(), set);
 }
@@ -129,8 +128,7 @@ fn schedules_are_set_shown_and_deleted_on_the_command_line() {
     let listed = store.done(&["schedule", "list"]);
     assert_eq!(listed.lines().count(), 2, "{listed}");
     assert!(listed.starts_with(&said), "{listed}");
-    let json = store.done(&["schedule", "get", "nightly", "--json"]);
-    let json: Value = serde_json::from_str(&json).unwrap();
+    let json = store.run(&["schedule", "get", "nightly", "--json"]).json();
     assert_eq!(json["task"]["payload"], "c2FsZXM=");
 
     let wrong = store.run(&[&set[..], &["--cron", "30 25 * * *"]].concat());

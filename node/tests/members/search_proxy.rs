@@ -15,7 +15,7 @@ use self::example::shared::Run;
 use self::example::store::{Canary, Page, Store, Tenant};
 use self::example::table::now_ms;
 use self::example::tasks::{Status, Task, sha256};
-use crate::harness::Cluster;
+use crate::support::Cluster;
 
 #[path = "../../clients/rust/examples/search_proxy/main.rs"]
 mod example;

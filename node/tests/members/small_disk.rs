@@ -5,14 +5,13 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
-use taskstore_api::v1;
-use tokio::time::{Duration, Instant, sleep};
+use cluster::member_id;
 
-use crate::harness::{Cluster, TIMEOUT};
-use crate::tasks::create;
+use crate::support::{Cluster, TIMEOUT, create_with, get};
 
-const NEW: u64 = (2 << 32) + 2;
+const NEW: u64 = member_id(2, 2);
 const PAYLOAD_BYTES: usize = 256 << 10;
 /// The task after which a snapshot is taken, and the number of all tasks.
 const CUT: usize = 120;
@@ -56,16 +55,10 @@ async fn prepared() -> (Cluster, PathBuf) {
     let mut cluster = Cluster::serving(1).await;
     let client = cluster.client(&[0]).with_deadline(TIMEOUT);
     for number in 0..TASKS {
-        let mut request = create(&id(number));
-        request.task.as_mut().unwrap().payload = payload(number).into();
+        let request = create_with(&id(number), payload(number));
         client.create(request).await.unwrap();
         if number == CUT {
-            let cut = cluster
-                .admin(0)
-                .await
-                .snapshot(v1::SnapshotRequest {})
-                .await;
-            cut.unwrap();
+            cluster.snapshot(0).await.unwrap();
         }
     }
     cluster.terminate(0);
@@ -79,30 +72,13 @@ async fn prepared() -> (Cluster, PathBuf) {
 }
 
 fn files(directory: &Path) -> Vec<PathBuf> {
-    let (mut directories, mut files) = (vec![directory.to_owned()], Vec::new());
-    while let Some(directory) = directories.pop() {
-        for entry in fs::read_dir(directory).unwrap() {
-            let path = entry.unwrap().path();
-            match path.is_dir() {
-                true => directories.push(path),
-                false => files.push(path),
-            }
-        }
-    }
-    files
+    let files = bench::disk::files(directory).unwrap();
+    files.into_iter().map(|(path, _)| path).collect()
 }
 
 fn bytes(directory: &Path) -> u64 {
     let pages = |path: &PathBuf| fs::metadata(path).unwrap().len().next_multiple_of(4096);
     files(directory).iter().map(pages).sum()
-}
-
-async fn until_output(cluster: &Cluster, words: &str) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !cluster.output(0).contains(words) {
-        assert!(Instant::now() < deadline, "{}", cluster.log_tails());
-        sleep(Duration::from_millis(20)).await;
-    }
 }
 
 /// Rewrites the volume on a disk with little free space, and starts the new member.
@@ -119,31 +95,26 @@ async fn rewritten(cluster: &mut Cluster, prepared: &Path, is_too_small: bool) {
         .args(["small-disk", &(bytes(prepared) + ROOM_BYTES).to_string()])
         .args([&volume, prepared, &go])
         .arg(format!("--rewrite-from={from}"));
-    cluster.start_within(0, NEW, &mut command);
+    cluster.members[0].id = NEW;
+    cluster.start_within(0, &mut command);
     if is_too_small {
-        until_output(cluster, "everything is as before").await;
-        let output = cluster.output(0);
+        cluster.until_logged(0, "everything is as before").await;
+        let output = cluster.log(0);
         assert!(output.contains("has no space for a second directory"));
         assert!(output.contains("ended with code 74"));
     }
-    cluster.until(0, |status| status.raft.is_some()).await;
+    cluster.until_raft(0, |_| true).await;
     fs::write(&go, "").unwrap();
-    let status = cluster.until(0, |status| status.ready).await;
+    let status = cluster.until_ready(0).await;
     assert!(status.raft.unwrap().leads);
     let client = cluster.client(&[0]).with_deadline(TIMEOUT);
     for number in 0..TASKS {
-        let get = v1::GetRequest {
-            namespace: "shop".into(),
-            id: id(number),
-            view: v1::View::Full.into(),
-            ..Default::default()
-        };
-        let task = client.get(get).await;
+        let task = client.get(get(&id(number))).await;
         let task = task.unwrap_or_else(|error| panic!("{error}\n{}", cluster.log_tails()));
         assert!(task.payload[..] == payload(number), "task {number}");
     }
     // Only the process and its children see the mounted disk.
-    let root = PathBuf::from(format!("/proc/{}/root", cluster.members[0].child.id()));
+    let root = PathBuf::from(format!("/proc/{}/root", cluster.pids()[0]));
     let inside = root.join(volume.strip_prefix("/").unwrap());
     assert!(!inside.join("store-1").exists());
     let segments = files(&inside.join("store-2/log"));
@@ -160,7 +131,7 @@ async fn redundant_data_is_removed_to_fit_the_new_directory() {
     rewritten(&mut cluster, &prepared, false).await;
     assert!(
         cluster
-            .output(0)
+            .log(0)
             .contains("deleting files that can be rebuilt")
     );
 }

@@ -6,8 +6,7 @@ use serde_json::{Value, json};
 use taskstore_api::tls::sha256_hex;
 
 use crate::access_file::{ask, begin, token};
-use crate::command_line::Store;
-use crate::records::send;
+use crate::support::Store;
 
 const ALL: [&str; 4] = ["Create", "Work", "Read", "Manage"];
 
@@ -60,7 +59,7 @@ impl Client<'_> {
                 "authorization: AWS4-HMAC-SHA256 Credential={caller}/{scope}, SignedHeaders=host, Signature={signature}"
             ),
         ];
-        let response = send(store, "POST", "/n", &headers, body.as_bytes());
+        let response = store.send("POST", "/n", &headers, body.as_bytes());
         (response.status, response.json())
     }
 

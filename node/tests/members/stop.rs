@@ -3,47 +3,34 @@
 
 use std::sync::Arc;
 
-use member::config::Ports;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
+use cluster::SERVER_NAME;
+use rustls::pki_types::ServerName;
 use taskstore_api::v1;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use crate::harness::{Cluster, SERVER_NAME, TIMEOUT};
 use crate::removed::set_voters;
+use crate::support::{Cluster, TIMEOUT};
 
 const TASKS: &str = "/v1/namespaces/shop/queues/mail/tasks";
 
-/// Sends a request and returns the whole response. The member closes the connection after it, whether or not the
-/// request asked for that.
-async fn ask(mut stream: impl AsyncRead + AsyncWrite + Unpin, request: &str) -> String {
-    stream.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    answer
-}
-
-/// Posts a request over a connection of its own.
+/// Posts a request over a connection of its own, and returns the whole response. The member must close the connection
+/// after it, although the request does not ask for that.
 async fn post(cluster: &Cluster, index: usize, path: &str, body: &str) -> String {
-    let mut trusted = RootCertStore::empty();
-    let ca = CertificateDer::from_pem_slice(cluster.authority.ca_pem().as_bytes());
-    trusted.add(ca.unwrap()).unwrap();
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let config = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .unwrap()
-        .with_root_certificates(trusted)
-        .with_no_client_auth();
-    let socket = TcpStream::connect(cluster.members[index].client_address()).await;
+    let endpoints = cluster.endpoints(&[index]);
+    let mut config = endpoints.trust.client_config().unwrap().unwrap();
+    config.alpn_protocols.clear();
+    let socket = TcpStream::connect(&endpoints.addresses[0]).await;
     let name = ServerName::try_from(SERVER_NAME).unwrap();
     let stream = TlsConnector::from(Arc::new(config)).connect(name, socket.unwrap());
     let length = body.len();
     let request =
         format!("POST {path} HTTP/1.1\r\nhost: x\r\ncontent-length: {length}\r\n\r\n{body}");
-    ask(stream.await.unwrap(), &request).await
+    let (mut stream, mut response) = (stream.await.unwrap(), String::new());
+    stream.write_all(request.as_bytes()).await.unwrap();
+    stream.read_to_string(&mut response).await.unwrap();
+    response
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -54,16 +41,8 @@ async fn a_stopping_member_keeps_serving_until_clients_are_routed_elsewhere() {
     // The delay is longer than the test, so everything that is served before the second signal is served
     // within it.
     cluster.start_with(stopping, &["--shutdown-delay-ms=600000".into()]);
-    cluster.until(stopping, |status| status.ready).await;
-    let leader = cluster.leader().await;
-    if leader != stopping {
-        let request = v1::TransferLeaderRequest {
-            to: cluster.members[stopping].id,
-            expected_term: 0,
-        };
-        let handed = cluster.admin(leader).await.transfer_leader(request).await;
-        handed.unwrap_or_else(|error| panic!("{error}\n{}", cluster.log_tails()));
-    }
+    cluster.until_ready(stopping).await;
+    cluster.make_leader(stopping).await;
     let claim = format!("{TASKS}:claim");
     let wait = r#"{"wait_ms": 60000}"#;
     let (parked, ()) = tokio::join!(post(&cluster, stopping, &claim, wait), async {
@@ -79,9 +58,8 @@ async fn a_stopping_member_keeps_serving_until_clients_are_routed_elsewhere() {
     };
     let status = cluster.until(stopping, led_by_another).await;
     assert_eq!(status.phase(), v1::MemberPhase::Stopping);
-    let health = (cluster.members[stopping].address, Ports::default().health);
-    let probe = "GET /ready HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n";
-    let ready = ask(TcpStream::connect(health).await.unwrap(), probe).await;
+    let ready = cluster.probe(stopping, "/ready").await;
+    let ready = ready.unwrap_err().to_string();
     assert!(ready.starts_with("HTTP/1.1 503"), "{ready}");
 
     // Each response announces that the connection closes, and then it does.
@@ -96,7 +74,7 @@ async fn a_stopping_member_keeps_serving_until_clients_are_routed_elsewhere() {
     assert_eq!(cluster.exit(stopping, TIMEOUT).await.code(), Some(0));
 
     cluster.start_with(stopping, &["--shutdown-delay-ms=100".into()]);
-    cluster.until(stopping, |status| status.ready).await;
+    cluster.until_ready(stopping).await;
     cluster.terminate(stopping);
     assert_eq!(cluster.exit(stopping, TIMEOUT).await.code(), Some(0));
 }
@@ -109,14 +87,9 @@ async fn a_removed_member_keeps_serving_until_clients_are_routed_elsewhere() {
     let (removed, next) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.kill(removed);
     cluster.start_with(removed, &["--shutdown-delay-ms=600000".into()]);
-    cluster.until(removed, |status| status.ready).await;
+    cluster.until_ready(removed).await;
     set_voters(&cluster, leader, &[leader, next]).await;
-    let to_next = v1::TransferLeaderRequest {
-        to: cluster.members[next].id,
-        expected_term: 0,
-    };
-    let handed = cluster.admin(leader).await.transfer_leader(to_next).await;
-    handed.unwrap_or_else(|error| panic!("{error}\n{}", cluster.log_tails()));
+    cluster.make_leader(next).await;
     // A request that arrived before the shutdown began is served during it.
     let (waited, ()) = tokio::join!(
         post(&cluster, removed, TASKS, r#"{"id": "early"}"#),
@@ -135,7 +108,7 @@ async fn a_member_without_others_does_not_wait_for_them() {
     let mut cluster = Cluster::serving(1).await;
     cluster.kill(0);
     cluster.start_with(0, &["--shutdown-delay-ms=600000".into()]);
-    cluster.until(0, |status| status.ready).await;
+    cluster.until_ready(0).await;
     cluster.terminate(0);
     assert_eq!(cluster.exit(0, TIMEOUT).await.code(), Some(0));
 }

@@ -4,10 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::future::join_all;
-use taskstore_api::{TaskStoreClient, v1};
+use taskstore_api::TaskStoreClient;
 
-use crate::harness::{Cluster, TIMEOUT};
-use crate::tasks::{claim_one, create};
+use crate::support::{Cluster, TIMEOUT, complete_one, create, stats};
 
 const TASKS: usize = 32;
 
@@ -19,11 +18,7 @@ async fn work(client: TaskStoreClient, name: usize, is_over: Arc<AtomicBool>) ->
             .create(create(&format!("{name}-{done}")))
             .await
             .unwrap();
-        let complete = v1::CompleteRequest {
-            lease: Some(claim_one(&client).await),
-            result: Default::default(),
-        };
-        client.complete(complete).await.unwrap();
+        complete_one(&client).await;
         done += 1;
     }
     done
@@ -40,10 +35,10 @@ async fn calls_that_share_a_stream_outlive_the_stop_and_the_death_of_each_member
         cluster.terminate(index);
         assert_eq!(cluster.exit(index, TIMEOUT).await.code(), Some(0));
         cluster.start(index);
-        cluster.until(index, |status| status.ready).await;
+        cluster.until_ready(index).await;
         cluster.kill(index);
         cluster.start(index);
-        cluster.until(index, |status| status.ready).await;
+        cluster.until_ready(index).await;
     }
     is_over.store(true, Ordering::Relaxed);
     let done: Vec<usize> = join_all(working)
@@ -52,12 +47,7 @@ async fn calls_that_share_a_stream_outlive_the_stop_and_the_death_of_each_member
         .map(Result::unwrap)
         .collect();
     assert!(done.iter().all(|done| *done > 0), "{done:?}");
-    let stats = v1::QueueStatsRequest {
-        namespace: "shop".into(),
-        queue: "mail".into(),
-        ..Default::default()
-    };
-    let stats = client.queue_stats(stats).await.unwrap();
+    let stats = stats(&client).await;
     let left = (stats.available, stats.running, stats.completed);
     assert_eq!(left, (0, 0, done.iter().sum::<usize>() as u64));
 }

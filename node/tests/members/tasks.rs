@@ -1,68 +1,26 @@
 //! Tests the life of a task, through a follower and through the leader.
 
+use load::clients::cpu_time;
 use taskstore_api::{TaskStoreClient, v1};
 
-use crate::harness::Cluster;
-
-pub fn create(id: &str) -> v1::CreateRequest {
-    let task = v1::NewTask {
-        id: id.into(),
-        payload: "work".into(),
-        ..Default::default()
-    };
-    v1::CreateRequest {
-        namespace: "shop".into(),
-        queue: "mail".into(),
-        task: Some(task),
-    }
-}
-
-pub fn claim(wait_ms: u64) -> v1::ClaimRequest {
-    v1::ClaimRequest {
-        namespace: "shop".into(),
-        queues: vec!["mail".into()],
-        tasks_max: 1,
-        wait_ms,
-        ..Default::default()
-    }
-}
-
-pub async fn claim_one(client: &TaskStoreClient) -> v1::Lease {
-    let claimed = client.claim(claim(30_000)).await.unwrap().tasks.remove(0);
-    let task = claimed.task.unwrap();
-    v1::Lease {
-        namespace: task.namespace,
-        id: task.id,
-        lease_token: claimed.lease_token,
-        ..Default::default()
-    }
-}
+use crate::support::{Cluster, claim, claim_for, claim_one, complete, complete_one, create, get};
 
 async fn live(client: &TaskStoreClient, id: &str) {
     client.create(create(id)).await.unwrap();
     assert!(client.create(create(id)).await.unwrap().existed);
     let lease = claim_one(client).await;
-    client
-        .extend(v1::ExtendRequest {
-            lease: Some(lease.clone()),
-            lease_ms: 60_000,
-            ..Default::default()
-        })
-        .await
-        .unwrap();
-    client
-        .release(v1::ReleaseRequest {
-            lease: Some(lease.clone()),
-            ..Default::default()
-        })
-        .await
-        .unwrap();
-    let stale = client
-        .complete(v1::CompleteRequest {
-            lease: Some(lease),
-            result: Default::default(),
-        })
-        .await;
+    let extend = v1::ExtendRequest {
+        lease: Some(lease.clone()),
+        lease_ms: 60_000,
+        ..Default::default()
+    };
+    client.extend(extend).await.unwrap();
+    let release = v1::ReleaseRequest {
+        lease: Some(lease.clone()),
+        ..Default::default()
+    };
+    client.release(release).await.unwrap();
+    let stale = client.complete(complete(lease)).await;
     assert!(
         stale.unwrap_err().is_lease_lost(),
         "a released lease settles nothing"
@@ -75,18 +33,8 @@ async fn live(client: &TaskStoreClient, id: &str) {
         discard: false,
     };
     client.fail(fail).await.unwrap();
-    let done = v1::CompleteRequest {
-        lease: Some(claim_one(client).await),
-        result: "sent".into(),
-    };
-    client.complete(done).await.unwrap();
-    let get = v1::GetRequest {
-        namespace: "shop".into(),
-        id: id.into(),
-        view: v1::View::Full.into(),
-        ..Default::default()
-    };
-    let task = client.get(get).await.unwrap();
+    complete_one(client).await;
+    let task = client.get(get(id)).await.unwrap();
     assert_eq!(
         (task.state(), &task.result[..]),
         (v1::TaskState::Completed, &b"sent"[..])
@@ -103,7 +51,7 @@ async fn a_task_lives_through_a_follower_and_the_leader_and_an_idle_wait_writes_
     );
     live(&to_leader, "a").await;
     live(&to_follower, "b").await;
-    let index = cluster.status(leader).await.raft.unwrap().last_log_index;
+    let index = cluster.raft(leader).await.last_log_index;
     assert!(
         to_follower
             .claim(claim(1_500))
@@ -113,7 +61,7 @@ async fn a_task_lives_through_a_follower_and_the_leader_and_an_idle_wait_writes_
             .is_empty()
     );
     assert_eq!(
-        cluster.status(leader).await.raft.unwrap().last_log_index,
+        cluster.raft(leader).await.last_log_index,
         index,
         "an idle wait wrote"
     );
@@ -127,11 +75,7 @@ async fn no_lease_expires_while_the_leader_has_no_quorum() {
     let leader = cluster.leader().await;
     let client = cluster.client(&[leader]);
     client.create(create("a")).await.unwrap();
-    let claim = v1::ClaimRequest {
-        lease_ms: 5_000,
-        ..claim(30_000)
-    };
-    let claimed = client.claim(claim).await.unwrap().tasks.remove(0);
+    let lease = claim_for(&client, 5_000).await;
     let followers = [(leader + 1) % 3, (leader + 2) % 3];
     for follower in followers {
         cluster.kill(follower);
@@ -139,40 +83,19 @@ async fn no_lease_expires_while_the_leader_has_no_quorum() {
     // This test needs real time to pass: more than the lease.
     tokio::time::sleep(std::time::Duration::from_secs(7)).await;
     cluster.start(followers[0]);
-    let done = v1::CompleteRequest {
-        lease: Some(v1::Lease {
-            namespace: "shop".into(),
-            id: "a".into(),
-            lease_token: claimed.lease_token,
-            ..Default::default()
-        }),
-        result: "sent".into(),
-    };
-    client.complete(done).await.unwrap();
-}
-
-/// Returns the CPU time that a process has used so far, in clock ticks of 10 ms.
-fn ticks(pid: u32) -> u64 {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
-    let after_name = stat.rsplit(')').next().unwrap();
-    let fields: Vec<&str> = after_name.split_whitespace().collect();
-    fields[11].parse::<u64>().unwrap() + fields[12].parse::<u64>().unwrap()
+    client.complete(complete(lease)).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_idle_member_uses_almost_no_cpu() {
     let cluster = Cluster::serving(3).await;
-    let pids: Vec<u32> = cluster
-        .members
-        .iter()
-        .map(|member| member.child.id())
-        .collect();
-    let before: Vec<u64> = pids.iter().map(|pid| ticks(*pid)).collect();
+    let pids = cluster.pids();
+    let before: Vec<_> = pids.iter().map(|pid| cpu_time(&[*pid])).collect();
     // This test needs real time to pass: a second of rest.
     tokio::time::sleep(std::time::Duration::from_secs(1)).await;
     for (pid, before) in pids.into_iter().zip(before) {
-        let spent = ticks(pid) - before;
-        assert!(spent < 30, "an idle member took {spent} % of a processor");
+        let spent = cpu_time(&[pid]) - before;
+        assert!(spent.as_millis() < 300, "an idle member used {spent:?}");
     }
 }
 
@@ -194,10 +117,5 @@ async fn a_transaction_reports_progress() {
         .send()
         .await
         .unwrap();
-    let get = v1::GetRequest {
-        namespace: "shop".into(),
-        id: "a".into(),
-        ..Default::default()
-    };
-    assert_eq!(client.call(get).await.unwrap().progress, "page 7");
+    assert_eq!(client.call(get("a")).await.unwrap().progress, "page 7");
 }

@@ -4,20 +4,15 @@ use opentelemetry::Context;
 use opentelemetry::trace::{
     FutureExt, SpanContext, SpanId, TraceContextExt, TraceFlags, TraceId, TraceState,
 };
-use taskstore_api::{Endpoints, TaskStoreClient, Trust, Worker};
+use taskstore_api::Worker;
 use tokio::sync::mpsc;
 
-use crate::command_line::Store;
-use crate::tasks::create;
+use crate::support::{Store, create};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_task_and_the_one_that_its_worker_creates_share_a_trace() {
     let store = Store::start();
-    let endpoints = Endpoints {
-        addresses: vec![store.address.clone()],
-        trust: Trust::Plain,
-    };
-    let client = TaskStoreClient::connect(&endpoints).unwrap();
+    let client = store.client();
     let (trace, span) = (TraceId::from(7), SpanId::from(9));
     let state = TraceState::default();
     let here = SpanContext::new(trace, span, TraceFlags::SAMPLED, false, state);

@@ -1,6 +1,5 @@
 //! Tests a rolling update under load, from an earlier release to this one.
 
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,9 +10,8 @@ use storage::version::feature_level_known;
 use taskstore_api::v1;
 use uuid::Uuid;
 
-use crate::crashes::stats;
-use crate::harness::{Cluster, TIMEOUT};
-use crate::levels::{hand_over, raise};
+use crate::levels::until_peers_support;
+use crate::support::{Cluster, TIMEOUT, totals};
 
 const PACE: Pace = Pace {
     producer_rest: Duration::ZERO,
@@ -47,14 +45,11 @@ impl Job for Mixed {
 }
 
 /// Lets each member lead until more tasks are completed.
-async fn each_leads(cluster: &Cluster, work: &Work) {
-    let mut progress = work.ledger.progress.subscribe();
+async fn each_leads(cluster: &Cluster, work: &mut Work) {
     for index in 0..3 {
-        hand_over(cluster, index).await;
-        let wanted = progress.borrow().completed + 30;
-        let more = progress.wait_for(|now| now.completed >= wanted);
-        let is_done = tokio::time::timeout(TIMEOUT, more).await.is_ok();
-        assert!(is_done, "the work stands still\n{}", cluster.log_tails());
+        cluster.make_leader(index).await;
+        let advanced = work.advance(30, TIMEOUT).await;
+        advanced.unwrap_or_else(|error| panic!("{error:#}\n{}", cluster.log_tails()));
     }
 }
 
@@ -65,9 +60,9 @@ async fn clients_without_a_token_keep_working_during_a_rolling_update() {
     let mut cluster = Cluster::blank(3);
     for index in 0..3 {
         cluster.kill(index);
-        cluster.start_program(index, Path::new(&earlier));
+        cluster.start_binary(index, &earlier);
     }
-    cluster.initialize().await;
+    cluster.bootstrap().await.unwrap();
     let queues = |cluster: &Cluster| {
         let queue = |first: usize| Queue {
             client: cluster
@@ -79,31 +74,27 @@ async fn clients_without_a_token_keep_working_during_a_rolling_update() {
         (0..3).map(queue).collect()
     };
     let mut work = Work::start(Arc::new(Mixed), PACE, queues(&cluster), queues(&cluster));
-    each_leads(&cluster, &work).await;
+    each_leads(&cluster, &mut work).await;
     for index in 0..3 {
         cluster.terminate(index);
         assert!(cluster.exit(index, TIMEOUT).await.success());
         cluster.start(index);
-        cluster.until(index, |status| status.ready).await;
-        each_leads(&cluster, &work).await;
+        cluster.until_ready(index).await;
+        each_leads(&cluster, &mut work).await;
     }
 
     let (leader, level) = (cluster.leader().await, feature_level_known());
-    let all_know = |status: &v1::MemberStatus| {
-        let peers = status.raft.iter().flat_map(|raft| &raft.peers);
-        peers.filter(|peer| peer.feature_level_max == level).count() == 2
-    };
-    let before = cluster.until(leader, all_know).await.raft.unwrap();
+    let before = until_peers_support(&cluster, leader, level).await;
     assert!(before.feature_level < level, "{earlier} is not earlier");
-    raise(&cluster, leader, level).await.unwrap();
-    each_leads(&cluster, &work).await;
+    cluster.raise_feature_level(leader, level).await.unwrap();
+    each_leads(&cluster, &mut work).await;
     work.finish().await.unwrap();
 
     assert_eq!(work.ledger.seen().completed_twice().count(), 0);
     let tasks = work.ledger.progress.borrow().created as u64;
     for index in 0..3 {
         // A leader serves reads from its own rows.
-        hand_over(&cluster, index).await;
-        assert_eq!(stats(&cluster.client(&[index])).await, (tasks, tasks));
+        cluster.make_leader(index).await;
+        assert_eq!(totals(&cluster.client(&[index])).await, (tasks, tasks));
     }
 }

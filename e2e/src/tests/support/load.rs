@@ -1,15 +1,14 @@
 //! Background load for a test, and its final check: no acknowledged task is lost, and none is settled twice.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use jiff::Timestamp;
+use load::echo::{self, Echo};
 use load::ledger::{Call, Progress};
 use load::queue::Queue;
-use load::work::{Job, Pace, Work};
-use std::collections::BTreeMap;
+use load::work::{Pace, Work};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use taskstore_api::{Endpoints, TaskStoreClient, v1};
+use taskstore_api::{Endpoints, TaskStoreClient};
 use tokio::time::timeout;
 
 use crate::cluster::store::Store;
@@ -47,26 +46,6 @@ pub struct Ledger {
     namespace: String,
 }
 
-/// An endless series of numbered tasks. The result of each is its ID.
-#[derive(Default)]
-struct Numbers(AtomicU64);
-
-impl Job for Numbers {
-    fn next(&self) -> Vec<v1::NewTask> {
-        let id = self.0.fetch_add(1, Ordering::Relaxed).to_string();
-        vec![v1::NewTask {
-            payload: id.clone().into(),
-            id,
-            lease_ms: LEASE_MS,
-            ..Default::default()
-        }]
-    }
-
-    fn result(&self, task: &v1::Task) -> bytes::Bytes {
-        task.id.clone().into()
-    }
-}
-
 impl Load {
     /// Starts the load and waits for the first acknowledged task. `namespace` is a store namespace, which separates the
     /// loads of one test.
@@ -90,7 +69,7 @@ impl Load {
         let mut queues: Vec<Queue> = queues.collect();
         let workers = queues.split_off(PRODUCERS + 1);
         let queue = queues.remove(0);
-        let work = Work::start(Arc::new(Numbers::default()), PACE, queues, workers);
+        let work = Work::start(Arc::new(Echo::new(LEASE_MS)), PACE, queues, workers);
         let load = Self { work, queue };
         load.until(|now| now.created > 0)
             .await
@@ -166,76 +145,12 @@ impl Ledger {
 
     /// Checks that a store restored to `moment` has everything that was acknowledged before it.
     pub async fn check_until(&self, client: &TaskStoreClient, moment: Timestamp) -> Result<()> {
-        let held = held(&queue(client.clone(), &self.namespace)).await?;
-        let seen = self.ledger.seen();
-        let created = seen.created.iter();
-        let before = created.filter(|(_, at)| **at < moment);
-        let lost = missing(before.map(|(id, _)| id), &held);
-        ensure!(
-            lost.is_empty(),
-            "acknowledged before {moment} and lost: {lost:?}"
-        );
-        for (id, tokens) in &seen.completed {
-            let before = tokens.iter().filter(|(_, at)| **at < moment);
-            let before: Vec<_> = before.map(|(token, _)| *token).collect();
-            let kept = held.get(id).map(|task| (task.state(), task.lease_token));
-            let expected = before
-                .first()
-                .map(|token| (v1::TaskState::Completed, *token));
-            ensure!(
-                before.is_empty() || before.len() == 1 && kept == expected,
-                "{id} was settled under {before:?}, its row says {kept:?}"
-            );
-        }
-        Ok(())
+        let queue = queue(client.clone(), &self.namespace);
+        echo::check_until(&self.ledger, &queue, moment).await
     }
 
     /// Reads all tasks back and compares them with what was acknowledged.
     pub async fn check(&self, client: &TaskStoreClient) -> Result<()> {
-        let queue = queue(client.clone(), &self.namespace);
-        let (held, stats) = (held(&queue).await?, queue.stats().await?);
-        let seen = self.ledger.seen();
-        let lost = missing(seen.created.keys(), &held);
-        ensure!(lost.is_empty(), "acknowledged and lost: {lost:?}");
-        for (id, task) in &held {
-            ensure!(
-                task.state() == v1::TaskState::Completed && task.result == id.as_bytes(),
-                "{id} ended as {:?} with another result",
-                task.state()
-            );
-            ensure!(seen.created.contains_key(id), "nobody created {id}");
-        }
-        for (id, tokens) in &seen.completed {
-            let kept = held.get(id).map(|task| task.lease_token);
-            ensure!(
-                tokens.len() == 1 && tokens.keys().next() == kept.as_ref(),
-                "{id} was settled under {tokens:?}, its row says {kept:?}"
-            );
-        }
-        ensure!(
-            stats.completed_total == held.len() as u64 && stats.discarded_total == 0,
-            "{} tasks were completed {} times, {} discarded",
-            held.len(),
-            stats.completed_total,
-            stats.discarded_total
-        );
-        Ok(())
+        echo::check_finished(&self.ledger, &queue(client.clone(), &self.namespace)).await
     }
-}
-
-async fn held(queue: &Queue) -> Result<BTreeMap<String, v1::Task>> {
-    let mut held = BTreeMap::new();
-    for task in queue.tasks().await? {
-        let id = task.id.clone();
-        let is_new = held.insert(id.clone(), task).is_none();
-        ensure!(is_new, "{id} is listed twice");
-    }
-    Ok(held)
-}
-
-fn missing<'a>(
-    created: impl Iterator<Item = &'a String>,
-    held: &BTreeMap<String, v1::Task>,
-) -> Vec<&'a String> {
-    created.filter(|id| !held.contains_key(*id)).collect()
 }

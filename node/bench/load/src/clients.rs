@@ -189,7 +189,7 @@ async fn run(mut client: impl Client, phase: watch::Receiver<Phase>) -> Measured
 }
 
 /// Returns the user and system CPU time of these processes.
-fn cpu_time(processes: &[u32]) -> Duration {
+pub fn cpu_time(processes: &[u32]) -> Duration {
     const TICKS_PER_SECOND: u64 = 100;
     let ticks = |pid: &u32| {
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();

@@ -1,14 +1,14 @@
-//! The load generator behind the benchmarks, the e2e tests and the demo.
+//! The load generator of the benchmarks, the soak test, the member and e2e tests and the demo.
 //!
 //! - `clients`: runs closed-loop clients and measures throughput and latency.
 //! - `work`: producers and workers that keep going through failures, with a `ledger` of acknowledged writes.
 //! - `queue`: the API calls that both use.
-//! - `proxies`: network partitions between local members.
+//! - `echo`: a job for that work, and the checks that the store has lost nothing.
 //! - `build`: builds the binary to run.
 
 pub mod build;
 pub mod clients;
+pub mod echo;
 pub mod ledger;
-pub mod proxies;
 pub mod queue;
 pub mod work;

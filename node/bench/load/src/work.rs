@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use taskstore_api::v1;
 use tokio::sync::watch;
@@ -77,6 +77,17 @@ impl Work {
             end??;
         }
         Ok(())
+    }
+
+    /// Waits until this many more tasks are completed.
+    pub async fn advance(&mut self, tasks: usize, limit: Duration) -> Result<()> {
+        let mut progress = self.ledger.progress.subscribe();
+        let wanted = progress.borrow().completed + tasks;
+        let advanced = progress.wait_for(|now| now.completed >= wanted);
+        tokio::select! {
+            advanced = tokio::time::timeout(limit, advanced) => advanced.map(drop).context("the work is stuck"),
+            ended = self.done() => bail!("the work has ended: {ended:?}"),
+        }
     }
 
     /// Stops the producers and waits until the workers have drained the queue.

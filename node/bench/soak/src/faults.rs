@@ -3,12 +3,11 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use rustix::process::Signal;
+use cluster::{Bucket, Signal};
 use taskstore_api::v1;
 use tokio::time::{sleep, timeout};
 
-use crate::cluster::Cluster;
-use crate::maintenance::backups::Bucket;
+use crate::members::Cluster;
 use crate::schedule::{Fault, SLOTS, Step};
 use crate::store::{NAMESPACE, Store, unique_id};
 use crate::wait::{STALL_LIMIT, eventually};
@@ -28,31 +27,31 @@ pub async fn inject(
     let link = |distance: usize| (members[target], members[(target + distance) % SLOTS.len()]);
     match step.fault {
         Fault::Kill => {
-            cluster.kill(target).await?;
+            cluster.kill(target)?;
             sleep(hold).await;
             cluster.start(target)
         }
         Fault::Restart => {
             let began = Instant::now();
-            cluster.signal(target, Signal::TERM)?;
-            let exit = timeout(STALL_LIMIT, cluster.local.process(members[target]).wait());
-            let status = exit.await.context("the member ignored SIGTERM")??;
+            cluster.local.signal(members[target], Signal::TERM)?;
+            let exit = cluster.local.exit(members[target], STALL_LIMIT);
+            let status = exit.await.context("the member ignored SIGTERM")?;
             let is_expected = status.success() || began.elapsed() >= SHUTDOWN_TIMEOUT;
             ensure!(is_expected, "the member did not exit cleanly ({status})");
             cluster.start(target)
         }
         Fault::Pause => {
-            cluster.signal(target, Signal::STOP)?;
+            cluster.local.signal(members[target], Signal::STOP)?;
             sleep(hold).await;
-            cluster.signal(target, Signal::CONT)
+            cluster.local.signal(members[target], Signal::CONT)
         }
         Fault::Partition | Fault::PartialPartition => {
-            cluster.proxies.cut(match step.fault {
+            cluster.local.partition(match step.fault {
                 Fault::Partition => vec![link(1), link(2)],
                 _ => vec![link(1)],
             });
             sleep(hold).await;
-            cluster.proxies.cut(Vec::new());
+            cluster.local.partition(Vec::new());
             Ok(())
         }
         Fault::FullDisk => fill_disk(step, cluster, store).await,
@@ -62,7 +61,7 @@ pub async fn inject(
             bucket.toggle_outage()
         }
         Fault::Replace => {
-            cluster.kill(target).await?;
+            cluster.kill(target)?;
             sleep(hold).await;
             cluster.replace(target).await?;
             store.reconnect(&cluster.endpoints())
@@ -90,10 +89,7 @@ async fn fill_disk(step: Step, cluster: &Cluster, store: &Store) -> Result<()> {
         }
     };
     eventually("creates to be rejected", rejected).await?;
-    let snapshot = async {
-        let mut admin = cluster.admin(step.target).await?;
-        anyhow::Ok(admin.snapshot(v1::SnapshotRequest {}).await?)
-    };
+    let snapshot = cluster.local.snapshot(cluster.members[step.target]);
     // Whether it fits depends on what the member can delete.
     let _ = tokio::join!(timeout(step.hold, snapshot), sleep(step.hold));
     volume.expand()

@@ -2,16 +2,16 @@
 //! and that its resource usage stays flat.
 //!
 //! ```text
-//! schedule ─▶ faults, maintenance ─▶ cluster ◀─ store ◀─ workload ─▶ verdict::audit
+//! schedule ─▶ faults, maintenance ─▶ members ◀─ store ◀─ workload ─▶ verdict::audit
 //!                                       └─▶ sampler ─▶ journal ─▶ verdict::growth ─▶ report
 //! ```
 //!
 //! `run` drives all of them. `schedule` and `verdict` are pure. `plant` causes failures, to test the test.
 
-mod cluster;
 mod faults;
 mod journal;
 mod maintenance;
+mod members;
 mod plant;
 mod plot;
 mod report;

@@ -9,8 +9,8 @@ use derive_more::Display;
 use taskstore_api::v1;
 use tokio::process::Command;
 
-use crate::cluster::Cluster;
 use crate::journal::{Counter, Journal};
+use crate::members::Cluster;
 use crate::schedule::SLOTS;
 use crate::wait::eventually;
 use crate::workload::Workload;
@@ -47,7 +47,7 @@ pub async fn leak(workload: Workload<'_>, run: Duration) -> Result<()> {
 pub async fn lose_writes(cluster: &mut Cluster, journal: &Journal) -> Result<()> {
     let volumes = cluster.volumes.borrow().clone();
     let transactions = || journal.history.borrow().count(Counter::Transactions);
-    kill_all(cluster).await?;
+    kill_all(cluster)?;
     for volume in &volumes {
         let mut copy = Command::new("cp");
         copy.arg("-a").arg(volume).arg(volume.with_extension("old"));
@@ -61,7 +61,7 @@ pub async fn lose_writes(cluster: &mut Cluster, journal: &Journal) -> Result<()>
         Ok(())
     };
     eventually("more transactions", acknowledged).await?;
-    kill_all(cluster).await?;
+    kill_all(cluster)?;
     for volume in &volumes {
         fs::remove_dir_all(volume)?;
         fs::rename(volume.with_extension("old"), volume)?;
@@ -70,11 +70,8 @@ pub async fn lose_writes(cluster: &mut Cluster, journal: &Journal) -> Result<()>
     start_all(cluster).await
 }
 
-async fn kill_all(cluster: &mut Cluster) -> Result<()> {
-    for slot in SLOTS {
-        cluster.kill(slot).await?;
-    }
-    Ok(())
+fn kill_all(cluster: &mut Cluster) -> Result<()> {
+    SLOTS.into_iter().try_for_each(|slot| cluster.kill(slot))
 }
 
 async fn start_all(cluster: &mut Cluster) -> Result<()> {

@@ -6,14 +6,15 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use tempfile::TempDir;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::Cluster;
 use crate::journal::{Counter, Injected, Journal};
 use crate::maintenance::access::Access;
-use crate::maintenance::backups::Bucket;
+use crate::maintenance::backups::Backups;
+use crate::members::Cluster;
 use crate::plant::{self, Plant};
 use crate::sampler::Sampler;
 use crate::schedule::{self, Fault, LONG_LIVED, Step};
@@ -36,7 +37,7 @@ pub async fn run(
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let parent = std::path::absolute(&options.dir)?;
-    let dir = tempfile::TempDir::with_prefix_in("taskstore-soak-", &parent)
+    let dir = TempDir::with_prefix_in("taskstore-soak-", &parent)
         .with_context(|| format!("cannot use --dir {}", parent.display()))?;
     let small_volume = SmallVolume::mount(dir.path().join("small"));
     if let Err(error) = &small_volume {
@@ -44,11 +45,11 @@ pub async fn run(
         unavailable.insert(Fault::FullDisk, format!("{error:#}"));
     }
     let access = Access::create(dir.path().join("tokens"))?;
-    let bucket = Bucket::create(dir.path(), binary.clone())?;
-    let members = dir.path().join("members");
+    let backups = Backups::create(dir.path())?;
+    let members = TempDir::with_prefix_in("members-", &dir)?;
     let mut driver = Driver {
         cluster: Cluster::new(binary, members, &access.tokens_dir, small_volume.ok())?,
-        bucket,
+        backups,
         access,
         options,
         journal,
@@ -66,7 +67,7 @@ pub async fn run(
 
 struct Driver<'a> {
     cluster: Cluster,
-    bucket: Bucket,
+    backups: Backups,
     access: Access,
     options: &'a Options,
     journal: &'a Journal,
@@ -79,7 +80,7 @@ impl Driver<'_> {
         let token_file = self.access.workload_token_file();
         let store = &Store::connect(&self.cluster.endpoints(), token_file)?;
         self.access.set(&self.cluster, store, false).await?;
-        self.bucket.until_shipped(&self.cluster).await?;
+        self.backups.until_shipped(&self.cluster).await?;
         journal.say("three members are ready");
 
         let stop = &CancellationToken::new();
@@ -89,9 +90,9 @@ impl Driver<'_> {
             stop,
         };
         let sampler = Sampler {
-            pid: self.cluster.pid(LONG_LIVED)?,
+            pid: self.cluster.local.process(LONG_LIVED)?.pid(),
             volumes: self.cluster.volumes.subscribe(),
-            bucket: self.bucket.path.clone(),
+            bucket: self.backups.bucket.path(),
         };
         let mut parts: FuturesUnordered<_> = workload.parts().into_iter().collect();
         parts.push(sampler.run(journal, stop).boxed_local());
@@ -163,12 +164,12 @@ impl Driver<'_> {
             _ if target == leader => format!("{fault}: {}, the leader", self.cluster.name(target)),
             _ => format!("{fault}: {}", self.cluster.name(target)),
         });
-        faults::inject(step, &mut self.cluster, &self.bucket, store).await?;
+        faults::inject(step, &mut self.cluster, &self.backups.bucket, store).await?;
         self.check_members().await?;
         let to = self.journal.elapsed();
         let injected = Injected { fault, from, to };
         self.journal.history.borrow_mut().faults.push(injected);
-        self.bucket.request_shipping(&self.cluster).await
+        self.backups.request_shipping(&self.cluster).await
     }
 
     async fn check_members(&mut self) -> Result<()> {
@@ -181,7 +182,7 @@ impl Driver<'_> {
     async fn maintain(&mut self, store: &Store) -> Result<()> {
         self.journal.say("backup, restore test and access rules");
         let (cluster, journal) = (&self.cluster, self.journal);
-        self.bucket.back_up_and_restore(cluster, journal).await?;
+        self.backups.back_up_and_restore(cluster, journal).await?;
         for guest_may_read in [true, false] {
             self.access.set(cluster, store, guest_may_read).await?;
             journal.count(Counter::AccessChanges, 1);

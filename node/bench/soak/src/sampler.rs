@@ -1,6 +1,5 @@
 //! Measures resource usage and latency at a fixed interval, and prints the progress.
 
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -94,7 +93,5 @@ impl Sampler {
 
 /// Returns `None` while a fault has taken the directory away.
 fn allocated_mib(dir: &Path) -> Option<f64> {
-    let files = bench::disk::files(dir).ok()?;
-    let blocks: u64 = files.iter().map(|(_, metadata)| metadata.blocks()).sum();
-    Some(blocks as f64 * 512.0 / MIB)
+    Some(bench::disk::allocated_bytes(dir).ok()? as f64 / MIB)
 }

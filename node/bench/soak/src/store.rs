@@ -2,14 +2,16 @@
 
 use std::cell::RefCell;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::Result;
 use taskstore_api::{CallError, Endpoints, Method, TaskStoreClient};
 use tokio::time::{Instant, sleep};
 
-use crate::wait::{POLL_INTERVAL, STALL_LIMIT};
+use crate::wait::STALL_LIMIT;
 
 pub const NAMESPACE: &str = "soak";
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 pub struct Store {
     client: RefCell<TaskStoreClient>,
@@ -42,7 +44,7 @@ impl Store {
             let left = deadline.saturating_duration_since(Instant::now());
             let client = self.client().with_deadline(left);
             match client.call(request.clone()).await {
-                Err(error) if is_transient(&error) && !left.is_zero() => sleep(POLL_INTERVAL).await,
+                Err(error) if is_transient(&error) && !left.is_zero() => sleep(RETRY_DELAY).await,
                 result => return result,
             }
         }

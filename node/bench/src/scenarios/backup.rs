@@ -3,18 +3,19 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
+use cluster::Bucket;
+use tokio::process::Command;
 
 use super::{BACKGROUND_CLIENTS, Runner, WARM_UP};
-use crate::cluster::backup::run_on_bucket;
 use crate::disk::files;
 use crate::report::Report;
 use crate::scrape::{gauge_during, heartbeats_missed};
+use crate::usage;
 use crate::workload::Kind;
-use member::config::Ports;
 
 const UNSHIPPED: &str = "taskstore_log_unshipped_milliseconds";
 
@@ -32,11 +33,10 @@ impl Runner {
         let creates = self.load(Kind::Create, clients, 1).await?;
         let tasks = self.options.tasks;
         pending.fill(tasks).await?;
-        store.wait_idle().await?;
-        let bucket = self.options.bucket_dir.as_ref().unwrap_or(&self.dir);
-        let dir = TempDir(bucket.join(format!("taskstore-bucket-{}", std::process::id())));
-        let bucket = dir.0.as_path();
-        fs::create_dir_all(bucket)?;
+        usage::wait_idle(store).await?;
+        let parent = self.options.bucket_dir.as_deref().unwrap_or(self.dir());
+        fs::create_dir_all(parent)?;
+        let bucket = &Bucket::new_in(parent)?;
 
         let mut report = Report::new("backup", self.print);
         report.add("tasks", tasks);
@@ -44,28 +44,31 @@ impl Runner {
         report.add("fdatasync_per_second", fdatasync_per_second);
 
         let follower = store.follower().await?;
-        store.reset_peak_memory();
-        let idle = store.memory(follower)?.resident_bytes;
+        usage::reset_peak_memory(store);
+        let idle = usage::memory(store, follower)?.resident_bytes;
         let begin = Instant::now();
-        store.back_up(follower, bucket, "quiet").await?;
+        store.back_up(follower, bucket.backup("quiet")).await?;
         report.add("backup_seconds", begin.elapsed().as_secs_f64());
-        let peak = store.memory(follower)?.resident_bytes_max;
+        let peak = usage::memory(store, follower)?.resident_bytes_max;
         report.add("backup_memory_bytes", peak.saturating_sub(idle));
 
         report.add("backup_bytes", bytes(bucket)?);
-        report.add("copy_seconds", time_copy(bucket, &self.dir.join("copy"))?);
+        report.add(
+            "copy_seconds",
+            time_copy(&bucket.path(), &self.dir().join("copy"))?,
+        );
         let begin = Instant::now();
         run_on_bucket(&["backup", "test-restore"], bucket).await?;
         report.add("drill_seconds", begin.elapsed().as_secs_f64());
         report.add("restore_seconds", self.restore(bucket).await?);
 
-        let term = store.term().await?;
-        let addresses = store.addresses(Ports::default().health);
+        let term = async || anyhow::Ok(store.raft(store.leader().await?).await?.term);
+        let first_term = term().await?;
         let before = creates.run_for(time).await?;
-        let missed = heartbeats_missed(&addresses).await?;
-        let busy = store.back_up(follower, bucket, "busy");
+        let missed = heartbeats_missed(store).await?;
+        let busy = store.back_up(follower, bucket.backup("busy"));
         let (during, _, from) = creates.run_around(WARM_UP, busy).await?;
-        let missed = heartbeats_missed(&addresses).await? - missed;
+        let missed = heartbeats_missed(store).await? - missed;
         let after = creates.run_for(time).await?;
         let per_second = (before.per_second() + after.per_second()) / 2.0;
         let ratio = during.steps_per_second(from, during.ended) / per_second;
@@ -73,15 +76,13 @@ impl Runner {
         report.add("creates_during_backup_ratio", ratio);
         report.add("heartbeats_missed", missed);
 
-        let mut shipping = store.ship_log(follower, bucket).await?;
+        store.ship_committed(follower, bucket).await?;
         let shipped_before = bytes(bucket)?;
-        let address = &addresses[follower];
         let work = creates.run_for(time);
         // A disaster would lose the writes that are not shipped yet.
-        let (shipped, unshipped_ms_max) = gauge_during(address, UNSHIPPED, work).await?;
-        store.until_shipped(&mut shipping).await?;
+        let (shipped, unshipped_ms_max) = gauge_during(store, follower, UNSHIPPED, work).await?;
+        store.ship_committed(follower, bucket).await?;
         let shipped_bytes = bytes(bucket)? - shipped_before;
-        drop(shipping);
         let payload_bytes = shipped.tasks * self.options.payload_bytes as u64;
         let ratio = shipped_bytes as f64 / payload_bytes as f64;
         report.add("creates_while_shipping_per_second", shipped.per_second());
@@ -90,13 +91,13 @@ impl Runner {
         report.add("shipped_bytes", shipped_bytes);
         report.add("restore_with_log_seconds", self.restore(bucket).await?);
 
-        report.add("elections", store.term().await? - term);
+        report.add("elections", term().await? - first_term);
         report.print(self.options.json, &[before, during, after, shipped])
     }
 
     /// Returns the duration in seconds of a restore into a temporary directory.
-    async fn restore(&self, bucket: &Path) -> anyhow::Result<f64> {
-        let data_dir = self.dir.join("restored");
+    async fn restore(&self, bucket: &Bucket) -> anyhow::Result<f64> {
+        let data_dir = self.dir().join("restored");
         let path = data_dir.to_str().context("--dir is not UTF-8")?;
         let begin = Instant::now();
         run_on_bucket(&["restore", "--data-dir", path], bucket).await?;
@@ -106,13 +107,17 @@ impl Runner {
     }
 }
 
-/// Removed on drop.
-struct TempDir(PathBuf);
-
-impl Drop for TempDir {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
+/// Runs a `taskstore` command against the bucket.
+async fn run_on_bucket(arguments: &[&str], bucket: &Bucket) -> anyhow::Result<()> {
+    let mut command = Command::new(std::env::current_exe()?);
+    let output = command
+        .args(arguments)
+        .args(["--url", &bucket.url()])
+        .output()
+        .await?;
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{arguments:?} failed: {stderr}");
+    Ok(())
 }
 
 /// Returns the duration in seconds of a copy with fsync. Removes the copy.
@@ -129,6 +134,6 @@ fn time_copy(from: &Path, to: &Path) -> anyhow::Result<f64> {
     Ok(seconds)
 }
 
-fn bytes(dir: &Path) -> io::Result<u64> {
-    Ok(files(dir)?.iter().map(|(_, of)| of.len()).sum())
+fn bytes(bucket: &Bucket) -> io::Result<u64> {
+    Ok(files(&bucket.path())?.iter().map(|(_, of)| of.len()).sum())
 }

@@ -1,12 +1,12 @@
 //! A standby under load: its lag, memory and disk usage, then a switchover to it and a failover from it. Also a
 //! split under load.
 
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
+use cluster::{Bucket, Cluster, endpoints};
 use load::queue::Queue;
 use load::work::{Job, Pace, Work};
 use serde::Serialize;
@@ -15,8 +15,10 @@ use tokio::time::sleep;
 use uuid::Uuid;
 
 use super::Runner;
-use crate::cluster::LocalCluster;
+use crate::disk::allocated_bytes;
 use crate::report::Report;
+use crate::store::start_standby;
+use crate::usage;
 use crate::workload::{Kind, NAMESPACE};
 use limits::{LOG_BUDGET_BYTES, LOG_BUDGET_BYTES_MIN};
 use service::clock::now_ms;
@@ -32,6 +34,7 @@ const PACE: Pace = Pace {
 };
 const CALL_TIMEOUT: Duration = Duration::from_secs(120);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
+const DRAIN_MS: u64 = 30_000;
 const PARTS: u32 = 6;
 /// Just under two rounds of log shipping, so that the failover loses nearly the most that it can.
 const BEFORE_FAILOVER: Duration = Duration::from_millis(7_800);
@@ -63,16 +66,13 @@ struct Part {
 
 impl Runner {
     /// Fills the store, and lets it allow takeover. Returns it with its bucket.
-    async fn primary(&self, report: &mut Report) -> anyhow::Result<(&LocalCluster, PathBuf)> {
+    async fn primary(&self, report: &mut Report) -> anyhow::Result<(&Cluster, Bucket)> {
         let primary = self.store.as_ref().context("no store")?;
-        ensure!(!primary.has_rbac, "this scenario does not support --rbac");
-        let bucket = primary.dir.join("bucket");
-        std::fs::create_dir_all(&bucket)?;
+        ensure!(!self.options.rbac, "this scenario does not support --rbac");
+        let bucket = Bucket::new_in(primary.dir.path())?;
         let backlog = self.load(Kind::Cycle, 1, 1).await?;
         backlog.fill(self.options.tasks).await?;
-        primary
-            .allow_takeover(primary.follower().await?, &bucket)
-            .await?;
+        allow_takeover(primary, &bucket).await?;
         report.add("pending_tasks", self.options.tasks);
         report.add("payload_bytes", self.options.payload_bytes);
         Ok((primary, bucket))
@@ -82,10 +82,11 @@ impl Runner {
         let mut report = Report::new("standby", self.print);
         let (primary, bucket) = self.primary(&mut report).await?;
 
+        let follow = bucket.follow(&primary.id, &[]);
         // With the smallest log, this one takes snapshots even in a short run.
-        let sampled = primary.standby(&bucket, LOG_BUDGET_BYTES_MIN, &[]).await?;
-        let mut standby = primary.standby(&bucket, LOG_BUDGET_BYTES, &[]).await?;
-        let (work, queue) = self.work(NAMESPACE, &primary.endpoints_with(&standby))?;
+        let sampled = start_standby(primary, follow.clone(), LOG_BUDGET_BYTES_MIN).await?;
+        let mut standby = start_standby(primary, follow, LOG_BUDGET_BYTES).await?;
+        let (work, queue) = self.work(NAMESPACE, &endpoints(&[primary, &standby]))?;
         self.follow(primary, sampled, &work, &mut report).await?;
 
         let pause_ms = switch_over(&mut standby, &work).await?;
@@ -100,10 +101,10 @@ impl Runner {
     pub(super) async fn split(&mut self) -> anyhow::Result<()> {
         let mut report = Report::new("split", self.print);
         let (primary, bucket) = self.primary(&mut report).await?;
-        let standby = primary.standby(&bucket, LOG_BUDGET_BYTES, &[NAMESPACE]);
-        let mut standby = standby.await?;
-        let (moving, moved) = self.work(NAMESPACE, &primary.endpoints_with(&standby))?;
-        let (staying, stayed) = self.work("staying", &primary.endpoints().await?)?;
+        let follow = bucket.follow(&primary.id, &[NAMESPACE]);
+        let mut standby = start_standby(primary, follow, LOG_BUDGET_BYTES).await?;
+        let (moving, moved) = self.work(NAMESPACE, &endpoints(&[primary, &standby]))?;
+        let (staying, stayed) = self.work("staying", &primary.leader_first().await?)?;
         sleep(Duration::from_secs(self.options.seconds)).await;
 
         let gap_ms = || staying.ledger.take_gap().as_millis() as u64;
@@ -135,8 +136,8 @@ impl Runner {
 
     async fn follow(
         &self,
-        primary: &LocalCluster,
-        standby: LocalCluster,
+        primary: &Cluster,
+        mut standby: Cluster,
         work: &Work,
         report: &mut Report,
     ) -> anyhow::Result<()> {
@@ -147,13 +148,17 @@ impl Runner {
             while began.elapsed() < time * part / PARTS {
                 sleep(SAMPLE_INTERVAL).await;
                 // The primary was idle before the load began.
-                let applied_ms = standby.standby_status().await?.wall_time_ms.max(began_ms);
+                let applied_ms = standby
+                    .until_standby(|_| true)
+                    .await?
+                    .wall_time_ms
+                    .max(began_ms);
                 lag_ms_max = now_ms().saturating_sub(applied_ms).max(lag_ms_max);
             }
             parts.push(Part {
-                primary_resident_bytes: primary.memory(0)?.resident_bytes,
-                resident_bytes: standby.memory(0)?.resident_bytes,
-                disk_bytes: standby.standby_disk_bytes()?,
+                primary_resident_bytes: usage::memory(primary, 0)?.resident_bytes,
+                resident_bytes: usage::memory(&standby, 0)?.resident_bytes,
+                disk_bytes: allocated_bytes(&standby.data_dir(0))?,
             });
         }
         let completed = work.ledger.progress.borrow().completed;
@@ -168,19 +173,20 @@ impl Runner {
 
     async fn fail_over(
         &self,
-        mut primary: LocalCluster,
-        bucket: &Path,
+        mut primary: Cluster,
+        bucket: &Bucket,
         report: &mut Report,
     ) -> anyhow::Result<()> {
-        primary.allow_takeover(0, bucket).await?;
-        let mut standby = primary.standby(bucket, LOG_BUDGET_BYTES, &[]).await?;
-        let (mut work, queue) = self.work(NAMESPACE, &primary.endpoints_with(&standby))?;
+        allow_takeover(&primary, bucket).await?;
+        let follow = bucket.follow(&primary.id, &[]);
+        let mut standby = start_standby(&primary, follow, LOG_BUDGET_BYTES).await?;
+        let (mut work, queue) = self.work(NAMESPACE, &endpoints(&[&primary, &standby]))?;
         sleep(BEFORE_FAILOVER).await;
         let killed_ms = now_ms();
-        primary.kill(0).await?;
+        primary.kill(0);
         work.stop().await;
         let requested = Instant::now();
-        let facts = standby.promote(v1::Promotion::Failover).await?;
+        let facts = promote(&mut standby, v1::Promotion::Failover).await?;
         queue.create(Batches(Bytes::new()).next()).await?;
         report.add(
             "failover_serving_ms",
@@ -194,10 +200,29 @@ impl Runner {
     }
 }
 
+/// Also makes a follower ship the log, if there is one.
+async fn allow_takeover(primary: &Cluster, bucket: &Bucket) -> anyhow::Result<()> {
+    primary.set_takeover(Some(bucket.destination())).await?;
+    let shipper = primary.follower().await?;
+    primary.ship_committed(shipper, bucket).await.map(drop)
+}
+
+/// Returns once the new store is ready.
+async fn promote(
+    standby: &mut Cluster,
+    promotion: v1::Promotion,
+) -> anyhow::Result<v1::RestoredFacts> {
+    standby.promote(promotion, DRAIN_MS).await?;
+    let ended = standby.until_restore(|it| it.facts.is_some() || !it.problem.is_empty());
+    let problem = ended.await?.problem;
+    ensure!(problem.is_empty(), problem);
+    standby.serve_restored().await
+}
+
 /// Promotes the standby, and returns the longest pause in the work's writes in milliseconds.
-async fn switch_over(standby: &mut LocalCluster, work: &Work) -> anyhow::Result<u64> {
+async fn switch_over(standby: &mut Cluster, work: &Work) -> anyhow::Result<u64> {
     work.ledger.take_gap();
-    let facts = standby.promote(v1::Promotion::Switchover).await?;
+    let facts = promote(standby, v1::Promotion::Switchover).await?;
     ensure!(facts.lossless, "the primary was not sealed");
     let mut progress = work.ledger.progress.subscribe();
     let created = progress.borrow().created;

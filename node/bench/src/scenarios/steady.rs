@@ -1,12 +1,14 @@
-//! A soak test with a constant backlog. Memory and disk usage must be flat at the end.
+//! Reports throughput, memory and disk usage over time, with a constant backlog. It gives no verdict on growth:
+//! `cargo soak` does, with a paced load and short retention.
 
 use std::time::{Duration, Instant};
 
+use cluster::Cluster;
 use serde::Serialize;
 
 use super::{BACKGROUND_CLIENTS, Runner};
-use crate::cluster::LocalCluster;
 use crate::report::Report;
+use crate::usage;
 use crate::workload::Kind;
 
 const BACKLOG_TASKS: usize = 50_000;
@@ -64,11 +66,13 @@ impl Runner {
     }
 }
 
-fn sample(store: &LocalCluster) -> anyhow::Result<Part> {
+fn sample(store: &Cluster) -> anyhow::Result<Part> {
     let mut max = Part::default();
-    for index in 0..store.members() {
-        let disk = store.disk(index)?;
-        max.resident_bytes = max.resident_bytes.max(store.memory(index)?.resident_bytes);
+    for index in 0..store.members.len() {
+        let disk = usage::disk(store, index)?;
+        max.resident_bytes = max
+            .resident_bytes
+            .max(usage::memory(store, index)?.resident_bytes);
         max.disk_bytes = max.disk_bytes.max(disk.bytes());
     }
     Ok(max)

@@ -2,11 +2,13 @@
 
 use std::time::{Duration, Instant};
 
+use cluster::member_id;
 use hdrhistogram::Histogram;
 use serde_json::{Value, json};
 
 use super::{BACKGROUND_CLIENTS, Runner, WARM_UP, during, ms};
 use crate::report::Report;
+use crate::usage;
 use crate::workload::{Kind, Workload};
 
 /// Time for the members to become idle, before their baseline memory is measured.
@@ -28,8 +30,8 @@ impl Runner {
         let time = Duration::from_secs(self.options.seconds);
         tokio::time::sleep(IDLE).await;
         let follower = store.follower().await?;
-        let idle = store.memory(follower)?;
-        let written_before = store.written_bytes()?;
+        let idle = usage::memory(&store, follower)?;
+        let written_before = usage::written_bytes(&store)?;
 
         let begin = Instant::now();
         let retries = backlog.fill(tasks).await?;
@@ -38,9 +40,12 @@ impl Runner {
         report.add("loaded_per_second", tasks as f64 / load_seconds);
         report.add("refused_batches", retries);
         // The time from the last acknowledged task until nothing is left to write.
-        report.add("rest_seconds", store.wait_idle().await?.as_secs_f64());
-        let full = store.memory(follower)?;
-        let disk = store.disk(follower)?;
+        report.add(
+            "rest_seconds",
+            usage::wait_idle(&store).await?.as_secs_f64(),
+        );
+        let full = usage::memory(&store, follower)?;
+        let disk = usage::disk(&store, follower)?;
         let taken = full.resident_bytes.saturating_sub(idle.resident_bytes);
         report.add("memory_bytes_per_task", taken / tasks as u64);
         // Excludes the log, whose space is preallocated.
@@ -49,19 +54,20 @@ impl Runner {
         report.add("idle", idle);
         report.add("full", full);
         report.add("disk", disk);
-        let written = store.written_bytes()? - written_before;
-        let task_bytes = tasks * self.options.payload_bytes * store.members();
+        let written = usage::written_bytes(&store)? - written_before;
+        let task_bytes = tasks * self.options.payload_bytes * store.members.len();
         let ratio = written as f64 / task_bytes as f64;
         report.add("written_per_task_byte", ratio);
 
         // Restart after a crash: the time from process start to ready.
-        store.kill(follower).await?;
+        store.kill(follower);
         let begin = Instant::now();
-        store.restart(follower).await?;
+        store.start(follower)?;
+        store.until_ready(follower).await?;
         report.add("restart_ready_seconds", begin.elapsed().as_secs_f64());
-        report.add("restart_at_ready", store.memory(follower)?);
-        store.wait_idle().await?;
-        report.add("restart_at_rest", store.memory(follower)?);
+        report.add("restart_at_ready", usage::memory(&store, follower)?);
+        usage::wait_idle(&store).await?;
+        report.add("restart_at_rest", usage::memory(&store, follower)?);
 
         let claimer = Workload {
             kind: Kind::Claim,
@@ -85,8 +91,16 @@ impl Runner {
         let snapshot_seconds = total.as_secs_f64() / spans.len().max(1) as f64;
         report.add("cut_seconds", snapshot_seconds);
 
-        let learner = store.add_blank().await?;
-        let (sent, (), from) = creates.run_around(WARM_UP, store.catch_up(learner)).await?;
+        let learner = store.add(member_id(1, 4))?;
+        store.format(learner).await?;
+        // From a snapshot, or from the log if the leader still has all of it.
+        let catch_up = async {
+            store
+                .add_learners(store.leader().await?, &[learner])
+                .await?;
+            store.until_ready(learner).await
+        };
+        let (sent, _, from) = creates.run_around(WARM_UP, catch_up).await?;
         let span = (from, sent.ended);
         report.add("create_during_send", latency(&during(&sent, &[span])?));
         report.add("send_seconds", (span.1 - span.0).as_secs_f64());

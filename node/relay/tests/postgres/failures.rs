@@ -57,8 +57,10 @@ async fn tasks_equal_committed_rows_while_everything_is_killed() {
                 "both relays" => relays.fill_with(|| start(&postgres)),
                 "database" => postgres.restart().await,
                 _ => {
-                    let leader = members.kill_leader().await.unwrap();
-                    members.restart(leader).await.unwrap();
+                    let leader = members.leader().await.unwrap();
+                    members.kill(leader);
+                    members.start(leader).unwrap();
+                    members.until_ready(leader).await.unwrap();
                 }
             }
         }
@@ -119,7 +121,7 @@ async fn marks_survive_a_crash_of_a_database_that_commits_asynchronously() {
 #[ignore = "cargo verify outbox"]
 async fn resend_repeats_exactly_the_tasks_that_a_restore_lost() {
     let ((original, members), postgres) = (cluster().await, Postgres::start().await);
-    let bucket = tempfile::tempdir().unwrap();
+    let bucket = cluster::Bucket::new_in(&std::env::temp_dir()).unwrap();
     let relay = Relay::start(&postgres, &original, &[]);
     let mut rows = postgres.insert("mail", "'{}'", 20).await;
     postgres.until_drained().await;
@@ -128,15 +130,15 @@ async fn resend_repeats_exactly_the_tasks_that_a_restore_lost() {
     until("a backup has the tasks", async || {
         backups += 1;
         let name = format!("backup-{backups}");
-        let backup = members.back_up(0, bucket.path(), &name).await;
-        backup.is_ok_and(|facts| facts.tasks == 20)
+        let backup = members.back_up(0, bucket.backup(&name)).await;
+        backup.is_ok_and(|(_, facts)| facts.tasks == 20)
     })
     .await;
     let lost = postgres.insert("mail", "'{}'", 30).await;
     postgres.until_drained().await;
     drop((relay, members));
 
-    let store = Store::restored(bucket.path());
+    let store = Store::restored(&bucket);
     assert_eq!(store.ids("mail").await, BTreeSet::from_iter(rows.clone()));
     store.delete(rows).await;
     let _relay = Relay::start(&postgres, &store, &[]);

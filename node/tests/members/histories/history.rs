@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use super::call::{Call, Effect, Event, Outcome, Seen, Write};
 use super::search::{is_linearizable, shortest};
-use crate::harness::TIMEOUT;
+use crate::support::TIMEOUT;
 
 /// Records in use at a time.
 const RECORDS: usize = 4;

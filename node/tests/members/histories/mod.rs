@@ -12,7 +12,6 @@ mod call;
 mod clients;
 mod faults;
 mod history;
-mod proxies;
 mod register;
 mod search;
 mod takeover;
@@ -20,14 +19,14 @@ mod takeover;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::Network;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::harness::{Cluster, TIMEOUT};
+use crate::support::{Cluster, TIMEOUT};
 use clients::Client;
-use faults::{Fault, Faults};
+use faults::Fault;
 use history::History;
-use proxies::PROXY_PORT;
 
 const CLIENTS: usize = 8;
 /// How long clients try. Impatient ones leave writes of unknown outcome behind, and patient ones send theirs
@@ -44,9 +43,7 @@ async fn records_are_linearizable_while_members_are_killed_paused_and_cut_off() 
 }
 
 async fn run(mut rng: fastrand::Rng) -> String {
-    let cluster = Cluster::known_at(PROXY_PORT, 3);
-    let proxies = proxies::start(&cluster).await;
-    cluster.initialize().await;
+    let mut cluster = Cluster::serving_on(Network::Proxied, 3).await;
     let history = Arc::new(History::new());
     let (over, is_over) = watch::channel(false);
     let mut clients = JoinSet::new();
@@ -60,12 +57,11 @@ async fn run(mut rng: fastrand::Rng) -> String {
     }
     let store = cluster.client(&[0, 1, 2]).with_deadline(TIMEOUT);
     let mut last = Client::new(CLIENTS, store, &history, rng.fork());
-    let mut faults = Faults { cluster, proxies };
     let mut kinds = Fault::ALL;
     for _ in 0..trials::count(1, 3) {
         rng.shuffle(&mut kinds);
         for fault in kinds {
-            faults.happen(fault, &history, &mut rng).await;
+            fault.inject(&mut cluster, &history, &mut rng).await;
         }
     }
     over.send_replace(true);

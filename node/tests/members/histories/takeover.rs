@@ -9,21 +9,20 @@ use tokio::task::JoinSet;
 use super::DEADLINES;
 use super::clients::Client;
 use super::history::History;
-use crate::harness::{CLUSTER, TIMEOUT};
-use crate::standby::sites::{Bucket, Standby, connect};
+use crate::support::{Cluster, TIMEOUT, connect, new_bucket};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn records_are_linearizable_across_a_switchover() {
     let mut rng = fastrand::Rng::with_seed(trials::seed("--test members histories::takeover"));
-    let bucket = Bucket::new();
-    let primary = bucket.primary(1).await;
-    let mut standby = Standby::start("b", vec![bucket.follow(CLUSTER)]);
+    let bucket = new_bucket();
+    let primary = Cluster::primary(&bucket, 1).await;
+    let mut standby = Cluster::standby("b", &bucket, &[]);
     standby.until_following().await;
 
     let history = Arc::new(History::new());
     let (over, is_over) = watch::channel(false);
     let mut clients = JoinSet::new();
-    let both = [&primary, &standby.cluster];
+    let both = [&primary, &standby];
     // A client that knows only one site would notice if both served at once.
     for (number, sites) in [&both[..1], &both[1..], &both, &both]
         .into_iter()

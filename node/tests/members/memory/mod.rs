@@ -8,8 +8,7 @@ use taskstore_api::{CallError, TaskStoreClient, v1};
 use tokio::time::{Instant, sleep};
 
 use self::cgroup::Cgroup;
-use crate::harness::{Cluster, TIMEOUT};
-use crate::tasks::claim;
+use crate::support::{Cluster, TIMEOUT, claim, complete, lease_of, stats};
 
 /// The smallest limit in the manual's sizing table.
 const LIMIT_BYTES: u64 = 256 << 20;
@@ -35,15 +34,14 @@ impl LimitedCluster {
             limited.cluster.kill(index);
             limited.start(index, environment);
         }
-        limited.cluster.initialize().await;
+        limited.cluster.bootstrap().await.unwrap();
         limited
     }
 
     fn start(&mut self, index: usize, environment: &[(&str, &str)]) {
         let mut command = self.cgroups[index].command();
         command.envs(environment.iter().copied());
-        let id = self.cluster.members[index].id;
-        self.cluster.start_within(index, id, &mut command);
+        self.cluster.start_within(index, &mut command);
     }
 
     fn client(&self, indexes: &[usize]) -> TaskStoreClient {
@@ -117,28 +115,14 @@ async fn drain(client: &TaskStoreClient, mut left: usize) {
             .checked_sub(claimed.len())
             .expect("a rejected task ran");
         let settles = claimed.into_iter().map(|claimed| {
-            let complete = v1::CompleteRequest {
-                lease: Some(v1::Lease {
-                    namespace: "shop".into(),
-                    id: claimed.task.unwrap().id,
-                    lease_token: claimed.lease_token,
-                    ..Default::default()
-                }),
-                ..Default::default()
-            };
-            let action = Some(v1::settle::Action::Complete(complete));
+            let action = Some(v1::settle::Action::Complete(complete(lease_of(claimed))));
             v1::Settle { action }
         });
         let settles = settles.collect();
         let settled = client.call(v1::SettleBatchRequest { settles }).await;
         assert!(!settled.unwrap().results.is_empty());
     }
-    let request = v1::QueueStatsRequest {
-        namespace: "shop".into(),
-        queue: "mail".into(),
-        ..Default::default()
-    };
-    let stats = client.call(request).await.unwrap();
+    let stats = stats(client).await;
     assert_eq!((stats.available, stats.running), (0, 0));
 }
 
@@ -164,8 +148,7 @@ async fn a_full_store_rejects_creates_stays_up_and_recovers_when_drained() {
     fill_to(&client, &mut created, capacity + capacity * 9 / 10).await;
 
     // The old leader loads a full state, and the log has moved on so far that it needs a full snapshot too.
-    let status = limited.cluster.status(follower).await;
-    let applied = status.raft.unwrap().applied_index;
+    let applied = limited.cluster.raft(follower).await.applied_index;
     limited.start(leader, &[]);
     let has_caught_up = |status: &v1::MemberStatus| {
         let raft = status.raft.as_ref();

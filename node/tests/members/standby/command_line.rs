@@ -2,51 +2,24 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::time::Instant;
 
+use cluster::Bucket;
 use limits::{PAYLOAD_BYTES_MAX, PAYLOADS_FRESH_BYTES_MAX};
-use member::config::Ports;
-use raft::loopback::own_address;
-use taskstore_api::{Endpoints, TaskStoreClient, Trust, v1};
+use taskstore_api::{TaskStoreClient, v1};
 use tempfile::TempDir;
-use tokio::time::sleep;
 
-use super::sites::{Bucket, create_in};
-use crate::command_line::{Store, dev, run};
-use crate::harness::{POLL_INTERVAL, TIMEOUT};
-use crate::tasks::{claim, create};
+use crate::support::{
+    Store, TIMEOUT, claim, create, create_in, create_with, new_bucket, run_backup, run_restore,
+};
 
 fn start(dir: TempDir, bucket: &Bucket) -> (Store, TaskStoreClient) {
-    let ip = own_address().to_string();
-    let arguments = [
-        "--listen-ip",
-        &ip,
-        "--allow-takeover",
-        "--url",
-        &bucket.url(),
-    ];
-    let store = Store {
-        child: dev(dir.path(), &arguments),
-        dir,
-        address: format!("{ip}:{}", Ports::default().client),
-    };
-    let endpoints = Endpoints {
-        addresses: vec![store.address.clone()],
-        trust: Trust::Plain,
-    };
-    let client = TaskStoreClient::connect(&endpoints).unwrap();
-    (store, client.with_deadline(TIMEOUT))
+    let store = Store::spawn(dir, &["--allow-takeover", "--url", &bucket.url()]);
+    let client = store.client();
+    (store, client)
 }
 
-async fn until_backed_up(store: &Store, bucket: &Bucket) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !run("", &["backup", "list", "--url", &bucket.url()])
-        .out
-        .contains("chain-")
-    {
-        assert!(Instant::now() < deadline, "{}", store.log());
-        sleep(POLL_INTERVAL).await;
-    }
+fn until_backed_up(store: &Store, bucket: &Bucket) {
+    store.until(|| run_backup(bucket, &["list"]).out.contains("chain-"));
 }
 
 /// Sends a request that allows keep-alive.
@@ -66,42 +39,31 @@ fn response(mut stream: TcpStream) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_cli_moves_a_store_and_seals_the_old_one() {
-    let bucket = Bucket::new();
+    let bucket = new_bucket();
     let (old, client) = start(tempfile::tempdir().unwrap(), &bucket);
     client.create(create("first")).await.unwrap();
-    until_backed_up(&old, &bucket).await;
+    until_backed_up(&old, &bucket);
     // More than the standby keeps in memory.
     let large_tasks = PAYLOADS_FRESH_BYTES_MAX / PAYLOAD_BYTES_MAX + 4;
     for number in 0..large_tasks {
-        let mut large = create(&format!("t-{number}"));
-        large.task.as_mut().unwrap().payload = vec![number as u8; PAYLOAD_BYTES_MAX].into();
+        let large = create_with(
+            &format!("t-{number}"),
+            vec![number as u8; PAYLOAD_BYTES_MAX],
+        );
         client.create(large).await.unwrap();
     }
 
     let dir = tempfile::tempdir().unwrap();
-    let (data_dir, url) = (dir.path().join("data").display().to_string(), bucket.url());
-    let promote = [
-        "restore",
-        "--follow",
-        "--promote=switchover",
-        "--url",
-        &url,
-        "--data-dir",
-        &data_dir,
-    ];
-    let promoted = run("", &promote);
+    let promoted = run_restore(&bucket, &dir, &["--follow", "--promote=switchover"]);
     assert!(promoted.out.contains("no write was lost"), "{promoted:?}");
 
     let (_new, client) = start(dir, &bucket);
     assert!(client.create(create("first")).await.unwrap().existed);
-    let claimed = client
-        .claim(v1::ClaimRequest {
-            tasks_max: 2,
-            ..claim(0)
-        })
-        .await
-        .unwrap()
-        .tasks;
+    let two = v1::ClaimRequest {
+        tasks_max: 2,
+        ..claim(0)
+    };
+    let claimed = client.claim(two).await.unwrap().tasks;
     assert_eq!(
         claimed[1].task.as_ref().unwrap().payload,
         vec![0; PAYLOAD_BYTES_MAX]
@@ -111,7 +73,7 @@ async fn the_cli_moves_a_store_and_seals_the_old_one() {
     let http = "GET /v1/namespaces/shop/tasks/first HTTP/1.1";
     let sqs = "POST / HTTP/1.1\r\ncontent-type: application/x-amz-json-1.0\r\nx-amz-target: AmazonSQS.ListQueues";
     for (head, status) in [(http, "HTTP/1.1 421"), (sqs, "HTTP/1.1 503")] {
-        let response = response(send(&old.address, head));
+        let response = response(send(&old.address(), head));
         assert!(
             response.starts_with(status) && response.contains("sealed"),
             "{response}"
@@ -119,27 +81,10 @@ async fn the_cli_moves_a_store_and_seals_the_old_one() {
         assert!(!response.contains("taskstore-incarnation"), "{response}");
     }
     let ready = "GET /ready HTTP/1.1\r\nconnection: close";
-    let health = old.address.replace(":7400", ":7403");
-    let deadline = Instant::now() + TIMEOUT;
-    while !response(send(&health, ready)).contains("the member is sealed") {
-        assert!(Instant::now() < deadline, "{}", old.log());
-        sleep(POLL_INTERVAL).await;
-    }
+    old.until(|| response(send(&old.health_address(), ready)).contains("the member is sealed"));
 
     let other = tempfile::tempdir().unwrap();
-    let data_dir = other.path().display().to_string();
-    let second = run(
-        "",
-        &[
-            "restore",
-            "--follow",
-            "--cluster-id=dev",
-            "--url",
-            &url,
-            "--data-dir",
-            &data_dir,
-        ],
-    );
+    let second = run_restore(&bucket, &other, &["--follow", "--cluster-id=dev"]);
     assert!(
         second.code == Some(1) && second.err.contains("has taken over"),
         "{second:?}"
@@ -147,26 +92,15 @@ async fn the_cli_moves_a_store_and_seals_the_old_one() {
 
     // If the successor is lost too, an ordinary restore of the sealed log serves.
     let last = tempfile::tempdir().unwrap();
-    let data_dir = last.path().join("data").display().to_string();
-    let restore = [
-        "restore",
-        "--cluster-id=dev",
-        "--incarnation=1",
-        "--url",
-        &url,
-        "--data-dir",
-        &data_dir,
-    ];
-    let restored = run("", &restore);
-    assert_eq!(restored.code, Some(0), "{restored:?}");
-    let own_bucket = Bucket::new();
+    run_restore(&bucket, &last, &["--cluster-id=dev", "--incarnation=1"]).ok();
+    let own_bucket = new_bucket();
     let (_restored, client) = start(last, &own_bucket);
     assert!(client.create(create("first")).await.unwrap().existed);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_cli_splits_a_store_and_deletes_the_old_copy() {
-    let bucket = Bucket::new();
+    let bucket = new_bucket();
     let (old, client) = start(tempfile::tempdir().unwrap(), &bucket);
     for namespace in ["shop", "us"] {
         client.create(create_in(namespace, "t")).await.unwrap();
@@ -179,17 +113,14 @@ async fn the_cli_splits_a_store_and_deletes_the_old_copy() {
     assert_eq!(names(&old), "shop us");
     let early = old.run(&["namespace", "delete", "shop"]);
     assert!(early.err.contains("has not moved"), "{early:?}");
-    until_backed_up(&old, &bucket).await;
+    until_backed_up(&old, &bucket);
 
     let watch =
         "GET /v1/namespaces/shop/records:changes?wait_ms=60000 HTTP/1.1\r\nconnection: close";
-    let watch = send(&old.address, watch);
+    let watch = send(&old.address(), watch);
     let dir = tempfile::tempdir().unwrap();
-    let data_dir = format!("--data-dir={}", dir.path().join("data").display());
-    let url = format!("--url={}", bucket.url());
-    let follow = ["restore", "--follow", &url, &data_dir];
-    let split = ["--namespaces=shop", "--promote=switchover"];
-    let promoted = run("", &[&follow[..], &split].concat());
+    let split = ["--follow", "--promote=switchover", "--namespaces=shop"];
+    let promoted = run_restore(&bucket, &dir, &split);
     assert!(promoted.out.contains("no write was lost"), "{promoted:?}");
     let (new, client) = start(dir, &bucket);
     assert!(client.create(create("t")).await.unwrap().existed);
@@ -198,7 +129,7 @@ async fn the_cli_splits_a_store_and_deletes_the_old_copy() {
     let get = "GET /v1/namespaces/us/tasks/t HTTP/1.1\r\nconnection: close";
     for (stream, text) in [
         (watch, "namespace shop has moved to the store"),
-        (send(&new.address, get), "namespace us is not served"),
+        (send(&new.address(), get), "namespace us is not served"),
     ] {
         let response = response(stream);
         assert!(response.starts_with("HTTP/1.1 421"), "{response}");
@@ -211,11 +142,11 @@ async fn the_cli_splits_a_store_and_deletes_the_old_copy() {
     }
 
     let other = tempfile::tempdir().unwrap();
-    let data_dir = format!("--data-dir={}", other.path().display());
-    let follow = ["restore", "--follow", "--cluster-id=dev", &url, &data_dir];
-    let again = run("", &[&follow[..], &split].concat());
+    let restore =
+        |more: &[&str]| run_restore(&bucket, &other, &[&["--cluster-id=dev"], more].concat());
+    let again = restore(&split);
     assert!(again.err.contains("has already moved"), "{again:?}");
-    let forgotten = run("", &[&follow[..], &split[1..]].concat());
+    let forgotten = restore(&split[..2]);
     assert!(
         forgotten.err.contains("repeat --namespaces 'shop'"),
         "{forgotten:?}"

@@ -2,13 +2,11 @@
 
 use std::time::Duration;
 
-use member::config::Ports;
+use cluster::{Bucket, Signal, member_id};
 use serde_json::json;
 use taskstore_api::v1::{self, Promotion};
 
-use super::sites::{Bucket, Standby, first_member};
-use crate::harness::{CLUSTER, Cluster, TIMEOUT};
-use crate::tasks::{claim_one, create};
+use crate::support::{CLUSTER, Cluster, TIMEOUT, claim_one, create, elect, new_bucket};
 
 /// Checks that the primary serves nobody during an outage of the bucket, and is sealed afterwards.
 async fn assert_fenced(primary: &Cluster, bucket: &Bucket) {
@@ -16,26 +14,26 @@ async fn assert_fenced(primary: &Cluster, bucket: &Bucket) {
     let waiting = primary.until_takeover(0, |it| it.awaits_check && !it.problem.is_empty());
     assert_eq!(waiting.await.phase(), v1::TakeoverPhase::Allowed);
     primary.assert_rejects(0, "NOT_READY").await;
-    bucket.toggle_outage();
+    bucket.toggle_outage().unwrap();
     assert_eq!(primary.until_sealed(0).await.successor, "b");
     primary.assert_rejects(0, "WRONG_INCARNATION").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failover_takes_what_was_shipped_and_the_thawed_primary_grants_no_claim() {
-    let bucket = Bucket::new();
-    let primary = bucket.primary(1).await;
+    let bucket = new_bucket();
+    let primary = Cluster::primary(&bucket, 1).await;
     let client = primary.client(&[0]).with_deadline(TIMEOUT);
     client.create(create("running")).await.unwrap();
     let before = claim_one(&client).await;
     client.create(create("waiting")).await.unwrap();
     primary.ship(bucket.destination()).await;
-    primary.signal(0, "-STOP");
+    primary.signal(0, Signal::STOP).unwrap();
 
-    let mut standby = Standby::start("b", vec![bucket.follow(CLUSTER)]);
+    let mut standby = Cluster::standby("b", &bucket, &[]);
     standby.promote(Promotion::Failover, 0).await;
     assert!(!standby.serve().await.lossless);
-    let client = standby.cluster.client(&[0]).with_deadline(TIMEOUT);
+    let client = standby.client(&[0]).with_deadline(TIMEOUT);
     let leases = [claim_one(&client).await, claim_one(&client).await];
     assert!(
         leases
@@ -43,15 +41,15 @@ async fn a_failover_takes_what_was_shipped_and_the_thawed_primary_grants_no_clai
             .all(|lease| lease.lease_token > before.lease_token)
     );
 
-    bucket.toggle_outage();
-    primary.signal(0, "-CONT");
+    bucket.toggle_outage().unwrap();
+    primary.signal(0, Signal::CONT).unwrap();
     assert_fenced(&primary, &bucket).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_that_returns_by_restart_recovery_or_restore_grants_no_claim() {
     for way in ["restart", "recovery", "restore"] {
-        let bucket = Bucket::new();
+        let bucket = new_bucket();
         let mut primary = Cluster::serving(1).await;
         let client = primary.client(&[0]).with_deadline(TIMEOUT);
         client.create(create("t")).await.unwrap();
@@ -59,7 +57,7 @@ async fn a_primary_that_returns_by_restart_recovery_or_restore_grants_no_claim()
         let spec = json!({"url": bucket.url(), "clusterId": CLUSTER, "incarnation": 1});
         // A new incarnation takes the permission from its argument.
         let mode = match way {
-            "recovery" => Some(format!("--rewrite-from={}", first_member(1))),
+            "recovery" => Some(format!("--rewrite-from={}", member_id(1, 1))),
             "restore" => Some(format!("--restore={spec}")),
             _ => None,
         };
@@ -67,17 +65,17 @@ async fn a_primary_that_returns_by_restart_recovery_or_restore_grants_no_claim()
             primary.allow_takeover(bucket.destination()).await;
         }
         primary.kill(0);
-        bucket.elect("b", 30_000).await;
+        elect(&bucket, "b", 30_000).await;
         if way == "restore" {
             std::fs::remove_dir_all(primary.data_dir(0)).unwrap();
         }
         if let Some(mode) = mode {
             let allow = format!("--allow-takeover={}", json!({"url": bucket.url()}));
-            primary.start_as(0, first_member(9), &[mode, allow]);
-            primary.until(0, |status| status.raft.is_some()).await;
+            primary.start_as(0, member_id(9, 1), &[mode, allow]);
+            primary.until_raft(0, |_| true).await;
             primary.kill(0);
         }
-        bucket.toggle_outage();
+        bucket.toggle_outage().unwrap();
         primary.start(0);
         assert_fenced(&primary, &bucket).await;
         let marker = bucket.path().join(CLUSTER).join("9/primary.json");
@@ -87,22 +85,22 @@ async fn a_primary_that_returns_by_restart_recovery_or_restore_grants_no_claim()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_serves_through_a_bucket_outage_and_seals_when_it_ends() {
-    let bucket = Bucket::new();
-    let mut primary = bucket.primary(3).await;
+    let bucket = new_bucket();
+    let mut primary = Cluster::primary(&bucket, 3).await;
     let is_cleared = |takeover: &v1::TakeoverStatus| !takeover.awaits_check;
     for index in 0..3 {
         primary.until_takeover(index, is_cleared).await;
     }
-    bucket.toggle_outage();
+    bucket.toggle_outage().unwrap();
     let leader = primary.leader().await;
     primary.kill(leader);
     primary.start(leader);
     primary.until_takeover(leader, is_cleared).await;
-    bucket.elect("b", 0).await;
+    elect(&bucket, "b", 0).await;
     let client = primary.client(&[leader]).with_deadline(TIMEOUT);
     client.create(create("t")).await.unwrap();
 
-    bucket.toggle_outage();
+    bucket.toggle_outage().unwrap();
     for index in 0..3 {
         primary.until_sealed(index).await;
         primary.assert_rejects(index, "WRONG_INCARNATION").await;
@@ -118,16 +116,18 @@ async fn a_primary_serves_through_a_bucket_outage_and_seals_when_it_ends() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn withdrawing_the_permission_ends_the_wait_for_the_bucket() {
-    let bucket = Bucket::new();
-    let mut primary = bucket.primary(1).await;
+    let bucket = new_bucket();
+    let mut primary = Cluster::primary(&bucket, 1).await;
     primary.kill(0);
-    bucket.toggle_outage();
+    bucket.toggle_outage().unwrap();
     primary.start(0);
     primary.until_takeover(0, |it| it.awaits_check).await;
     primary
         .until_metric(0, "taskstore_awaiting_successor_check 1")
         .await;
-    primary.set_takeover(None).await.unwrap();
+    // A busy machine may cause an election.
+    let withdraw = async || primary.set_takeover(None).await;
+    primary.wait("the withdrawal", withdraw).await.unwrap();
     let client = primary.client(&[0]).with_deadline(TIMEOUT);
     client.create(create("t")).await.unwrap();
     assert_eq!(client.incarnation(), 1);
@@ -135,21 +135,21 @@ async fn withdrawing_the_permission_ends_the_wait_for_the_bucket() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_that_awaits_its_check_serves_no_watch_and_fails_the_probe() {
-    let bucket = Bucket::new();
-    let mut primary = bucket.primary(1).await;
+    let bucket = new_bucket();
+    let mut primary = Cluster::primary(&bucket, 1).await;
     primary.kill(0);
-    bucket.toggle_outage();
+    bucket.toggle_outage().unwrap();
     primary.start(0);
     // The operator's view does not change, so it leaves the member alone.
-    primary.until(0, |status| status.ready).await;
+    primary.until_ready(0).await;
     primary.until_takeover(0, |it| it.awaits_check).await;
 
     let _ = rustls::crypto::ring::default_provider().install_default();
     let http = reqwest::Client::builder().no_proxy().build().unwrap();
-    let (address, port) = (primary.members[0].address, Ports::default().health);
+    let address = primary.members[0].address(|ports| ports.health);
     let client = primary.client(&[0]).with_deadline(Duration::from_secs(5));
     let observe = async || {
-        let probe = http.get(format!("http://{address}:{port}/ready")).send();
+        let probe = http.get(format!("http://{address}/ready")).send();
         let watch = client.changes(v1::ChangesRequest {
             namespace: "shop".into(),
             ..Default::default()
@@ -158,7 +158,7 @@ async fn a_primary_that_awaits_its_check_serves_no_watch_and_fails_the_probe() {
         (probe.await.unwrap().status().as_u16(), rejection)
     };
     assert_eq!(observe().await, (503, Some("NOT_READY".into())));
-    bucket.toggle_outage();
+    bucket.toggle_outage().unwrap();
     primary.until_takeover(0, |it| !it.awaits_check).await;
     assert_eq!(observe().await, (200, None));
 }

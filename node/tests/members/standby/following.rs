@@ -4,30 +4,26 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use cluster::member_id;
 use limits::{BACKUP_SEGMENTS_BESIDE_MAX, LOG_BUDGET_BYTES_MIN, PAYLOAD_BYTES_MAX};
 use serde_json::json;
 use taskstore_api::v1::{self, Promotion, StandbyBlocker};
 
-use super::sites::{Bucket, Standby, first_member};
-use crate::backup::{ordered, request};
-use crate::harness::{CLUSTER, Cluster, TIMEOUT};
-use crate::tasks::{claim_one, create};
+use crate::support::{
+    CLUSTER, Cluster, NEXT_VERSION, TIMEOUT, complete_one, create, create_with, has_successor,
+    new_bucket,
+};
 
 /// More than retention keeps before the oldest backup.
 const MISSED_SEGMENTS: u64 = BACKUP_SEGMENTS_BESIDE_MAX as u64 + 3;
 
 /// Writes a task, and compares the hashes once the standby has it.
-async fn assert_same_state(primary: &Cluster, standby: &mut Standby, id: &str) {
+async fn assert_same_state(primary: &Cluster, standby: &mut Cluster, id: &str) {
     let client = primary.client(&[0]).with_deadline(TIMEOUT);
     client.create(create(id)).await.unwrap();
-    let incarnation = primary.members[0].identity().incarnation;
+    let incarnation = primary.members[0].incarnation();
     loop {
-        let mut admin = primary.admin(0).await;
-        let wanted = admin
-            .snapshot(v1::SnapshotRequest {})
-            .await
-            .unwrap()
-            .into_inner();
+        let wanted = primary.snapshot(0).await.unwrap();
         let index = |log_id: Option<v1::LogId>| log_id.map(|log_id| log_id.index);
         let has_it = |it: &v1::StandbyStatus| {
             it.incarnation == incarnation && index(it.log_id) >= index(wanted.log_id)
@@ -40,12 +36,8 @@ async fn assert_same_state(primary: &Cluster, standby: &mut Standby, id: &str) {
     }
 }
 
-fn backups_loaded(standby: &Standby) -> usize {
-    standby
-        .cluster
-        .output(0)
-        .matches("loading a backup")
-        .count()
+fn backups_loaded(standby: &Cluster) -> usize {
+    standby.log(0).matches("loading a backup").count()
 }
 
 fn add_key(cluster: &Cluster, id: &str) {
@@ -58,7 +50,7 @@ fn add_key(cluster: &Cluster, id: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standby_keeps_the_same_state_across_key_rotation_retention_and_recovery() {
-    let bucket = Bucket::new();
+    let bucket = new_bucket();
     let mut primary = Cluster::serving(1).await;
     add_key(&primary, "1");
     let destination = v1::BackupDestination {
@@ -73,8 +65,8 @@ async fn a_standby_keeps_the_same_state_across_key_rotation_retention_and_recove
         "incarnation": 1,
         "follow": true,
     });
-    let mut standby = Standby::start("b", vec![format!("--restore={spec}")]);
-    add_key(&standby.cluster, "1");
+    let mut standby = Cluster::restoring("b", 2, vec![format!("--restore={spec}")]);
+    add_key(&standby, "1");
     assert_same_state(&primary, &mut standby, "first").await;
 
     add_key(&primary, "2");
@@ -83,11 +75,11 @@ async fn a_standby_keeps_the_same_state_across_key_rotation_retention_and_recove
     standby
         .until_standby(|it| it.blocker() == StandbyBlocker::Unreadable)
         .await;
-    add_key(&standby.cluster, "2");
+    add_key(&standby, "2");
     assert_same_state(&primary, &mut standby, "with-the-key").await;
 
     // Retention deletes the log that the standby would continue with.
-    standby.cluster.kill(0);
+    standby.kill(0);
     let loaded = backups_loaded(&standby);
     for number in 0..MISSED_SEGMENTS {
         client
@@ -98,31 +90,20 @@ async fn a_standby_keeps_the_same_state_across_key_rotation_retention_and_recove
     }
     let backup = v1::BackupRequest {
         destination: Some(destination.clone()),
-        ..request("", "newest")
+        ..bucket.backup("newest")
     };
-    ordered(&primary, 0, backup).await.unwrap();
+    primary.backup(0, backup).await;
     client.create(create("later")).await.unwrap();
     primary.ship(destination.clone()).await;
-    let prune = v1::PruneBackupsRequest {
-        destination: Some(destination.clone()),
-        keep_count: 1,
-        ..Default::default()
-    };
-    let pruned = primary
-        .admin(0)
-        .await
-        .prune_backups(prune)
-        .await
-        .unwrap()
-        .into_inner();
-    assert_eq!(pruned.kept, ["newest"]);
-    standby.resume();
+    let pruned = primary.prune_backups(0, destination.clone(), 1).await;
+    assert_eq!(pruned.unwrap().kept, ["newest"]);
+    standby.start(0);
     assert_same_state(&primary, &mut standby, "after-the-gap").await;
     assert_eq!(backups_loaded(&standby), loaded + 1);
 
     primary.kill(0);
-    primary.rewrite(0, first_member(1), first_member(2));
-    primary.until(0, |status| status.raft.is_some()).await;
+    primary.rewrite(0, member_id(1, 1), member_id(2, 1));
+    primary.until_raft(0, |_| true).await;
     primary.kill(0);
     primary.start(0);
     primary.ship(destination).await;
@@ -144,29 +125,21 @@ fn disk_bytes(path: &Path) -> u64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn disk_usage_stays_flat_and_a_restart_continues_from_the_volume() {
-    let bucket = Bucket::new();
-    let primary = bucket.primary(1).await;
-    let mut standby = Standby::start("b", vec![bucket.follow(CLUSTER)]);
+    let bucket = new_bucket();
+    let primary = Cluster::primary(&bucket, 1).await;
+    let mut standby = Cluster::standby("b", &bucket, &[]);
     let client = primary.client(&[0]).with_deadline(TIMEOUT);
     let budget_tasks = LOG_BUDGET_BYTES_MIN as usize / PAYLOAD_BYTES_MAX;
     for number in 0..trials::count(budget_tasks + 8, 8 * budget_tasks) {
-        let mut large = create(&format!("t-{number}"));
-        large.task.as_mut().unwrap().payload = vec![7; PAYLOAD_BYTES_MAX].into();
+        let large = create_with(&format!("t-{number}"), vec![7; PAYLOAD_BYTES_MAX]);
         client.create(large).await.unwrap();
         if number > 0 {
-            let lease = Some(claim_one(&client).await);
-            client
-                .complete(v1::CompleteRequest {
-                    lease,
-                    ..Default::default()
-                })
-                .await
-                .unwrap();
+            complete_one(&client).await;
         }
         if number.is_multiple_of(16) {
             primary.ship(bucket.destination()).await;
         }
-        let used = disk_bytes(&standby.cluster.data_dir(0));
+        let used = disk_bytes(&standby.data_dir(0));
         assert!(
             used < LOG_BUDGET_BYTES_MIN / 4,
             "{used} bytes after {number} tasks"
@@ -174,36 +147,27 @@ async fn disk_usage_stays_flat_and_a_restart_continues_from_the_volume() {
     }
     assert_same_state(&primary, &mut standby, "last").await;
 
-    standby.cluster.kill(0);
+    standby.kill(0);
     let log = fs::read_dir(bucket.path().join(CLUSTER).join("1/log")).unwrap();
     let oldest = log.map(|segment| segment.unwrap().path()).min();
     fs::remove_file(oldest.unwrap()).unwrap();
-    standby.resume();
+    standby.start(0);
     assert_same_state(&primary, &mut standby, "restarted").await;
     assert_eq!(backups_loaded(&standby), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_older_standby_stops_at_a_new_feature_level() {
-    let bucket = Bucket::new();
-    let mut primary = bucket.primary(1).await;
+    let bucket = new_bucket();
+    let mut primary = Cluster::primary(&bucket, 1).await;
     primary.kill(0);
-    primary.start_next_version(0);
-    let level = primary
-        .until(0, |status| status.ready)
-        .await
-        .feature_level_max;
-    let raise = v1::RaiseFeatureLevelRequest { level };
-    primary
-        .admin(0)
-        .await
-        .raise_feature_level(raise)
-        .await
-        .unwrap();
+    primary.start_binary(0, NEXT_VERSION);
+    let level = primary.until_ready(0).await.feature_level_max;
+    primary.raise_feature_level(0, level).await.unwrap();
     primary.ship(bucket.destination()).await;
 
-    let mut standby = Standby::start("b", vec![bucket.follow(CLUSTER)]);
+    let mut standby = Cluster::standby("b", &bucket, &[]);
     standby.promote(Promotion::Failover, 0).await;
     let stopped = standby.until_standby(|it| it.blocker() == StandbyBlocker::MemberTooOld);
-    assert!(stopped.await.log_id.is_some() && !bucket.has_successor());
+    assert!(stopped.await.log_id.is_some() && !has_successor(&bucket));
 }

@@ -6,10 +6,7 @@ use std::time::Duration;
 use limits::DRAIN_MS_MAX;
 use taskstore_api::v1::{self, Promotion, StandbyPhase, TakeoverPhase};
 
-use super::load::Load;
-use super::sites::{Bucket, Standby};
-use crate::harness::{CLUSTER, Cluster, TIMEOUT};
-use crate::tasks::{claim, create};
+use crate::support::{Cluster, Load, TIMEOUT, claim_for, complete, create, new_bucket};
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Step {
@@ -82,10 +79,10 @@ async fn until_phase(primary: &Cluster, phase: TakeoverPhase) {
 
 /// Without `namespaces`, the whole store switches over.
 async fn switch_over_with_kill(kill_at: Step, victim: Victim, namespaces: &[&str]) {
-    let bucket = Bucket::new();
-    let mut primary = bucket.primary(3).await;
-    let mut standby = Standby::start("b", vec![bucket.split(CLUSTER, namespaces)]);
-    let both = [&primary, &standby.cluster];
+    let bucket = new_bucket();
+    let mut primary = Cluster::primary(&bucket, 3).await;
+    let mut standby = Cluster::standby("b", &bucket, namespaces);
+    let both = [&primary, &standby];
     let mut moving = vec![Load::start("shop", &both)];
     let mut staying = None;
     if !namespaces.is_empty() {
@@ -95,19 +92,7 @@ async fn switch_over_with_kill(kill_at: Step, victim: Victim, namespaces: &[&str
     // The drain lasts until this task is completed.
     let client = primary.client(&[0, 1, 2]).with_deadline(TIMEOUT);
     client.create(create("running")).await.unwrap();
-    let long = v1::ClaimRequest {
-        lease_ms: DRAIN_MS_MAX,
-        ..claim(30_000)
-    };
-    let running = v1::CompleteRequest {
-        lease: Some(v1::Lease {
-            namespace: "shop".into(),
-            id: "running".into(),
-            lease_token: client.claim(long).await.unwrap().tasks[0].lease_token,
-            ..Default::default()
-        }),
-        ..Default::default()
-    };
+    let running = complete(claim_for(&client, DRAIN_MS_MAX).await);
     let client = client.with_deadline(Duration::from_secs(1));
     for step in STEPS {
         let has_reached = |phase: StandbyPhase| {
@@ -124,7 +109,9 @@ async fn switch_over_with_kill(kill_at: Step, victim: Victim, namespaces: &[&str
             }
             Step::Elected => {
                 standby.promote(Promotion::Switchover, DRAIN_MS_MAX).await;
-                standby.until(has_reached(StandbyPhase::Promoting)).await;
+                standby
+                    .until_restore(has_reached(StandbyPhase::Promoting))
+                    .await;
             }
             Step::Draining => until_phase(&primary, TakeoverPhase::Draining).await,
             Step::Sealed => {
@@ -136,7 +123,10 @@ async fn switch_over_with_kill(kill_at: Step, victim: Victim, namespaces: &[&str
                 }
                 until_phase(&primary, TakeoverPhase::Sealed).await;
             }
-            Step::Finishing => drop(standby.until(has_reached(StandbyPhase::Finishing)).await),
+            Step::Finishing => {
+                let is_finishing = has_reached(StandbyPhase::Finishing);
+                standby.until_restore(is_finishing).await;
+            }
         }
         // Neither the drain nor the wait for the new store can end before this does.
         if let Some(load) = &mut staying {
@@ -156,16 +146,16 @@ async fn switch_over_with_kill(kill_at: Step, victim: Victim, namespaces: &[&str
     }
 }
 
-async fn kill(victim: Victim, primary: &mut Cluster, standby: &mut Standby) {
+async fn kill(victim: Victim, primary: &mut Cluster, standby: &mut Cluster) {
     let killed = match victim {
         Victim::Leader => vec![primary.leader().await],
         Victim::AllPrimaryMembers => vec![0, 1, 2],
         Victim::Standby | Victim::StandbyAndVolume => {
-            standby.cluster.kill(0);
+            standby.kill(0);
             if victim == Victim::StandbyAndVolume {
-                fs::remove_dir_all(standby.cluster.data_dir(0)).unwrap();
+                fs::remove_dir_all(standby.data_dir(0)).unwrap();
             }
-            return standby.resume();
+            return standby.start(0);
         }
     };
     killed.iter().for_each(|index| primary.kill(*index));

@@ -4,8 +4,6 @@ mod command_line;
 mod fencing;
 mod following;
 mod kills;
-mod load;
-pub mod sites;
 mod split;
 mod split_races;
 mod switchover;

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use cluster::POLL_INTERVAL;
 use limits::DRAIN_MS_MAX;
 use serde_json::json;
 use service::clock::now_ms;
@@ -9,10 +10,10 @@ use taskstore_api::v1::{self, Promotion, StandbyBlocker};
 use taskstore_api::{TaskStoreClient, v1::settle::Action};
 use tokio::time::{Instant, sleep};
 
-use super::sites::{Bucket, Standby, assert_owners, connect, create_in};
-use crate::backup::{ordered, request};
-use crate::harness::{CLUSTER, POLL_INTERVAL, TIMEOUT};
-use crate::tasks::{claim, claim_one, create};
+use crate::support::{
+    Cluster, TIMEOUT, assert_owners, claim, claim_one, complete, connect, create, create_in,
+    has_successor, lease_of, new_bucket,
+};
 
 /// Waits until the schedule has ticked after this moment. Returns the ids of all its tasks.
 async fn ticks_after(client: &TaskStoreClient, namespace: &str, ms: u64) -> Vec<String> {
@@ -40,13 +41,6 @@ fn extend(lease: &v1::Lease) -> Action {
     })
 }
 
-fn complete(lease: &v1::Lease) -> Action {
-    Action::Complete(v1::CompleteRequest {
-        lease: Some(lease.clone()),
-        ..Default::default()
-    })
-}
-
 /// Returns the error reason of each item, which is empty after a success.
 async fn settle(client: &TaskStoreClient, actions: Vec<Action>) -> Vec<String> {
     let settles = actions
@@ -65,9 +59,9 @@ async fn settle(client: &TaskStoreClient, actions: Vec<Action>) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn long_polls_batches_and_schedules_follow_a_split() {
-    let bucket = Bucket::new();
-    let primary = bucket.primary(3).await;
-    let mut standby = Standby::start("b", vec![bucket.split(CLUSTER, &["shop"])]);
+    let bucket = new_bucket();
+    let primary = Cluster::primary(&bucket, 3).await;
+    let mut standby = Cluster::standby("b", &bucket, &["shop"]);
     let old = primary.client(&[0, 1, 2]).with_deadline(TIMEOUT);
     for namespace in ["shop", "us"] {
         let schedule = v1::SetScheduleRequest {
@@ -86,15 +80,11 @@ async fn long_polls_batches_and_schedules_follow_a_split() {
         lease_ms: DRAIN_MS_MAX,
         ..claim(30_000)
     };
-    let kept = v1::Lease {
-        namespace: "us".into(),
-        lease_token: old.claim(staying).await.unwrap().tasks[0].lease_token,
-        ..moved.clone()
-    };
+    let kept = lease_of(old.claim(staying).await.unwrap().tasks.remove(0));
     let ticked = ticks_after(&old, "shop", 0).await;
 
     // Only a rejection at the seal lets this poll reach the new store before it ends.
-    let both = || connect(&[&primary, &standby.cluster]).with_deadline(2 * TIMEOUT);
+    let both = || connect(&[&primary, &standby]).with_deadline(2 * TIMEOUT);
     let (waiting, late) = (both(), both());
     let poll = v1::ClaimRequest {
         queues: vec!["idle".into()],
@@ -102,7 +92,7 @@ async fn long_polls_batches_and_schedules_follow_a_split() {
     };
     let waiting = tokio::spawn(async move { waiting.claim(poll).await });
     assert!(standby.take_over(Promotion::Switchover).await.lossless);
-    let new = standby.cluster.client(&[0]).with_deadline(TIMEOUT);
+    let new = standby.client(&[0]).with_deadline(TIMEOUT);
     let awaited = v1::CreateRequest {
         queue: "idle".into(),
         ..create("awaited")
@@ -110,7 +100,8 @@ async fn long_polls_batches_and_schedules_follow_a_split() {
     new.create(awaited).await.unwrap();
     assert_eq!(waiting.await.unwrap().unwrap().tasks.len(), 1);
 
-    for action in [extend, complete] {
+    let completes = |lease: &v1::Lease| Action::Complete(complete(lease.clone()));
+    for action in [extend, completes] {
         let mixed = settle(&old, vec![action(&moved), action(&kept)]).await;
         assert_eq!(mixed, ["WRONG_INCARNATION", ""]);
     }
@@ -132,26 +123,24 @@ async fn long_polls_batches_and_schedules_follow_a_split() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn both_stores_are_backed_up_and_restored_with_their_ownership() {
-    let bucket = Bucket::new();
-    let primary = bucket.primary(1).await;
+    let bucket = new_bucket();
+    let primary = Cluster::primary(&bucket, 1).await;
     primary.fill(&bucket, &["eu-1", "us"]).await;
-    let mut standby = Standby::start("b", vec![bucket.split(CLUSTER, &["eu-*"])]);
+    let mut standby = Cluster::standby("b", &bucket, &["eu-*"]);
     assert_eq!(standby.take_over(Promotion::Switchover).await.tasks, 1);
     let ownership = primary.until_split(1).await;
     assert_eq!(ownership.splits[0].undeleted, ["eu-1"]);
     primary.until_metric(0, "taskstore_ready 1").await;
 
     let mut copies = Vec::new();
-    for (store, copy, incarnation) in [(&primary, "c", 1), (&standby.cluster, "d", 2)] {
-        ordered(store, 0, request(&bucket.url(), "after"))
-            .await
-            .unwrap();
+    for (store, copy, incarnation) in [(&primary, "c", 1), (&standby, "d", 2)] {
+        store.backup(0, bucket.backup("after")).await;
         let spec = json!({"url": bucket.url(), "clusterId": store.id, "incarnation": incarnation});
-        let mut copy = Standby::start_at(incarnation + 1, copy, vec![format!("--restore={spec}")]);
+        let mut copy = Cluster::restoring(copy, incarnation + 1, vec![format!("--restore={spec}")]);
         copy.serve().await;
         let before = store.status(0).await.ownership;
-        assert_eq!(copy.cluster.status(0).await.ownership, before);
-        copies.push(copy.cluster);
+        assert_eq!(copy.status(0).await.ownership, before);
+        copies.push(copy);
     }
     assert_owners(&[("us", &copies[0]), ("eu-1", &copies[1])]).await;
     let client = copies[1].client(&[0]).with_deadline(TIMEOUT);
@@ -161,13 +150,13 @@ async fn both_stores_are_backed_up_and_restored_with_their_ownership() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standby_starts_from_a_backup_after_its_seal_unless_the_deletion_has_begun() {
     for deletes in [true, false].into_iter().take(trials::count(1, 2)) {
-        let bucket = Bucket::new();
-        let primary = bucket.primary(1).await;
+        let bucket = new_bucket();
+        let primary = Cluster::primary(&bucket, 1).await;
         primary.fill(&bucket, &["shop", "us"]).await;
-        let mut standby = Standby::start("b", vec![bucket.split(CLUSTER, &["shop"])]);
+        let mut standby = Cluster::standby("b", &bucket, &["shop"]);
         standby.elect(Promotion::Switchover, 0).await;
-        standby.cluster.kill(0);
-        fs::remove_dir_all(standby.cluster.data_dir(0)).unwrap();
+        standby.kill(0);
+        fs::remove_dir_all(standby.data_dir(0)).unwrap();
         primary.until_split(1).await;
         if deletes {
             let client = primary.client(&[0]).with_deadline(TIMEOUT);
@@ -175,34 +164,32 @@ async fn a_standby_starts_from_a_backup_after_its_seal_unless_the_deletion_has_b
             let deleted = client.call(v1::DeleteNamespaceRequest { namespace });
             assert!(deleted.await.unwrap().done);
         }
-        ordered(&primary, 0, request(&bucket.url(), "after"))
-            .await
-            .unwrap();
-        standby.resume();
+        primary.backup(0, bucket.backup("after")).await;
+        standby.start(0);
         if deletes {
-            let status = standby.until(|status| status.refused).await.standby;
+            let status = standby.until_restore(|status| status.refused).await.standby;
             assert_eq!(status.unwrap().blocker(), StandbyBlocker::NamespaceDeleted);
         } else {
             assert!(standby.serve().await.lossless);
-            assert_owners(&[("us", &primary), ("shop", &standby.cluster)]).await;
+            assert_owners(&[("us", &primary), ("shop", &standby)]).await;
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pattern_without_a_match_blocks_the_split_and_changes_nothing() {
-    let bucket = Bucket::new();
-    let primary = bucket.primary(1).await;
+    let bucket = new_bucket();
+    let primary = Cluster::primary(&bucket, 1).await;
     primary.fill(&bucket, &["shop"]).await;
-    let mut standby = Standby::start("b", vec![bucket.split(CLUSTER, &["shop", "eu-*"])]);
+    let mut standby = Cluster::standby("b", &bucket, &["shop", "eu-*"]);
     standby.promote(Promotion::Failover, 0).await;
     let is_blocked = |it: &v1::StandbyStatus| {
         it.blocker() == StandbyBlocker::NamespaceNotFound && it.requested() == Promotion::Failover
     };
     standby.until_standby(is_blocked).await;
-    let problem = standby.until(|_| true).await.problem;
+    let problem = standby.until_restore(|_| true).await.problem;
     assert_eq!(problem, "none of the primary's namespaces matches eu-*");
-    assert!(!bucket.has_successor());
+    assert!(!has_successor(&bucket));
     assert_eq!(primary.status(0).await.ownership, None);
 
     primary.fill(&bucket, &["eu-1"]).await;

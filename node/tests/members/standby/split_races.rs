@@ -4,17 +4,15 @@
 
 use std::fs;
 
+use cluster::{Bucket, member_id};
 use limits::DRAIN_MS_MAX;
 use serde_json::json;
-use taskstore_api::v1::{self, Promotion, StandbyBlocker};
+use taskstore_api::v1::{Promotion, StandbyBlocker};
 
-use super::sites::{Bucket, Standby, assert_owners, first_member};
-use crate::backup::{ordered, request};
-use crate::harness::{CLUSTER, Cluster, TIMEOUT};
-use crate::tasks::claim;
+use crate::support::{CLUSTER, Cluster, TIMEOUT, assert_owners, claim_for, new_bucket};
 
-async fn assert_rejected(standby: &mut Standby, blocker: StandbyBlocker, winner: &str) {
-    let rejected = standby.until(|it| it.refused).await;
+async fn assert_rejected(standby: &mut Cluster, blocker: StandbyBlocker, winner: &str) {
+    let rejected = standby.until_restore(|it| it.refused).await;
     assert_eq!(rejected.standby.unwrap().blocker(), blocker);
     let named = format!("the store {winner}");
     assert!(rejected.problem.contains(&named), "{}", rejected.problem);
@@ -22,10 +20,10 @@ async fn assert_rejected(standby: &mut Standby, blocker: StandbyBlocker, winner:
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_of_two_racing_splits_gets_the_namespace() {
-    let bucket = Bucket::new();
-    let primary = bucket.primary(1).await;
+    let bucket = new_bucket();
+    let primary = Cluster::primary(&bucket, 1).await;
     primary.fill(&bucket, &["shop", "us"]).await;
-    let start = |id| Standby::start(id, vec![bucket.split(CLUSTER, &["shop"])]);
+    let start = |id| Cluster::standby(id, &bucket, &["shop"]);
     let [mut one, mut other] = ["b", "c"].map(start);
     tokio::join!(one.until_following(), other.until_following());
     tokio::join!(
@@ -39,43 +37,38 @@ async fn one_of_two_racing_splits_gets_the_namespace() {
     };
     assert_rejected(&mut loser, StandbyBlocker::NamespaceMoved, &successor).await;
     winner.serve().await;
-    assert_owners(&[("us", &primary), ("shop", &winner.cluster)]).await;
+    assert_owners(&[("us", &primary), ("shop", &winner)]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_later_record_ends_a_drain_and_gets_only_what_is_left() {
-    let bucket = Bucket::new();
-    let primary = bucket.primary(1).await;
+    let bucket = new_bucket();
+    let primary = Cluster::primary(&bucket, 1).await;
     primary.fill(&bucket, &["shop", "shop-2", "us"]).await;
-    let long = v1::ClaimRequest {
-        lease_ms: DRAIN_MS_MAX,
-        ..claim(30_000)
-    };
     let client = primary.client(&[0]).with_deadline(TIMEOUT);
-    assert_eq!(client.claim(long).await.unwrap().tasks.len(), 1);
-    let mut first = Standby::start("b", vec![bucket.split(CLUSTER, &["shop"])]);
-    let mut second = Standby::start("c", vec![bucket.split(CLUSTER, &["shop*"])]);
-    let mut rest = Standby::start("d", vec![bucket.follow(CLUSTER)]);
+    claim_for(&client, DRAIN_MS_MAX).await;
+    let mut first = Cluster::standby("b", &bucket, &["shop"]);
+    let mut second = Cluster::standby("c", &bucket, &["shop*"]);
+    let mut rest = Cluster::standby("d", &bucket, &[]);
     first.elect(Promotion::Switchover, DRAIN_MS_MAX).await;
     primary.until(0, |status| status.ownership.is_some()).await;
     second.elect(Promotion::Switchover, 0).await;
     rest.elect(Promotion::Switchover, 0).await;
     let promoted = tokio::join!(first.serve(), second.serve(), rest.serve());
     assert!(promoted.0.lossless && promoted.1.lossless && promoted.2.lossless);
-    let (first, second, rest) = (&first.cluster, &second.cluster, &rest.cluster);
-    assert_owners(&[("shop", first), ("shop-2", second), ("us", rest)]).await;
+    assert_owners(&[("shop", &first), ("shop-2", &second), ("us", &rest)]).await;
     primary.until_sealed(0).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_split_races_a_failover() {
     for is_split_first in [false, true].into_iter().take(trials::count(1, 2)) {
-        let bucket = Bucket::new();
-        let mut primary = bucket.primary(1).await;
+        let bucket = new_bucket();
+        let mut primary = Cluster::primary(&bucket, 1).await;
         primary.fill(&bucket, &["shop", "us"]).await;
         primary.kill(0);
-        let mut whole = Standby::start("b", vec![bucket.follow(CLUSTER)]);
-        let mut split = Standby::start("c", vec![bucket.split(CLUSTER, &["shop"])]);
+        let mut whole = Cluster::standby("b", &bucket, &[]);
+        let mut split = Cluster::standby("c", &bucket, &["shop"]);
         split.until_following().await;
         if !is_split_first {
             whole.elect(Promotion::Failover, 0).await;
@@ -88,7 +81,7 @@ async fn a_split_races_a_failover() {
             whole.take_over(Promotion::Failover),
             split.take_over(Promotion::Failover)
         );
-        assert_owners(&[("us", &whole.cluster), ("shop", &split.cluster)]).await;
+        assert_owners(&[("us", &whole), ("shop", &split)]).await;
         primary.start(0);
         assert_eq!(primary.until_sealed(0).await.successor, "b");
         assert_eq!(primary.until_split(1).await.splits[0].successor, "c");
@@ -109,8 +102,8 @@ async fn restore_in_place(primary: &mut Cluster, bucket: &Bucket, index: u64, al
     let spec = json!({"url": url, "clusterId": CLUSTER, "incarnation": 1, "backup": "early", "uptoIndex": index});
     let mut arguments = vec![format!("--restore={spec}")];
     arguments.extend(allows.then(|| format!("--allow-takeover={}", json!({"url": url}))));
-    primary.start_as(0, first_member(9), &arguments);
-    primary.until(0, |status| status.raft.is_some()).await;
+    primary.start_as(0, member_id(9, 1), &arguments);
+    primary.until_raft(0, |_| true).await;
     primary.kill(0);
     primary.start(0);
     primary.ship(bucket.destination()).await;
@@ -122,13 +115,13 @@ async fn a_split_races_an_in_place_restore() {
     let orders = [AfterTheSeal, BeforeTheRecord, BeforeTheSeal];
     for order in orders.into_iter().take(trials::count(1, orders.len())) {
         println!("{order:?}");
-        let bucket = Bucket::new();
-        let mut primary = bucket.primary(1).await;
+        let bucket = new_bucket();
+        let mut primary = Cluster::primary(&bucket, 1).await;
         primary.fill(&bucket, &["eu-1", "us"]).await;
-        let early = ordered(&primary, 0, request(&bucket.url(), "early")).await;
-        let index = early.unwrap().1.log_id.unwrap().index;
+        let early = primary.backup(0, bucket.backup("early")).await;
+        let index = early.log_id.unwrap().index;
         primary.fill(&bucket, &["eu-2"]).await;
-        let mut standby = Standby::start("b", vec![bucket.split(CLUSTER, &["eu-*"])]);
+        let mut standby = Cluster::standby("b", &bucket, &["eu-*"]);
         standby.until_following().await;
         let facts = if order == AfterTheSeal {
             let facts = standby.take_over(Promotion::Switchover).await;
@@ -150,6 +143,6 @@ async fn a_split_races_an_in_place_restore() {
             BeforeTheSeal => (1, false, 2),
         };
         assert_eq!((facts.incarnation, facts.lossless, facts.tasks), expected);
-        assert_owners(&[("us", &primary), ("eu-1", &standby.cluster)]).await;
+        assert_owners(&[("us", &primary), ("eu-1", &standby)]).await;
     }
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use anyhow::{Result, bail};
 use taskstore_api::v1;
 
-use crate::cluster::Cluster;
+use crate::members::Cluster;
 use crate::store::{NAMESPACE, Store, unique_id};
 use crate::wait::eventually;
 
@@ -39,9 +39,8 @@ impl Access {
             access.rules.push(rule(GUEST, &["Read"]));
         }
         let set = async || {
-            let access = Some(access.clone());
-            let mut leader = cluster.admin(cluster.leader().await?.0).await?;
-            Ok(leader.set_access(v1::SetAccessRequest { access }).await?)
+            let leader = cluster.local.leader().await?;
+            cluster.local.set_access(leader, Some(access.clone())).await
         };
         eventually("the access rules to be set", set).await?;
 

@@ -1,19 +1,17 @@
 //! Log shipping, backups, their retention and restore tests, with a directory as the bucket.
 
-use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use bench::cluster::backup::destination;
-use rustix::fs::{CWD, RenameFlags, renameat_with};
+use cluster::Bucket;
 use serde_json::Value;
 use taskstore_api::v1;
+use tempfile::TempDir;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::cluster::Cluster;
 use crate::journal::{Counter, Journal};
+use crate::members::Cluster;
 use crate::schedule::{LONG_LIVED, SLOTS, Slot};
 use crate::store::unique_id;
 use crate::verdict::Violation;
@@ -22,48 +20,42 @@ use crate::wait::{STALL_LIMIT, eventually};
 /// A restore test needs two.
 const BACKUPS_KEPT: u64 = 2;
 
-pub struct Bucket {
-    pub path: PathBuf,
-    /// A file that takes the bucket's place during an outage, so that a member cannot create the directory again.
-    placeholder: PathBuf,
-    scratch_dir: PathBuf,
-    binary: PathBuf,
+pub struct Backups {
+    pub bucket: Bucket,
+    scratch_dir: TempDir,
     shipper: Slot,
 }
 
-impl Bucket {
-    pub fn create(dir: &Path, binary: PathBuf) -> Result<Bucket> {
-        let bucket = Bucket {
-            path: dir.join("bucket"),
-            placeholder: dir.join("bucket.placeholder"),
-            scratch_dir: dir.join("restore"),
-            binary,
+impl Backups {
+    pub fn create(dir: &Path) -> Result<Backups> {
+        Ok(Backups {
+            bucket: Bucket::new_in(dir)?,
+            scratch_dir: TempDir::with_prefix_in("restore-", dir)?,
             shipper: LONG_LIVED,
-        };
-        fs::create_dir(&bucket.path)?;
-        fs::create_dir(&bucket.scratch_dir)?;
-        fs::write(&bucket.placeholder, "")?;
-        Ok(bucket)
-    }
-
-    /// Starts or ends an outage.
-    pub fn toggle_outage(&self) -> Result<()> {
-        let (path, placeholder) = (&self.path, &self.placeholder);
-        renameat_with(CWD, path, CWD, placeholder, RenameFlags::EXCHANGE).context("move the bucket")
+        })
     }
 
     /// Requests log shipping, which does not survive a restart.
     pub async fn request_shipping(&self, cluster: &Cluster) -> Result<()> {
-        request_shipping(cluster, self.shipper, Some(destination(&self.path))).await
+        self.ship_to(cluster, Some(self.bucket.destination())).await
+    }
+
+    /// `None` stops the shipping.
+    async fn ship_to(
+        &self,
+        cluster: &Cluster,
+        destination: Option<v1::BackupDestination>,
+    ) -> Result<()> {
+        let shipper = cluster.members[self.shipper];
+        let send = async || cluster.local.ship_log(shipper, destination.clone()).await;
+        eventually("a log shipping request", send).await.map(drop)
     }
 
     /// Waits until all that is committed now is in the bucket, and returns that log index.
     pub async fn until_shipped(&self, cluster: &Cluster) -> Result<u64> {
-        let (_, raft) = eventually("a leader", async || cluster.leader().await).await?;
         let shipper = cluster.members[self.shipper];
-        let ship = async || cluster.local.ship_log(shipper, &self.path).await.map(drop);
-        eventually("the log to be shipped", ship).await?;
-        Ok(raft.committed_index)
+        let ship = async || cluster.local.ship_committed(shipper, &self.bucket).await;
+        eventually("the log to be shipped", ship).await
     }
 
     /// Takes a backup, applies retention and tests a restore. Then the next member takes over.
@@ -72,22 +64,22 @@ impl Bucket {
         cluster: &Cluster,
         journal: &Journal,
     ) -> Result<()> {
-        let (member, name) = (cluster.members[self.shipper], unique_id());
-        let back_up = async || cluster.local.back_up(member, &self.path, &name).await;
+        let (local, member) = (&cluster.local, cluster.members[self.shipper]);
+        let (request, destination) = (self.bucket.backup(&unique_id()), self.bucket.destination());
+        let back_up = async || local.back_up(member, request.clone()).await;
         eventually("a backup", back_up).await?;
         let shipped = self.until_shipped(cluster).await?;
         let prune = async || {
-            let request = v1::PruneBackupsRequest {
-                destination: Some(destination(&self.path)),
-                keep_count: BACKUPS_KEPT,
-                ..Default::default()
-            };
-            let mut admin = cluster.admin(self.shipper).await?;
-            Ok(admin.prune_backups(request).await?)
+            local
+                .prune_backups(member, destination.clone(), BACKUPS_KEPT)
+                .await
         };
         eventually("backups to be pruned", prune).await?;
 
-        let report = self.test_restore().await.context("restore test")?;
+        let report = self
+            .test_restore(&local.binary)
+            .await
+            .context("restore test")?;
         let restored = report["restorable"]["log_id"]["index"].as_u64();
         let restored = restored.with_context(|| format!("no log index in {report}"))?;
         let facts =
@@ -96,37 +88,20 @@ impl Bucket {
         journal.count(Counter::RestoreTests, 1);
         journal.count(Counter::LogReplays, report["compared"].is_string().into());
 
-        request_shipping(cluster, self.shipper, None).await?;
+        self.ship_to(cluster, None).await?;
         self.shipper = (self.shipper + 1) % SLOTS.len();
         self.request_shipping(cluster).await
     }
 
-    async fn test_restore(&self) -> Result<Value> {
-        let mut command = Command::new(&self.binary);
+    async fn test_restore(&self, binary: &Path) -> Result<Value> {
+        let mut command = Command::new(binary);
         command.args(["backup", "test-restore", "--json"]);
-        command.args(["--url", &destination(&self.path).url]);
-        command.arg("--scratch-dir").arg(&self.scratch_dir);
-        command.stdin(Stdio::null()).kill_on_drop(true);
+        command.args(["--url", &self.bucket.url()]);
+        command.arg("--scratch-dir").arg(self.scratch_dir.path());
+        command.kill_on_drop(true);
         let output = timeout(STALL_LIMIT, command.output()).await??;
         let stderr = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "{}", stderr.trim());
         Ok(serde_json::from_slice(&output.stdout)?)
     }
-}
-
-/// No destination stops the shipping.
-async fn request_shipping(
-    cluster: &Cluster,
-    member: Slot,
-    destination: Option<v1::BackupDestination>,
-) -> Result<()> {
-    let request = v1::ShipLogRequest {
-        destination,
-        ..Default::default()
-    };
-    let send = async || {
-        let mut admin = cluster.admin(member).await?;
-        Ok(admin.ship_log(request.clone()).await.map(drop)?)
-    };
-    eventually("a log shipping request", send).await
 }

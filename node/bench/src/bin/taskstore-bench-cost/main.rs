@@ -61,8 +61,6 @@ const NATIVE_DURATION: Duration = Duration::from_secs(2);
 #[tokio::main]
 async fn main() -> Result<()> {
     let options = Options::parse();
-    // reqwest needs a provider even without TLS.
-    let _ = rustls::crypto::ring::default_provider().install_default();
     callgrind::check_tools().await?;
     let binary = match &options.binary {
         Some(binary) => binary.clone(),
@@ -103,7 +101,7 @@ async fn measure(
         load.totals().await?.since(native)?,
         context_switches(&load)?,
     );
-    load.stop().await?;
+    drop(load);
 
     let callgrind = Callgrind::new(binary, dir)?;
     let client = match setup {
@@ -139,7 +137,6 @@ async fn measure(
             native,
         });
     }
-    load.stop().await?;
     Ok(columns)
 }
 

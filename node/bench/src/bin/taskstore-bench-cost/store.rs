@@ -1,23 +1,18 @@
 //! Starts the store of a setup, and a client that keeps it busy.
 
-use std::fs::{self, File};
-use std::net::TcpListener;
+use std::fs;
 use std::path::Path;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
-use bench::cluster::LocalCluster;
-use clap::{Args, FromArgMatches};
-use member::config::Ports;
-use taskstore_api::{Pem, Trust};
-use tokio::process::{Child, Command};
-use tokio::time::{Instant, sleep};
+use anyhow::{Context, Result, anyhow, ensure};
+use cluster::{Cluster, Dev, Process, eventually, http_get};
+use tempfile::TempDir;
+use tokio::time::sleep;
 
 use crate::Setup;
 
 const START_TIMEOUT: Duration = Duration::from_secs(120);
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Clients follow leader hints after half a second.
 const WARM_UP: Duration = Duration::from_secs(2);
 const WARM_UP_REQUESTS_PER_CLIENT: f64 = 30.0;
@@ -48,8 +43,9 @@ pub struct Load {
     pub processes: Vec<(&'static str, u32)>,
     /// The leader's health port.
     health: String,
-    children: Vec<Child>,
-    _cluster: Option<LocalCluster>,
+    client: Option<Process>,
+    _dev: Option<Dev>,
+    _cluster: Option<Cluster>,
 }
 
 impl Load {
@@ -73,119 +69,67 @@ impl Load {
             Setup::Dev => Load::dev(member, dir, &mut bench).await?,
             Setup::Cluster => Load::cluster(member, dir, &mut bench).await?,
         };
-        let pid = load.spawn(bench.stdout(Stdio::null()))?;
+        let child = bench.stdout(Stdio::null()).spawn();
+        let client = load
+            .client
+            .insert(Process(child.context("cannot start taskstore")?));
         if setup == Setup::Cluster {
-            load.processes.push(("client", pid));
+            load.processes.push(("client", client.pid()));
         }
-        let warm = WARM_UP_REQUESTS_PER_CLIENT * f64::from(clients);
-        load.wait_for(async |load| {
-            ensure!(
-                load.totals().await?.commands >= warm,
-                "the clients make no progress"
-            );
-            Ok(())
-        })
-        .await?;
-        sleep(WARM_UP).await;
+        load.warm_up(WARM_UP_REQUESTS_PER_CLIENT * f64::from(clients))
+            .await?;
         Ok(load)
     }
 
     async fn dev(binary: &Path, dir: &Path, bench: &mut Command) -> Result<Load> {
-        let listeners = [
-            TcpListener::bind("127.0.0.1:0")?,
-            TcpListener::bind("127.0.0.1:0")?,
-        ];
-        let (client, health) = (listeners[0].local_addr()?, listeners[1].local_addr()?);
-        drop(listeners);
-        let mut load = Load {
-            processes: Vec::new(),
-            health: health.to_string(),
-            children: Vec::new(),
+        let dev = Dev::start(binary, TempDir::new_in(dir)?, &[])?;
+        let health = dev.health_address();
+        let probe = async || http_get(&health, "/ready").await;
+        let ready = eventually("taskstore dev", START_TIMEOUT, probe).await;
+        ready.with_context(|| dev.log())?;
+        bench.arg(format!("--endpoint={}", dev.address()));
+        Ok(Load {
+            processes: vec![("dev", dev.process.pid())],
+            health,
+            client: None,
+            _dev: Some(dev),
             _cluster: None,
-        };
-        let (mut dev, log) = (Command::new(binary), dir.join("log"));
-        dev.args(["dev", "--data-dir"]).arg(dir.join("data"));
-        dev.arg(format!("--client-port={}", client.port()));
-        dev.arg(format!("--health-port={}", health.port()));
-        let pid = load.spawn(dev.stdout(Stdio::null()).stderr(File::create(&log)?))?;
-        load.processes.push(("dev", pid));
-        let ready = load
-            .wait_for(async |load| load.get("ready").await.map(drop))
-            .await;
-        ready.with_context(|| fs::read_to_string(log).unwrap_or_default())?;
-        bench.arg(format!("--endpoint={client}"));
-        Ok(load)
+        })
     }
 
     async fn cluster(binary: &Path, dir: &Path, bench: &mut Command) -> Result<Load> {
-        let defaults = bench::Options::augment_args(clap::Command::new("")).get_matches_from([""]);
-        let options = bench::Options {
-            dir: dir.to_owned(),
-            ..bench::Options::from_arg_matches(&defaults)?
-        };
-        let cluster = LocalCluster::start_with(binary.to_owned(), &options).await?;
-        let endpoints = cluster.endpoints().await?;
-        let Trust::Tls {
-            ca: Pem::Text(ca),
-            server_name: Some(server_name),
-            ..
-        } = &endpoints.trust
-        else {
-            bail!("the cluster does not use TLS");
-        };
-        fs::write(dir.join("ca.pem"), ca)?;
-        bench.arg("--ca-file").arg(dir.join("ca.pem"));
-        bench.arg(format!("--server-name={server_name}"));
-        bench.arg(format!("--endpoint={}", endpoints.addresses.join(",")));
-        let (addresses, pids) = (
-            cluster.addresses(Ports::default().client),
-            cluster.processes(),
-        );
-        let leader = addresses
-            .iter()
-            .position(|address| *address == endpoints.addresses[0]);
-        let leader = leader.context("the leader is not a member")?;
+        let cluster = bench::store::start(binary, dir, false).await?;
+        bench.envs(cluster.environment().await?);
+        let (leader, pids) = (cluster.leader().await?, cluster.pids());
+        let follower = (leader + 1) % pids.len();
         Ok(Load {
-            processes: vec![
-                ("leader", pids[leader]),
-                ("follower", pids[(leader + 1) % pids.len()]),
-            ],
-            health: cluster
-                .addresses(Ports::default().health)
-                .swap_remove(leader),
-            children: Vec::new(),
+            processes: vec![("leader", pids[leader]), ("follower", pids[follower])],
+            health: cluster.members[leader].address(|ports| ports.health),
+            client: None,
+            _dev: None,
             _cluster: Some(cluster),
         })
     }
 
-    fn spawn(&mut self, command: &mut Command) -> Result<u32> {
-        let child = command
-            .kill_on_drop(true)
-            .spawn()
-            .context("cannot start taskstore")?;
-        let pid = child.id().context("taskstore has exited")?;
-        self.children.push(child);
-        Ok(pid)
-    }
-
-    /// Retries `check` until it succeeds, a process exits or the timeout passes.
-    async fn wait_for(&mut self, check: impl AsyncFn(&Load) -> Result<()>) -> Result<()> {
-        let deadline = Instant::now() + START_TIMEOUT;
-        loop {
-            for child in &mut self.children {
-                if let Some(status) = child.try_wait()? {
-                    bail!("taskstore has exited: {status}");
-                }
+    /// Waits until the leader has served this many requests, and a little longer.
+    async fn warm_up(&mut self, requests: f64) -> Result<()> {
+        let warm_or_exited = async || {
+            if let Some(client) = &mut self.client
+                && let Some(status) = client.0.try_wait()?
+            {
+                return Ok(Err(anyhow!("the client has exited: {status}")));
             }
-            match check(self).await {
-                Err(_) if Instant::now() < deadline => sleep(POLL_INTERVAL).await,
-                result => return result,
-            }
-        }
+            let served = self.totals().await?.commands;
+            ensure!(served >= requests, "the clients make no progress");
+            Ok(Ok(()))
+        };
+        eventually("the warm-up", START_TIMEOUT, warm_or_exited).await??;
+        sleep(WARM_UP).await;
+        Ok(())
     }
 
     pub async fn totals(&self) -> Result<Totals> {
-        let metrics = self.get("metrics").await?;
+        let metrics = http_get(&self.health, "/metrics").await?;
         let value = |name: &str| -> Result<f64> {
             let value = metrics
                 .lines()
@@ -202,22 +146,5 @@ impl Load {
             commands: value("taskstore_entry_commands_sum")?,
             entries: value("taskstore_entry_commands_count")?,
         })
-    }
-
-    async fn get(&self, path: &str) -> Result<String> {
-        let client = reqwest::Client::builder()
-            .no_proxy()
-            .timeout(START_TIMEOUT)
-            .build()?;
-        let response = client.get(format!("http://{}/{path}", self.health)).send();
-        Ok(response.await?.error_for_status()?.text().await?)
-    }
-
-    /// Kills the processes and waits for them, so that their directory can be removed.
-    pub async fn stop(mut self) -> Result<()> {
-        for child in self.children.iter_mut().rev() {
-            child.kill().await?;
-        }
-        Ok(())
     }
 }

@@ -1,12 +1,10 @@
 //! Clients for the requests that `taskstore bench` does not send: task options, retries, reads, SQS and records.
 
-use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use bench::http::Http;
 use load::clients::{Client, Step};
-use reqwest::RequestBuilder;
-use reqwest::header::CONTENT_TYPE;
 use serde_json::{Value, json};
 use taskstore_api::{Endpoints, Records, TaskStoreClient, v1};
 use uuid::Uuid;
@@ -22,7 +20,10 @@ pub struct HttpWorker {
 
 impl HttpWorker {
     pub fn new(endpoints: &Endpoints, number: usize) -> Result<Self> {
-        let (http, queue) = (Http::new(endpoints)?, format!("http-{number}"));
+        let (http, queue) = (
+            Http::new(endpoints, NAMESPACE, None)?,
+            format!("http-{number}"),
+        );
         Ok(Self { http, queue })
     }
 
@@ -82,7 +83,7 @@ pub struct SqsWorker {
 impl SqsWorker {
     pub fn new(endpoints: &Endpoints, number: usize) -> Result<Self> {
         Ok(Self {
-            http: Http::new(endpoints)?,
+            http: Http::new(endpoints, NAMESPACE, None)?,
             queue: format!("sqs-{number}"),
             queue_url: None,
         })
@@ -142,7 +143,7 @@ impl RecordUser {
     pub fn new(endpoints: &Endpoints, number: usize) -> Result<Self> {
         Ok(Self {
             records: Records::new(TaskStoreClient::connect(endpoints)?, NAMESPACE),
-            http: Http::new(endpoints)?,
+            http: Http::new(endpoints, NAMESPACE, None)?,
             prefix: format!("orders/{number}/"),
         })
     }
@@ -178,52 +179,4 @@ fn order() -> Value {
 fn one_step(begin: Instant) -> Step {
     let took = begin.elapsed();
     Step { tasks: 1, took }
-}
-
-/// An HTTPS connection to the first of the endpoints.
-struct Http {
-    client: reqwest::Client,
-    origin: String,
-}
-
-impl Http {
-    fn new(endpoints: &Endpoints) -> Result<Self> {
-        let address = endpoints.addresses.first().context("no address")?;
-        let socket: SocketAddr = address.parse()?;
-        let name = endpoints.trust.server_name(address);
-        let mut tls = endpoints.trust.client_config()?.context("no TLS")?;
-        tls.alpn_protocols = vec![b"http/1.1".to_vec()];
-        let client = reqwest::Client::builder().no_proxy().resolve(name, socket);
-        Ok(Self {
-            client: client.tls_backend_preconfigured(tls).build()?,
-            origin: format!("https://{name}:{}", socket.port()),
-        })
-    }
-
-    fn url(&self, path: &str) -> String {
-        format!("{}/v1/namespaces/{NAMESPACE}/{path}", self.origin)
-    }
-
-    async fn get(&self, path: &str) -> Result<Value> {
-        send(self.client.get(self.url(path))).await
-    }
-
-    async fn post(&self, path: &str, body: &Value) -> Result<Value> {
-        let request = self.client.post(self.url(path)).body(body.to_string());
-        send(request.header(CONTENT_TYPE, "application/json")).await
-    }
-
-    async fn sqs(&self, action: &str, body: Value) -> Result<Value> {
-        let request = self.client.post(&self.origin).body(body.to_string());
-        let request = request.header("x-amz-target", format!("AmazonSQS.{action}"));
-        send(request.header(CONTENT_TYPE, "application/x-amz-json-1.0")).await
-    }
-}
-
-async fn send(request: RequestBuilder) -> Result<Value> {
-    let response = request.send().await?;
-    let (url, status) = (response.url().clone(), response.status());
-    let body = response.text().await?;
-    ensure!(status.is_success(), "{url} returned {status}: {body}");
-    Ok(serde_json::from_str(&body)?)
 }

@@ -8,12 +8,12 @@ mod clients;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
-use bench::cluster::LocalCluster;
+use anyhow::{Result, ensure};
+use bench::store;
 use clap::Parser;
+use cluster::{Cluster, Signal};
 use load::clients::{Client, run_for};
-use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
-use taskstore_api::{Endpoints, Pem, Trust};
+use taskstore_api::Endpoints;
 use tokio::process::Command;
 
 use clients::{HttpWorker, RecordUser, SqsWorker};
@@ -40,58 +40,35 @@ struct Arguments {
     binary: PathBuf,
 }
 
-#[derive(Parser)]
-struct Defaults {
-    #[command(flatten)]
-    options: bench::Options,
-}
-
 #[tokio::main]
 async fn main() -> Result<()> {
     let Arguments { binary } = Arguments::parse();
-    // reqwest needs a provider.
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    let mut options = Defaults::parse_from(["bench"]).options;
+    let dir = Path::new("/var/tmp");
 
-    let cluster = LocalCluster::start_with(binary.clone(), &options).await?;
+    let cluster = store::start(&binary, dir, false).await?;
     for arguments in BENCHMARKS {
-        benchmark(&binary, &cluster, arguments).await?;
+        benchmark(&cluster, arguments).await?;
     }
     run("HTTP/JSON", &cluster, HttpWorker::new).await?;
     run("SQS", &cluster, SqsWorker::new).await?;
     run("records", &cluster, RecordUser::new).await?;
-    cluster.snapshot_leader().await?;
+    cluster.snapshot(cluster.leader().await?).await?;
     stop(cluster).await?;
 
-    options.rbac = true;
-    let cluster = LocalCluster::start_with(binary.clone(), &options).await?;
-    benchmark(&binary, &cluster, BENCHMARK_WITH_RBAC).await?;
+    let cluster = store::start(&binary, dir, true).await?;
+    benchmark(&cluster, BENCHMARK_WITH_RBAC).await?;
     stop(cluster).await
 }
 
 /// Runs the binary's own benchmark, which trains its client too.
-async fn benchmark(binary: &Path, cluster: &LocalCluster, arguments: &str) -> Result<()> {
-    let endpoints = cluster.endpoints().await?;
-    let Trust::Tls {
-        ca: Pem::Text(ca),
-        server_name: Some(server_name),
-        ..
-    } = &endpoints.trust
-    else {
-        bail!("the local cluster has no CA or server name");
-    };
-    let ca_file = cluster.dir.join("ca.crt");
-    std::fs::write(&ca_file, ca)?;
-    let mut bench = Command::new(binary);
-    bench
-        .args(["bench", "--existing"])
-        .args(arguments.split(' '))
-        .args(["--endpoint", &endpoints.addresses.join(",")])
-        .args(["--server-name", server_name]);
-    bench.arg("--ca-file").arg(ca_file);
-    bench.arg("--dir").arg(&cluster.dir);
-    if cluster.has_rbac {
-        bench.arg("--token-file").arg(cluster.token_file());
+async fn benchmark(cluster: &Cluster, arguments: &str) -> Result<()> {
+    let mut bench = Command::new(&cluster.binary);
+    bench.envs(cluster.environment().await?);
+    bench.args(["bench", "--existing", "--dir"]);
+    bench.arg(cluster.dir.path()).args(arguments.split(' '));
+    let token_file = store::token_file(cluster);
+    if token_file.exists() {
+        bench.arg("--token-file").arg(token_file);
     }
     let status = bench.kill_on_drop(true).status().await?;
     ensure!(status.success(), "`bench {arguments}` failed: {status}");
@@ -101,10 +78,10 @@ async fn benchmark(binary: &Path, cluster: &LocalCluster, arguments: &str) -> Re
 /// Runs numbered clients, spread over the members.
 async fn run<C: Client>(
     name: &str,
-    cluster: &LocalCluster,
+    cluster: &Cluster,
     new: fn(&Endpoints, usize) -> Result<C>,
 ) -> Result<()> {
-    let mut endpoints = cluster.endpoints().await?;
+    let mut endpoints = cluster.leader_first().await?;
     let mut clients = Vec::new();
     for number in 0..CLIENTS {
         clients.push(new(&endpoints, number)?);
@@ -121,15 +98,11 @@ async fn run<C: Client>(
 }
 
 /// Shuts the members down gracefully, because a process that is killed writes no profile.
-async fn stop(cluster: LocalCluster) -> Result<()> {
-    for id in cluster.processes() {
-        let pid = Pid::from_raw(id.try_into()?).context("a member has no PID")?;
-        kill_process(pid, Signal::TERM)?;
-        // A member limits its own shutdown time. The cluster reaps it.
-        let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
-        let wait = move || waitid(WaitId::Pid(pid), options).map(|ended| ended?.exit_status());
-        let status = tokio::task::spawn_blocking(wait).await??;
-        ensure!(status == Some(0), "a member exited with status {status:?}");
+async fn stop(mut cluster: Cluster) -> Result<()> {
+    for index in 0..cluster.members.len() {
+        cluster.signal(index, Signal::TERM)?;
+        let status = cluster.exit(index, cluster.timeout).await?;
+        ensure!(status.success(), "a member exited with {status}");
     }
     Ok(())
 }

@@ -4,9 +4,10 @@ mod database;
 mod relay;
 mod store;
 
-use std::process::{Child, Command};
-use std::time::{Duration, Instant};
+use std::process::Command;
+use std::time::Duration;
 
+use anyhow::Context;
 use tempfile::TempDir;
 
 pub use self::database::{Postgres, connect};
@@ -15,14 +16,10 @@ pub use self::store::{Store, cluster, taskstore};
 
 /// The limit for every wait. It is generous, because the machine may be busy with other work.
 const TIMEOUT: Duration = Duration::from_secs(120);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
-    while !holds().await {
-        assert!(Instant::now() < deadline, "timed out waiting until {what}");
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
+    let attempt = async || holds().await.then_some(()).context("not yet");
+    cluster::eventually(what, TIMEOUT, attempt).await.unwrap();
 }
 
 /// Runs a command that must succeed, and returns its stdout.
@@ -37,14 +34,4 @@ pub fn stdout(command: &mut Command) -> String {
 /// Unlike `TMPDIR`, `/var/tmp` is on a disk and open to the user that runs PostgreSQL.
 fn temporary_dir() -> TempDir {
     tempfile::tempdir_in("/var/tmp").unwrap()
-}
-
-/// Killed on drop.
-struct Process(Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
 }

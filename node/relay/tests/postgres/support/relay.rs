@@ -1,15 +1,14 @@
 //! A relay process.
 
 use std::fs;
-use std::io::{Read, Write};
-use std::net::{Ipv4Addr, TcpStream};
+use std::net::Ipv4Addr;
 use std::process::{Command, ExitStatus};
 
+use cluster::{Process, Signal, http_get};
 use raft::loopback::own_address;
-use rustix::process::{Pid, Signal, kill_process};
 use tempfile::NamedTempFile;
 
-use super::{Postgres, Process, Store, until};
+use super::{Postgres, Store, until};
 
 pub const RELAY: &str = env!("CARGO_BIN_EXE_taskstore-relay");
 
@@ -50,20 +49,18 @@ impl Relay {
     /// Waits until the metric, named without its prefix, has a value that meets the condition.
     pub async fn until_metric(&self, name: &str, holds: impl Fn(f64) -> bool) {
         let series = format!("taskstore_outbox_{name}{{outbox=\"shop\"}} ");
-        let value = || {
-            let mut stream = TcpStream::connect((self.address, 7404)).ok()?;
-            stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").ok()?;
-            let mut text = String::new();
-            stream.read_to_string(&mut text).ok()?;
+        let address = format!("{}:7404", self.address);
+        let value = async || {
+            let text = http_get(&address, "/metrics").await.ok()?;
             let value = text.lines().find_map(|line| line.strip_prefix(&series));
             value?.parse().ok()
         };
         let what = format!("{name} is as expected");
-        until(&what, async || value().is_some_and(&holds)).await;
+        until(&what, async || value().await.is_some_and(&holds)).await;
     }
 
     pub fn terminate(&mut self) -> ExitStatus {
-        kill_process(Pid::from_child(&self.process.0), Signal::TERM).unwrap();
+        self.process.signal(Signal::TERM).unwrap();
         self.process.0.wait().unwrap()
     }
 }

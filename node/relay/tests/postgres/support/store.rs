@@ -1,27 +1,23 @@
 //! A store with one member or three, and a client for it.
 
 use std::collections::BTreeSet;
-use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
-use bench::cluster::LocalCluster;
-use clap::{Args, FromArgMatches};
-use raft::loopback::own_address;
-use taskstore_api::{Endpoints, Pem, TaskStoreClient, Trust, v1};
+use cluster::{Bucket, Cluster, Dev};
+use taskstore_api::{Endpoints, TaskStoreClient, v1};
 use tempfile::TempDir;
 
-use super::{Process, TIMEOUT, stdout, temporary_dir};
+use super::{TIMEOUT, stdout, temporary_dir};
 
 const NAMESPACE: &str = "default";
 
 pub struct Store {
     pub client: TaskStoreClient,
     /// The variables with which the CLI and the relay find the store.
-    pub environment: Vec<(&'static str, OsString)>,
-    _member: Option<Process>,
-    dir: TempDir,
+    pub environment: Vec<(&'static str, String)>,
+    dev: Option<Dev>,
 }
 
 pub fn taskstore() -> PathBuf {
@@ -29,17 +25,15 @@ pub fn taskstore() -> PathBuf {
     binary.expect("TASKSTORE names the binary").into()
 }
 
-/// Starts three members with TLS. Drop them before the `Store`, which owns their directory.
-pub async fn cluster() -> (Store, LocalCluster) {
-    let dir = temporary_dir();
-    let command = bench::Options::augment_args(clap::Command::new("bench"));
-    let matches = command.get_matches_from([Path::new("bench"), Path::new("--dir"), dir.path()]);
-    let options = bench::Options::from_arg_matches(&matches).unwrap();
-    let members = LocalCluster::start_with(taskstore(), &options)
-        .await
-        .unwrap();
-    let endpoints = members.endpoints().await.unwrap();
-    (Store::new(&endpoints, None, dir), members)
+/// Starts three members with TLS.
+pub async fn cluster() -> (Store, Cluster) {
+    let mut members = Cluster::new(taskstore(), temporary_dir(), "shop").unwrap();
+    members.timeout = TIMEOUT;
+    members.add_founders(3).unwrap();
+    members.bootstrap().await.unwrap();
+    let endpoints = members.leader_first().await.unwrap();
+    let environment = members.environment().await.unwrap();
+    (Store::new(&endpoints, environment, None), members)
 }
 
 impl Store {
@@ -48,10 +42,10 @@ impl Store {
     }
 
     /// Restores the newest backup in `bucket`.
-    pub fn restored(bucket: &Path) -> Store {
-        let (dir, url) = (temporary_dir(), format!("file://{}", bucket.display()));
-        let mut restore = Command::new(taskstore());
-        stdout(restore.current_dir(&dir).args(["restore", "--url", &url]));
+    pub fn restored(bucket: &Bucket) -> Store {
+        let (dir, mut restore) = (temporary_dir(), Command::new(taskstore()));
+        restore.args(["restore", "--data-dir=data", "--url", &bucket.url()]);
+        stdout(restore.current_dir(&dir));
         Store::dev_in(dir, &[])
     }
 
@@ -61,46 +55,32 @@ impl Store {
         fs::create_dir(dir.path().join("tokens")).unwrap();
         fs::write(dir.path().join("tokens/relay"), "t".repeat(32)).unwrap();
         let access = format!("{{tokensSecretName: tokens, rules: {rules}}}");
-        fs::write(dir.path().join("access.yaml"), access).unwrap();
-        Store::dev_in(dir, &["--access=access.yaml"])
+        let file = dir.path().join("access.yaml");
+        fs::write(&file, access).unwrap();
+        Store::dev_in(dir, &["--access", file.to_str().unwrap()])
     }
 
     fn dev_in(dir: TempDir, arguments: &[&str]) -> Store {
-        let (mut dev, address) = (Command::new(taskstore()), own_address());
-        dev.args(["dev", &format!("--listen-ip={address}")]);
-        dev.args(arguments).current_dir(&dir);
-        let member = dev.stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-        let endpoints = Endpoints {
-            addresses: vec![format!("{address}:7400")],
-            trust: Trust::Plain,
-        };
-        Store::new(&endpoints, Some(Process(member.unwrap())), dir)
+        let dev = Dev::start(taskstore(), dir, arguments).unwrap();
+        let environment = vec![("TASKSTORE_ENDPOINTS", dev.address())];
+        Store::new(&dev.endpoints(), environment, Some(dev))
     }
 
-    fn new(endpoints: &Endpoints, member: Option<Process>, dir: TempDir) -> Store {
-        let mut environment = vec![("TASKSTORE_ENDPOINTS", endpoints.addresses.join(",").into())];
-        if let Trust::Tls {
-            ca: Pem::Text(ca),
-            server_name: Some(name),
-            ..
-        } = &endpoints.trust
-        {
-            let file = dir.path().join("ca.crt");
-            fs::write(&file, ca).unwrap();
-            environment.push(("TASKSTORE_CA_FILE", file.into()));
-            environment.push(("TASKSTORE_SERVER_NAME", name.into()));
-        }
+    fn new(
+        endpoints: &Endpoints,
+        environment: Vec<(&'static str, String)>,
+        dev: Option<Dev>,
+    ) -> Store {
         let client = TaskStoreClient::connect(endpoints).unwrap();
         Store {
             client: client.with_deadline(TIMEOUT),
             environment,
-            _member: member,
-            dir,
+            dev,
         }
     }
 
     pub fn dir(&self) -> &Path {
-        self.dir.path()
+        self.dev.as_ref().expect("the store is `dev`").dir.path()
     }
 
     pub async fn tasks(&self, queue: &str) -> Vec<v1::Task> {

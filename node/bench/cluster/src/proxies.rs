@@ -24,13 +24,10 @@ pub struct Proxies {
 
 impl Proxies {
     /// Listens at `proxy`, and forwards to the member's peer port at `target`.
-    pub async fn add(
-        &mut self,
-        member: usize,
-        proxy: SocketAddr,
-        target: SocketAddr,
-    ) -> io::Result<()> {
-        let listener = TcpListener::bind(proxy).await?;
+    pub fn add(&mut self, member: usize, proxy: SocketAddr, target: SocketAddr) -> io::Result<()> {
+        let listener = std::net::TcpListener::bind(proxy)?;
+        listener.set_nonblocking(true)?;
+        let listener = TcpListener::from_std(listener)?;
         let (cut, processes) = (self.cut.subscribe(), self.processes.subscribe());
         let accept = async move {
             while let Ok((inbound, _)) = listener.accept().await {

@@ -1,0 +1,27 @@
+//! What the tests share: a cluster, `taskstore dev` with the CLI, common requests, standbys and a load.
+
+mod cli;
+mod cluster;
+mod load;
+mod requests;
+mod standby;
+
+use std::time::Duration;
+
+use ::cluster::Bucket;
+
+pub use self::cli::*;
+pub use self::cluster::*;
+pub use self::load::*;
+pub use self::requests::*;
+pub use self::standby::*;
+
+pub const TASKSTORE: &str = env!("CARGO_BIN_EXE_taskstore");
+/// A binary that simulates the next version.
+pub const NEXT_VERSION: &str = env!("CARGO_BIN_EXE_taskstore-next-version");
+/// The limit for every wait. It is generous, because the machine may be busy with other work.
+pub const TIMEOUT: Duration = Duration::from_secs(60);
+
+pub fn new_bucket() -> Bucket {
+    Bucket::new_in(&std::env::temp_dir()).unwrap()
+}
