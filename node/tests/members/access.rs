@@ -18,14 +18,14 @@ const AUDIENCE: &str = "https://demo.shop.svc";
 /// Signs ServiceAccount tokens and writes them to a directory.
 struct Issuer {
     signer: Signer,
-    folder: PathBuf,
+    dir: PathBuf,
 }
 
 impl Issuer {
-    fn new(folder: &Path) -> Issuer {
+    fn new(dir: &Path) -> Issuer {
         Issuer {
             signer: Signer::new("k"),
-            folder: folder.to_path_buf(),
+            dir: dir.to_path_buf(),
         }
     }
 
@@ -48,7 +48,7 @@ impl Issuer {
             "iss": ISSUER, "aud": [AUDIENCE], "iat": now - 600, "exp": now + seconds,
             "sub": format!("system:serviceaccount:shop:{account}"),
         }));
-        let file = self.folder.join(account);
+        let file = self.dir.join(account);
         fs::write(&file, token + "\n").unwrap();
         file
     }
@@ -73,23 +73,23 @@ async fn set(cluster: &Cluster, issuer: &Issuer, rules: Vec<v1::AccessRule>) {
     cluster.set_access(leader, Some(access)).await.unwrap();
 }
 
-fn reason<T: std::fmt::Debug>(answer: Result<T, CallError>) -> String {
-    answer.unwrap_err().reason().to_owned()
+fn reason<T: std::fmt::Debug>(response: Result<T, CallError>) -> String {
+    response.unwrap_err().reason().to_owned()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn access_rules_take_effect_without_a_restart() {
     let cluster = Cluster::serving(3).await;
     let issuer = Issuer::new(cluster.dir.path());
-    let stranger = cluster.client(&[0]);
-    stranger.create(create("open")).await.unwrap();
-    let parked = tokio::spawn({
+    let anonymous = cluster.client(&[0]);
+    anonymous.create(create("open")).await.unwrap();
+    let long_poll = tokio::spawn({
         let elsewhere = v1::ClaimRequest {
             queues: vec!["none".into()],
             ..claim(50_000)
         };
-        let stranger = stranger.clone();
-        async move { stranger.claim(elsewhere).await }
+        let anonymous = anonymous.clone();
+        async move { anonymous.claim(elsewhere).await }
     });
 
     let web = rule("web", &["Create", "Read"], "mail");
@@ -97,10 +97,10 @@ async fn access_rules_take_effect_without_a_restart() {
     set(&cluster, &issuer, vec![web.clone(), mailer]).await;
     until_rules_hold(&cluster, 0).await;
     assert_eq!(
-        reason(stranger.create(create("late")).await),
+        reason(anonymous.create(create("late")).await),
         "TOKEN_MISSING"
     );
-    assert_eq!(reason(parked.await.unwrap()), "TOKEN_MISSING");
+    assert_eq!(reason(long_poll.await.unwrap()), "TOKEN_MISSING");
 
     let of = |account: &str, member: usize| -> TaskStoreClient {
         cluster
@@ -143,9 +143,9 @@ async fn access_rules_take_effect_without_a_restart() {
 
 /// Waits for the member's first denial: a follower applies the rules a moment after the leader.
 async fn until_rules_hold(cluster: &Cluster, member: usize) {
-    let stranger = cluster.client(&[member]);
+    let anonymous = cluster.client(&[member]);
     let list = v1::ListMembersRequest {};
-    while stranger.list_members(list).await.is_ok() {
+    while anonymous.list_members(list).await.is_ok() {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
@@ -160,8 +160,8 @@ async fn a_store_with_initial_rules_serves_nobody_before_they_apply() {
     }
     cluster.bootstrap().await.unwrap();
     for index in 0..3 {
-        let stranger = cluster.client(&[index]);
-        assert_eq!(reason(stranger.create(create("x")).await), "TOKEN_MISSING");
+        let anonymous = cluster.client(&[index]);
+        assert_eq!(reason(anonymous.create(create("x")).await), "TOKEN_MISSING");
     }
     let web = cluster
         .client(&[0])
@@ -186,8 +186,8 @@ async fn a_stream_continues_with_a_new_token() {
     });
     cluster.until_metric(0, "taskstore_waiters 1").await;
     fs::copy(issuer.mount("web", 600), &file).unwrap();
-    while let Err(refused) = client.create(create("new")).await {
-        assert_eq!(refused.reason(), "NOT_ALLOWED");
+    while let Err(rejected) = client.create(create("new")).await {
+        assert_eq!(rejected.reason(), "NOT_ALLOWED");
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     // The claim was made with the token from before, on the same connection.
@@ -241,26 +241,27 @@ async fn callers_authenticate_with_a_certificate_or_a_revocable_token() {
     }
     let known = TaskStoreClient::connect(&endpoints).unwrap();
     known.create(create("a")).await.unwrap();
-    let refused = known.claim(claim(0)).await.unwrap_err();
-    let said = "certificate taskstore lacks the Work permission on queue mail in namespace shop";
-    assert!(refused.message.contains(said), "{refused:?}");
+    let rejected = known.claim(claim(0)).await.unwrap_err();
+    let expected =
+        "certificate taskstore lacks the Work permission on queue mail in namespace shop";
+    assert!(rejected.message.contains(expected), "{rejected:?}");
 
-    let shown = cluster.dir.path().join("shown");
-    fs::write(&shown, "on-call".repeat(5)).unwrap();
-    let on_call = cluster.client(&[0]).with_token_file(&shown);
+    let token_file = cluster.dir.path().join("shown");
+    fs::write(&token_file, "on-call".repeat(5)).unwrap();
+    let on_call = cluster.client(&[0]).with_token_file(&token_file);
     assert_eq!(reason(on_call.create(create("b")).await), "TOKEN_INVALID");
     // The member notices a Secret that appears after its start, and notices its removal.
     fs::create_dir(&tokens).unwrap();
-    fs::copy(&shown, tokens.join("on-call")).unwrap();
+    fs::copy(&token_file, tokens.join("on-call")).unwrap();
     while on_call.create(create("b")).await.is_err() {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     // If a caller presents both, the token takes precedence.
-    let both = known.with_token_file(&shown);
-    let refused = both.claim(claim(0)).await.unwrap_err();
+    let both = known.with_token_file(&token_file);
+    let rejected = both.claim(claim(0)).await.unwrap_err();
     assert!(
-        refused.message.contains("token on-call lacks"),
-        "{refused:?}"
+        rejected.message.contains("token on-call lacks"),
+        "{rejected:?}"
     );
     fs::remove_dir_all(&tokens).unwrap();
     while on_call.create(create("b")).await.is_ok() {

@@ -18,7 +18,7 @@ pub fn token(caller: &str) -> String {
 }
 
 /// Starts a store in this directory, with tokens for `owner` and `guest`.
-pub fn begin(dir: TempDir, rules: &Value) -> Store {
+pub fn start_with_rules(dir: TempDir, rules: &Value) -> Store {
     let tokens = dir.path().join("tokens");
     fs::create_dir(&tokens).unwrap();
     for caller in ["owner", "guest"] {
@@ -42,21 +42,21 @@ fn shared() -> Store {
     in_queue["queues"] = json!(["mine"]);
     with_keys["keys"] = json!(["mine/*"]);
     let rules = json!([rule("owner"), in_queue, with_keys]);
-    begin(tempfile::tempdir().unwrap(), &rules)
+    start_with_rules(tempfile::tempdir().unwrap(), &rules)
 }
 
 /// Sends a request as a caller, in the namespace `n`.
-pub fn ask(store: &Store, caller: &str, method: &str, path: &str, body: &str) -> (u16, Value) {
-    let shown = format!("authorization: Bearer {}", token(caller));
-    let answer = records::ask(store, method, path, &[&shown], body.as_bytes());
-    (answer.status, answer.json())
+pub fn http_as(store: &Store, caller: &str, method: &str, path: &str, body: &str) -> (u16, Value) {
+    let header = format!("authorization: Bearer {}", token(caller));
+    let response = records::http(store, method, path, &[&header], body.as_bytes());
+    (response.status, response.json())
 }
 
 /// Sends a request as the owner, which must succeed, and returns the response.
 fn done(store: &Store, method: &str, path: &str, body: &Value) -> Value {
-    let (status, answer) = ask(store, "owner", method, path, &body.to_string());
-    assert!(status < 300, "{method} {path}: {answer}");
-    answer
+    let (status, response) = http_as(store, "owner", method, path, &body.to_string());
+    assert!(status < 300, "{method} {path}: {response}");
+    response
 }
 
 #[test]
@@ -112,8 +112,8 @@ fn hidden_and_missing_objects_get_the_same_response() {
     for (method, path, body) in &all {
         let [hidden, absent] = ["hidden", "absent"].map(|name| {
             let (path, body) = (path.replace("NAME", name), body.replace("NAME", name));
-            let (status, answer) = ask(&store, "guest", method, &path, &body);
-            (status, answer.to_string().replace(name, "NAME"))
+            let (status, response) = http_as(&store, "guest", method, &path, &body);
+            (status, response.to_string().replace(name, "NAME"))
         });
         assert_eq!(hidden, absent, "{method} {path} {body}");
         let is_as_meant = !["INVALID_FIELD", "NOT_ALLOWED", "PATH_NOT_FOUND"]
@@ -136,17 +136,20 @@ fn lists_and_watches_show_the_intersection_of_prefix_and_rules() {
         done(&store, "PUT", &format!("records/{queue}/a"), &json!(1));
     }
     let seen = |path: &str, list: &str, name: &str| {
-        let (status, answer) = ask(&store, "guest", "GET", path, "");
-        assert_eq!(status, 200, "{path}: {answer}");
-        let items = answer[list].as_array().unwrap().iter();
+        let (status, response) = http_as(&store, "guest", "GET", path, "");
+        assert_eq!(status, 200, "{path}: {response}");
+        let items = response[list].as_array().unwrap().iter();
         let names = items.map(|item| item.pointer(name).unwrap().as_str().unwrap().to_owned());
-        (names.collect::<Vec<_>>(), answer)
+        (names.collect::<Vec<_>>(), response)
     };
     assert_eq!(seen("queues", "queues", "/queue").0, ["mine"]);
     assert_eq!(seen("schedules", "schedules", "/name").0, ["mine"]);
     let (keys, listed) = seen("records", "records", "/key");
     assert_eq!(keys, ["mine/a"]);
-    assert_eq!(ask(&store, "guest", "GET", "records?prefix=t", "").0, 403);
+    assert_eq!(
+        http_as(&store, "guest", "GET", "records?prefix=t", "").0,
+        403
+    );
     let listed_to = |caller: &str| {
         let mut list = store.command(&["queue", "list", "--namespace", "n"]);
         let token_file = store.dir.path().join("tokens").join(caller);
@@ -188,11 +191,11 @@ async fn a_restored_store_follows_its_own_rules_and_not_those_of_the_backup() {
     let summary = run_restore(&bucket, &dir, &["--json"]).ok();
     assert!(summary.contains("had_access_rules"), "{summary}");
     let rules = json!([{"to": [{"token": "guest"}], "may": ["Work"], "namespaces": ["shop"]}]);
-    let mut store = begin(dir, &rules);
+    let mut store = start_with_rules(dir, &rules);
     let (client, tokens) = (store.client(), store.dir.path().join("tokens"));
     let owner = client.clone().with_token_file(tokens.join("owner"));
-    let refused = owner.claim(claim(0)).await.unwrap_err();
-    assert_eq!(refused.reason(), "NOT_ALLOWED");
+    let rejected = owner.claim(claim(0)).await.unwrap_err();
+    assert_eq!(rejected.reason(), "NOT_ALLOWED");
     let guest = client.clone().with_token_file(tokens.join("guest"));
     assert_eq!(claim_one(&guest).await.id, "kept");
 

@@ -20,8 +20,8 @@ async fn format_and_initialize_are_guarded_and_idempotent() {
     identity.volume_uid = "another".into();
     let identity = Some(identity);
     let mut admin = cluster.admin(0).await;
-    let refused = admin.format(v1::FormatRequest { identity }).await;
-    assert_eq!(refused.unwrap_err().code(), Code::FailedPrecondition);
+    let rejected = admin.format(v1::FormatRequest { identity }).await;
+    assert_eq!(rejected.unwrap_err().code(), Code::FailedPrecondition);
     for index in 0..3 {
         cluster.initialize(index).await.unwrap();
     }
@@ -33,14 +33,14 @@ async fn format_and_initialize_are_guarded_and_idempotent() {
     };
     let address = cluster.members[0].address(|ports| ports.admin);
     let name = member_name(CLUSTER, cluster.members[0].id);
-    let refused = match admin::connect(&address, &name, tls).await {
+    let rejected = match admin::connect(&address, &name, tls).await {
         Ok(mut client) => client
             .watch_status(v1::WatchStatusRequest {})
             .await
             .is_err(),
         Err(_) => true,
     };
-    assert!(refused, "a member's certificate opens no admin port");
+    assert!(rejected, "a member's certificate opens no admin port");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -63,8 +63,8 @@ async fn a_fourth_member_joins_leads_and_leaves_and_a_restart_begins_at_the_snap
         expected_membership: Some(v1::LogId { term: 0, index: 99 }),
         expected_term: 1,
     };
-    let refused = admin.change_membership(outdated).await;
-    assert_eq!(refused.unwrap_err().code(), Code::Aborted);
+    let rejected = admin.change_membership(outdated).await;
+    assert_eq!(rejected.unwrap_err().code(), Code::Aborted);
     let ids: Vec<u64> = cluster.members.iter().map(|member| member.id).collect();
     let leader = cluster.leader().await;
     cluster.add_learners(leader, &[fourth]).await.unwrap();
@@ -73,26 +73,26 @@ async fn a_fourth_member_joins_leads_and_leaves_and_a_restart_begins_at_the_snap
     let grown = cluster.set_voters(leader, &[0, 1, 2, fourth]).await;
     assert_eq!(grown.unwrap().voters, ids);
     let (leader, to) = (cluster.leader().await, ids[fourth]);
-    assert_eq!(hand_over(&cluster, leader, to).await, Ok(to));
-    hand_over(&cluster, fourth, ids[0]).await.unwrap();
+    assert_eq!(transfer(&cluster, leader, to).await, Ok(to));
+    transfer(&cluster, fourth, ids[0]).await.unwrap();
     let leader = cluster.leader().await;
     cluster.set_voters(leader, &[0, 1, 2]).await.unwrap();
     cluster.kill(fourth);
-    let cut = cluster.snapshot(1).await.unwrap();
+    let snapshot = cluster.snapshot(1).await.unwrap();
     cluster.kill(1);
     cluster.start(1);
     let status = cluster.until_ready(1).await;
-    assert!(status.raft.unwrap().snapshot_index >= cut.log_id.unwrap().index);
+    assert!(status.raft.unwrap().snapshot_index >= snapshot.log_id.unwrap().index);
 }
 
-async fn hand_over(cluster: &Cluster, index: usize, to: u64) -> Result<u64, Code> {
+async fn transfer(cluster: &Cluster, index: usize, to: u64) -> Result<u64, Code> {
     let transfer = v1::TransferLeaderRequest {
         to,
         expected_term: 0,
     };
-    let answer = cluster.admin(index).await.transfer_leader(transfer).await;
-    answer
-        .map(|answer| answer.into_inner().leader_id)
+    let response = cluster.admin(index).await.transfer_leader(transfer).await;
+    response
+        .map(|response| response.into_inner().leader_id)
         .map_err(|error| error.code())
 }
 
@@ -104,7 +104,7 @@ async fn a_transfer_to_an_ineligible_member_fails_and_writes_continue() {
     let id = |index: usize| member_id(1, index as u64 + 1);
     let term = cluster.raft(leader).await.term;
     cluster.kill(away);
-    let refused = Err(Code::FailedPrecondition);
+    let rejected = Err(Code::FailedPrecondition);
     for (at, to, why) in [
         (leader, id(leader), "it leads already"),
         (leader, id(98), "nobody knows it"),
@@ -116,20 +116,20 @@ async fn a_transfer_to_an_ineligible_member_fails_and_writes_continue() {
         ),
         (follower, 0, "nor has it a successor"),
     ] {
-        assert_eq!(hand_over(&cluster, at, to).await, refused, "{why}");
+        assert_eq!(transfer(&cluster, at, to).await, rejected, "{why}");
         let client = cluster.client(&[leader]);
         client.create(create(&format!("{at}-{to}"))).await.unwrap();
     }
     assert_eq!(cluster.raft(leader).await.term, term);
-    assert_eq!(hand_over(&cluster, leader, 0).await, Ok(id(follower)));
+    assert_eq!(transfer(&cluster, leader, 0).await, Ok(id(follower)));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_single_voter_cannot_transfer_leadership() {
     let cluster = Cluster::serving(1).await;
     for to in [0, cluster.members[0].id, member_id(1, 2)] {
-        let refused = Err(Code::FailedPrecondition);
-        assert_eq!(hand_over(&cluster, 0, to).await, refused, "{to}");
+        let rejected = Err(Code::FailedPrecondition);
+        assert_eq!(transfer(&cluster, 0, to).await, rejected, "{to}");
     }
     cluster.client(&[0]).create(create("still")).await.unwrap();
 }

@@ -59,12 +59,12 @@ async fn azure_backups_work_with_an_account_key_and_with_workload_identity() {
     let checked = cluster.admin(0).await.check_destination(check).await;
     let checked = checked.unwrap().into_inner();
     assert_eq!(checked.missing, "", "{}", checked.reason);
-    let order = v1::BackupRequest {
+    let request = v1::BackupRequest {
         destination: Some(destination.clone()),
         name: "b-1".into(),
         ..Default::default()
     };
-    let facts = cluster.backup(0, order).await;
+    let facts = cluster.backup(0, request).await;
     client.create(create("t-2")).await.unwrap();
     cluster.ship(destination.clone()).await;
 
@@ -94,18 +94,18 @@ async fn azure_backups_work_with_an_account_key_and_with_workload_identity() {
     assert_eq!(drilled["restorable"]["tasks"], 2, "{drilled}");
     by_identity(&["check"]).ok();
     std::fs::write(&token, "token-of-another-pod").unwrap();
-    let refused = by_identity(&["check"]);
-    assert_ne!(refused.code, Some(0), "{refused:?}");
+    let rejected = by_identity(&["check"]);
+    assert_ne!(rejected.code, Some(0), "{rejected:?}");
 }
 
 fn emulator(cluster: &Cluster, address: Ipv4Addr, key: &str) -> Process {
-    let program = std::env::var_os("TASKSTORE_AZURITE").expect("cargo verify azure sets it");
+    let binary = std::env::var_os("TASKSTORE_AZURITE").expect("cargo verify azure sets it");
     let dir = cluster.dir.path().join("azure");
     std::fs::create_dir(&dir).unwrap();
     let issued = cluster.authority.issue(vec![address.to_string()]).unwrap();
     issued.write_pair(&dir, "tls.crt", "tls.key").unwrap();
     let port = PORT.to_string();
-    let child = Command::new(program)
+    let child = Command::new(binary)
         .args(["--blobHost", &address.to_string(), "--blobPort", &port])
         .args(["--cert", "tls.crt", "--key", "tls.key", "--oauth", "basic"])
         .args(["--location", ".", "--skipApiVersionCheck"])

@@ -67,21 +67,21 @@ async fn a_follower_backs_up_under_load_and_the_backup_verifies_without_the_clus
     assert!(facts.tasks <= created);
 
     // Without load, a snapshot and a backup of it report the same facts.
-    let cut = cluster.snapshot(leader).await.unwrap();
+    let snapshot = cluster.snapshot(leader).await.unwrap();
     let previous = v1::BackupRequest {
         previous: facts.r#ref.clone(),
         ..bucket.backup("b-2")
     };
     let second = cluster.backup(leader, previous).await;
-    assert_eq!(second.log_id, cut.log_id);
+    assert_eq!(second.log_id, snapshot.log_id);
     assert_eq!(
         (&second.state_hash, second.bytes),
-        (&cut.state_hash, cut.bytes)
+        (&snapshot.state_hash, snapshot.bytes)
     );
     assert_eq!(second.tasks, created);
 
     let verified = run_backup(&bucket, &["verify", "b-2"]).ok();
-    assert!(verified.contains(&cut.state_hash), "{verified}");
+    assert!(verified.contains(&snapshot.state_hash), "{verified}");
     let listed = run_backup(&bucket, &["list", "--json"]).json();
     assert_eq!(
         (&listed[0]["name"], &listed[1]["name"]),
@@ -143,14 +143,14 @@ async fn an_invalid_request_names_its_field_and_a_cancelled_backup_unblocks_the_
         (with_credentials, "credentials "),
     ];
     for (request, field) in rows {
-        let refused = rejection(cluster.back_up(0, request).await);
-        assert_eq!(refused.code(), Code::InvalidArgument);
+        let rejected = rejection(cluster.back_up(0, request).await);
+        assert_eq!(rejected.code(), Code::InvalidArgument);
         assert!(
-            refused.message().starts_with(field),
+            rejected.message().starts_with(field),
             "{}",
-            refused.message()
+            rejected.message()
         );
-        assert!(!refused.message().contains("secret"));
+        assert!(!rejected.message().contains("secret"));
     }
     let check = || v1::CheckDestinationRequest {
         destination: Some(bucket.destination()),
@@ -188,8 +188,8 @@ async fn an_invalid_request_names_its_field_and_a_cancelled_backup_unblocks_the_
 #[test]
 fn the_backup_commands_print_json_on_request_including_check() {
     let bucket = new_bucket();
-    let said = run_backup(&bucket, &["check", "--json"]).json();
-    assert_eq!(said["fit"], true);
+    let output = run_backup(&bucket, &["check", "--json"]).json();
+    assert_eq!(output["fit"], true);
     let plain = run_backup(&bucket, &["check"]).ok();
     assert_eq!(plain, "the destination is writable\n");
 }
@@ -221,8 +221,8 @@ async fn any_member_can_ship_the_log_and_continues_after_the_caller_disconnects(
     cluster.kill(one);
     create_some(40).await;
     let last = cluster.raft(leader).await.applied_index;
-    let told = cluster.ship_to(two, bucket.destination(), last).await;
-    let index = told.shipped_to.map_or(0, |to| to.index);
+    let report = cluster.ship_to(two, bucket.destination(), last).await;
+    let index = report.shipped_to.map_or(0, |to| to.index);
     cluster
         .until_metric(two, &format!("taskstore_log_shipped_index {index}"))
         .await;
@@ -293,13 +293,13 @@ async fn the_first_backup_of_a_chain_follows_its_rate_limit() {
     let cluster = Cluster::serving(1).await;
     create_noise(&cluster, 100_000).await;
     let bucket = new_bucket();
-    let order = v1::ShipLogRequest {
+    let request = v1::ShipLogRequest {
         destination: Some(bucket.destination()),
         bytes_per_second_max: 50_000,
     };
     let began = Instant::now();
     let applied = cluster.raft(0).await.applied_index;
-    let stream = cluster.admin(0).await.ship_log(order).await.unwrap();
+    let stream = cluster.admin(0).await.ship_log(request).await.unwrap();
     let reports = cluster.until_shipped(stream.into_inner(), applied).await;
     assert_eq!(reports.unwrap().pop().unwrap().chains_started, 1);
     assert!(began.elapsed() >= Duration::from_secs(2));

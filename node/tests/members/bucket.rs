@@ -19,21 +19,21 @@ async fn an_encrypted_backup_can_be_read_only_with_its_key() {
     let keys = cluster.credentials_dir().join("keys");
     fs::create_dir_all(&keys).unwrap();
     let bucket = new_bucket();
-    let mut order = bucket.backup("b");
-    order.destination.as_mut().unwrap().encryption_keys = "keys".into();
-    let refused = rejection(cluster.back_up(0, order.clone()).await);
-    assert_eq!(refused.message(), "encryption_keys contains no key");
+    let mut request = bucket.backup("b");
+    request.destination.as_mut().unwrap().encryption_keys = "keys".into();
+    let rejected = rejection(cluster.back_up(0, request.clone()).await);
+    assert_eq!(rejected.message(), "encryption_keys contains no key");
     fs::write(keys.join("2026-01"), "A".repeat(43) + "=").unwrap();
-    let facts = cluster.backup(0, order.clone()).await;
+    let facts = cluster.backup(0, request.clone()).await;
     assert_eq!((facts.tasks, facts.state_hash.as_str()), (1, ""));
     client.create(create("u")).await.unwrap();
-    cluster.ship(order.destination.unwrap()).await;
+    cluster.ship(request.destination.unwrap()).await;
 
     let listed = run_backup(&bucket, &["list"]).ok();
     assert!(listed.contains("2026-01"), "{listed}");
     let verify = ["verify", "b", "--with-log"];
-    let refused = run_backup(&bucket, &verify);
-    refused.assert_failed(
+    let rejected = run_backup(&bucket, &verify);
+    rejected.assert_failed(
         ".part is encrypted with the key 2026-01, and no encryption keys were given",
     );
     let keys = keys.display().to_string();
@@ -104,10 +104,10 @@ async fn after_a_long_bucket_outage_a_new_chain_starts_and_the_gap_is_reported()
     let cluster = Cluster::serving(1).await;
     let bucket = new_bucket();
     // This work exceeds the log's budget, so entries that were not shipped are gone.
-    let (first, mut heard) = outage(&cluster, &bucket, (0, LOG + 30)).await;
-    let again = heard.pop().unwrap();
+    let (first, mut reports) = outage(&cluster, &bucket, (0, LOG + 30)).await;
+    let again = reports.pop().unwrap();
     // The member writes a whole backup first. Until then no waiting entry is in the bucket.
-    assert!(heard.iter().all(|said| said.starting), "{heard:?}");
+    assert!(reports.iter().all(|report| report.starting), "{reports:?}");
     assert_eq!((again.chains_started, again.problem.as_str()), (1, ""));
     assert!(
         again.gap_from_ms >= first.wall_time_ms && again.gap_to_ms > again.gap_from_ms,

@@ -114,8 +114,8 @@ fn an_unreachable_store_fails_fast_with_its_endpoint_and_a_hint() {
     // The target is 2 s, with slack for a busy machine.
     assert!(began.elapsed() < Duration::from_secs(6), "{output:?}");
     assert_eq!(output.code, Some(1));
-    for words in [&endpoint, "refused", "taskstore dev", "--endpoint"] {
-        assert!(output.err.contains(words), "{output:?}");
+    for expected in [&endpoint, "refused", "taskstore dev", "--endpoint"] {
+        assert!(output.err.contains(expected), "{output:?}");
     }
     // The client port of a member opens before its volume is formatted.
     let cluster = Cluster::blank(1);

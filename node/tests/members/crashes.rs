@@ -77,16 +77,16 @@ async fn a_waiting_claim_neither_delays_a_stop_nor_is_lost() {
     let leader = cluster.leader().await;
     let other = (leader + 1) % 3;
     let client = cluster.client(&[leader, other]);
-    let parked = tokio::spawn({
+    let long_poll = tokio::spawn({
         let client = client.clone();
         async move { claim_one(&client).await }
     });
     cluster.until_metric(leader, "taskstore_waiters 1").await;
-    let asked = Instant::now();
+    let began = Instant::now();
     cluster.terminate(leader);
     let status = cluster.exit(leader, Duration::from_secs(10)).await;
     assert_eq!(status.code(), Some(0));
-    let took = asked.elapsed();
+    let took = began.elapsed();
     assert!(took < Duration::from_secs(3), "the stop took {took:?}");
     assert!(
         cluster.log(leader).contains("transferred leadership"),
@@ -95,7 +95,7 @@ async fn a_waiting_claim_neither_delays_a_stop_nor_is_lost() {
     );
     let elsewhere = cluster.client(&[other]);
     elsewhere.create(create("late")).await.unwrap();
-    assert_eq!(parked.await.unwrap().id, "late");
+    assert_eq!(long_poll.await.unwrap().id, "late");
 }
 
 #[tokio::test(flavor = "multi_thread")]

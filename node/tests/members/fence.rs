@@ -30,13 +30,13 @@ async fn a_fenced_leader_steps_down_and_serves_nobody_until_the_fence_is_lifted(
     let first = cluster.client(&others);
     first.create(create("while-fenced")).await.unwrap();
     let alone = cluster.client(&[fenced]);
-    let refused = alone
+    let rejected = alone
         .with_deadline(std::time::Duration::from_secs(2))
         .create(create("to-the-fenced"))
         .await
         .unwrap_err();
-    assert_eq!(refused.reason(), "NOT_READY");
-    assert!(refused.message.contains("fenced"), "{refused}");
+    assert_eq!(rejected.reason(), "NOT_READY");
+    assert!(rejected.message.contains("fenced"), "{rejected}");
 
     // The fence is stamped on the disk, so it survives a restart.
     cluster.kill(fenced);

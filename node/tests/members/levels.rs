@@ -30,13 +30,13 @@ async fn a_level_that_a_member_does_not_support_is_rejected_with_its_name() {
     assert_eq!(raft.feature_level, feature_level_known());
     cluster.raise_feature_level(leader, 1).await.unwrap();
     for index in 0..3 {
-        let refused = rejection(cluster.raise_feature_level(index, unknown()).await);
-        assert_eq!(refused.code(), Code::FailedPrecondition);
+        let rejected = rejection(cluster.raise_feature_level(index, unknown()).await);
+        assert_eq!(rejected.code(), Code::FailedPrecondition);
         let why = match index == leader {
             true => format!("supports up to feature level {}", feature_level_known()),
             false => "is not the leader".into(),
         };
-        assert!(refused.message().contains(&why), "{refused}");
+        assert!(rejected.message().contains(&why), "{rejected}");
     }
 }
 
@@ -45,11 +45,11 @@ async fn a_member_too_old_for_its_volume_reports_it_and_changes_nothing() {
     let mut cluster = Cluster::serving(3).await;
     let old = (cluster.leader().await + 1) % 3;
     cluster.kill(old);
-    let folder = cluster.data_dir(old);
-    let stamp = folder.join("store-1/identity");
+    let dir = cluster.data_dir(old);
+    let stamp = dir.join("store-1/identity");
     let before = fs::read(&stamp).unwrap();
     {
-        let volume = Volume::open(&folder).unwrap();
+        let volume = Volume::open(&dir).unwrap();
         let Content::Stamped(home) = volume.content().unwrap() else {
             panic!("the volume is blank");
         };
@@ -63,8 +63,8 @@ async fn a_member_too_old_for_its_volume_reports_it_and_changes_nothing() {
         (feature_level_known(), unknown())
     );
     assert!(status.raft.is_none() && status.damage.is_empty() && !status.ready);
-    let words = format!("the store is at feature level {}", unknown());
-    assert!(cluster.log(old).contains(&words));
+    let expected = format!("the store is at feature level {}", unknown());
+    assert!(cluster.log(old).contains(&expected));
     let others: Vec<usize> = (0..3).filter(|index| *index != old).collect();
     let client = cluster.client(&others);
     client.create(create("without-it")).await.unwrap();
@@ -143,15 +143,15 @@ async fn features_of_the_next_level_wait_for_it_whichever_version_leads() {
             client.create(create(&id)).await.unwrap();
         }
         for index in new {
-            let refused = create_new_kind(&cluster, index, "early").await;
-            let refused = refused.unwrap_err();
-            assert_eq!(refused.reason(), "FEATURE_NOT_ACTIVE", "{refused}");
+            let rejected = create_new_kind(&cluster, index, "early").await;
+            let rejected = rejected.unwrap_err();
+            assert_eq!(rejected.reason(), "FEATURE_NOT_ACTIVE", "{rejected}");
             let level = ("level".to_owned(), unknown().to_string());
-            assert_eq!(refused.facts, [level]);
+            assert_eq!(rejected.facts, [level]);
         }
     }
-    let refused = rejection(cluster.raise_feature_level(new[0], unknown()).await);
-    assert!(refused.message().contains("supports up to"), "{refused}");
+    let rejected = rejection(cluster.raise_feature_level(new[0], unknown()).await);
+    assert!(rejected.message().contains("supports up to"), "{rejected}");
 
     cluster.kill(old);
     cluster.start_binary(old, NEXT_VERSION);

@@ -5,8 +5,8 @@ use taskstore_api::{TaskStoreClient, v1};
 use crate::support::{Cluster, create, new_bucket};
 
 async fn members(client: &TaskStoreClient) -> Vec<v1::ListedMember> {
-    let asked = v1::ListMembersRequest {};
-    client.list_members(asked).await.unwrap().members
+    let request = v1::ListMembersRequest {};
+    client.list_members(request).await.unwrap().members
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -50,7 +50,7 @@ async fn queues_are_the_same_whichever_member_is_asked() {
         cluster.client(&[0]).create(task).await.unwrap();
     }
     for index in 0..3 {
-        let mut asked = v1::ListQueuesRequest {
+        let mut request = v1::ListQueuesRequest {
             page_size: 2,
             recent: true,
             ..Default::default()
@@ -58,10 +58,10 @@ async fn queues_are_the_same_whichever_member_is_asked() {
         let mut names = Vec::new();
         loop {
             let client = cluster.client(&[index]);
-            let page = client.list_queues(asked.clone()).await.unwrap();
+            let page = client.list_queues(request.clone()).await.unwrap();
             names.extend(page.queues.into_iter().map(|listed| listed.queue));
-            asked.page_token = page.next_page_token;
-            if asked.page_token.is_empty() {
+            request.page_token = page.next_page_token;
+            if request.page_token.is_empty() {
                 break;
             }
         }

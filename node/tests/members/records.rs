@@ -9,7 +9,13 @@ use tokio::task::JoinSet;
 use crate::support::{Cluster, HttpResponse, Store, claim_one, complete, create, get};
 
 /// Sends a request to `/v1/namespaces/n/` and `path`. Each header is a whole line.
-pub fn ask(store: &Store, method: &str, path: &str, headers: &[&str], body: &[u8]) -> HttpResponse {
+pub fn http(
+    store: &Store,
+    method: &str,
+    path: &str,
+    headers: &[&str],
+    body: &[u8],
+) -> HttpResponse {
     let path = format!("/v1/namespaces/n/{path}");
     store.send(method, &path, headers, body)
 }
@@ -18,23 +24,23 @@ pub fn ask(store: &Store, method: &str, path: &str, headers: &[&str], body: &[u8
 fn a_record_has_a_path_with_conditions_and_a_lease() {
     let store = Store::start();
     let path = "records/user:42/a b".replace(' ', "%20");
-    let put = |headers: &[&str], body: &[u8]| ask(&store, "PUT", &path, headers, body);
+    let put = |headers: &[&str], body: &[u8]| http(&store, "PUT", &path, headers, body);
 
     let first = put(&["if-none-match: *"], b"\0raw\xff");
     let revision = first.json()["revision"].as_str().unwrap().to_owned();
     assert_eq!((first.status, &first.etag), (200, &format!("{revision:?}")));
-    let got = ask(&store, "GET", &path, &[], b"");
+    let got = http(&store, "GET", &path, &[], b"");
     // JSON also shows the lease, which can change without the revision.
     assert_eq!(got.etag, format!("W/{}", first.etag));
     assert_eq!(got.json()["key"], "user:42/a b");
     assert_eq!(got.json()["value"], "AHJhd/8=");
-    let raw = ask(&store, "GET", &format!("{path}?raw"), &[], b"");
+    let raw = http(&store, "GET", &format!("{path}?raw"), &[], b"");
     assert_eq!((&raw.body[..], &raw.etag), (&b"\0raw\xff"[..], &first.etag));
     for etag in [&got.etag, &raw.etag] {
         let known = format!("if-none-match: {etag}");
-        assert_eq!(ask(&store, "GET", &path, &[&known], b"").status, 304);
+        assert_eq!(http(&store, "GET", &path, &[&known], b"").status, 304);
     }
-    let missing = ask(&store, "GET", "records/user", &[], b"");
+    let missing = http(&store, "GET", "records/user", &[], b"");
     assert_eq!(
         (missing.status, &missing.json()["reason"]),
         (404, &json!("RECORD_NOT_FOUND"))
@@ -46,7 +52,7 @@ fn a_record_has_a_path_with_conditions_and_a_lease() {
     let if_first = format!("if-match: {}", got.etag);
     let second = put(&[&if_first], br#"{"a": 1}"#);
     assert_eq!(second.status, 200);
-    let got = ask(&store, "GET", &path, &[], b"");
+    let got = http(&store, "GET", &path, &[], b"");
     assert_eq!(got.json()["json"], json!({"a": 1}));
     let stale = put(&[&if_first], b"2").json();
     assert_eq!(
@@ -62,7 +68,7 @@ fn a_record_has_a_path_with_conditions_and_a_lease() {
 
     let verb = |verb: &str, body: Value| {
         let path = format!("{path}:{verb}");
-        ask(&store, "POST", &path, &[], body.to_string().as_bytes())
+        http(&store, "POST", &path, &[], body.to_string().as_bytes())
     };
     let acquired = verb("acquire", json!({"holder": "me", "lease_ms": 60_000}));
     let token = acquired.json()["lease_token"].as_str().unwrap().to_owned();
@@ -76,7 +82,7 @@ fn a_record_has_a_path_with_conditions_and_a_lease() {
         (409, &json!("LEASE_HELD"), &json!("me"))
     );
     let by_holder = format!("{path}?lease_token={token}&ttl_ms=60000");
-    assert_eq!(ask(&store, "PUT", &by_holder, &[], b"5").status, 200);
+    assert_eq!(http(&store, "PUT", &by_holder, &[], b"5").status, 200);
     let mine = json!({"lease_token": token});
     let extended = verb("extend", mine.clone());
     assert!(
@@ -90,9 +96,9 @@ fn a_record_has_a_path_with_conditions_and_a_lease() {
     let late = verb("extend", mine);
     assert_eq!(late.json()["reason"], "LEASE_LOST");
 
-    let deleted = ask(&store, "DELETE", &path, &[], b"");
+    let deleted = http(&store, "DELETE", &path, &[], b"");
     assert_eq!(deleted.status, 200);
-    assert_eq!(ask(&store, "GET", &path, &[], b"").status, 404);
+    assert_eq!(http(&store, "GET", &path, &[], b"").status, 404);
 }
 
 #[test]
@@ -101,7 +107,7 @@ fn a_retried_acquire_reports_only_the_remaining_lease() {
     let acquire = || {
         let keyed = ["idempotency-key: k"];
         let body = br#"{"lease_ms": 60000}"#;
-        let acquired = ask(&store, "POST", "records/l:acquire", &keyed, body).json();
+        let acquired = http(&store, "POST", "records/l:acquire", &keyed, body).json();
         let left = acquired["lease_ms"].as_u64().unwrap();
         (acquired["lease_token"].clone(), left)
     };
@@ -117,7 +123,7 @@ fn several_records_are_written_listed_and_followed_over_http() {
     let store = Store::start();
     let post = |verb: &str, body: Value| {
         let path = format!("records:{verb}");
-        ask(&store, "POST", &path, &[], body.to_string().as_bytes()).json()
+        http(&store, "POST", &path, &[], body.to_string().as_bytes()).json()
     };
     let written = post(
         "write",
@@ -145,14 +151,14 @@ fn several_records_are_written_listed_and_followed_over_http() {
     );
     assert_eq!(not_done["done"], false);
     assert_eq!(not_done["found"][0]["json"], json!({"n": 1}));
-    let refused = post(
+    let rejected = post(
         "write",
         json!({"effects": [{"delete": {"key": "b"}}, {"add": {"key": "a/1", "by": 1}}]}),
     );
     assert_eq!(
-        (&refused["reason"], &refused["field"]),
+        (&rejected["reason"], &rejected["field"]),
         (&json!("NOT_A_NUMBER"), &json!("effects[1]")),
-        "{refused}"
+        "{rejected}"
     );
 
     let got = post("get", json!({"keys": ["n", "nothing", "a/2"]}));
@@ -162,7 +168,7 @@ fn several_records_are_written_listed_and_followed_over_http() {
 
     let list = |more: &str| {
         let path = format!("records?prefix=a/&page_size=1{more}");
-        ask(&store, "GET", &path, &[], b"").json()
+        http(&store, "GET", &path, &[], b"").json()
     };
     let first = list("");
     assert_eq!(first["records"][0]["key"], "a/1");
@@ -174,12 +180,12 @@ fn several_records_are_written_listed_and_followed_over_http() {
     assert_eq!(list("&descending")["records"][0]["key"], "a/2");
 
     let after = first["revision"].as_str().unwrap();
-    assert_eq!(ask(&store, "DELETE", "records/a/1", &[], b"").status, 200);
+    assert_eq!(http(&store, "DELETE", "records/a/1", &[], b"").status, 200);
     let path = format!("records:changes?prefix=a/&after_revision={after}&wait_ms=30000");
-    let changes = ask(&store, "GET", &path, &[], b"").json();
+    let changes = http(&store, "GET", &path, &[], b"").json();
     assert_eq!(changes["changes"][0]["removed"], true, "{changes}");
     assert_eq!(changes["changes"][0]["record"]["key"], "a/1");
-    let task = ask(&store, "GET", "tasks/t", &[], b"").json();
+    let task = http(&store, "GET", "tasks/t", &[], b"").json();
     assert_eq!(task["state"], "AVAILABLE");
 }
 
@@ -340,8 +346,8 @@ async fn a_thousand_watchers_are_notified_promptly() {
     let index = cluster.raft(leader).await.last_log_index;
     let began = Instant::now();
     writer.put("revoked/1", &1).await.unwrap();
-    while let Some(told) = watching.join_next().await {
-        let changes = told.unwrap().unwrap().changes;
+    while let Some(watched) = watching.join_next().await {
+        let changes = watched.unwrap().unwrap().changes;
         assert_eq!(changes[0].record.as_ref().unwrap().key, "revoked/1");
     }
     let took = began.elapsed();

@@ -102,8 +102,8 @@ async fn recovery_from_quorum_loss_under_load_loses_nothing_acknowledged() {
         (membership.voters, membership.committed),
         (vec![after], true)
     );
-    let refused = rejection(cluster.snapshot(survivor).await);
-    assert_eq!(refused.code(), Code::FailedPrecondition);
+    let rejected = rejection(cluster.snapshot(survivor).await);
+    assert_eq!(rejected.code(), Code::FailedPrecondition);
     // Kubernetes may restart the rewriting container at any time, so a second run must work too.
     cluster.kill(survivor);
     cluster.rewrite(survivor, before, after);
@@ -122,8 +122,8 @@ async fn recovery_from_quorum_loss_under_load_loses_nothing_acknowledged() {
     let check = async |queue| check_until(&work.ledger, &queue, Timestamp::MAX).await;
     check(queue(&cluster, &[survivor])).await.unwrap();
     let token = held.lease_token;
-    let refused = client.complete(complete(held)).await.unwrap_err();
-    assert!(refused.is_lease_lost(), "{refused}");
+    let rejected = client.complete(complete(held)).await.unwrap_err();
+    assert!(rejected.is_lease_lost(), "{rejected}");
     assert!(claim_one(&client).await.lease_token > token);
 
     let added = grow(&mut cluster, survivor).await;

@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 use crate::support::{Cluster, TIMEOUT, create};
 
 /// openraft logs this when a member without a leader asks the others for a pre-vote.
-const ASKS: &str = "new pre-candidate";
+const PRE_VOTE: &str = "new pre-candidate";
 
 pub async fn set_voters(cluster: &Cluster, leader: usize, indexes: &[usize]) {
     let mut voters: Vec<_> = indexes.iter().map(|i| cluster.members[*i].id).collect();
@@ -25,17 +25,19 @@ fn start_again(cluster: &mut Cluster, index: usize) {
 }
 
 /// Waits until the member has asked for votes a few more times.
-async fn asks_for_votes(cluster: &Cluster, index: usize) {
-    let asked = || cluster.log(index).matches(ASKS).count();
-    let wanted = asked() + 4;
-    cluster.until_true(ASKS, async || asked() >= wanted).await;
+async fn until_pre_votes(cluster: &Cluster, index: usize) {
+    let pre_votes = || cluster.log(index).matches(PRE_VOTE).count();
+    let wanted = pre_votes() + 4;
+    cluster
+        .until_true(PRE_VOTE, async || pre_votes() >= wanted)
+        .await;
 }
 
 async fn serves_nobody(cluster: &Cluster, index: usize) {
     let client = cluster.client(&[index]);
     let client = client.with_deadline(Duration::from_secs(2));
-    let refused = client.create(create("stale")).await.unwrap_err();
-    assert_eq!(refused.reason(), "NOT_READY", "{refused}");
+    let rejected = client.create(create("stale")).await.unwrap_err();
+    assert_eq!(rejected.reason(), "NOT_READY", "{rejected}");
     let status = cluster.status(index).await;
     assert!(!status.ready && status.raft.is_none_or(|raft| !raft.leads));
 }
@@ -90,7 +92,7 @@ async fn a_former_quorum_that_never_learned_of_its_removal_elects_nobody() {
         start_again(&mut cluster, index);
     }
     for index in removed {
-        asks_for_votes(&cluster, index).await;
+        until_pre_votes(&cluster, index).await;
         serves_nobody(&cluster, index).await;
     }
     let raft = cluster.raft(stays).await;
@@ -99,7 +101,7 @@ async fn a_former_quorum_that_never_learned_of_its_removal_elects_nobody() {
     // The removed members elect nobody, even when no member is left that would reject their votes.
     cluster.kill(stays);
     for index in removed {
-        asks_for_votes(&cluster, index).await;
+        until_pre_votes(&cluster, index).await;
         serves_nobody(&cluster, index).await;
     }
     cluster.start(stays);

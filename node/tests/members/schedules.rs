@@ -117,17 +117,17 @@ fn schedules_are_set_shown_and_deleted_on_the_command_line() {
     let store = Store::start();
     let berlin = ["--cron", "30 2 * * *", "--time-zone", "Europe/Berlin"];
     let set = ["schedule", "set", "nightly", "--queue", "reports"];
-    let said = store.done(&[&set[..], &berlin, &["--payload", "sales"]].concat());
+    let output = store.done(&[&set[..], &berlin, &["--payload", "sales"]].concat());
     assert!(
-        said.starts_with("nightly  30 2 * * * Europe/Berlin  to reports, next 20"),
-        "{said}"
+        output.starts_with("nightly  30 2 * * * Europe/Berlin  to reports, next 20"),
+        "{output}"
     );
-    assert!(said.contains("T02:30:00+0"), "{said}");
+    assert!(output.contains("T02:30:00+0"), "{output}");
     let often = ["schedule", "set", "often", "--queue", "q", "--every", "90s"];
     store.done(&often);
     let listed = store.done(&["schedule", "list"]);
     assert_eq!(listed.lines().count(), 2, "{listed}");
-    assert!(listed.starts_with(&said), "{listed}");
+    assert!(listed.starts_with(&output), "{listed}");
     let json = store.run(&["schedule", "get", "nightly", "--json"]).json();
     assert_eq!(json["task"]["payload"], "c2FsZXM=");
 

@@ -114,7 +114,7 @@ async fn a_revocation_reaches_every_member_within_100_ms(processes: &[Store]) {
         let id = number.to_string();
         sessions.upsert(&id, &admin).await.unwrap();
         let key = sessions.key(&id);
-        let told = watches.iter_mut().map(async |watch| {
+        let notified = watches.iter_mut().map(async |watch| {
             while !watch.next().await.unwrap().contains(&key) {}
             Instant::now()
         });
@@ -123,8 +123,8 @@ async fn a_revocation_reaches_every_member_within_100_ms(processes: &[Store]) {
             process.revoke(&id).await.unwrap();
             Instant::now()
         };
-        let (revoked, told) = tokio::join!(revoked, join_all(told));
-        let last = told.into_iter().max().unwrap();
+        let (revoked, notified) = tokio::join!(revoked, join_all(notified));
+        let last = notified.into_iter().max().unwrap();
         times.push(last.saturating_duration_since(revoked));
         assert!(processes[0].is_revoked(&id).await.unwrap());
     }

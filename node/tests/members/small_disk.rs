@@ -14,11 +14,11 @@ use crate::support::{Cluster, TIMEOUT, create_with, get};
 const NEW: u64 = member_id(2, 2);
 const PAYLOAD_BYTES: usize = 256 << 10;
 /// The task after which a snapshot is taken, and the number of all tasks.
-const CUT: usize = 120;
+const SNAPSHOT_AFTER: usize = 120;
 const TASKS: usize = 160;
 const SCRATCH: &str = "store-1/image";
 /// The free space of the small disk: less than the new directory needs while the old one is still there.
-const ROOM_BYTES: u64 = 12 << 20;
+const FREE_BYTES: u64 = 12 << 20;
 
 /// Mounts a disk of $1 bytes at $2 and copies the contents of $3 to it. The rewrite runs until the file $4
 /// exists. If the rewrite ends earlier, the script runs it again with more space. Then the new member starts.
@@ -57,7 +57,7 @@ async fn prepared() -> (Cluster, PathBuf) {
     for number in 0..TASKS {
         let request = create_with(&id(number), payload(number));
         client.create(request).await.unwrap();
-        if number == CUT {
+        if number == SNAPSHOT_AFTER {
             cluster.snapshot(0).await.unwrap();
         }
     }
@@ -92,7 +92,7 @@ async fn rewritten(cluster: &mut Cluster, prepared: &Path, is_too_small: bool) {
     command
         .args(["--mount", "--propagation", "private"])
         .args(["--pid", "--fork", "--kill-child", "bash", "-c", SCRIPT])
-        .args(["small-disk", &(bytes(prepared) + ROOM_BYTES).to_string()])
+        .args(["small-disk", &(bytes(prepared) + FREE_BYTES).to_string()])
         .args([&volume, prepared, &go])
         .arg(format!("--rewrite-from={from}"));
     cluster.members[0].id = NEW;

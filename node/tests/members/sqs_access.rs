@@ -5,7 +5,7 @@ use ring::hmac::{self, HMAC_SHA256};
 use serde_json::{Value, json};
 use taskstore_api::tls::sha256_hex;
 
-use crate::access_file::{ask, begin, token};
+use crate::access_file::{http_as, start_with_rules, token};
 use crate::support::Store;
 
 const ALL: [&str; 4] = ["Create", "Work", "Read", "Manage"];
@@ -23,7 +23,7 @@ fn on_sqs_keys() -> Value {
 fn start(mut guest_rules: Vec<Value>, queues: &[&str]) -> Store {
     let may = ["Create", "Work", "Read", "Write", "Manage"];
     guest_rules.push(json!({"to": [{"token": "owner"}], "may": may, "namespaces": ["n"]}));
-    let store = begin(tempfile::tempdir().unwrap(), &json!(guest_rules));
+    let store = start_with_rules(tempfile::tempdir().unwrap(), &json!(guest_rules));
     let owner = Client(&store, "owner");
     for queue in queues {
         let attributes = json!({"FifoQueue": queue.ends_with(".fifo").to_string()});
@@ -182,7 +182,7 @@ fn a_keys_rule_gives_nothing_on_other_queues() {
             ("POST", "records:write", condition.to_string()),
             ("POST", "records:write", add.to_string()),
         ] {
-            let (status, response) = ask(&store, "guest", method, path, &body);
+            let (status, response) = http_as(&store, "guest", method, path, &body);
             assert_eq!(status, 403, "{method} {path} {body}: {response}");
         }
     }
@@ -192,7 +192,7 @@ fn a_keys_rule_gives_nothing_on_other_queues() {
         "records:changes?prefix=sqs/",
     ] {
         let [all, own] =
-            ["owner", "guest"].map(|by| ask(&store, by, "GET", path, "").1.to_string());
+            ["owner", "guest"].map(|by| http_as(&store, by, "GET", path, "").1.to_string());
         assert!(
             all.contains("sqs/queues/out-1") && all.contains("sqs/sent/out.fifo"),
             "{all}"
@@ -229,7 +229,7 @@ fn a_redrive_policy_needs_permissions_on_both_queues() {
         let object = json!({"created_ms": 1, "modified": 1, "attributes": attributes});
         for value in [object, json!([1, 1, attributes])] {
             let path = format!("records/sqs/queues/{source}");
-            let (status, response) = ask(&store, "guest", "PUT", &path, &value.to_string());
+            let (status, response) = http_as(&store, "guest", "PUT", &path, &value.to_string());
             assert_eq!(status, 403, "{source} {value}: {response}");
         }
     }

@@ -45,12 +45,12 @@ async fn a_stopping_member_keeps_serving_until_clients_are_routed_elsewhere() {
     cluster.make_leader(stopping).await;
     let claim = format!("{TASKS}:claim");
     let wait = r#"{"wait_ms": 60000}"#;
-    let (parked, ()) = tokio::join!(post(&cluster, stopping, &claim, wait), async {
+    let (long_poll, ()) = tokio::join!(post(&cluster, stopping, &claim, wait), async {
         cluster.until_metric(stopping, "taskstore_waiters 1").await;
         cluster.terminate(stopping);
     });
-    assert!(parked.starts_with("HTTP/1.1 503"), "{parked}");
-    assert!(parked.contains("the member is stopping"), "{parked}");
+    assert!(long_poll.starts_with("HTTP/1.1 503"), "{long_poll}");
+    assert!(long_poll.contains("the member is stopping"), "{long_poll}");
 
     let led_by_another = |status: &v1::MemberStatus| {
         let raft = status.raft.as_ref();

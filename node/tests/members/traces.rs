@@ -16,9 +16,9 @@ async fn a_task_and_the_one_that_its_worker_creates_share_a_trace() {
     let (trace, span) = (TraceId::from(7), SpanId::from(9));
     let state = TraceState::default();
     let here = SpanContext::new(trace, span, TraceFlags::SAMPLED, false, state);
-    let program = Context::new().with_remote_span_context(here);
+    let producer = Context::new().with_remote_span_context(here);
     let order = client.create(create("order"));
-    order.with_context(program).await.unwrap();
+    order.with_context(producer).await.unwrap();
 
     let (seen, mut tasks) = mpsc::unbounded_channel();
     let worker = Worker {

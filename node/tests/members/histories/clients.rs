@@ -96,12 +96,12 @@ impl Client {
             keys: vec![key.into()],
             min_revision,
         };
-        let mut answer = self.store.get_records(request).await?;
-        self.latest = self.latest.max(answer.revision);
-        let seen = answer.records.pop().map(seen);
+        let mut response = self.store.get_records(request).await?;
+        self.latest = self.latest.max(response.revision);
+        let seen = response.records.pop().map(seen);
         let revision = seen.as_ref().map_or(0, |seen| seen.revision);
         self.known.entry(key.into()).or_default().0 = revision;
-        Ok((seen, answer.revision))
+        Ok((seen, response.revision))
     }
 
     async fn write(&mut self, key: &str) {
@@ -114,13 +114,13 @@ impl Client {
         };
         let sent = self.history.now();
         let outcome = match self.store.write(request).await {
-            Ok(answer) if answer.done => Outcome::Done {
-                revision: answer.revision,
-                sum: answer.added.first().copied(),
+            Ok(response) if response.done => Outcome::Done {
+                revision: response.revision,
+                sum: response.added.first().copied(),
             },
-            Ok(mut answer) => {
+            Ok(mut response) => {
                 // A write that is sent again may be shown a later state than the one that rejected it.
-                if let Some(found) = answer.found.pop() {
+                if let Some(found) = response.found.pop() {
                     self.note(key, sent, Event::Read(Some(seen(found))));
                 }
                 Outcome::NotDone

@@ -20,13 +20,13 @@ pub struct History {
     began: Instant,
     /// Calls so far, for each place of a record in use.
     calls: [AtomicUsize; RECORDS],
-    records: Mutex<BTreeMap<String, Told>>,
+    records: Mutex<BTreeMap<String, RecordHistory>>,
     writes_done: watch::Sender<usize>,
 }
 
 /// What clients observed of one record.
 #[derive(Default)]
-pub struct Told {
+pub struct RecordHistory {
     calls: Vec<Call>,
     by_any: Vec<ReadByAny>,
 }
@@ -91,18 +91,19 @@ impl History {
         assert!(waited.is_ok(), "the members that are left do no writes");
     }
 
-    fn records(&self) -> MutexGuard<'_, BTreeMap<String, Told>> {
+    fn records(&self) -> MutexGuard<'_, BTreeMap<String, RecordHistory>> {
         self.records.lock().unwrap()
     }
 
     /// Checks all records, and returns a line that sums up what was recorded.
     pub fn check(&self) -> String {
         let records = self.records();
-        for (key, told) in records.iter() {
-            told.check()
+        for (key, record) in records.iter() {
+            record
+                .check()
                 .unwrap_or_else(|wrong| panic!("record {key}: {wrong}"));
         }
-        let calls = || records.values().flat_map(|told| &told.calls);
+        let calls = || records.values().flat_map(|record| &record.calls);
         let unknown = |call: &&Call| call.until() == u64::MAX;
         format!(
             "{} records, {} calls, {} writes done, {} of unknown outcome, {} reads by any member",
@@ -112,13 +113,13 @@ impl History {
             calls().filter(unknown).count(),
             records
                 .values()
-                .map(|told| told.by_any.len())
+                .map(|record| record.by_any.len())
                 .sum::<usize>(),
         )
     }
 }
 
-impl Told {
+impl RecordHistory {
     fn check(&self) -> Result<(), String> {
         self.check_tokens()?;
         let stale = self.by_any.iter().find(|read| !self.allows(read));

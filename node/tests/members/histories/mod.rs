@@ -37,8 +37,8 @@ const DEADLINES: [Duration; 2] = [Duration::from_millis(700), Duration::from_sec
 async fn records_are_linearizable_while_members_are_killed_paused_and_cut_off() {
     let first = trials::seed("--test members histories");
     for seed in first..first + trials::count(1, 10) {
-        let told = run(fastrand::Rng::with_seed(seed)).await;
-        println!("{told}");
+        let summary = run(fastrand::Rng::with_seed(seed)).await;
+        println!("{summary}");
     }
 }
 

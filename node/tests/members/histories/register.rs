@@ -27,14 +27,14 @@ struct Lease {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Number {
     Is(u64),
-    Above(u64),
+    GreaterThan(u64),
 }
 
 impl Number {
-    fn can_be(self, told: u64) -> bool {
+    fn can_be(self, given: u64) -> bool {
         match self {
-            Number::Is(number) => number == told,
-            Number::Above(number) => told > number,
+            Number::Is(number) => number == given,
+            Number::GreaterThan(number) => given > number,
         }
     }
 }
@@ -70,7 +70,7 @@ impl Register {
         let record = self.record.clone()?;
         Some(Register {
             latest: self.latest,
-            record: record.free(Number::Above(self.latest)),
+            record: record.free(Number::GreaterThan(self.latest)),
         })
     }
 
@@ -94,7 +94,7 @@ impl Register {
         let revision = match outcome {
             Outcome::Done { revision, .. } if revision > self.latest => Number::Is(revision),
             Outcome::Done { .. } => return None,
-            Outcome::Unknown => Number::Above(self.latest),
+            Outcome::Unknown => Number::GreaterThan(self.latest),
             Outcome::NotDone => return self.can_refuse(write.condition).then_some(self),
             Outcome::LeaseLost => return self.can_have_lost(write.condition).then_some(self),
         };
@@ -103,7 +103,7 @@ impl Register {
         }
         let latest = match revision {
             Number::Is(revision) => revision,
-            Number::Above(latest) => latest,
+            Number::GreaterThan(latest) => latest,
         };
         let record = self.changed(write.effect, outcome, revision, sent)?;
         Some(Register { latest, record })
@@ -121,27 +121,27 @@ impl Register {
     fn can_meet(&self, condition: Condition) -> bool {
         match condition {
             Condition::Free => self.lease().is_none(),
-            Condition::Revision(told) => self.lease().is_none() && self.revision().can_be(told),
-            Condition::Held(told) => self.lease().is_some_and(|lease| lease.token.can_be(told)),
+            Condition::Revision(given) => self.lease().is_none() && self.revision().can_be(given),
+            Condition::Held(given) => self.lease().is_some_and(|lease| lease.token.can_be(given)),
         }
     }
 
     fn can_refuse(&self, condition: Condition) -> bool {
         match condition {
             Condition::Free => self.lease().is_some(),
-            Condition::Revision(told) => {
-                self.lease().is_some() || self.revision() != Number::Is(told)
+            Condition::Revision(given) => {
+                self.lease().is_some() || self.revision() != Number::Is(given)
             }
             Condition::Held(_) => false,
         }
     }
 
     fn can_have_lost(&self, condition: Condition) -> bool {
-        let Condition::Held(told) = condition else {
+        let Condition::Held(given) = condition else {
             return false;
         };
         self.lease()
-            .is_none_or(|lease| lease.token != Number::Is(told))
+            .is_none_or(|lease| lease.token != Number::Is(given))
     }
 
     /// Returns the record after an effect that was allowed, or `None` if the effect cannot have had this

@@ -23,12 +23,12 @@ async fn records_are_linearizable_across_a_switchover() {
     let (over, is_over) = watch::channel(false);
     let mut clients = JoinSet::new();
     let both = [&primary, &standby];
-    // A client that knows only one site would notice if both served at once.
-    for (number, sites) in [&both[..1], &both[1..], &both, &both]
+    // A client that knows only one cluster would notice if both served at once.
+    for (number, clusters) in [&both[..1], &both[1..], &both, &both]
         .into_iter()
         .enumerate()
     {
-        let store = connect(sites).with_deadline(DEADLINES[number / 3]);
+        let store = connect(clusters).with_deadline(DEADLINES[number / 3]);
         // A takeover ends leases early, which the register does not model.
         let client = Client::new(number, store, &history, rng.fork()).without_leases();
         clients.spawn(client.run(is_over.clone()));

@@ -13,18 +13,18 @@ use super::{Cluster, TIMEOUT, connect};
 /// A claim whose response is lost in a kill delays the drain by this much.
 const LEASE_MS: u64 = 5_000;
 
-/// Producers and workers that know the addresses of the given sites.
+/// Producers and workers that know the addresses of the given clusters.
 pub struct Load {
     work: Work,
     queue: Queue,
 }
 
 impl Load {
-    pub fn start(namespace: &str, sites: &[&Cluster]) -> Load {
+    pub fn start(namespace: &str, clusters: &[&Cluster]) -> Load {
         let queue = || Queue {
-            client: connect(sites).with_deadline(3 * TIMEOUT),
+            client: connect(clusters).with_deadline(3 * TIMEOUT),
             namespace: namespace.into(),
-            name: format!("load-{}", sites[0].id),
+            name: format!("load-{}", clusters[0].id),
         };
         let pace = Pace {
             producer_rest: Duration::from_millis(150),
