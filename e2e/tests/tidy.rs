@@ -5,6 +5,7 @@ mod imports;
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 /// Code that must be pure.
 const PURE: &[&str] = &[
@@ -103,6 +104,20 @@ fn only_one_file_uses_sled() {
             has_word(code, "sled::").then(|| format!("line {line} uses sled"))
         })
     });
+}
+
+#[test]
+fn members_and_the_operator_do_not_depend_on_the_client() {
+    let tree = "tree --frozen --workspace --all-features --edges=normal --prefix=none --invert=taskstore-client";
+    let mut cargo = Command::new(env!("CARGO"));
+    let output = cargo.args(tree.split(' ')).current_dir(root()).output();
+    let output = output.expect("cargo runs");
+    let dependents = String::from_utf8_lossy(&output.stdout);
+    let depends = |name: &str| dependents.contains(&format!("taskstore-{name} "));
+    assert!(depends("api"), "{output:?}");
+    for name in "state storage raft backup service member server operator".split(' ') {
+        assert!(!depends(name), "{name} depends on it:\n{dependents}");
+    }
 }
 
 fn root() -> &'static Path {

@@ -16,7 +16,7 @@
 use crds::status::RotationStep;
 use crds::{TaskStoreCluster, names};
 use jiff::{SignedDuration, Timestamp};
-use taskstore_api::tls::{ClientTls, sha256_hex};
+use taskstore_wire::tls::{ClientTls, sha256_hex};
 use x509_parser::pem::Pem;
 
 use crate::certificates::{self, CertPair, CertificateError};

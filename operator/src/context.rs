@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use crds::TaskStoreCluster;
-use taskstore_api::admin::ClientTls;
+use taskstore_wire::admin::ClientTls;
 use tokio::sync::{mpsc, watch};
 
 use crate::authorities::Authorities;

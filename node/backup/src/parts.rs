@@ -5,7 +5,7 @@ use std::io::{self, Read, Write};
 
 use bytes::{Buf, Bytes};
 use futures::{StreamExt, TryStreamExt};
-use taskstore_api::v1::BackupPhase;
+use taskstore_proto::v1::BackupPhase;
 use tokio::sync::mpsc;
 
 use crate::error::{Access, Error};

@@ -1,6 +1,6 @@
 //! The progress of a backup. Watchers see only the latest value.
 
-use taskstore_api::v1::{BackupPhase, BackupProgress};
+use taskstore_proto::v1::{BackupPhase, BackupProgress};
 use tokio::sync::watch;
 
 #[derive(Debug, Clone)]

@@ -8,7 +8,7 @@ use std::io;
 use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt};
-use taskstore_api::v1::BackupPhase;
+use taskstore_proto::v1::BackupPhase;
 use tokio::time::timeout;
 use uuid::Uuid;
 

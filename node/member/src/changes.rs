@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use taskstore_api::v1;
+use taskstore_proto::v1;
 use tokio::sync::watch;
 
 use super::{Member, Phase};

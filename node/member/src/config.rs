@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv6Addr};
 use std::path::PathBuf;
 
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use crate::backups::Target;
 use backup::bucket::credentials::Credentials;

@@ -28,7 +28,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
-use taskstore_api::v1;
+use taskstore_proto::v1;
 use tokio::sync::{Notify, watch};
 
 use self::backups::Backups;

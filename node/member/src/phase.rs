@@ -1,6 +1,6 @@
 //! The phases of a member.
 
-use taskstore_api::v1::MemberPhase;
+use taskstore_proto::v1::MemberPhase;
 
 /// Phases only advance in this order, except that a stop can happen at any time.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use taskstore_api::v1;
+use taskstore_proto::v1;
 use tokio::sync::watch;
 
 use backup::manifest::Creator;

@@ -1,6 +1,6 @@
 //! A standby's promotion request and metrics.
 
-use taskstore_api::v1::{PromoteRequest, StandbyBlocker};
+use taskstore_proto::v1::{PromoteRequest, StandbyBlocker};
 use tokio::sync::watch;
 
 use super::Member;

@@ -9,7 +9,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use taskstore_api::v1;
+use taskstore_proto::v1;
 use tokio::time::{sleep, timeout};
 
 use super::Member;

@@ -10,7 +10,7 @@ use openraft::alias::WatchReceiverOf;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::impls::ProgressResponder;
-use taskstore_api::v1;
+use taskstore_proto::v1;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 

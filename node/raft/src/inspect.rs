@@ -6,7 +6,7 @@ use std::pin::pin;
 use futures::TryStreamExt;
 use openraft::storage::RaftLogReader;
 use openraft::{EntryPayload, StoredMembership as Stored};
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use super::consensus::log_term;
 use super::view;

@@ -1,6 +1,6 @@
 //! Converts a Raft configuration to its admin API form.
 
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use super::consensus::{RaftMetrics, log_term};
 use storage::types::StoredMembership;

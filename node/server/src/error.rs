@@ -4,7 +4,7 @@
 use std::fmt::Display;
 
 use http::StatusCode;
-use taskstore_api::v1;
+use taskstore_wire::v1;
 use tonic::Code;
 
 use limits::KEY_BYTES_MAX;

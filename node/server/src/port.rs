@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use http::HeaderMap;
-use taskstore_api::INCARNATION_HEADER;
+use taskstore_wire::INCARNATION_HEADER;
 
 use crate::auth::origin_check::OriginCheck;
 use crate::auth::{Credentials, Token};

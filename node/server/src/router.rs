@@ -10,7 +10,7 @@ use bytes::Bytes;
 use http::header::{CONNECTION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Method, Version};
 use http_body_util::BodyExt;
-use taskstore_api::{INCARNATION_HEADER, frames};
+use taskstore_wire::{INCARNATION_HEADER, frames};
 use tonic::Status;
 
 use crate::auth::Token;

@@ -31,7 +31,7 @@ use std::time::{Duration, Instant};
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, unfold};
 use futures::{StreamExt, poll};
-use taskstore_api::quiet::Branch;
+use taskstore_wire::quiet::Branch;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep_until;
 

@@ -12,7 +12,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use taskstore_api::v1::QueueRules;
+use taskstore_proto::v1::QueueRules;
 
 use crate::request::{Error, Request};
 use state::commands::{Command, Lease, SettingsChange, Settle, SettleAction, Target};

@@ -13,7 +13,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge as AnyGauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
-use taskstore_api::v1::ListedQueue;
+use taskstore_proto::v1::ListedQueue;
 
 use self::queues::Queues;
 use crate::fast_map::FastMap;

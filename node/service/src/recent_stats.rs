@@ -5,7 +5,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::{Mutex, Weak};
 use std::time::{Duration, Instant};
 
-use taskstore_api::v1::{ListedQueue, QueueSample, QueueStatsResponse};
+use taskstore_proto::v1::{ListedQueue, QueueSample, QueueStatsResponse};
 use tokio::sync::watch;
 
 use crate::clock::now_ms;

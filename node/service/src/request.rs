@@ -2,7 +2,7 @@
 //! fields and variants may only be appended.
 
 use serde::{Deserialize, Serialize};
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use state::commands::{Claim, Claimed, Command, Outcome, Write, WriteResult};
 use state::model::{Caller, Carried, Encoded, Key, Name, Rejection, ScheduleRow, TaskId, TaskView};

@@ -3,7 +3,7 @@
 pub mod next_tick;
 
 use prost::Message;
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use self::next_tick::next_tick;
 use state::model::{CreateTasks, Creation, Name, ScheduleRow, ScheduleTick, TaskId, WallTime};

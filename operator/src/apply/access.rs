@@ -2,7 +2,7 @@
 
 use crds::TaskStoreCluster;
 use crds::access::{AccessCaller, AccessRule};
-use taskstore_api::v1;
+use taskstore_wire::v1;
 
 use crate::world::{Issuer, audiences, namespace};
 

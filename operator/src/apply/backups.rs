@@ -8,7 +8,7 @@ use crds::restore::TaskStoreRestoreSpec;
 use crds::{BackupPolicy, TaskStoreBackup, TaskStoreRestore, quantity};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
-use taskstore_api::v1;
+use taskstore_wire::v1;
 use tracing::warn;
 
 use super::scope::Scope;

@@ -8,9 +8,9 @@ use crds::standby::Promote;
 use crds::status::Survivor;
 use crds::{MemberId, names};
 use futures::future::try_join_all;
-use taskstore_api::admin::Client;
-use taskstore_api::v1;
-use taskstore_api::v1::change_membership_request::Change;
+use taskstore_wire::admin::Client;
+use taskstore_wire::v1;
+use taskstore_wire::v1::change_membership_request::Change;
 use tonic::{Code, Response, Status};
 use tracing::{info, warn};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use taskstore_api::admin::{self, ClientTls};
+use taskstore_wire::admin::{self, ClientTls};
 use tonic::Status;
 
 use super::streams::Target;

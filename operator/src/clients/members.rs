@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crds::MemberId;
-use taskstore_api::admin::{self, ClientTls};
-use taskstore_api::v1;
+use taskstore_wire::admin::{self, ClientTls};
+use taskstore_wire::v1;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;

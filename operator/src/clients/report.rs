@@ -11,7 +11,7 @@ use crds::status::{Health, LogId, Membership, Restored, whole_seconds};
 use crds::{MemberId, TaskStoreBackupStatus};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use taskstore_api::v1;
+use taskstore_wire::v1;
 
 use super::standby::{has_final_blocker, ownership};
 use crate::world::backups::{BackupProgress, Shipping};

@@ -3,7 +3,7 @@
 use crds::split::{Ownership, STATUS_ITEMS_MAX, Split, SplitPhase};
 use crds::standby::{Promote, StandbyPosition};
 use crds::status::whole_seconds;
-use taskstore_api::v1;
+use taskstore_wire::v1;
 
 use crate::world::standby::{
     Blocker, BucketSettings, StandbyReport, TakeoverPhase, TakeoverReport,

@@ -4,7 +4,7 @@ use crds::TaskStoreCluster;
 use crds::job::Job;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
-use taskstore_api::tls::{ConnectError, client_config};
+use taskstore_wire::tls::{ConnectError, client_config};
 
 use crate::certificates::{self, CertificateError, PairError};
 use crate::clients::objects::Namespace;

@@ -9,8 +9,8 @@ use crds::names::{self, ADMIN_PORT};
 use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{Pod, Secret};
-use taskstore_api::admin::{self, ClientTls};
-use taskstore_api::v1;
+use taskstore_wire::admin::{self, ClientTls};
+use taskstore_wire::v1;
 
 use super::Session;
 use crate::resources::secret;

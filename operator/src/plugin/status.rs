@@ -5,7 +5,7 @@ use anyhow::Result;
 use crds::split::Ownership;
 use crds::status::{MemberStatus, TaskStoreClusterStatus};
 use crds::{MemberId, TaskStoreCluster};
-use taskstore_api::v1;
+use taskstore_wire::v1;
 
 use super::admin::{AdminConnector, leader};
 use super::{Session, plan, table};

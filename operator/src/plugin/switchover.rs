@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result, bail};
 use crds::MemberId;
 use crds::status::MemberStatus;
-use taskstore_api::v1;
+use taskstore_wire::v1;
 
 use super::Session;
 use super::admin::{AdminConnector, leader};

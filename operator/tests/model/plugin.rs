@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use operator::plugin;
 use serde_json::{Value, json};
-use taskstore_api::v1;
+use taskstore_wire::v1;
 
 fn planned(world: &World) -> String {
     let (cluster, observed) = world.look().expect("there is a cluster");

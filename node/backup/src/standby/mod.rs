@@ -23,7 +23,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use taskstore_api::v1::{PromoteRequest, StandbyBlocker, StandbyPhase, TakeoverPhase};
+use taskstore_proto::v1::{PromoteRequest, StandbyBlocker, StandbyPhase, TakeoverPhase};
 use tokio::sync::watch;
 use tokio::time::Instant;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use taskstore_api::v1::{PromoteRequest, Promotion, TakeoverPhase};
+use taskstore_proto::v1::{PromoteRequest, Promotion, TakeoverPhase};
 
 /// How long a failover waits for the seal, in addition to the drain. A primary that can reach the bucket needs a few
 /// seconds, and one that was away for half of this time checks the bucket before it serves again.

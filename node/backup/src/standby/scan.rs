@@ -1,7 +1,7 @@
 //! Brings a standby up to date with the bucket: by polling for the next segment, and now and then by a scan of
 //! successors, incarnations, gaps and backups.
 
-use taskstore_api::v1::{PromoteRequest, Promotion, StandbyPhase};
+use taskstore_proto::v1::{PromoteRequest, Promotion, StandbyPhase};
 use tokio::time::Instant;
 
 use super::Standby;

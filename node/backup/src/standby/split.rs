@@ -1,6 +1,6 @@
 //! Decides whether a standby may take over the namespaces that it asks for.
 
-use taskstore_api::v1::StandbyBlocker;
+use taskstore_proto::v1::StandbyBlocker;
 
 use super::markers::Successors;
 use super::status::StandbyError;

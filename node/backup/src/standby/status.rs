@@ -1,6 +1,6 @@
 //! What a standby reports: its position, and why it cannot proceed.
 
-use taskstore_api::v1::{LogId, RestoreStatus, StandbyBlocker, StandbyPhase, StandbyStatus};
+use taskstore_proto::v1::{LogId, RestoreStatus, StandbyBlocker, StandbyPhase, StandbyStatus};
 use tokio::sync::watch;
 
 use super::follower::Follower;

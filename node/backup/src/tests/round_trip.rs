@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use object_store::memory::InMemory;
-use taskstore_api::v1::BackupPhase;
+use taskstore_proto::v1::BackupPhase;
 
 use super::rig::{
     CLUSTER, Fault, FaultyStore, bucket_over, cut, cut_at_level, lineage, name, objects, order,

@@ -16,18 +16,13 @@
 //! # }
 //! ```
 
-pub mod admin;
 mod client;
-mod codec;
 mod endpoints;
 mod error;
-pub mod frames;
 mod lease;
 mod method;
 mod queues;
-pub mod quiet;
 mod records;
-pub mod tls;
 #[cfg(feature = "opentelemetry")]
 mod trace;
 mod transport;
@@ -47,14 +42,8 @@ pub use records::transaction::Write;
 pub use records::watch::{Change, Watch, Watched};
 pub use records::{Record, Records};
 pub use taskstore_proto::{DESCRIPTORS, ERROR_BYTES_MAX};
+pub use taskstore_wire::{INCARNATION_HEADER, STORE_HEADER, admin, frames, quiet, tls};
 pub use worker::{Failure, Outcome, Worker};
-
-/// Header with an incarnation, the cluster's epoch. A response has the member's own. A request has the highest that
-/// the client has seen, and a member of an older incarnation rejects it with WRONG_INCARNATION.
-pub const INCARNATION_HEADER: &str = "taskstore-incarnation";
-
-/// Response header of a `Calls` stream, with the id of the store.
-pub const STORE_HEADER: &str = "taskstore-store";
 
 /// Locks a mutex, ignoring poisoning. Every critical section in this crate leaves its value valid at each step.
 fn locked<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {

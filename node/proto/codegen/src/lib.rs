@@ -41,7 +41,8 @@ pub fn files() -> Result<Files, Box<dyn Error>> {
     let files = [
         ("src/v1.rs", rs(rust::messages(&pool)?)),
         ("src/v1.descriptors", descriptor_set(&pool)?),
-        ("../clients/rust/src/v1.rs", rs(rust::services(&pool)?)),
+        ("../wire/src/v1.rs", rs(rust::stubs(&pool)?)),
+        ("../clients/rust/src/v1.rs", rs(rust::client(&pool))),
         ("../state/src/validate/v1.rs", rs(limits::checks(&pool))),
         ("../server/src/protocol/v1.rs", rs(table::code(&pool))),
         (

@@ -35,17 +35,22 @@ pub fn messages(pool: &DescriptorPool) -> io::Result<String> {
     Ok(compile(pool, builder, config)? + &limits::constants(pool))
 }
 
-/// Returns `taskstore_api::v1`.
-pub fn services(pool: &DescriptorPool) -> io::Result<String> {
+/// Returns `taskstore_wire::v1`.
+pub fn stubs(pool: &DescriptorPool) -> io::Result<String> {
     let builder = tonic_prost_build::configure()
         .extern_path(".taskstore.v1", "crate::v1")
         .codec_path("crate::codec::BoundedCodec");
     let stubs = compile(pool, builder, Config::new())?;
+    Ok(format!("pub use taskstore_proto::v1::*;\n\n{stubs}"))
+}
+
+/// Returns `taskstore_api::v1`.
+pub fn client(pool: &DescriptorPool) -> String {
     let impls: String = schema::methods(pool).map(trait_impls).collect();
     let methods: String = schema::methods(pool).filter_map(client_method).collect();
-    Ok(format!(
-        "pub use taskstore_proto::v1::*;\n\n{stubs}{impls}impl crate::TaskStoreClient {{\n{methods}}}\n"
-    ))
+    format!(
+        "pub use taskstore_wire::v1::*;\n\n{impls}impl crate::TaskStoreClient {{\n{methods}}}\n"
+    )
 }
 
 fn compile(pool: &DescriptorPool, builder: Builder, config: Config) -> io::Result<String> {

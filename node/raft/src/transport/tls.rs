@@ -12,7 +12,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
-pub use taskstore_api::tls::sha256_hex;
+pub use taskstore_wire::tls::sha256_hex;
 use tokio_util::sync::CancellationToken;
 
 pub const CA_FILE: &str = "ca.crt";

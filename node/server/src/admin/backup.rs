@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::TryStreamExt;
-use taskstore_api::v1;
+use taskstore_wire::v1;
 use tonic::Status;
 use uuid::Uuid;
 

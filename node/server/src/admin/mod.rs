@@ -11,9 +11,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::stream::BoxStream;
-use taskstore_api::v1;
-use taskstore_api::v1::admin_server::Admin;
-use taskstore_api::v1::change_membership_request::Change as Requested;
+use taskstore_wire::v1;
+use taskstore_wire::v1::admin_server::Admin;
+use taskstore_wire::v1::change_membership_request::Change as Requested;
 use tonic::{Request, Response, Status};
 
 use limits::DRAIN_MS_MAX;

@@ -5,7 +5,7 @@ use http::request::Parts;
 use http::{HeaderMap, Uri};
 use jiff::Timestamp;
 use ring::hmac::{self, HMAC_SHA256, Key};
-use taskstore_api::tls::sha256_hex;
+use taskstore_wire::tls::sha256_hex;
 
 use crate::error::{ApiResult, Problem, Reason};
 

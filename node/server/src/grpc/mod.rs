@@ -9,7 +9,7 @@ use axum::body::Body;
 use bytes::{Bytes, BytesMut};
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Request, Response};
-use taskstore_api::frames::{self, Frames};
+use taskstore_wire::frames::{self, Frames};
 use tonic::Status;
 
 use crate::error::{ApiResult, Problem, Reason};

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use prost::Message;
-use taskstore_api::v1;
+use taskstore_wire::v1;
 
 use super::unknown_fields::RawTask;
 use super::{RequestContext, new_id, queue_name};

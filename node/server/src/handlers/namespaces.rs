@@ -1,6 +1,6 @@
 //! The handler that deletes a namespace after a split.
 
-use taskstore_api::v1;
+use taskstore_wire::v1;
 
 use super::responses::expect_response;
 use crate::error::ApiResult;

@@ -14,7 +14,7 @@ use futures::TryFutureExt;
 use futures::future::BoxFuture;
 use http::Method;
 use prost::{Message as _, Name};
-use taskstore_api::{frames, v1};
+use taskstore_wire::{frames, v1};
 
 use super::create;
 use super::dispatch::{Deadline, Dispatcher};

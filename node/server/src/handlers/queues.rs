@@ -1,6 +1,6 @@
 //! Handlers for queue settings, pause and delete.
 
-use taskstore_api::v1;
+use taskstore_wire::v1;
 
 use super::queue_name;
 use super::responses::expect_response;

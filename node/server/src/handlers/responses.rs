@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use taskstore_api::v1;
-use taskstore_api::v1::settle_result::Result as SettleItem;
+use taskstore_wire::v1;
+use taskstore_wire::v1::settle_result::Result as SettleItem;
 
 use super::page_token;
 use crate::error::{ApiResult, Problem};

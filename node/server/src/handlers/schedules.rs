@@ -1,7 +1,7 @@
 //! Handlers for schedules.
 
 use prost::Message;
-use taskstore_api::v1;
+use taskstore_wire::v1;
 
 use super::operations::{MapResponse, Prepared};
 use super::responses::expect_response;

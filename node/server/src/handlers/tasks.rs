@@ -1,7 +1,7 @@
 //! Converts requests about existing tasks to service requests. Size limits are already checked; this checks names, ids
 //! and constraints between fields.
 
-use taskstore_api::v1;
+use taskstore_wire::v1;
 
 use super::{
     create, local_read, or_default, or_new_id, page_size, page_token, queue_name, records,

@@ -8,7 +8,7 @@ use std::slice;
 use ::bytes::Bytes;
 use prost::Name;
 use prost::encoding::{bytes, decode_key, decode_varint};
-use taskstore_api::v1;
+use taskstore_wire::v1;
 
 use crate::error::{ApiResult, Problem};
 use crate::protocol::{self, Field, Kind, Message};

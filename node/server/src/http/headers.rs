@@ -101,7 +101,7 @@ pub fn matches_etag(revision: u64, headers: &HeaderMap) -> bool {
 mod tests {
     use http::HeaderName;
     use prost::Message as _;
-    use taskstore_api::v1;
+    use taskstore_wire::v1;
 
     use super::*;
     use crate::protocol;

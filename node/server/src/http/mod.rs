@@ -11,7 +11,7 @@ use http::header::{CONTENT_LENGTH, CONTENT_TYPE, ETAG};
 use http::{HeaderValue, Method, StatusCode};
 use http_body::Body as _;
 use percent_encoding::percent_decode_str;
-use taskstore_api::v1;
+use taskstore_wire::v1;
 
 use self::routes::{RouteMatch, method_matches, not_allowed};
 use crate::error::{ApiResult, Problem, Reason};

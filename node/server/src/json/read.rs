@@ -358,7 +358,7 @@ impl<'de> Visitor<'de> for Item<'_> {
 #[cfg(test)]
 mod tests {
     use prost::Message as _;
-    use taskstore_api::v1;
+    use taskstore_wire::v1;
 
     use super::*;
     use crate::json::JsonMessage;

@@ -86,7 +86,7 @@ pub fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, Value<'_>)> {
 #[cfg(test)]
 mod tests {
     use prost::Message;
-    use taskstore_api::v1;
+    use taskstore_wire::v1;
 
     use super::*;
 

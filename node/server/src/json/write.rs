@@ -150,7 +150,7 @@ impl Serialize for Item<'_> {
 mod tests {
     use prost::Message as _;
     use serde_json::{Value, json};
-    use taskstore_api::v1;
+    use taskstore_wire::v1;
 
     use super::*;
 

@@ -11,7 +11,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use taskstore_api::quiet::until_quiet;
+use taskstore_wire::quiet::until_quiet;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tower::ServiceExt;
 

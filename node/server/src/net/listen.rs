@@ -10,7 +10,7 @@ use http::Version;
 use prometheus_client::metrics::counter::Counter;
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
-use taskstore_api::quiet::until_quiet;
+use taskstore_wire::quiet::until_quiet;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};

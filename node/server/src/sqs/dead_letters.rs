@@ -3,7 +3,7 @@
 //! A task cannot change its queue, so a dead letter is a new task. Its labels hold what SQS preserves, which leaves the
 //! payload as native clients expect it.
 
-use taskstore_api::v1;
+use taskstore_wire::v1;
 use uuid::Uuid;
 
 use super::context::{Context, QueueRef};

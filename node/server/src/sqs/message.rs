@@ -9,7 +9,7 @@ use bytes::Bytes;
 use md5::{Digest, Md5};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
-use taskstore_api::v1::Task;
+use taskstore_wire::v1::Task;
 
 use super::error::{SqsError, SqsResult};
 use crate::auth::sigv4::hex;

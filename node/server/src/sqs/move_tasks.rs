@@ -4,7 +4,7 @@
 //! govern it. The member that accepted it runs its `Mover`.
 
 use serde::{Deserialize, Serialize};
-use taskstore_api::v1;
+use taskstore_wire::v1;
 use uuid::Uuid;
 
 use super::context::{Context, Detached, QueueRef};

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use taskstore_api::v1;
+use taskstore_wire::v1;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::attributes::DELAY;

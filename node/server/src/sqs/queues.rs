@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use taskstore_api::v1;
+use taskstore_wire::v1;
 
 use super::attributes::{self, Attributes};
 use super::batch::Empty;

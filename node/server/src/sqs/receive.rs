@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
-use taskstore_api::tls::sha256_hex;
-use taskstore_api::v1;
+use taskstore_wire::tls::sha256_hex;
+use taskstore_wire::v1;
 
 use super::attributes::{VISIBILITY, WAIT};
 use super::context::{ACCOUNT, Context};

@@ -1,8 +1,8 @@
 //! `SendMessage` is a create. The task id is derived from the SDK's invocation id, which makes retries idempotent.
 
 use serde::{Deserialize, Serialize};
-use taskstore_api::tls::sha256_hex;
-use taskstore_api::v1;
+use taskstore_wire::tls::sha256_hex;
+use taskstore_wire::v1;
 use uuid::{Builder, Uuid};
 
 use super::attributes::{BY_CONTENT, DELAY, RETENTION, SCOPE, SIZE};

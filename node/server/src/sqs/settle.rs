@@ -3,8 +3,8 @@
 use std::fmt;
 
 use serde::Deserialize;
-use taskstore_api::v1;
-use taskstore_api::v1::settle::Action;
+use taskstore_wire::v1;
+use taskstore_wire::v1::settle::Action;
 
 use super::batch::{Batch, Empty, Results, Single};
 use super::context::Context;

@@ -8,7 +8,7 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
-use taskstore_api::v1::ListedQueue;
+use taskstore_proto::v1::ListedQueue;
 
 /// The queues of the last scan.
 #[derive(Debug, Clone, Default)]
@@ -108,7 +108,7 @@ impl Collector for Queues {
 #[cfg(test)]
 mod tests {
     use crate::metrics::Metrics;
-    use taskstore_api::v1::QueueStatsResponse;
+    use taskstore_proto::v1::QueueStatsResponse;
 
     use super::*;
 

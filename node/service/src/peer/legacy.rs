@@ -5,7 +5,7 @@ use std::mem::take;
 
 use bytes::Bytes;
 use prost::{DecodeError, Message};
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use super::response::{PeerResponse, Queue, Sample, Task, revision_page};
 use crate::request::Response;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use crate::request::{MemberView, Records, Response, Schedules};
 use state::commands::{Claimed, Outcome, WriteResult};

@@ -10,7 +10,7 @@ use cronexpr::{Crontab, parse_crontab};
 use jiff::civil::DateTime;
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone, TimeZoneDatabase};
 use jiff::{Timestamp, ToSpan};
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use limits::{NOT_BEFORE_AHEAD_MS_MAX, SCHEDULE_EVERY_MS_MIN};
 use state::validate::{Invalid, REQUEST};

@@ -1,7 +1,7 @@
 //! Pins the wire format of forwarded requests. Any difference breaks rolling upgrades: append lines, never edit them.
 
 use bytes::Bytes;
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use crate::peer::response::{PeerResponse, Task};
 use crate::request::*;

@@ -1,6 +1,6 @@
 //! Tests the conversion to and from the legacy formats, whose bytes the golden test pins.
 
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use super::golden::{acquired, task};
 use crate::peer::legacy::{at_level, read};

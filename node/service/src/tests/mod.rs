@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use taskstore_api::v1;
+use taskstore_proto::v1;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 

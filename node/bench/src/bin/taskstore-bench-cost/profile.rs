@@ -11,7 +11,12 @@ pub const COMPONENTS: [(&str, &[&str]); 15] = [
     ("server", &["taskstore_server::", "taskstore::"]),
     (
         "client, bench",
-        &["taskstore_client::", "bench::", "taskstore_load::"],
+        &[
+            "taskstore_client::",
+            "taskstore_wire::",
+            "bench::",
+            "taskstore_load::",
+        ],
     ),
     (
         "storage, Raft glue",

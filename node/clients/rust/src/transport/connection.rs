@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use http::header::AUTHORIZATION;
 use http::uri::PathAndQuery;
+use taskstore_wire::codec::BoundedCodec;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 use tonic::client::Grpc;
@@ -18,7 +19,6 @@ use super::cluster_view::{ClusterView, incarnation};
 use super::stream::{Route, Stream, StreamError};
 use super::target::{RESPONSE_BYTES_MAX, Target, no_address, targets};
 use super::token::Token;
-use crate::codec::BoundedCodec;
 use crate::endpoints::{Endpoints, host_and_port};
 use crate::error::CallError;
 use crate::frames::{REQUEST_BYTES_MAX, decode};

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use taskstore_wire::dial::unreachable;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::target::{Target, no_address, targets};
 use crate::endpoints::Endpoints;
-use crate::tls::{ConnectError, unreachable};
+use crate::tls::ConnectError;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The HTTP/2 client preface and an empty SETTINGS frame, to which a server responds with a frame.

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
+use taskstore_wire::dial::{TlsDialer, dial_tcp, with_dial_timeout};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tonic::transport::{Channel, Endpoint, Uri};
 
 use crate::endpoints::{Endpoints, Trust, host_and_port};
-use crate::tls::{ConnectError, TlsDialer, dial_tcp, with_dial_timeout};
+use crate::tls::ConnectError;
 
 /// Fits a page of tasks with payloads, or the largest claim.
 pub(super) const RESPONSE_BYTES_MAX: usize = 64 << 20;

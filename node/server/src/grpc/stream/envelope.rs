@@ -3,7 +3,7 @@
 //! The generated types own their fields, which costs several allocations per call. These borrow them.
 
 use prost::encoding::{self, DecodeContext, WireType};
-use taskstore_api::frames::{HEAD_BYTES, Malformed};
+use taskstore_wire::frames::{HEAD_BYTES, Malformed};
 
 /// A `CallRequest`.
 #[derive(Debug, Default, PartialEq)]
@@ -88,8 +88,8 @@ impl Response<'_> {
 #[cfg(test)]
 mod tests {
     use prost::Message;
-    use taskstore_api::frames::Frames;
-    use taskstore_api::v1::{CallAnswer, CallRequest};
+    use taskstore_wire::frames::Frames;
+    use taskstore_wire::v1::{CallAnswer, CallRequest};
 
     use super::*;
 

@@ -23,9 +23,9 @@ use futures::FutureExt;
 use http::Version;
 use http::header::CONTENT_TYPE;
 use http_body::Body as _;
-use taskstore_api::STORE_HEADER;
-use taskstore_api::frames::Frames;
-use taskstore_api::quiet::Branch;
+use taskstore_wire::STORE_HEADER;
+use taskstore_wire::frames::Frames;
+use taskstore_wire::quiet::Branch;
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 

@@ -6,8 +6,8 @@ use bytes::BytesMut;
 use futures::future::BoxFuture;
 use h2::{RecvStream, SendStream};
 use prost::Message as _;
-use taskstore_api::v1::{CallAnswer, CallRequest};
-use taskstore_api::{frames, v1};
+use taskstore_wire::v1::{CallAnswer, CallRequest};
+use taskstore_wire::{frames, v1};
 use tokio::sync::{Semaphore, watch};
 use tower::ServiceExt;
 

@@ -4,7 +4,7 @@ pub mod single;
 
 use std::borrow::Cow;
 
-use taskstore_api::v1;
+use taskstore_wire::v1;
 
 use crate::error::{ApiResult, Problem};
 use crate::handlers::operations::{MapResponse, Prepared};

@@ -1,6 +1,6 @@
 //! Handlers for the HTTP routes of a single record. Each write is a transaction with one effect.
 
-use taskstore_api::v1;
+use taskstore_wire::v1;
 
 use super::{outcome, record, records, transaction};
 use crate::error::{ApiResult, Problem, Reason};

@@ -16,7 +16,7 @@ use h2::{Reason, SendStream};
 use http::HeaderMap;
 use http::header::{CONTENT_LENGTH, DATE};
 use http_body::Body as _;
-use taskstore_api::quiet::Branch;
+use taskstore_wire::quiet::Branch;
 
 use crate::net::backpressure::CHUNK_BYTES;
 

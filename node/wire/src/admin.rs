@@ -15,8 +15,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tonic::body::Body;
 use tower::Service;
 
+use crate::dial::{TlsDialer, unreachable, with_dial_timeout};
+use crate::tls::client_config;
 pub use crate::tls::{ClientTls, ConnectError};
-use crate::tls::{TlsDialer, client_config, unreachable, with_dial_timeout};
 use crate::v1::admin_client::AdminClient;
 
 /// The status stream of a dead member fails within the sum of these two.

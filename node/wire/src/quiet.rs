@@ -6,10 +6,8 @@
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
-
-use crate::locked;
 
 /// Consecutive polls before yielding to other tasks.
 const POLLS_MAX: usize = 8;
@@ -23,6 +21,12 @@ struct BranchWaker {
     task: Mutex<Waker>,
 }
 
+impl BranchWaker {
+    fn task(&self) -> MutexGuard<'_, Waker> {
+        self.task.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 impl Wake for BranchWaker {
     fn wake(self: Arc<Self>) {
         self.wake_by_ref();
@@ -30,7 +34,7 @@ impl Wake for BranchWaker {
 
     fn wake_by_ref(self: &Arc<Self>) {
         if self.state.swap(WOKEN, Ordering::AcqRel) == IDLE {
-            locked(&self.task).wake_by_ref();
+            self.task().wake_by_ref();
         }
     }
 }
@@ -78,7 +82,7 @@ impl Branch {
     #[cold]
     fn move_to(&mut self, task: &Waker) {
         self.task = task.clone();
-        locked(&self.shared.task).clone_from(task);
+        self.shared.task().clone_from(task);
     }
 
     fn run<T>(

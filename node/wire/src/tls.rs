@@ -1,15 +1,11 @@
-//! Builds rustls configurations from PEM, and dials TCP and TLS connections.
+//! Builds rustls configurations from PEM.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
 
 /// Timeout for opening a connection, including the TLS handshake.
 pub const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -48,7 +44,7 @@ pub enum ConnectError {
     TimedOut { address: String },
 }
 
-fn invalid_setting<E: std::fmt::Display>(what: &str) -> impl Fn(E) -> ConnectError {
+pub(crate) fn invalid_setting<E: std::fmt::Display>(what: &str) -> impl Fn(E) -> ConnectError {
     move |error| ConnectError::Settings(format!("{what}: {error}"))
 }
 
@@ -89,63 +85,6 @@ pub fn client_config(
     };
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(config)
-}
-
-/// Dials with TLS and verifies `server_name`, which may differ from the dialed address.
-#[derive(Clone)]
-pub(crate) struct TlsDialer {
-    pub server_name: ServerName<'static>,
-    pub config: Arc<ClientConfig>,
-}
-
-impl TlsDialer {
-    pub fn new(name: &str, config: Arc<ClientConfig>) -> Result<TlsDialer, ConnectError> {
-        let server_name = ServerName::try_from(name.to_owned());
-        Ok(TlsDialer {
-            server_name: server_name.map_err(invalid_setting(&format!("server name {name:?}")))?,
-            config,
-        })
-    }
-
-    pub async fn dial(self, address: &str) -> Result<TlsStream<TcpStream>, ConnectError> {
-        let open = async { self.handshake(dial_tcp(address).await?, address).await };
-        with_dial_timeout(address, open).await
-    }
-
-    pub async fn handshake<S>(self, stream: S, address: &str) -> Result<TlsStream<S>, ConnectError>
-    where
-        S: AsyncRead + AsyncWrite + Unpin,
-    {
-        let connect = TlsConnector::from(self.config).connect(self.server_name.clone(), stream);
-        connect.await.map_err(|error| ConnectError::Handshake {
-            address: address.to_owned(),
-            server_name: self.server_name.to_str().into_owned(),
-            reason: error.to_string(),
-        })
-    }
-}
-
-pub(crate) async fn with_dial_timeout<T>(
-    address: &str,
-    open: impl Future<Output = Result<T, ConnectError>>,
-) -> Result<T, ConnectError> {
-    let opened = tokio::time::timeout(DIAL_TIMEOUT, open).await;
-    let address = address.to_owned();
-    opened.unwrap_or(Err(ConnectError::TimedOut { address }))
-}
-
-pub(crate) fn unreachable(address: &str, reason: impl ToString) -> ConnectError {
-    ConnectError::Unreachable {
-        address: address.to_owned(),
-        reason: reason.to_string(),
-    }
-}
-
-pub(crate) async fn dial_tcp(address: &str) -> Result<TcpStream, ConnectError> {
-    let failed = |error| unreachable(address, error);
-    let socket = TcpStream::connect(address).await.map_err(failed)?;
-    socket.set_nodelay(true).map_err(failed)?;
-    Ok(socket)
 }
 
 /// Returns the SHA-256 of `bytes` in hex. Using rustls's hash avoids another dependency.
