@@ -3,9 +3,12 @@
 #[path = "tidy/imports.rs"]
 mod imports;
 
+use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use regex::Regex;
 
 /// Code that must be pure.
 const PURE: &[&str] = &[
@@ -118,6 +121,30 @@ fn members_and_the_operator_do_not_depend_on_the_client() {
     for name in "state storage raft backup service member server operator".split(' ') {
         assert!(!depends(name), "{name} depends on it:\n{dependents}");
     }
+}
+
+#[test]
+fn product_code_names_a_feature_instead_of_a_level() {
+    let level = r"(?:level|level_max|level_known)(?:\(\))?(?:\.0)?\)*";
+    let compares = r" (?:[<>]=?|[=!]=) ";
+    let digit = Regex::new(&format!(
+        r"{level}{compares}\d|\b\d+{compares}[\w.]*{level}\b|match [^{{]*{level} \{{\s+[(.=]*\d|\bLevel(?:::from)?\(\d"
+    ));
+    let digit = digit.expect("a valid pattern");
+    check(|path, text| {
+        let is_test = path.iter().any(|part| {
+            ["tests", "tests.rs", "testing", "bench"]
+                .map(OsStr::new)
+                .contains(&part)
+        });
+        if is_test || path == Path::new("node/proto/src/level.rs") || path.starts_with("e2e") {
+            return None;
+        }
+        let code: Vec<&str> = code(text).map(|(_, code)| code).collect();
+        let code = code.join("\n");
+        let found = digit.find(&code)?.as_str();
+        Some(format!("use `level.has(Feature::…)`, not `{found}`"))
+    });
 }
 
 fn root() -> &'static Path {

@@ -14,6 +14,7 @@ use crate::error::Error;
 use crate::layout::{BackupName, part_name};
 use limits::{BACKUP_PART_BYTES, BACKUP_PARTS_MAX};
 use raft::transport::tls::sha256_hex;
+use state::model::Level;
 use storage::codec::{CodecError, get_stored_membership};
 use storage::identity::Lineage;
 use storage::snapshot::format::FORMAT as SNAPSHOT_FORMAT;
@@ -40,7 +41,7 @@ pub struct Manifest {
     /// The Raft membership at `log_id`.
     pub membership: Membership,
     /// The feature level that a member needs to load the backup.
-    pub feature_level: u32,
+    pub feature_level: Level,
     pub snapshot: Snapshot,
     pub counts: Counts,
     /// The parts in order, without gaps.
@@ -269,7 +270,7 @@ pub(super) struct Described {
     pub log_id: Position,
     pub wall_time_ms: u64,
     pub membership: Membership,
-    pub feature_level: u32,
+    pub feature_level: Level,
     pub state_hash: String,
     pub counts: Counts,
 }

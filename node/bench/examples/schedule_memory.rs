@@ -11,7 +11,7 @@ use service::schedules::tick_of;
 use state::State;
 use state::commands::{Command, Entry, Outcome, ScheduleChange, SetSchedule};
 use state::data::PayloadEffect;
-use state::model::{Limits, LogPosition, Name};
+use state::model::{Level, Limits, LogPosition, Name};
 use taskstore_api::v1;
 
 /// Midnight of some day in 2026, in milliseconds since 1970.
@@ -51,7 +51,7 @@ fn main() {
         index: 0,
         wall_time_ms: MIDNIGHT_MS - 1,
     };
-    bench.apply(vec![Command::SetLevel(3)]);
+    bench.apply(vec![Command::SetLevel(Level(3))]);
     let name = |text: &str| Name::parse(text).expect("a valid name");
     let (before, began) = (resident_bytes(), Instant::now());
     for number in 0..SCHEDULES_MAX {

@@ -11,7 +11,7 @@ use state::commands::{
     Claim, Command, ConfigureQueue, Entry, Lease, Outcome, SettingsChange, Settle, SettleAction,
 };
 use state::format::Tables;
-use state::model::{CreateTasks, Creation, Encoded, FEATURE_LEVEL, Limits, LogPosition, Name};
+use state::model::{CreateTasks, Creation, Encoded, Level, Limits, LogPosition, Name};
 use taskstore_api::v1;
 
 /// Some day in 2026.
@@ -94,7 +94,7 @@ impl Bench {
     /// Gives every queue limits that are checked on each claim but never reached.
     fn limit_queues(&mut self) {
         let unmeasured = &mut Duration::default();
-        self.apply(Command::SetLevel(FEATURE_LEVEL), unmeasured);
+        self.apply(Command::SetLevel(Level::LATEST), unmeasured);
         for number in 0..self.queues {
             let rules = v1::QueueRules {
                 running_max: 1_000,

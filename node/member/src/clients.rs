@@ -10,6 +10,7 @@ use super::{Member, Phase, Readiness};
 use service::gate::{Facts, RequestClass, ServingState};
 use service::request::{Error, Request, Response, UnavailableCause};
 use service::{AccessRules, Backend, Service};
+use state::model::Level;
 
 const STARTING_RETRY_MS: u64 = 500;
 
@@ -49,7 +50,7 @@ impl Backend for Member {
         }
     }
 
-    fn feature_level(&self) -> Result<u32, Error> {
+    fn feature_level(&self) -> Result<Level, Error> {
         self.service()?.feature_level()
     }
 

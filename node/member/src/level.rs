@@ -8,10 +8,9 @@ use std::time::{Duration, Instant};
 
 use super::Member;
 use super::running::{AdminError, Running, SILENT_FOR};
-use service::level::FIRST;
 use service::request::Error;
 use state::commands::Command;
-use state::model::{AccessRow, Rejection};
+use state::model::{AccessRow, Level, Rejection};
 use storage::version::feature_level_known;
 
 /// How long a new store waits to reach the level that its members support. An unreachable member prevents it.
@@ -40,7 +39,7 @@ impl Running {
             .state
             .read(|state| (state.feature_level(), state.task_rows()));
         // A member that joins a store in use leaves the level to the operator.
-        let is_settled = level > FIRST || tasks > 0;
+        let is_settled = level > Level::FIRST || tasks > 0;
         match is_settled && !self.consensus.others().is_empty() {
             true => Ok(()),
             false => Err(AdminError::Rejected(
@@ -50,7 +49,7 @@ impl Running {
     }
 
     /// Fails, naming the member, if a voter or learner is unreachable or does not support the level.
-    pub async fn raise_feature_level(&self, level: u32) -> Result<(), AdminError> {
+    pub async fn raise_feature_level(&self, level: Level) -> Result<(), AdminError> {
         self.require_leader()?;
         if self.state.read(|state| state.feature_level()) >= level {
             return Ok(());
@@ -61,7 +60,7 @@ impl Running {
             return Err(AdminError::Rejected(reason));
         }
         self.propose(Command::SetLevel(level)).await?;
-        tracing::info!(level, "raised the feature level");
+        tracing::info!(level = level.0, "raised the feature level");
         Ok(())
     }
 
@@ -103,7 +102,7 @@ impl Running {
     }
 
     /// The highest feature level that each voter and learner supports, or `None` if it is unreachable.
-    fn levels_known(&self) -> Vec<(u64, Option<u32>)> {
+    fn levels_known(&self) -> Vec<(u64, Option<Level>)> {
         let metrics = self.consensus.metrics();
         let heard = self.peers.heard(SILENT_FOR);
         let members = metrics.membership_config.nodes().map(|(id, _)| {
@@ -118,12 +117,12 @@ impl Running {
 }
 
 /// Returns the member that supports the lowest level, and that level. Fails if a member is unreachable.
-fn lowest(members: Vec<(u64, Option<u32>)>) -> Result<(u64, u32), AdminError> {
+fn lowest(members: Vec<(u64, Option<Level>)>) -> Result<(u64, Level), AdminError> {
     let unreachable = |id| AdminError::Rejected(format!("member {id} has not responded recently"));
-    let level = |(id, known): (u64, Option<u32>)| Ok((id, known.ok_or_else(|| unreachable(id))?));
+    let level = |(id, known): (u64, Option<Level>)| Ok((id, known.ok_or_else(|| unreachable(id))?));
     let levels: Result<Vec<_>, AdminError> = members.into_iter().map(level).collect();
     let lowest = levels?.into_iter().min_by_key(|(_, level)| *level);
-    Ok(lowest.unwrap_or((0, FIRST)))
+    Ok(lowest.unwrap_or((0, Level::FIRST)))
 }
 
 #[cfg(test)]
@@ -132,9 +131,10 @@ mod tests {
 
     #[test]
     fn the_oldest_member_limits_the_level_and_an_unreachable_one_blocks_it() {
-        let found = |known: [Option<u32>; 3]| lowest((1..).zip(known).collect());
-        assert_eq!(found([Some(2), Some(3), Some(2)]).unwrap(), (1, 2));
-        assert_eq!(found([Some(2), Some(2), Some(1)]).unwrap(), (3, 1));
+        let found =
+            |known: [Option<u32>; 3]| lowest((1..).zip(known.map(|it| it.map(Level))).collect());
+        assert_eq!(found([Some(2), Some(3), Some(2)]).unwrap(), (1, Level(2)));
+        assert_eq!(found([Some(2), Some(2), Some(1)]).unwrap(), (3, Level(1)));
         let silent = found([Some(2), None, Some(2)]).unwrap_err().to_string();
         assert!(silent.contains("member 2 has not responded"), "{silent}");
     }

@@ -330,9 +330,9 @@ impl Member {
             identity: Some(identity_message(&self.config.member)),
             phase: phase.message().into(),
             version: own.version,
-            feature_level_max: own.feature_level_max,
+            feature_level_max: own.feature_level_max.0,
             feature_level_needed: match phase {
-                Phase::TooOld(level) => level,
+                Phase::TooOld(level) => level.0,
                 _ => 0,
             },
             damage: match phase {

@@ -1,5 +1,6 @@
 //! The phases of a member.
 
+use state::model::Level;
 use taskstore_proto::v1::MemberPhase;
 
 /// Phases only advance in this order, except that a stop can happen at any time.
@@ -16,7 +17,7 @@ pub enum Phase {
     /// The volume failed its checks. Raft is not started.
     Damaged(String),
     /// The volume is at this feature level, which the build does not support. Raft is not started.
-    TooOld(u32),
+    TooOld(Level),
     /// The member has learned of its removal. It never starts again.
     Removed,
 }

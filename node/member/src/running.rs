@@ -218,7 +218,7 @@ impl Running {
                 false => Vec::new(),
             },
             state_hash,
-            feature_level,
+            feature_level: feature_level.0,
         }
     }
 
@@ -246,7 +246,7 @@ impl Running {
                     lag_entries: rounded_lag(behind),
                     ready: last_report.is_some_and(|heard| heard.report.ready),
                     feature_level_max: last_report
-                        .map_or(0, |heard| heard.report.feature_level_max),
+                        .map_or(0, |heard| heard.report.feature_level_max.0),
                 }
             })
             .collect()

@@ -23,7 +23,7 @@ use service::clock::now_ms;
 use service::request;
 use state::State;
 use state::commands::{Command, Drain};
-use state::model::{Encoded, TAKEOVER_LEVEL, TakeoverPhase, TakeoverRow};
+use state::model::{Encoded, Feature, TakeoverPhase, TakeoverRow};
 
 /// How often the leader looks for a successor.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -50,8 +50,12 @@ impl Member {
         destination: Option<v1::BackupDestination>,
     ) -> Result<(), TakeoverError> {
         running.require_leader()?;
-        if running.state.read(|state| state.feature_level()) < TAKEOVER_LEVEL {
-            let reason = format!("takeover requires feature level {TAKEOVER_LEVEL}");
+        let level = running.state.read(|state| state.feature_level());
+        if !level.has(Feature::Takeover) {
+            let reason = format!(
+                "takeover requires feature level {}",
+                Feature::Takeover.level()
+            );
             return Err(AdminError::Rejected(reason).into());
         }
         if let Some(destination) = &destination {

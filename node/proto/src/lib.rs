@@ -2,7 +2,9 @@
 //!
 //! `codegen` turns those files into the types in [`v1`], and into the gRPC stubs, request validation, JSON tables and
 //! Python types of other crates. This crate has no networking dependency, so the state machine can use it.
+//! [`level`] has the table of feature levels.
 
+pub mod level;
 mod non_empty;
 #[allow(missing_docs, clippy::all)]
 #[rustfmt::skip]

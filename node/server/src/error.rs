@@ -309,7 +309,7 @@ mod tests {
     use tonic_types::StatusExt;
 
     use super::*;
-    use state::model::TaskId;
+    use state::model::{Level, TaskId};
 
     fn id() -> TaskId {
         TaskId::parse("a-1").unwrap()
@@ -329,7 +329,7 @@ mod tests {
             (Error::Rejected(Rejection::LeaseLost { id: id() }), Code::FailedPrecondition, 409, "LEASE_LOST", None),
             (Error::Rejected(Rejection::IdTooOld { id: id() }), Code::InvalidArgument, 400, "ID_TOO_OLD", None),
             (Error::Rejected(Rejection::Full { bound: "b".into() }), Code::ResourceExhausted, 429, "QUEUE_FULL", Some("1")),
-            (Error::Rejected(Rejection::FeatureNotActive { level: 2 }), Code::Unimplemented, 501, "FEATURE_NOT_ACTIVE", None),
+            (Error::Rejected(Rejection::FeatureNotActive { level: Level(2) }), Code::Unimplemented, 501, "FEATURE_NOT_ACTIVE", None),
             (Error::Rejected(Rejection::AlreadyEnded { id: id(), state: TaskState::Cancelled }), Code::AlreadyExists, 409, "TASK_CANCELLED", None),
             (Error::Rejected(Rejection::AlreadyEnded { id: id(), state: TaskState::Discarded }), Code::AlreadyExists, 409, "TASK_DISCARDED", None),
             (Error::Rejected(Rejection::WrongState { id: id(), state: TaskState::Completed }), Code::FailedPrecondition, 409, "WRONG_STATE", None),

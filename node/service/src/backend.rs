@@ -8,7 +8,7 @@ use tokio::sync::watch;
 
 use crate::gate::Facts;
 use crate::request::{Error, Request, Response};
-use state::model::AccessRow;
+use state::model::{AccessRow, Level};
 
 /// A watch on the store's access rules. `None` disables authorization.
 pub type AccessRules = watch::Receiver<Option<Arc<AccessRow>>>;
@@ -22,7 +22,7 @@ pub trait Backend: Send + Sync + 'static {
 
     /// Returns the store's feature level. Until the member has caught up its level may be stale, so this returns a
     /// retryable error instead.
-    fn feature_level(&self) -> Result<u32, Error>;
+    fn feature_level(&self) -> Result<Level, Error>;
 
     /// Returns the access rules that this member has applied. `None` disables authorization.
     fn access_rules(&self) -> Option<&AccessRules>;

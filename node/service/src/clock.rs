@@ -19,6 +19,7 @@ use rustix::time::{ClockId, clock_gettime};
 use crate::metrics::Metrics;
 use raft::consensus::{Consensus, Role};
 use raft::transport::peers::Peers;
+use state::model::Feature;
 use storage::shared_state::SharedState;
 
 /// How often the clocks are sampled when nobody reads them.
@@ -76,7 +77,7 @@ impl Clock {
         let applied = self.state.read(|state| Applied {
             lease_time_ms: state.lease_time_ms(),
             wall_time_ms: state.wall_time_ms(),
-            may_go_back: state.feature_level() >= 2,
+            may_go_back: state.feature_level().has(Feature::DelayClock),
         });
         self.lock()
             .sample(term, applied, since_boot(), SystemTime::now())

@@ -2,7 +2,7 @@
 //! member supports the next one. Until then, newer members must not use new features: a member that cannot decode a
 //! command would stop.
 //!
-//! A version that changes replicated behaviour raises `FEATURE_LEVEL` and declares the change here:
+//! A version that changes replicated behaviour raises `Level::LATEST`, adds a `Feature`, and declares it here:
 //! - A new request or command gets an arm in `of_request` or `of_command`.
 //! - For a new field or relaxed validation, the existing arm checks whether the request uses it.
 //! - A changed default gets a function like `attempts_default`.
@@ -16,17 +16,11 @@ use taskstore_proto::v1::QueueRules;
 
 use crate::request::{Error, Request};
 use state::commands::{Command, Lease, SettingsChange, Settle, SettleAction, Target};
-use state::model::{Name, Rejection, TAKEOVER_LEVEL, TaskId};
+use state::model::{Feature, Level, Name, Rejection, TaskId};
 use storage::shared_state::SharedState;
 use storage::version;
 
-/// The level of a new store.
-pub const FIRST: u32 = 1;
-
-/// The level that allows capitals, `_` and `.` in names, and more than letters, digits and `._~-` in ids.
-const NAMES: u32 = 2;
-
-pub fn of_request(request: &Request) -> u32 {
+pub fn of_request(request: &Request) -> Level {
     match request {
         Request::Write(command) => of_command(command),
         Request::Claim { claim, .. } => of_names(&claim.namespace, &claim.queues),
@@ -34,23 +28,25 @@ pub fn of_request(request: &Request) -> u32 {
         Request::List(list) => of_names(&list.namespace, [&list.queue]).max(list.selection.level()),
         Request::QueueStats { namespace, queue } => of_names(namespace, [queue]),
         Request::WriteRecords { write, .. } => write.level(),
-        Request::GetQueue { .. } => 3,
-        Request::GetRecords { .. }
-        | Request::ListRecords(_)
-        | Request::WriteEach(_)
-        | Request::Local(_)
-        | Request::ListQueues(_)
-        | Request::ListMembers => 2,
-        Request::ListSchedules(_) => 3,
+        Request::GetQueue { .. } => Feature::QueueSettings.level(),
+        Request::GetRecords { .. } | Request::ListRecords(_) | Request::Local(_) => {
+            Feature::Records.level()
+        }
+        Request::WriteEach(_) => Feature::CommandBatches.level(),
+        Request::ListQueues(_) | Request::ListMembers => Feature::ClusterLists.level(),
+        Request::ListSchedules(_) => Feature::Schedules.level(),
         // Older members return a decoding error, which the sender tolerates.
-        Request::GetTime => FIRST,
-        Request::GetRevision => FIRST,
-        Request::DeleteQueue { .. } | Request::RunSchedule { .. } => 5,
-        Request::WithCaller { request, .. } => of_request(request).max(5),
+        Request::GetTime => Level::FIRST,
+        Request::GetRevision => Level::FIRST,
+        Request::DeleteQueue { .. } => Feature::DeleteQueue.level(),
+        Request::RunSchedule { .. } => Feature::RunSchedule.level(),
+        Request::WithCaller { request, .. } => {
+            of_request(request).max(Feature::Authorization.level())
+        }
     }
 }
 
-pub fn of_command(command: &Command) -> u32 {
+pub fn of_command(command: &Command) -> Level {
     if version::starts_next(command) {
         return version::feature_level_known();
     }
@@ -58,38 +54,44 @@ pub fn of_command(command: &Command) -> u32 {
         Command::Create(create) => of_names(&create.namespace, [&create.queue])
             .max(of_ids(create.tasks.iter().map(|task| &task.id))),
         Command::Claim(claim) => of_names(&claim.namespace, &claim.queues),
-        Command::Settle(settles) if settles.iter().any(is_release_later) => 2,
+        Command::Settle(settles) if settles.iter().any(is_release_later) => Feature::Snooze.level(),
         Command::Settle(settles) => of_leases(settles.iter().map(|settle| &settle.lease)),
         Command::Extend(extend) => of_leases([&extend.lease]),
-        Command::Tick | Command::ReserveMembers(_) | Command::SetLevel(_) => FIRST,
-        Command::CreateTasks(_) | Command::Report(..) => 5,
+        Command::Tick | Command::ReserveMembers(_) | Command::SetLevel(_) => Level::FIRST,
+        Command::CreateTasks(_) => Feature::TaskDetails.level(),
+        Command::Report(..) => Feature::Progress.level(),
         Command::ConfigureQueue(set) => match &set.change {
             SettingsChange::Settings(settings) => of_settings(settings.0),
-            SettingsChange::Paused(_) => 3,
+            SettingsChange::Paused(_) => Feature::QueueSettings.level(),
         },
         Command::Act(act) => match &act.target {
-            Target::Filter(filter) => filter.selection.level().max(2),
-            Target::Ids(_) => 2,
+            Target::Filter(filter) => filter.selection.level().max(Feature::TaskActions.level()),
+            Target::Ids(_) => Feature::TaskActions.level(),
         },
-        Command::CreateUnique(_) => 2,
+        Command::CreateUnique(_) => Feature::UniqueTasks.level(),
         Command::Write(write) => write.level(),
-        Command::CreateLinked(_) | Command::Schedule(_) => 3,
-        Command::SetAccess(_) => 5,
-        Command::SetTakeover(_) | Command::Drain(_) | Command::DeleteNamespace(_) => TAKEOVER_LEVEL,
-        Command::Evict(_) => state::commands::EVICTION_LEVEL,
-        Command::WithCaller(inner) => of_command(&inner.command).max(5),
+        Command::CreateLinked(_) => Feature::Links.level(),
+        Command::Schedule(_) => Feature::Schedules.level(),
+        Command::SetAccess(_) => Feature::Authorization.level(),
+        Command::SetTakeover(_) | Command::Drain(_) | Command::DeleteNamespace(_) => {
+            Feature::Takeover.level()
+        }
+        Command::Evict(_) => Feature::Eviction.level(),
+        Command::WithCaller(inner) => {
+            of_command(&inner.command).max(Feature::Authorization.level())
+        }
     }
 }
 
 /// A member drops the settings that it does not know, and would diverge from the others. So the pattern names every
 /// field: a new one does not compile until it has a level here.
-fn of_settings(settings: QueueRules) -> u32 {
+fn of_settings(settings: QueueRules) -> Level {
     match settings {
         QueueRules {
             max_length: 1.., ..
         }
-        | QueueRules { max_bytes: 1.., .. } => 6,
-        QueueRules { ordered: true, .. } => 5,
+        | QueueRules { max_bytes: 1.., .. } => Feature::QueueLimits.level(),
+        QueueRules { ordered: true, .. } => Feature::FifoGroups.level(),
         QueueRules {
             max_length: 0,
             max_bytes: 0,
@@ -105,7 +107,7 @@ fn of_settings(settings: QueueRules) -> u32 {
             starts_per_ms: _,
             keep_ms: _,
             keep_tasks: _,
-        } => 3,
+        } => Feature::QueueSettings.level(),
     }
 }
 
@@ -113,29 +115,35 @@ fn is_release_later(settle: &Settle) -> bool {
     matches!(settle.action, SettleAction::ReleaseLater { .. })
 }
 
-fn of_names<'a>(namespace: &Name, queues: impl IntoIterator<Item = &'a Name>) -> u32 {
+fn of_names<'a>(namespace: &Name, queues: impl IntoIterator<Item = &'a Name>) -> Level {
     let is_of_first =
         namespace.is_valid_at_level_1() && queues.into_iter().all(Name::is_valid_at_level_1);
-    if is_of_first { FIRST } else { NAMES }
+    of_format(is_of_first)
 }
 
-fn of_ids<'a>(ids: impl IntoIterator<Item = &'a TaskId>) -> u32 {
-    let is_of_first = ids.into_iter().all(TaskId::is_valid_at_level_1);
-    if is_of_first { FIRST } else { NAMES }
+fn of_ids<'a>(ids: impl IntoIterator<Item = &'a TaskId>) -> Level {
+    of_format(ids.into_iter().all(TaskId::is_valid_at_level_1))
 }
 
-fn of_leases<'a>(leases: impl IntoIterator<Item = &'a Lease>) -> u32 {
+fn of_format(is_valid_at_level_1: bool) -> Level {
+    match is_valid_at_level_1 {
+        true => Level::FIRST,
+        false => Feature::FreeFormNames.level(),
+    }
+}
+
+fn of_leases<'a>(leases: impl IntoIterator<Item = &'a Lease>) -> Level {
     let levels = leases
         .into_iter()
         .map(|lease| of_names(&lease.namespace, []).max(of_ids([&lease.id])));
-    levels.max().unwrap_or(FIRST)
+    levels.max().unwrap_or(Level::FIRST)
 }
 
 /// The default `attempts_max`. From level 2 on it is 0, and the state fills in the default.
-pub fn attempts_default(level: u32) -> u32 {
-    match level {
-        ..2 => limits::ATTEMPTS_DEFAULT_FIRST,
-        2.. => 0,
+pub fn attempts_default(level: Level) -> u32 {
+    match level.has(Feature::DefaultAttemptsInApply) {
+        false => limits::ATTEMPTS_DEFAULT_FIRST,
+        true => 0,
     }
 }
 
@@ -148,28 +156,28 @@ pub struct LevelGate {
 
 impl LevelGate {
     pub fn new(state: Arc<SharedState>) -> LevelGate {
-        let seen = AtomicU32::new(0);
+        let seen = AtomicU32::new(Level::UNKNOWN.0);
         LevelGate { state, seen }
     }
 
-    pub fn level(&self) -> u32 {
-        let seen = self.seen.load(Ordering::Relaxed);
+    pub fn level(&self) -> Level {
+        let seen = Level(self.seen.load(Ordering::Relaxed));
         // The level cannot rise above the highest one that this version supports.
         if seen >= version::feature_level_known() {
             return seen;
         }
         let level = self.state.read(|state| state.feature_level());
-        self.seen.store(level, Ordering::Relaxed);
+        self.seen.store(level.0, Ordering::Relaxed);
         level
     }
 
     /// `required` inspects every name in a request, so it is called only while the store is below the highest level.
-    pub fn admit(&self, required: impl FnOnce() -> u32) -> Result<(), Error> {
-        if self.seen.load(Ordering::Relaxed) >= version::feature_level_known() {
+    pub fn admit(&self, required: impl FnOnce() -> Level) -> Result<(), Error> {
+        if Level(self.seen.load(Ordering::Relaxed)) >= version::feature_level_known() {
             return Ok(());
         }
         let level = required();
-        match level <= FIRST || level <= self.level() {
+        match level <= Level::FIRST || level <= self.level() {
             true => Ok(()),
             false => Err(Error::Rejected(Rejection::FeatureNotActive { level })),
         }
@@ -254,6 +262,7 @@ mod tests {
                 running_max: 1,
                 ..QueueRules::default()
             })
+            .0
         };
         assert_eq!((level(false, 0, 0), level(true, 0, 0)), (3, 5));
         assert_eq!((level(true, 1, 0), level(false, 0, 1)), (6, 6));
@@ -263,7 +272,10 @@ mod tests {
     fn extended_names_and_ids_require_level_2_in_every_request() {
         let levels = |namespace, queue, id| {
             let requests = requests(namespace, queue, id);
-            requests.iter().map(of_request).collect::<Vec<_>>()
+            requests
+                .iter()
+                .map(|it| of_request(it).0)
+                .collect::<Vec<_>>()
         };
         let uuid = "018bcfe5-6800-7abc-9def-0123456789ab";
         for id in ["A.b_c~d-1", uuid] {

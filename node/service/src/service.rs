@@ -31,6 +31,7 @@ use raft::consensus::{Consensus, Role};
 use raft::transport::peers::Peers;
 use raft::transport::wire::MemberReport;
 use state::commands::{Command, Outcome};
+use state::model::Level;
 use storage::shared_state::SharedState;
 
 pub struct Service {
@@ -273,7 +274,7 @@ impl Backend for Service {
         self.serve(request, Origin::Client, deadline)
     }
 
-    fn feature_level(&self) -> Result<u32, Error> {
+    fn feature_level(&self) -> Result<Level, Error> {
         self.gate.check(RequestClass::Routed)?;
         Ok(self.level_gate.level())
     }

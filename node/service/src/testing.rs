@@ -6,15 +6,15 @@ use futures::future::BoxFuture;
 
 use crate::backend::{AccessRules, Backend};
 use crate::gate::Facts;
-use crate::level;
 use crate::request::{Error, Request, Response};
+use state::model::Level;
 
 /// A member that always serves. By default, its store is new and has no access rules.
 pub trait FakeBackend: Send + Sync + 'static {
     fn call(&self, request: Request, deadline: Instant) -> BoxFuture<'_, Result<Response, Error>>;
 
-    fn feature_level(&self) -> Result<u32, Error> {
-        Ok(level::FIRST)
+    fn feature_level(&self) -> Result<Level, Error> {
+        Ok(Level::FIRST)
     }
 
     fn access_rules(&self) -> Option<&AccessRules> {
@@ -27,7 +27,7 @@ impl<T: FakeBackend> Backend for T {
         FakeBackend::call(self, request, deadline)
     }
 
-    fn feature_level(&self) -> Result<u32, Error> {
+    fn feature_level(&self) -> Result<Level, Error> {
         FakeBackend::feature_level(self)
     }
 

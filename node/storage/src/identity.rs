@@ -26,6 +26,7 @@ use super::files::{
 use super::log::segment::{self, Space};
 use super::log::{Geometry, LogError, bail_damage};
 use super::step::Step;
+use state::model::Level;
 
 mod stamp;
 mod switch;
@@ -257,7 +258,7 @@ impl StoreDir {
     }
 
     /// Durably raises the feature level, which never decreases. Call this before writing data that requires the level.
-    pub fn raise_feature_level(&self, level: u32) -> io::Result<()> {
+    pub fn raise_feature_level(&self, level: Level) -> io::Result<()> {
         self.change(|stamp| stamp.feature_level = stamp.feature_level.max(level))
     }
 
@@ -306,8 +307,8 @@ mod tests {
         store_dir.mark_initialized().unwrap();
         store_dir.mark_removed().unwrap();
         store_dir.mark_lost_log().unwrap();
-        store_dir.raise_feature_level(3).unwrap();
-        store_dir.raise_feature_level(2).unwrap();
+        store_dir.raise_feature_level(Level(3)).unwrap();
+        store_dir.raise_feature_level(Level(2)).unwrap();
         let Content::Stamped(again) = volume.content().unwrap() else {
             panic!("not stamped")
         };
@@ -315,7 +316,7 @@ mod tests {
             is_initialized: true,
             is_removed: true,
             has_lost_log: true,
-            feature_level: 3,
+            feature_level: Level(3),
             ..Stamp::new(identity(), LOG)
         };
         assert_eq!(

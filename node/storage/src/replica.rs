@@ -23,6 +23,7 @@ use crate::version::bounds;
 use limits::SPILL_FREE_BYTES_MIN;
 use state::State;
 use state::commands::FatalError;
+use state::model::Level;
 
 const SNAPSHOTS: &str = "snapshots";
 const SCRATCH: &str = "scratch";
@@ -45,7 +46,7 @@ pub struct Replica {
 pub enum ApplyError {
     /// The entry was not applied.
     #[error("feature level {level} is not supported")]
-    TooNew { level: u32 },
+    TooNew { level: Level },
     /// The entry was not applied.
     #[error(transparent)]
     Invalid(io::Error),

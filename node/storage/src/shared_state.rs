@@ -33,7 +33,7 @@ use super::types::{LogId, Membership, StoredMembership, TypeConfig};
 use crate::background::{Worker, lower_priority};
 use limits::PAYLOADS_READ_BYTES_MAX;
 use state::commands::{Deadlines, Outcome};
-use state::model::{AccessRow, Limits, Name, TakeoverSummary};
+use state::model::{AccessRow, Level, Limits, Name, TakeoverSummary};
 use state::{State, commands};
 
 pub struct SharedState {
@@ -192,7 +192,7 @@ impl Drop for SharedState {
 }
 
 impl Shared {
-    fn stamp_feature_level(&self, level: u32) -> io::Result<()> {
+    fn stamp_feature_level(&self, level: Level) -> io::Result<()> {
         let store_dir = self.store_dir.get();
         store_dir.map_or(Ok(()), |dir| dir.raise_feature_level(level))
     }

@@ -33,6 +33,7 @@ use super::log::{LogError, LogHooks};
 use super::log_store::{LogOptions, LogStore};
 use super::types::LogId;
 use crate::version::feature_level_known;
+use state::model::Level;
 
 /// A snapshot file as it was found. The log id of a damaged file comes from its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -177,7 +178,7 @@ pub enum StartError {
         "the store is at feature level {level}, but this build supports up to {}",
         feature_level_known()
     )]
-    TooOld { level: u32 },
+    TooOld { level: Level },
     /// Says nothing about the stored data, and may be transient.
     #[error(transparent)]
     Io(#[from] io::Error),

@@ -4,7 +4,7 @@
 use std::sync::OnceLock;
 
 use state::commands::Command;
-use state::model::{FEATURE_LEVEL, Limits};
+use state::model::{Level, Limits};
 
 /// Selects the commands that require the simulated level.
 type Starts = fn(&Command) -> bool;
@@ -12,8 +12,8 @@ type Starts = fn(&Command) -> bool;
 static NEXT: OnceLock<Starts> = OnceLock::new();
 
 /// Constant once a member is running.
-pub fn feature_level_known() -> u32 {
-    FEATURE_LEVEL + u32::from(NEXT.get().is_some())
+pub fn feature_level_known() -> Level {
+    NEXT.get().map_or(Level::LATEST, |_| Level::LATEST.next())
 }
 
 /// The limits for every `apply` on a store's state.

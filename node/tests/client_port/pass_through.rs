@@ -16,7 +16,7 @@ use server::handlers::dispatch::Dispatcher;
 use service::request::{Error, Request, Response};
 use service::testing::FakeBackend;
 use state::commands::{Command, Outcome};
-use state::model::{FEATURE_LEVEL, Limits};
+use state::model::{Level, Limits};
 use state::testing::{World, id, name};
 use taskstore_api::frames::{HEAD_BYTES, put_bytes};
 use taskstore_api::v1;
@@ -68,8 +68,8 @@ impl FakeBackend for Store {
         Box::pin(async { Ok(response) })
     }
 
-    fn feature_level(&self) -> Result<u32, Error> {
-        Ok(FEATURE_LEVEL)
+    fn feature_level(&self) -> Result<Level, Error> {
+        Ok(Level::LATEST)
     }
 }
 
@@ -82,7 +82,7 @@ struct Client {
 
 impl Client {
     async fn new(has_stream: bool) -> Client {
-        let world = World::at_level(FEATURE_LEVEL, Limits::default());
+        let world = World::at_level(Level::LATEST, Limits::default());
         let store = Arc::new(Store(Mutex::new(world), Mutex::default()));
         let router = server::router(
             Dispatcher::new(store.clone(), Arc::default()),

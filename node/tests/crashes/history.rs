@@ -13,7 +13,8 @@ use state::commands;
 use state::commands::{Claimed, Command, Effect, Lease, Outcome, Settle};
 use state::legacy::LegacyCreate;
 use state::model::{
-    CreateEffect, CreateTasks, Limits, LogPosition, NewTask, TaskOptions, UniqueKey, payload_hash,
+    CreateEffect, CreateTasks, Level, Limits, LogPosition, NewTask, TaskOptions, UniqueKey,
+    payload_hash,
 };
 use state::testing::records::{add, put, write};
 use state::testing::{World, claim_of, complete, discard, fail, id, name, task};
@@ -47,7 +48,7 @@ fn commands(index: u64, claimed: &mut Vec<Claimed>) -> Vec<Command> {
     };
     let (namespace, queue) = (name("ns"), name("q"));
     match index % 4 {
-        0 if index == SECOND_LEVEL => vec![Command::SetLevel(2)],
+        0 if index == SECOND_LEVEL => vec![Command::SetLevel(Level(2))],
         0 if index > SECOND_LEVEL => {
             let create = Effect::Create(CreateEffect {
                 queue,

@@ -12,7 +12,7 @@ use tonic::Code;
 use crate::support::{Cluster, NEXT_VERSION, Store, create, rejection};
 
 fn unknown() -> u32 {
-    feature_level_known() + 1
+    feature_level_known().next().0
 }
 
 /// Waits until the leader knows that both other members support this level.
@@ -26,14 +26,14 @@ pub async fn until_peers_support(cluster: &Cluster, leader: usize, level: u32) -
 async fn a_level_that_a_member_does_not_support_is_rejected_with_its_name() {
     let cluster = Cluster::serving(3).await;
     let leader = cluster.leader().await;
-    let raft = until_peers_support(&cluster, leader, feature_level_known()).await;
-    assert_eq!(raft.feature_level, feature_level_known());
+    let raft = until_peers_support(&cluster, leader, feature_level_known().0).await;
+    assert_eq!(raft.feature_level, feature_level_known().0);
     cluster.raise_feature_level(leader, 1).await.unwrap();
     for index in 0..3 {
         let rejected = rejection(cluster.raise_feature_level(index, unknown()).await);
         assert_eq!(rejected.code(), Code::FailedPrecondition);
         let why = match index == leader {
-            true => format!("supports up to feature level {}", feature_level_known()),
+            true => format!("supports up to feature level {}", feature_level_known().0),
             false => "is not the leader".into(),
         };
         assert!(rejected.message().contains(&why), "{rejected}");
@@ -53,14 +53,14 @@ async fn a_member_too_old_for_its_volume_reports_it_and_changes_nothing() {
         let Content::Stamped(home) = volume.content().unwrap() else {
             panic!("the volume is blank");
         };
-        home.raise_feature_level(unknown()).unwrap();
+        home.raise_feature_level(unknown().into()).unwrap();
     }
 
     cluster.start(old);
     let status = cluster.until_phase(old, v1::MemberPhase::TooOld).await;
     assert_eq!(
         (status.feature_level_max, status.feature_level_needed),
-        (feature_level_known(), unknown())
+        (feature_level_known().0, unknown())
     );
     assert!(status.raft.is_none() && status.damage.is_empty() && !status.ready);
     let expected = format!("the store is at feature level {}", unknown());
@@ -100,7 +100,7 @@ async fn a_store_without_an_operator_raises_its_level_itself() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_store_serves_at_the_highest_level_that_all_members_support() {
-    for (old, level) in [(None, unknown()), (Some(2), feature_level_known())] {
+    for (old, level) in [(None, unknown()), (Some(2), feature_level_known().0)] {
         let mut cluster = Cluster::blank(3);
         for index in (0..3).filter(|index| Some(*index) != old) {
             cluster.kill(index);

@@ -83,7 +83,7 @@ async fn clients_without_a_token_keep_working_during_a_rolling_update() {
         each_leads(&cluster, &mut work).await;
     }
 
-    let (leader, level) = (cluster.leader().await, feature_level_known());
+    let (leader, level) = (cluster.leader().await, feature_level_known().0);
     let before = until_peers_support(&cluster, leader, level).await;
     assert!(before.feature_level < level, "{earlier} is not earlier");
     cluster.raise_feature_level(leader, level).await.unwrap();

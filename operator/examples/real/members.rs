@@ -292,7 +292,7 @@ impl Admin for SimulatedMember {
     ) -> RpcResult<v1::RaiseFeatureLevelResponse> {
         let action = Action::Member(MemberAction::RaiseFeatureLevel {
             leader: self.member,
-            level: request.into_inner().level,
+            level: request.into_inner().level.into(),
         });
         self.act(action).await?;
         Ok(Response::new(v1::RaiseFeatureLevelResponse {}))
@@ -344,7 +344,7 @@ fn status(report: &Report) -> v1::MemberStatus {
     };
     let feature_levels = match (report.phase, &report.raft) {
         (Phase::TooOld { known, needed }, _) => (known, needed),
-        (_, raft) => (raft.as_ref().map_or(0, |raft| raft.feature_level_max), 0),
+        (_, raft) => (raft.as_ref().map_or(0, |raft| raft.feature_level_max.0), 0),
     };
     v1::MemberStatus {
         identity: Some(v1::Identity {
@@ -384,11 +384,11 @@ fn raft(raft: &Raft) -> v1::RaftStatus {
             .peers
             .iter()
             .map(|known| v1::PeerStatus {
-                feature_level_max: raft.feature_level_max,
+                feature_level_max: raft.feature_level_max.0,
                 ..peer(known)
             })
             .collect(),
-        feature_level: raft.feature_level,
+        feature_level: raft.feature_level.0,
         ..v1::RaftStatus::default()
     }
 }

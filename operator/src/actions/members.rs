@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crds::MemberId;
 use crds::standby::Promote;
 use crds::status::Survivor;
+use taskstore_proto::level::Level;
 
 use super::info::{ActionInfo, Recheck};
 use crate::described_enum::described_enum;
@@ -60,7 +61,7 @@ described_enum! {
             false => ActionInfo::new("SetFenced", format!("unfence {}", short(*member)), "the spec was rechecked"),
         }.heals();
 
-        RaiseFeatureLevel { leader: MemberId, level: u32 } => ActionInfo::new("RaiseFeatureLevel",
+        RaiseFeatureLevel { leader: MemberId, level: Level } => ActionInfo::new("RaiseFeatureLevel",
             format!("raise feature level to {level} at {}", short(*leader)),
             "the leader rejects it unless every member supports the level, and the spec was rechecked")
             .note(format!("raise feature level to {level}"));

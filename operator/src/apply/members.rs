@@ -70,7 +70,7 @@ pub async fn act(scope: &Scope<'_>, action: &MemberAction) -> Result {
             call_member(scope, *member, "set fenced", set).await?;
         }
         MemberAction::RaiseFeatureLevel { leader, level } => {
-            let request = v1::RaiseFeatureLevelRequest { level: *level };
+            let request = v1::RaiseFeatureLevelRequest { level: level.0 };
             let raise = async |to: &mut Client| to.raise_feature_level(request).await;
             call_member(scope, *leader, "raise feature level", raise).await?;
         }

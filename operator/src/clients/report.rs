@@ -11,6 +11,7 @@ use crds::status::{Health, LogId, Membership, Restored, whole_seconds};
 use crds::{MemberId, TaskStoreBackupStatus};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use taskstore_proto::level::Level;
 use taskstore_wire::v1;
 
 use super::standby::{has_final_blocker, ownership};
@@ -148,10 +149,10 @@ fn raft(raft: &v1::RaftStatus, own_level_max: u32) -> Raft {
     let levels = raft.peers.iter().map(|peer| peer.feature_level_max);
     let has_all = raft.leads && raft.peers.len() + 1 == membership.members().len();
     Raft {
-        feature_level: raft.feature_level,
+        feature_level: Level(raft.feature_level),
         feature_level_max: match has_all {
-            true => levels.fold(own_level_max, u32::min),
-            false => 0,
+            true => Level(levels.fold(own_level_max, u32::min)),
+            false => Level::UNKNOWN,
         },
         term: raft.term,
         leads: raft.leads,
@@ -263,7 +264,7 @@ mod tests {
                 peers: (2..).zip(peers).map(peer).collect(),
                 ..v1::RaftStatus::default()
             };
-            raft(&reported, 3).feature_level_max
+            raft(&reported, 3).feature_level_max.0
         };
         assert_eq!(known(&[3, 2]), 2);
         assert_eq!(known(&[4, 4]), 3, "the leader itself knows no more");

@@ -4,6 +4,7 @@ use crds::conditions::State;
 use crds::status::RotationStep;
 use crds::{MemberId, Reason};
 use jiff::Timestamp;
+use taskstore_proto::level::Level;
 
 use crate::described_enum::described_enum;
 use crate::world::{SecretState, list, rfc3339};
@@ -93,7 +94,7 @@ described_enum! {
 
         Applied => (Reason::RulesCount, "the rules in spec.access are in effect".into());
 
-        TooEarly { level: u32, needed: u32 } => (Reason::RulesTooEarly, format!(
+        TooEarly { level: Level, needed: Level } => (Reason::RulesTooEarly, format!(
             "authorization is not enforced yet: access rules need feature level {needed}, and the store stays at \
              {level} until every member runs a newer image",
         ));

@@ -55,7 +55,7 @@ pub fn next(
     let voters = progress.membership.iter().flat_map(|known| &known.voters);
     let pods = voters.clone().filter_map(|voter| observed.pod_of(*voter));
     let (voters, ready) = (voters.count(), pods.filter(|pod| pod.ready).count());
-    let level = leader.map(|leader| leader.raft.feature_level);
+    let level = leader.map(|leader| leader.raft.feature_level.0);
     let mut status = TaskStoreClusterStatus {
         observed_generation: match failure {
             None => cluster.metadata.generation,

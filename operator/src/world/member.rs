@@ -6,6 +6,7 @@ use crds::MemberId;
 use crds::destination::Lineage;
 use crds::split::Ownership;
 use crds::status::{Health, LogId, Membership, Restored};
+use taskstore_proto::level::Level;
 
 use super::standby::{StandbyReport, TakeoverReport};
 
@@ -120,10 +121,10 @@ pub struct Raft {
     pub peers: BTreeMap<MemberId, Health>,
     /// `None` while the member leads a quorum, because it would change with every write.
     pub position: Option<LogPosition>,
-    pub feature_level: u32,
-    /// Highest feature level that every member supports, according to the leader. 0 until the leader has
+    pub feature_level: Level,
+    /// Highest feature level that every member supports, according to the leader. `UNKNOWN` until the leader has
     /// heard from all members.
-    pub feature_level_max: u32,
+    pub feature_level_max: Level,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

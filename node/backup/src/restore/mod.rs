@@ -113,7 +113,7 @@ pub async fn restore(
     let object = archive.name_of(&archive.manifest(&chosen.name));
     let (found, known) = (chosen.feature_level, feature_level_known());
     if found > known {
-        return Err(Error::newer(object, "feature level", found, known));
+        return Err(Error::newer(object, "feature level", found.0, known.0));
     }
     let file = dir.join(SNAPSHOT);
     let mut manifest = download(&archive, &chosen.name, &file, reporter).await?;

@@ -86,7 +86,7 @@ impl Follower {
         let (found, known) = (backup.feature_level, feature_level_known());
         if found > known {
             let object = archive.name_of(&archive.manifest(&backup.name));
-            return Err(Error::newer(object, "feature level", found, known));
+            return Err(Error::newer(object, "feature level", found.0, known.0));
         }
         let dir = dir.join(NEXT);
         let file = Replica::snapshot_path(&dir, backup.log_id);
@@ -177,7 +177,7 @@ impl Follower {
             let segment = archive.segment_name(first_index);
             match error {
                 ApplyError::TooNew { level } => {
-                    Error::newer(segment, "feature level", level, feature_level_known())
+                    Error::newer(segment, "feature level", level.0, feature_level_known().0)
                 }
                 ApplyError::Invalid(error) => {
                     Error::damaged(segment, format!("entry {index} cannot be applied: {error}"))

@@ -21,7 +21,7 @@ use crate::progress::ProgressReporter;
 pub use crate::testing::{Fault, FaultyStore, SLOW, bucket_over};
 use crate::verify::verify;
 use crate::write::BackupSpec;
-use state::model::{NewTask, PayloadFacts};
+use state::model::{Level, NewTask, PayloadFacts};
 use state::testing::records::{acquire, put};
 use state::testing::{START_MS, World, task};
 use storage::codec;
@@ -94,11 +94,11 @@ pub fn cut(salt: &str, large: usize) -> Cut {
 }
 
 /// Takes a snapshot of this feature level, which may be that of a later version.
-pub fn cut_at_level(feature_level: u32) -> Cut {
+pub fn cut_at_level(feature_level: Level) -> Cut {
     cut_of(&World::new(), feature_level)
 }
 
-fn cut_of(world: &World, feature_level: u32) -> Cut {
+fn cut_of(world: &World, feature_level: Level) -> Cut {
     let dir = tempfile::tempdir().expect("a directory");
     let scanned = scan(dir.path(), &lineage(), Verification::Full).expect("scanned");
     let snapshots = Snapshots::open(dir.path(), lineage(), scanned).expect("opened");

@@ -382,7 +382,7 @@ async fn lineages_are_independent_and_retention_keeps_the_newest() {
 #[tokio::test]
 async fn a_backup_from_a_newer_version_is_rejected_permanently_and_named() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
-    let later = cut_at_level(feature_level_known() + 1);
+    let later = cut_at_level(feature_level_known().next());
     write(
         &ours(&bucket),
         &later.handle,

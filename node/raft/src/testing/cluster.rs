@@ -31,7 +31,7 @@ use crate::transport::wire::MemberReport;
 use crate::transport::{LocalMember, Options};
 use state::commands::{Command, Entry};
 use state::legacy::LegacyCreate;
-use state::model::Limits;
+use state::model::{Level, Limits};
 use state::testing::{START_MS, name, task};
 use storage::identity::Lineage;
 use storage::log::recovery::recover;
@@ -90,7 +90,7 @@ pub struct ClusterOf<S> {
     authority: Authority,
     volumes: BTreeMap<u64, Volume>,
     /// The highest feature level that a member knows, for members of another build.
-    pub feature_levels: BTreeMap<u64, u32>,
+    pub feature_levels: BTreeMap<u64, Level>,
     pub running: BTreeMap<u64, Member<S>>,
 }
 
@@ -395,7 +395,7 @@ pub fn create(text: &str) -> EntryBytes {
     }))
 }
 
-pub fn raise(feature_level: u32) -> EntryBytes {
+pub fn raise(feature_level: Level) -> EntryBytes {
     entry(Command::SetLevel(feature_level))
 }
 

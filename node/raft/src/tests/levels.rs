@@ -1,11 +1,12 @@
 //! Tests a cluster of two versions, and a feature level that one of them does not support.
 
 use crate::testing::cluster::{Cluster, raise};
+use state::model::Level;
 use storage::version::feature_level_known;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn mixed_versions_serve_and_the_older_member_stops_before_the_new_level() {
-    let next = feature_level_known() + 1;
+    let next = feature_level_known().next();
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     cluster.write(leader, "before").await;
@@ -32,7 +33,7 @@ async fn mixed_versions_serve_and_the_older_member_stops_before_the_new_level() 
         let store = &cluster.member(n).store;
         store.read(|state| state.feature_level())
     };
-    assert_eq!(level(&cluster, 3), 1, "the level of a new store");
+    assert_eq!(level(&cluster, 3), Level::FIRST, "the level of a new store");
     let after = cluster.write(leader, "after").await;
 
     cluster.stop(3).await;

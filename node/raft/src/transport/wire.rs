@@ -10,6 +10,7 @@ use openraft::errors::MembershipError;
 use openraft::raft::TransferLeaderError::{LogNotFlushed, VoteChanged};
 use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse};
 use serde::{Deserialize, Serialize};
+use taskstore_proto::level::Level;
 
 use storage::types::{self, MemberName, TypeConfig};
 
@@ -149,7 +150,7 @@ pub struct HeartbeatReply {
 pub struct MemberReport {
     pub ready: bool,
     pub disk_high_water: bool,
-    pub feature_level_max: u32,
+    pub feature_level_max: Level,
     pub version: String,
 }
 

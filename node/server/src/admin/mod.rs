@@ -22,6 +22,7 @@ use member::running::{AdminError, Running};
 use member::takeover::TakeoverError;
 use member::{Member, log_id};
 use raft::membership::{Change, ChangeError};
+use state::model::Level;
 use storage::types::MemberName;
 
 const STATUS_INTERVAL_MIN: Duration = Duration::from_millis(100);
@@ -190,7 +191,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::RaiseFeatureLevelRequest>,
     ) -> RpcResult<v1::RaiseFeatureLevelResponse> {
-        let level = request.into_inner().level;
+        let level = Level(request.into_inner().level);
         self.running()?
             .raise_feature_level(level)
             .await

@@ -10,7 +10,7 @@ use crate::error::ApiResult;
 use limits::*;
 use service::level;
 use service::request::Request;
-use state::model::{Carried, CreateTasks, Creation, Name, Rejection, carried};
+use state::model::{Carried, CreateTasks, Creation, Feature, Level, Name, Rejection, carried};
 use state::validate::{Fields, REQUEST, each};
 
 pub fn create(request: v1::CreateRequest, context: RequestContext) -> ApiResult<Request> {
@@ -89,7 +89,7 @@ pub fn new_task(at: Fields, mut task: v1::NewTask, context: RequestContext) -> A
     at.new_task_id(&task.id)?;
     at.time_ms("not_before_ms", task.not_before_ms, context.now_ms)?;
     let mut new = Creation::from_message(task, message);
-    if context.level < 5 {
+    if !context.level.has(Feature::TaskDetails) {
         downgrade(&mut new, context.level)?;
     }
     if let Some(details) = &new.options.details {
@@ -125,14 +125,15 @@ fn message(task: &v1::NewTask, sent: Option<&RawTask>) -> Bytes {
 
 /// Adapts a task to a store below feature level 5, whose commands have no details. Details that affect behaviour are
 /// rejected.
-fn downgrade(new: &mut Creation, level: u32) -> ApiResult<()> {
+fn downgrade(new: &mut Creation, level: Level) -> ApiResult<()> {
     if new.task.attempts_max == 0 {
         new.task.attempts_max = level::attempts_default(level);
     }
     // Clients add trace context automatically, so drop it rather than fail the create during an upgrade.
     match new.options.details.take() {
         Some(details) if !details.encode_typed().is_empty() => {
-            Err(Rejection::FeatureNotActive { level: 5 }.into())
+            let level = Feature::TaskDetails.level();
+            Err(Rejection::FeatureNotActive { level }.into())
         }
         _ => Ok(()),
     }
@@ -148,7 +149,7 @@ mod tests {
 
     const CONTEXT: RequestContext = RequestContext {
         now_ms: 0,
-        level: 1,
+        level: Level(1),
         sent: &[],
     };
 
@@ -166,7 +167,7 @@ mod tests {
             create_batch(
                 batch,
                 RequestContext {
-                    level: 5,
+                    level: Level(5),
                     ..CONTEXT
                 },
             )
@@ -201,7 +202,7 @@ mod tests {
                 create_batch(
                     batch.clone(),
                     RequestContext {
-                        level: 5,
+                        level: Level(5),
                         sent,
                         ..CONTEXT
                     },
@@ -245,7 +246,7 @@ mod tests {
             ..v1::NewTask::default()
         };
         let context = RequestContext {
-            level: 4,
+            level: Level(4),
             ..CONTEXT
         };
         let new = new_task(REQUEST, task.clone(), context).unwrap();

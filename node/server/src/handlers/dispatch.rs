@@ -23,7 +23,7 @@ use service::metrics::Metrics;
 use service::request::{Request, Response};
 use service::{AccessRules, Backend, authorization};
 use state::commands::Outcome;
-use state::model::{AccessRow, Caller, Carried, FEATURE_LEVEL, Name, Permission, Rejection, Scope};
+use state::model::{AccessRow, Caller, Carried, Level, Name, Permission, Rejection, Scope};
 
 /// A long poll ends this long before the client's deadline.
 const RESPONSE_MARGIN_MS: u64 = 200;
@@ -207,7 +207,7 @@ impl Dispatcher {
         let level = self.backend.feature_level();
         let context = RequestContext {
             now_ms: now_ms(),
-            level: *level.as_ref().unwrap_or(&FEATURE_LEVEL),
+            level: *level.as_ref().unwrap_or(&Level::LATEST),
             sent,
         };
         let dispatched = request.prepare(context).and_then(|(request, convert)| {

@@ -19,7 +19,7 @@ use self::unknown_fields::RawTask;
 use crate::error::ApiResult;
 use limits::PAGE_SIZE_DEFAULT;
 use service::request::{LocalRequest, Request};
-use state::model::Name;
+use state::model::{Level, Name};
 use state::validate::REQUEST;
 
 /// Makes the receiving member serve a read locally if it has a `min_revision` or a wait.
@@ -42,7 +42,7 @@ fn page_size(requested: u32) -> u32 {
 pub struct RequestContext<'a> {
     pub now_ms: u64,
     /// The store's feature level, which selects defaults and command formats.
-    pub level: u32,
+    pub level: Level,
     /// The request's new tasks as the client encoded them, by list index. Empty for requests that the member builds
     /// itself.
     pub sent: &'a [RawTask],

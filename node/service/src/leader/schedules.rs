@@ -13,7 +13,7 @@ use raft::consensus::Role;
 use state::State;
 use state::commands::{Command, Outcome, ScheduleChange};
 use state::model::{
-    Caller, CreateTasks, Name, Permission, Rejection, ScheduleTick, TaskId, WallTime,
+    Caller, CreateTasks, Feature, Name, Permission, Rejection, ScheduleTick, TaskId, WallTime,
 };
 
 /// The minimum pause between checks, so that many ticks share one entry.
@@ -129,9 +129,9 @@ impl Leader {
             return Ok(());
         }
         let deadline = Instant::now() + Duration::from_millis(CALL_MS_MAX);
-        let change = match self.level_gate.level() {
-            ..5 => ScheduleChange::Tick(ticks),
-            5.. => ScheduleChange::TickAll(ticks),
+        let change = match self.level_gate.level().has(Feature::TaskDetails) {
+            false => ScheduleChange::Tick(ticks),
+            true => ScheduleChange::TickAll(ticks),
         };
         let command = Command::Schedule(change);
         self.write(&command, deadline).await.map(drop)

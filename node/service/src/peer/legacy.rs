@@ -11,13 +11,13 @@ use super::response::{PeerResponse, Queue, Sample, Task, revision_page};
 use crate::request::Response;
 use state::commands::Outcome;
 use state::legacy::{LegacyCounters, LegacyTask};
-use state::model::{Encoded, TaskView};
+use state::model::{Encoded, Feature, Level, TaskView};
 
 /// Converts a response to the format that every member at this feature level can decode.
-pub fn at_level(response: Response, level: u32) -> PeerResponse {
+pub fn at_level(response: Response, level: Level) -> PeerResponse {
     let mut more: Vec<Bytes> = Vec::new();
     let first = match response {
-        response if level >= 5 => return response.into(),
+        response if level.has(Feature::ProtobufResponses) => return response.into(),
         Response::Claimed(tasks) => {
             let in_claim = |rest| v1::ClaimedTask {
                 task: Some(rest),
@@ -34,12 +34,12 @@ pub fn at_level(response: Response, level: u32) -> PeerResponse {
             PeerResponse::LegacyPage(page.with(|task| split(task, |rest| rest, &mut more)))
         }
         Response::Revision(revision) => PeerResponse::LegacyPage(revision_page(revision)),
-        Response::Queue(queue) if level < 3 => {
+        Response::Queue(queue) if !level.has(Feature::ExtendedResponses) => {
             let (counters, cancelled) =
                 LegacyCounters::take(&mut queue.0.stats.unwrap_or_default());
-            match level {
-                ..2 => PeerResponse::LegacyStats(counters),
-                2.. => PeerResponse::LegacyCounts(counters, cancelled),
+            match level.has(Feature::TaskActions) {
+                false => PeerResponse::LegacyStats(counters),
+                true => PeerResponse::LegacyCounts(counters, cancelled),
             }
         }
         Response::Queues(queues, next) => {
@@ -57,7 +57,7 @@ pub fn at_level(response: Response, level: u32) -> PeerResponse {
         }
         response => return response.into(),
     };
-    match level < 3 || more.iter().all(Bytes::is_empty) {
+    match !level.has(Feature::ExtendedResponses) || more.iter().all(Bytes::is_empty) {
         true => first,
         false => PeerResponse::LegacyExtended(Box::new(first), more),
     }

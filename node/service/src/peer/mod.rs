@@ -14,7 +14,7 @@ use limits::FRAME_BYTES_MAX;
 use raft::consensus::Consensus;
 use raft::transport::peers::Peers;
 use state::commands::Command;
-use state::model::Name;
+use state::model::{Level, Name};
 use state::query::Selection;
 
 /// Initial buffer size, enough for a request with a small payload.
@@ -52,7 +52,7 @@ pub fn decode_request(body: &Bytes) -> Result<(Request, Option<Bytes>), Error> {
 }
 
 /// Uses the format that every member at this feature level can decode.
-pub fn encode_response(response: Result<Response, Error>, level: u32) -> Bytes {
+pub fn encode_response(response: Result<Response, Error>, level: Level) -> Bytes {
     let response = response.map(|response| legacy::at_level(response, level));
     let encode = |response: &Result<PeerResponse, Error>| {
         postcard::to_stdvec(response).expect("a response of plain values always encodes")

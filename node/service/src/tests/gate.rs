@@ -7,7 +7,7 @@ use tokio::task::JoinHandle;
 use super::{A_WHILE_MS, CallResult, Cluster, Serving, claim, create, name, tasks};
 use crate::request::{ChangesAfter, Error, LocalRequest, Origin, Request, UnavailableCause};
 use state::commands::Command;
-use state::model::{Encoded, FEATURE_LEVEL};
+use state::model::{Encoded, Level};
 
 fn watch() -> Request {
     let query = ChangesAfter {
@@ -27,7 +27,7 @@ fn watch() -> Request {
 async fn waiting() -> (Cluster, [JoinHandle<CallResult>; 2]) {
     let cluster = Cluster::start(1).await;
     cluster.serving_leader().await;
-    let raise = Request::Write(Command::SetLevel(FEATURE_LEVEL));
+    let raise = Request::Write(Command::SetLevel(Level::LATEST));
     cluster.ask(1, raise).await.unwrap();
     let polls = [claim("early", A_WHILE_MS), watch()];
     let polls = polls.map(|poll| cluster.asking(1, poll, Origin::Client));

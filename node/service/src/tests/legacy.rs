@@ -9,12 +9,12 @@ use crate::peer::{decode_request, decode_response, encode_request, encode_respon
 use crate::request::{Request, Response};
 use state::commands::{Claimed, Outcome};
 use state::legacy::{LegacyCounters, LegacyTask};
-use state::model::{Carried, Encoded, TaskView, Token};
+use state::model::{Carried, Encoded, Level, TaskView, Token};
 use state::query::TaskPage;
 
 /// Checks that a response has this legacy form at a level, and that it round-trips.
 fn is_translated(new: Response, level: u32, old: PeerResponse) {
-    assert_eq!(at_level(new.clone(), level), old);
+    assert_eq!(at_level(new.clone(), Level(level)), old);
     assert_eq!(read(old), Ok(new));
 }
 
@@ -68,7 +68,7 @@ fn tasks_use_the_legacy_format_below_level_5() {
     is_translated(plain.clone(), 4, first.clone());
     is_translated(plain.clone(), 5, plain.into());
     let grouped = Response::Task(Box::new(current(&rest)));
-    assert_eq!(at_level(grouped.clone(), 2), first, "nothing later");
+    assert_eq!(at_level(grouped.clone(), Level(2)), first, "nothing later");
     is_translated(grouped, 3, more(first, rest.clone()));
 
     let page = TaskPage {
@@ -158,7 +158,7 @@ fn queues_and_acquires_use_the_legacy_format_below_level_5() {
         more(first, rest),
     );
 
-    let first = at_level(acquired(), 2);
+    let first = at_level(acquired(), Level(2));
     assert!(matches!(
         first,
         PeerResponse::Outcome(Outcome::Written(Ok(_)))
@@ -178,7 +178,10 @@ fn the_revision_travels_as_an_empty_page() {
     assert_eq!(&body[..], list);
     assert_eq!(decode_request(&body), Ok((request.clone(), None)));
     for (level, page) in [(4, [0, 3, 0, 0, 7]), (5, [0, 17, 0, 0, 7])] {
-        assert_eq!(encode_response(Ok(Response::Revision(7)), level), page[..]);
+        assert_eq!(
+            encode_response(Ok(Response::Revision(7)), Level(level)),
+            page[..]
+        );
         assert_eq!(
             decode_response(&request, &page).unwrap(),
             Response::Revision(7)

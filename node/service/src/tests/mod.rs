@@ -34,7 +34,7 @@ use state::commands::{
     Settle, SettleAction, Target, TaskAction, TaskFilter,
 };
 use state::legacy::LegacyCreate;
-use state::model::{CreateTasks, Key, Name, NewTask, Rejection, TaskId, TaskView, Token};
+use state::model::{CreateTasks, Key, Level, Name, NewTask, Rejection, TaskId, TaskView, Token};
 use state::query::{Selection, TaskPage};
 use state::testing::creation;
 use state::testing::records::write;
@@ -189,7 +189,7 @@ impl Serving for Cluster {
     }
 
     async fn raise_level(&self, leader: u64) {
-        let raised = self.ask(leader, Request::Write(Command::SetLevel(2)));
+        let raised = self.ask(leader, Request::Write(Command::SetLevel(Level(2))));
         raised.await.unwrap();
     }
 
@@ -470,19 +470,21 @@ async fn an_extended_id_is_rejected_until_all_members_support_it() {
     let members = [leader, cluster.follower(leader)];
     for n in members {
         for request in [create("user:42"), get.clone()] {
-            let rejected = Err(Error::Rejected(Rejection::FeatureNotActive { level: 2 }));
+            let rejected = Err(Error::Rejected(Rejection::FeatureNotActive {
+                level: Level(2),
+            }));
             assert_eq!(cluster.ask(n, request).await, rejected);
         }
     }
     let raised = cluster
         .member(leader)
         .above
-        .propose(Command::SetLevel(2), Instant::now() + SOON);
+        .propose(Command::SetLevel(Level(2)), Instant::now() + SOON);
     raised.await.unwrap();
     for n in members {
         let store = &cluster.member(n).store;
         cluster
-            .until(n, || store.read(|state| state.feature_level()) == 2)
+            .until(n, || store.read(|state| state.feature_level()) == Level(2))
             .await;
         cluster.ask(n, create("user:42")).await.unwrap();
         cluster.ask(n, get.clone()).await.unwrap();
@@ -643,7 +645,7 @@ async fn a_long_poll_fails_when_the_leader_is_lost() {
     cluster.raise_level(leader).await;
     let left = cluster.follower(leader);
     let store = cluster.member(left).store.clone();
-    let has_risen = || store.read(|state| state.feature_level()) == 2;
+    let has_risen = || store.read(|state| state.feature_level()) == Level(2);
     cluster.until(left, has_risen).await;
     let ask = ChangesAfter {
         namespace: name("n"),
@@ -713,14 +715,14 @@ async fn a_retried_acquire_returns_the_remaining_lease_time() {
             .store
             .read(|state| state.feature_level())
     };
-    cluster.until(follower, || level() == 2).await;
+    cluster.until(follower, || level() == Level(2)).await;
     let first = cluster.ask(follower, acquire("a")).await;
     let Ok(Response::Outcome(Outcome::Written(Ok(written)))) = &first else {
         panic!("no member of level 2 can read {first:?}");
     };
-    let raise = Request::Write(Command::SetLevel(3));
+    let raise = Request::Write(Command::SetLevel(Level(3)));
     cluster.ask(leader, raise).await.unwrap();
-    cluster.until(follower, || level() == 3).await;
+    cluster.until(follower, || level() == Level(3)).await;
     let token = written.revision;
     // Each retry's entry advances lease time.
     let again = async |n| {
@@ -857,7 +859,7 @@ async fn followers_respond_like_the_leader_at_every_level() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.serving_leader().await;
     let follower = cluster.follower(leader);
-    for level in 1..=state::model::FEATURE_LEVEL {
+    for level in (1..=Level::LATEST.0).map(Level) {
         let raise = Request::Write(Command::SetLevel(level));
         cluster.ask(leader, raise).await.unwrap();
         let id = format!("t{level}");
@@ -880,7 +882,7 @@ async fn followers_respond_like_the_leader_at_every_level() {
             with_payload: true,
         };
         let got = cluster.ask(follower, get.clone()).await.unwrap();
-        assert_eq!(got.carried()[0].bytes().is_empty(), level < 5);
+        assert_eq!(got.carried()[0].bytes().is_empty(), level < Level(5));
         assert_eq!(cluster.ask(leader, get).await, Ok(got), "level {level}");
         let mut claimed = Vec::new();
         for n in [follower, leader] {
@@ -932,7 +934,7 @@ async fn an_interrupted_queue_delete_keeps_the_pause_and_the_limits() {
         .chunks(BATCH_ITEMS_MAX)
         .map(|ids| create_with(ids, 1_000, b""));
     let setup = [
-        Command::SetLevel(state::model::FEATURE_LEVEL),
+        Command::SetLevel(Level::LATEST),
         set(SettingsChange::Settings(state::model::Encoded(settings))),
         set(SettingsChange::Paused(true)),
     ];

@@ -10,7 +10,7 @@ use server::handlers::RequestContext;
 use server::handlers::operations::Call;
 use server::protocol;
 use service::clock::now_ms;
-use state::model::FEATURE_LEVEL;
+use state::model::Level;
 
 const PAUSED: &str = "paused";
 
@@ -82,7 +82,7 @@ impl QueueSettings {
 pub fn validate(request: impl Call) -> anyhow::Result<()> {
     let context = RequestContext {
         now_ms: now_ms(),
-        level: FEATURE_LEVEL,
+        level: Level::LATEST,
         sent: &[],
     };
     let checked = request.prepare(context).map(drop);

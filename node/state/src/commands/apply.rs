@@ -2,13 +2,15 @@
 
 use super::{Command, Entry, Lease, Outcome, Settle};
 use crate::data::{PayloadEffect, State};
-use crate::model::{Caller, Encoded, LeaseTime, LogPosition, Permission, Token, WallTime};
+use crate::model::{
+    Caller, Encoded, Feature, LeaseTime, Level, LogPosition, Permission, Token, WallTime,
+};
 
 /// Continuing would make this member diverge from the others, so the process must exit.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FatalError {
     #[error("feature level {level} is not supported: this version supports up to {known}")]
-    UnknownLevel { level: u32, known: u32 },
+    UnknownLevel { level: Level, known: Level },
 }
 
 impl State {
@@ -58,7 +60,7 @@ impl State {
             Command::Tick => Outcome::Done,
             Command::Create(create) => {
                 // Up to feature level 3, a task with links counts as identical to one without.
-                let ignores_options = self.feature_level() < 4;
+                let ignores_options = !self.feature_level().has(Feature::ResendComparesOptions);
                 Outcome::Created(self.create(by, create.into(), ignores_options))
             }
             Command::Claim(claim) => Outcome::Claimed(self.claim(&claim)),
@@ -119,13 +121,13 @@ impl State {
         }
     }
 
-    /// From feature level 2 on, every command gets its own revision, as do the timers that run first, so that two
-    /// changes in one entry are distinguishable. At level 1 they share the entry's revision.
+    /// Every command gets its own revision, as do the timers that run first, so that two changes in one entry are
+    /// distinguishable.
     fn next_revision(&mut self, entry: LogPosition) {
         let meta = &mut self.tables.meta;
-        meta.revision = match meta.feature_level {
-            0..=1 => entry.revision(),
-            _ => entry.revision().max(meta.revision + 1),
+        meta.revision = match meta.feature_level.has(Feature::RevisionPerCommand) {
+            false => entry.revision(),
+            true => entry.revision().max(meta.revision + 1),
         };
     }
 }

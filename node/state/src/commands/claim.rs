@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::outcome::{Claimed, TaskRef};
 use crate::data::State;
 use crate::model::{
-    LeaseHolder, Name, NamespaceId, Phase, QueueId, RunningLease, Seq, TaskRow, TaskState,
+    Feature, LeaseHolder, Name, NamespaceId, Phase, QueueId, RunningLease, Seq, TaskRow, TaskState,
     TaskView, Token, Turn, TurnRow,
 };
 use limits::{BATCH_ITEMS_MAX, RESPONSE_BYTES_MAX};
@@ -35,7 +35,7 @@ impl State {
             return Vec::new();
         };
         let mut seqs = self.index.claimed(namespace, &claim.claim_id);
-        if self.feature_level() >= 5 {
+        if self.feature_level().has(Feature::ClaimIdPerQueue) {
             // A caller without access to a queue could reuse another caller's claim id.
             seqs.retain(|seq| {
                 let queue = self.tables.tasks.get(*seq).map(|row| row.queue);
@@ -59,7 +59,7 @@ impl State {
             worker: claim.worker.as_str().into(),
         });
         let (now, token) = (self.now().lease_time_ms, self.new_token);
-        let keeps_length = self.feature_level() >= 5;
+        let keeps_length = self.feature_level().has(Feature::ExtendByClaimLength);
         for (position, seq) in seqs.iter().enumerate() {
             let run_until_ms = self.start_attempt(*seq);
             let queue = self.update(*seq, |row| {

@@ -10,7 +10,8 @@ use super::{
 use crate::format::encode_into;
 use crate::legacy::{LegacyCreate, LegacyCreateCommand};
 use crate::model::{
-    AccessRow, Caller, CreateTasks, Creation, Encoded, Links, Name, NewTask, TaskOptions, UniqueKey,
+    AccessRow, Caller, CreateTasks, Creation, Encoded, Feature, Level, Links, Name, NewTask,
+    TaskOptions, UniqueKey,
 };
 
 /// Enough for most commands, excluding payloads.
@@ -45,7 +46,7 @@ impl Entry {
     }
 
     /// The highest feature level that the entry sets, if any.
-    pub fn feature_level(&self) -> Option<u32> {
+    pub fn feature_level(&self) -> Option<Level> {
         let levels = self.commands.iter().filter_map(|command| match command {
             Command::SetLevel(level) => Some(*level),
             _ => None,
@@ -68,7 +69,7 @@ pub enum Command {
     Settle(Vec<Settle>),
     Extend(Extend),
     ReserveMembers(ReserveMembers),
-    SetLevel(u32),
+    SetLevel(Level),
     Act(TaskAction),
     CreateUnique(#[serde(with = "LegacyCreateCommand::<Option<UniqueKey>>")] CreateTasks),
     Write(Write),
@@ -143,13 +144,15 @@ pub struct WithCaller {
 
 impl CreateTasks {
     /// Picks the command format for a store at this feature level.
-    pub fn at_level(self, level: u32) -> Command {
+    pub fn at_level(self, level: Level) -> Command {
         let has = |test: fn(&TaskOptions) -> bool| self.tasks.iter().any(|new| test(&new.options));
-        match level {
-            5.. => Command::CreateTasks(self),
-            _ if has(|options| options.links != Links::default()) => Command::CreateLinked(self),
-            _ if has(|options| options.unique.is_some()) => Command::CreateUnique(self),
-            _ => Command::Create(self.with(|new| new.task)),
+        match level.has(Feature::TaskDetails) {
+            true => Command::CreateTasks(self),
+            false if has(|options| options.links != Links::default()) => {
+                Command::CreateLinked(self)
+            }
+            false if has(|options| options.unique.is_some()) => Command::CreateUnique(self),
+            false => Command::Create(self.with(|new| new.task)),
         }
     }
 }

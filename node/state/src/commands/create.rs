@@ -6,8 +6,8 @@ use super::length_limits::Growth;
 use super::outcome::Created;
 use crate::data::{Footprint, OtherEffects, PayloadEffect, State, check_accepts_children};
 use crate::model::{
-    Caller, CreateTasks, Creation, DetailsRow, InitialPhase, Name, NewTask, Phase, QueueId,
-    Rejection, Seq, TaskId, TaskOptions, TaskRow, TaskState, UniqueKeyRow, WallTime,
+    Caller, CreateTasks, Creation, DetailsRow, Feature, InitialPhase, Name, NewTask, Phase,
+    QueueId, Rejection, Seq, TaskId, TaskOptions, TaskRow, TaskState, UniqueKeyRow, WallTime,
 };
 use crate::queue::intern_texts;
 use limits::{ATTEMPTS_DEFAULT_FIRST, ID_AGE_MS_MAX};
@@ -62,9 +62,9 @@ impl CreateRequest<'_> {
             // Retrying the create of a task that has since been replaced is a no-op.
             let has_ended = matches!(task_state, TaskState::Discarded | TaskState::Cancelled)
                 && !matches!(row.history().phase, Phase::Replaced { .. })
-                && state.feature_level() >= 2;
-            // Up to feature level 3, options are not compared for discarded and cancelled tasks.
-            let skips_options = has_ended && state.feature_level() < 4;
+                && state.feature_level().has(Feature::Redrive);
+            let skips_options =
+                has_ended && !state.feature_level().has(Feature::ResendComparesOptions);
             return match is_same && (skips_options || has_same_options()) {
                 false => Err(Rejection::Duplicate { id: task.id }),
                 true if has_ended => Err(Rejection::AlreadyEnded {
@@ -217,7 +217,8 @@ impl State {
         let attempts_default = self.index.queues[row.queue].settings.attempts_max;
         let has_same_attempts = row.attempts_max == stored_attempts_max(task, attempts_default)
             || task.attempts_max == 0
-                && (attempts == ATTEMPTS_DEFAULT_FIRST || self.feature_level() >= 3);
+                && (attempts == ATTEMPTS_DEFAULT_FIRST
+                    || self.feature_level().has(Feature::ResendIgnoresDefault));
         has_same_attempts && has_same_fields(row, task)
     }
 }

@@ -7,7 +7,6 @@ use crate::data::State;
 use crate::index::first_until;
 use crate::model::{Seq, WallTime};
 
-pub const EVICTION_LEVEL: u32 = 6;
 /// Tasks that one command deletes, and likewise tombstones. Changing it requires a new feature level.
 const ROWS_MAX: usize = 2_000;
 

@@ -4,16 +4,21 @@
 use std::sync::Arc;
 
 use crate::data::State;
-use crate::model::{NamespaceId, QueueId, QueueSettings, SettingsRow};
+use crate::model::{Feature, Level, NamespaceId, QueueId, QueueSettings, SettingsRow};
 
 impl State {
     /// Levels only rise, so a lower level is ignored.
-    pub(crate) fn raise_feature_level(&mut self, level: u32) {
+    pub(crate) fn raise_feature_level(&mut self, level: Level) {
         let before = self.feature_level();
         self.tables.meta.feature_level = before.max(level);
-        if before < 5 && level >= 5 {
+        let adds = |feature| level.has(feature) && !before.has(feature);
+        if adds(Feature::ExactRateLimits) {
             self.convert_rate_windows(before);
+        }
+        if adds(Feature::RetainChildResults) {
             self.retain_all_results();
+        }
+        if adds(Feature::RemoveEmptyQueues) {
             let queues: Vec<QueueId> = self.tables.queues.keys().copied().collect();
             for queue in queues {
                 self.remove_queue_if_empty(queue);
@@ -23,7 +28,7 @@ impl State {
                 self.index_if_empty(namespace);
             }
         }
-        if before < 6 && level >= 6 {
+        if adds(Feature::StrictFifo) {
             // FIFO groups get their concurrency limit of one.
             let rows: Vec<Arc<SettingsRow>> = self.tables.settings.values().cloned().collect();
             for row in rows.into_iter().filter(|row| row.settings.0.ordered) {
@@ -32,8 +37,7 @@ impl State {
         }
     }
 
-    /// Level 5 changes how rate limit windows are stored.
-    fn convert_rate_windows(&mut self, before: u32) {
+    fn convert_rate_windows(&mut self, before: Level) {
         let (now_ms, level) = (self.tables.meta.delay_time_ms, self.feature_level());
         let rows: Vec<Arc<SettingsRow>> = self.tables.settings.values().cloned().collect();
         for row in rows {

@@ -11,8 +11,8 @@ use super::{Action, Outcome};
 use crate::data::State;
 use crate::legacy::ticks;
 use crate::model::{
-    DelayTime, LimitKind, Name, NewTask, Rejection, ScheduleRow, ScheduleTick, TaskId, TaskState,
-    WallTime,
+    DelayTime, Feature, LimitKind, Name, NewTask, Rejection, ScheduleRow, ScheduleTick, TaskId,
+    TaskState, WallTime,
 };
 use limits::SCHEDULE_RETRY_MS;
 
@@ -149,7 +149,7 @@ impl State {
     fn retry_now(&mut self, namespace: &Name, id: TaskId) {
         let found = self.task(namespace, &id);
         let has_failed = found.is_some_and(|row| row.state() == TaskState::Retryable);
-        if has_failed && self.feature_level() >= 5 {
+        if has_failed && self.feature_level().has(Feature::TickEndsBackoff) {
             // This cannot fail for a retryable task.
             let _ = self.act_on(namespace, id, Action::Run);
         }

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::outcome::Settled;
 use crate::data::State;
 use crate::model::{
-    Backoff, Caller, Completion, LastSettle, Name, Now, Permission, Phase, Rejection, RunningLease,
-    Seq, SettleKind, TaskId, TaskRow, TaskState, Token,
+    Backoff, Caller, Completion, Feature, LastSettle, Name, Now, Permission, Phase, Rejection,
+    RunningLease, Seq, SettleKind, TaskId, TaskRow, TaskState, Token,
 };
 use limits::{DISCARDED_ERROR_BYTES_LOW_MEMORY, ERROR_BYTES_LOW_MEMORY, NOT_BEFORE_AHEAD_MS_MAX};
 
@@ -230,7 +230,7 @@ impl State {
             TaskState::Discarded => row.payload().is_some(),
             _ => false,
         };
-        self.feature_level() >= 2
+        self.feature_level().has(Feature::LateSettles)
             && has_run_out
             && history.token == lease.token.0
             && !history.is_settled()
@@ -286,7 +286,7 @@ fn settle_row(
             history.failures += 1;
             let error_bytes_max = match (is_low_on_memory, is_final) {
                 (true, false) => ERROR_BYTES_LOW_MEMORY,
-                (true, true) if now.level >= 2 => DISCARDED_ERROR_BYTES_LOW_MEMORY,
+                (true, true) if now.level.has(Feature::Redrive) => DISCARDED_ERROR_BYTES_LOW_MEMORY,
                 _ => error.len(),
             };
             error.truncate(error.floor_char_boundary(error_bytes_max));

@@ -3,7 +3,7 @@
 use super::{Command, ScheduleChange};
 use crate::data::State;
 use crate::legacy::LegacyCreate;
-use crate::model::{Name, NamespaceId, Namespaces, Ownership, Rejection, Split, TAKEOVER_LEVEL};
+use crate::model::{Feature, Name, NamespaceId, Namespaces, Ownership, Rejection, Split};
 
 impl Command {
     /// Fails if the store serves none of the command's namespaces. Settles and ticks are also checked one by one.
@@ -50,7 +50,7 @@ pub fn any_owned(mut items: impl Iterator<Item = Result<(), Rejection>>) -> Resu
 impl State {
     /// Gives up namespaces for good. A restored state may predate both the split and its feature level.
     pub fn add_split(&mut self, record: u32, split: Split) {
-        self.raise_feature_level(TAKEOVER_LEVEL);
+        self.raise_feature_level(Feature::Takeover.level());
         let mut row = self.ownership_or_all();
         row.add(record, split);
         self.set_ownership(row);

@@ -11,7 +11,7 @@ use taskstore_proto::v1;
 use super::Command;
 use crate::data::State;
 use crate::model::{
-    Encoded, LeaseTime, LogPosition, Namespaces, Split, TAKEOVER_LEVEL, TakeoverPhase, TakeoverRow,
+    Encoded, Feature, LeaseTime, LogPosition, Namespaces, Split, TakeoverPhase, TakeoverRow,
 };
 
 /// Starts the drain, or brings its deadline forward. Has no effect unless the store allows takeover, and has
@@ -57,7 +57,7 @@ impl State {
 
     /// For the only member of a new incarnation, which must not serve before it has checked for a successor.
     pub fn allow_takeover(&mut self, destination: v1::BackupDestination) {
-        self.raise_feature_level(TAKEOVER_LEVEL);
+        self.raise_feature_level(Feature::Takeover.level());
         self.set_takeover(Some(destination));
     }
 

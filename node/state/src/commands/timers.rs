@@ -4,7 +4,7 @@
 use super::settle::{Settle, SettleAction, SettlePlan};
 use crate::data::State;
 use crate::index::first_until;
-use crate::model::{LeaseTime, Seq, WallTime, failure};
+use crate::model::{Feature, LeaseTime, Seq, WallTime, failure};
 use limits::ABANDONMENTS_MAX;
 
 /// The earliest time on each clock at which a timer fires.
@@ -19,7 +19,7 @@ impl State {
     pub(crate) fn advance(&mut self, lease_time_ms: LeaseTime, wall_time_ms: WallTime) {
         let meta = &mut self.tables.meta;
         meta.lease_time_ms = meta.lease_time_ms.max(lease_time_ms);
-        if meta.feature_level >= 2 {
+        if meta.feature_level.has(Feature::DelayClock) {
             meta.delay_time_ms.0 += wall_time_ms.since(meta.wall_time_ms);
             meta.wall_time_ms = wall_time_ms;
         } else {
@@ -85,14 +85,14 @@ impl State {
         let now = self.now();
         let settings = self.settings_of(seq);
         let ended = self.update(seq, |row| {
-            let (max, wait_ms) = match now.level {
-                2.. => {
+            let (max, wait_ms) = match now.level.has(Feature::LeaseExpirationBackoff) {
+                true => {
                     let max = ABANDONMENTS_MAX.max(row.attempts_max.into());
                     let crashes = row.history().abandonments + 1;
                     let wait_ms = settings.backoff.wait_ms(crashes, seq);
                     (settings.crashes_max.unwrap_or(max), wait_ms)
                 }
-                ..2 => (ABANDONMENTS_MAX, 0),
+                false => (ABANDONMENTS_MAX, 0),
             };
             let history = row.history_mut();
             history.abandonments += 1;

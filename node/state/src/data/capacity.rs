@@ -2,7 +2,7 @@
 
 use super::state::State;
 use crate::legacy::legacy_limit_rejection;
-use crate::model::{LimitKind, Name, RecordRow, Rejection};
+use crate::model::{Feature, LimitKind, Name, RecordRow, Rejection};
 
 /// The capacity that new tasks need together.
 #[derive(Debug, Default)]
@@ -69,9 +69,9 @@ impl State {
     }
 
     pub(crate) fn at_limit(&self, limit: LimitKind, max: u64) -> Rejection {
-        match self.feature_level() {
-            ..5 => legacy_limit_rejection(limit, max),
-            5.. => Rejection::AtLimit { limit, max },
+        match self.feature_level().has(Feature::TypedErrors) {
+            false => legacy_limit_rejection(limit, max),
+            true => Rejection::AtLimit { limit, max },
         }
     }
 

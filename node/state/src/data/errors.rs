@@ -1,11 +1,8 @@
 //! Keeps the errors of the last attempts of each task.
 
 use super::state::State;
-use crate::model::{AttemptError, ErrorsRow, Seq, WallTime};
+use crate::model::{AttemptError, ErrorsRow, Feature, Seq, WallTime};
 use limits::{EARLIER_ERROR_BYTES_MAX, ERRORS_MAX};
-
-/// The feature level from which more than the last error is kept.
-const ERROR_HISTORY_LEVEL: u32 = 4;
 
 impl State {
     /// Updates the error history after a failure at `failed_ms`, or after a completion. `before` is the task's previous
@@ -16,7 +13,7 @@ impl State {
         before: Option<Box<str>>,
         failed_ms: Option<WallTime>,
     ) {
-        if self.feature_level() < ERROR_HISTORY_LEVEL {
+        if !self.feature_level().has(Feature::ErrorHistory) {
             return;
         }
         let row = self.tables.errors.get(&seq);

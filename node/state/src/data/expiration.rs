@@ -5,7 +5,7 @@
 //! that reaches an expired task discards it.
 
 use super::state::State;
-use crate::model::{DetailsRow, Seq, TaskRow, WallTime, failure};
+use crate::model::{DetailsRow, Feature, Seq, TaskRow, WallTime, failure};
 
 impl TaskRow {
     pub(crate) fn can_expire(&self) -> bool {
@@ -27,7 +27,8 @@ impl State {
     /// The task that expires next, and the first millisecond at which it has expired.
     pub(crate) fn next_expiration(&self) -> Option<(WallTime, Seq)> {
         let (start_by, seq) = self.index.expirations.first()?;
-        (self.feature_level() >= 6).then_some((start_by.after(1), *seq))
+        let is_eager = self.feature_level().has(Feature::EagerExpiration);
+        is_eager.then_some((start_by.after(1), *seq))
     }
 
     pub(crate) fn is_expired(&self, row: &TaskRow) -> bool {
@@ -41,7 +42,8 @@ impl State {
             let history = row.history_mut();
             history.phase = now.discarded();
             let earlier_error = history.error.replace(failure::EXPIRED.into());
-            (row.queue, earlier_error.filter(|_| now.level >= 6))
+            let is_eager = now.level.has(Feature::EagerExpiration);
+            (row.queue, earlier_error.filter(|_| is_eager))
         }) else {
             return;
         };
@@ -53,7 +55,7 @@ impl State {
     /// Lets a finished task run again although its `start_by_ms` has passed. From feature level 6 on.
     pub(crate) fn clear_past_expiration(&mut self, seq: Seq) {
         let row = self.tables.tasks.get(seq);
-        if self.feature_level() >= 6
+        if self.feature_level().has(Feature::EagerExpiration)
             && row.is_some_and(|row| self.is_expired(row))
             && let Some(details) = self.details(seq)
         {

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::state::State;
 use crate::model::{
-    Direction, Links, LinksRow, ParentRow, Phase, QueueId, Rejection, Seq, TaskId, TaskRow,
-    TaskState, Turn, TurnRow,
+    Direction, Feature, Links, LinksRow, ParentRow, Phase, QueueId, Rejection, Seq, TaskId,
+    TaskRow, TaskState, Turn, TurnRow,
 };
 
 /// What the other effects of a transaction do, as seen by one of its creates.
@@ -195,7 +195,8 @@ impl State {
         let Some(links) = self.tables.links.get(&seq).cloned() else {
             return;
         };
-        let counts_again = links.has_counted && self.feature_level() >= 4;
+        let counts_again =
+            links.has_counted && self.feature_level().has(Feature::RecountRetriedChildren);
         let Some(parent) = links.parent.filter(|_| counts_again) else {
             return;
         };
@@ -212,7 +213,9 @@ impl State {
     pub(crate) fn uncount_failed_child(&mut self, seq: Seq) {
         let links = self.tables.links.get(&seq);
         let parent = links.and_then(|links| self.tables.parents.get(&links.parent?));
-        if let Some(parent) = parent.filter(|_| self.feature_level() >= 5) {
+        if let Some(parent) =
+            parent.filter(|_| self.feature_level().has(Feature::UncountLateChildren))
+        {
             self.set_parent(ParentRow {
                 failed: parent.failed.saturating_sub(1),
                 ..**parent

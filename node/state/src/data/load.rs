@@ -6,8 +6,8 @@ use super::state::State;
 use crate::format::{InvalidSnapshot, Row};
 use crate::index::IdAllocator;
 use crate::model::{
-    AccessRow, Limits, Meta, Name, NamespaceId, QueueId, QueueRow, RecordRow, SettingsRow, TaskRow,
-    WriteRow,
+    AccessRow, Feature, Limits, Meta, Name, NamespaceId, QueueId, QueueRow, RecordRow, SettingsRow,
+    TaskRow, WriteRow,
 };
 use crate::queue::intern_texts;
 
@@ -133,7 +133,7 @@ impl Loader {
     }
 
     fn task(&mut self, mut row: TaskRow) -> Result<(), InvalidSnapshot> {
-        let clock_goes_back = self.state.feature_level() >= 2;
+        let clock_goes_back = self.state.feature_level().has(Feature::DelayClock);
         let State { tables, index, .. } = &mut self.state;
         let last = tables.tasks.last();
         let (last, last_ms) = last.map_or_else(Default::default, |row| (row.seq, row.created_ms));
@@ -204,9 +204,9 @@ impl Loader {
 
     /// Whether `number` may be the next id. Up to feature level 4 ids are never freed, so there are no gaps.
     fn is_next(&self, numbers: &IdAllocator, number: u32) -> bool {
-        match self.state.feature_level() {
-            ..5 => number == numbers.end(),
-            5.. => number >= numbers.end(),
+        match self.state.feature_level().has(Feature::RemoveEmptyQueues) {
+            false => number == numbers.end(),
+            true => number >= numbers.end(),
         }
     }
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::state::State;
-use crate::model::{LimitKind, Name, NamespaceId, QueueId, QueueRow, Rejection, Totals};
+use crate::model::{Feature, LimitKind, Name, NamespaceId, QueueId, QueueRow, Rejection, Totals};
 
 impl State {
     pub(crate) fn queue_id(&self, namespace: &Name, queue: &Name) -> Option<QueueId> {
@@ -38,7 +38,10 @@ impl State {
     /// Removes the queue if it has no tasks and no settings.
     pub(crate) fn remove_queue_if_empty(&mut self, id: QueueId) {
         let has_tasks = !self.index.queues[id].tasks.is_empty();
-        if self.feature_level() < 5 || has_tasks || self.tables.settings.contains_key(&id) {
+        if !self.feature_level().has(Feature::RemoveEmptyQueues)
+            || has_tasks
+            || self.tables.settings.contains_key(&id)
+        {
             return;
         }
         if let Some(row) = self.tables.queues.remove(&id) {
@@ -99,7 +102,7 @@ impl State {
 
     /// Marks the namespace as evictable if it is empty.
     pub(crate) fn index_if_empty(&mut self, namespace: NamespaceId) {
-        if self.feature_level() < 5 {
+        if !self.feature_level().has(Feature::RemoveEmptyQueues) {
             return;
         }
         let is_used = self.has_records(namespace)

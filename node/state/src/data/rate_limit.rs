@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::state::State;
-use crate::model::{DelayTime, QueueId, QueueSettings, RecentStarts, SettingsRow};
+use crate::model::{DelayTime, Feature, QueueId, QueueSettings, RecentStarts, SettingsRow};
 
 impl State {
     pub(crate) fn starts_left(&self, queue: QueueId) -> u64 {
@@ -22,7 +22,7 @@ impl State {
         let rate = |row: &SettingsRow| QueueSettings::new(row, &self.limits, level).rate;
         match (rate(before), rate(row)) {
             (_, None) => RecentStarts::default(),
-            (Some(before_rate), Some(rate)) if self.feature_level() >= 4 => {
+            (Some(before_rate), Some(rate)) if level.has(Feature::ConvertRateWindows) => {
                 let now_ms = self.tables.meta.delay_time_ms;
                 before.starts.convert(before_rate, rate, now_ms)
             }

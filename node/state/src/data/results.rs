@@ -1,7 +1,7 @@
 //! Retains the results of children until their parent finishes, because it may read them. From feature level 5 on.
 
 use super::state::State;
-use crate::model::{Direction, Phase, Seq};
+use crate::model::{Direction, Feature, Phase, Seq};
 
 impl State {
     /// Exempts a completed child from retention while its parent is unfinished.
@@ -10,7 +10,9 @@ impl State {
         let (Some(parent), Some(row)) = (parent, self.tables.tasks.get(seq)) else {
             return;
         };
-        if self.feature_level() < 5 || !matches!(row.history().phase, Phase::Completed(_)) {
+        if !self.feature_level().has(Feature::RetainChildResults)
+            || !matches!(row.history().phase, Phase::Completed(_))
+        {
             return;
         }
         self.index.results.insert((parent, seq));

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::format::Tables;
 use crate::index::{RecordIndex, ScheduleIndex, TaskIndex};
-use crate::model::{Limits, Name, Now, QueueId, QueueSettings, SettingsRow, Token};
+use crate::model::{Level, Limits, Name, Now, QueueId, QueueSettings, SettingsRow, Token};
 
 #[derive(Default)]
 pub struct State {
@@ -29,7 +29,11 @@ pub struct State {
 
 impl State {
     pub fn with_limits(limits: Limits) -> State {
-        let default_settings = Arc::new(QueueSettings::new(&SettingsRow::default(), &limits, 0));
+        let default_settings = Arc::new(QueueSettings::new(
+            &SettingsRow::default(),
+            &limits,
+            Level::FIRST,
+        ));
         let mut state = State {
             limits,
             ..State::default()
@@ -43,7 +47,7 @@ impl State {
         self.tables.meta.revision
     }
 
-    pub fn feature_level(&self) -> u32 {
+    pub fn feature_level(&self) -> Level {
         self.tables.meta.feature_level
     }
 

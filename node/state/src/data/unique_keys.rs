@@ -4,14 +4,15 @@
 use std::sync::Arc;
 
 use super::{OtherEffects, State};
-use crate::model::{QueueId, Seq, TaskRow, TaskState, UniqueKey, UniqueKeyRow};
+use crate::model::{Feature, QueueId, Seq, TaskRow, TaskState, UniqueKey, UniqueKeyRow};
 
 impl State {
     /// Whether the task was created with the same unique key, or likewise without one. Always true up to feature level
     /// 4.
     pub(crate) fn has_key(&self, row: &TaskRow, unique: Option<&UniqueKey>) -> bool {
         let found = self.tables.keys.get(&row.seq).map(|row| &*row.key);
-        self.feature_level() < 5 || found == unique.map(|unique| &*unique.key)
+        !self.feature_level().has(Feature::ResendComparesKey)
+            || found == unique.map(|unique| &*unique.key)
     }
 
     /// The task that holds this key, and whether the new task replaces it.
@@ -26,7 +27,9 @@ impl State {
         let seqs = self.index.keys.range(all).map(|(_, _, seq)| *seq);
         let rows = seqs.filter_map(|seq| Some(&**self.tables.tasks.get(seq)?));
         let rows = rows.filter(|row| !other_effects.finished.contains(&&row.id));
-        let rows = rows.filter(|row| self.feature_level() < 6 || !self.is_expired(row));
+        let rows = rows.filter(|row| {
+            !self.feature_level().has(Feature::EagerExpiration) || !self.is_expired(row)
+        });
         let mut rows = rows.map(|row| {
             let is_held = other_effects.held.contains(&&row.id);
             (row, is_held || row.state() == TaskState::Running)

@@ -6,13 +6,13 @@ use std::fmt;
 use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::model::{DelayTime, LeaseTime, Meta, Reservation, WallTime};
+use crate::model::{DelayTime, Feature, LeaseTime, Level, Meta, Reservation, WallTime};
 
 /// The fields of `Meta` at feature level 1, and those that each later level has added.
 type StoredMeta<'a> = (
     LeaseTime,
     WallTime,
-    u32,
+    Level,
     u64,
     u64,
     u64,
@@ -36,10 +36,12 @@ impl Serialize for Meta {
         );
         let since_2: StoredMetaSince2 = (self.delay_time_ms,);
         let since_5: StoredMetaSince5 = (self.namespace_removed_at,);
-        match self.feature_level {
-            ..2 => first.serialize(serializer),
-            2..5 => (first, since_2).serialize(serializer),
-            5.. => (first, since_2, since_5).serialize(serializer),
+        if self.feature_level.has(Feature::RemoveEmptyQueues) {
+            (first, since_2, since_5).serialize(serializer)
+        } else if self.feature_level.has(Feature::DelayClock) {
+            (first, since_2).serialize(serializer)
+        } else {
+            first.serialize(serializer)
         }
     }
 }
@@ -57,13 +59,13 @@ impl<'de> Deserialize<'de> for Meta {
             fn visit_seq<A: SeqAccess<'de>>(self, mut parts: A) -> Result<Meta, A::Error> {
                 let missing = || de::Error::custom("missing field");
                 let first: StoredMeta = parts.next_element()?.ok_or_else(missing)?;
-                let since_2: StoredMetaSince2 = match first.2 {
-                    ..2 => Default::default(),
-                    2.. => parts.next_element()?.ok_or_else(missing)?,
+                let since_2: StoredMetaSince2 = match first.2.has(Feature::DelayClock) {
+                    false => Default::default(),
+                    true => parts.next_element()?.ok_or_else(missing)?,
                 };
-                let since_5: StoredMetaSince5 = match first.2 {
-                    ..5 => Default::default(),
-                    5.. => parts.next_element()?.ok_or_else(missing)?,
+                let since_5: StoredMetaSince5 = match first.2.has(Feature::RemoveEmptyQueues) {
+                    false => Default::default(),
+                    true => parts.next_element()?.ok_or_else(missing)?,
                 };
                 Ok(Meta {
                     lease_time_ms: first.0,

@@ -8,6 +8,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::Level;
+
 macro_rules! clocks {
     ($($moment:ident),*) => {$(
         /// A time on one clock, in milliseconds, persisted as a plain number. Each clock has its own type, so that they
@@ -39,5 +41,5 @@ pub(crate) struct Now {
     pub lease_time_ms: LeaseTime,
     pub wall_time_ms: WallTime,
     pub delay_time_ms: DelayTime,
-    pub level: u32,
+    pub level: Level,
 }

@@ -1,7 +1,6 @@
 //! The store-wide limits that apply enforces. They are the same on every member; only tests use smaller ones.
 
-/// The highest feature level that this version supports.
-pub const FEATURE_LEVEL: u32 = 6;
+use super::Level;
 
 macro_rules! limits {
     ($($name:ident: $kind:ty = $default:expr;)*) => {
@@ -20,7 +19,7 @@ macro_rules! limits {
 }
 
 limits! {
-    feature_level_max: u32 = FEATURE_LEVEL;
+    feature_level_max: Level = Level::LATEST;
     task_rows_max: u64 = limits::TASK_ROWS_MAX;
     queues_max: usize = limits::QUEUES_MAX;
     payloads_bytes_max: u64 = limits::PAYLOADS_BYTES_MAX;

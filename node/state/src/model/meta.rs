@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{DelayTime, LeaseTime, Token, WallTime};
+use super::{DelayTime, LeaseTime, Level, Token, WallTime};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogPosition(Token);
@@ -32,7 +32,7 @@ impl LogPosition {
 pub struct Meta {
     pub lease_time_ms: LeaseTime,
     pub wall_time_ms: WallTime,
-    pub feature_level: u32,
+    pub feature_level: Level,
     /// The revision of the last applied command, with the incarnation in the high bits.
     pub revision: u64,
     pub last_seq: u64,
@@ -53,7 +53,7 @@ impl Default for Meta {
         Meta {
             lease_time_ms: LeaseTime(0),
             wall_time_ms: WallTime(0),
-            feature_level: 1,
+            feature_level: Level::FIRST,
             revision: 0,
             last_seq: 0,
             members_reserved_to: 0,

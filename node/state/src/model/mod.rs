@@ -35,3 +35,4 @@ pub use self::rejection::*;
 pub use self::schedule::*;
 pub use self::takeover::*;
 pub use self::task::*;
+pub use taskstore_proto::level::{Feature, Level};

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1::QueueRules;
 
-use super::{Encoded, Limits, QueueId, RateLimit, RecentStarts, Seq, WindowMode};
+use super::{Encoded, Feature, Level, Limits, QueueId, RateLimit, RecentStarts, Seq, WindowMode};
 use limits::ATTEMPTS_DEFAULT;
 
 /// Only queues with settings have a row. Persisted as postcard.
@@ -39,7 +39,7 @@ pub(crate) struct QueueSettings {
 }
 
 impl QueueSettings {
-    pub fn new(row: &SettingsRow, limits: &Limits, level: u32) -> QueueSettings {
+    pub fn new(row: &SettingsRow, limits: &Limits, level: Level) -> QueueSettings {
         let set = &row.settings.0;
         let or = |value: u64, default: u64| if value == 0 { default } else { value };
         let first_ms = or(set.retry_ms_first, Backoff::default().first_ms);
@@ -48,12 +48,12 @@ impl QueueSettings {
             paused: row.paused,
             attempts_max: or(set.attempts_max.into(), ATTEMPTS_DEFAULT.into()) as u32,
             crashes_max: Some(set.crashes_max).filter(|max| *max > 0),
-            backoff: match level {
-                ..5 => Backoff {
+            backoff: match level.has(Feature::StrictBackoffMax) {
+                false => Backoff {
                     first_ms,
                     max_ms: max_ms.max(first_ms),
                 },
-                5.. => Backoff {
+                true => Backoff {
                     first_ms: first_ms.min(max_ms),
                     max_ms,
                 },
@@ -61,7 +61,7 @@ impl QueueSettings {
             running_max: or(set.running_max.into(), u64::MAX),
             group_running_max: or(set.group_running_max.into(), u64::MAX),
             ordered: set.ordered,
-            fifo_running_max: match set.ordered && level >= 6 {
+            fifo_running_max: match set.ordered && level.has(Feature::StrictFifo) {
                 true => 1,
                 false => u64::MAX,
             },
@@ -70,9 +70,9 @@ impl QueueSettings {
             rate: (set.starts_max > 0).then(|| RateLimit {
                 starts_max: set.starts_max.into(),
                 per_ms: or(set.starts_per_ms, 1_000),
-                mode: match level {
-                    ..5 => WindowMode::Buckets,
-                    5.. => WindowMode::Starts,
+                mode: match level.has(Feature::ExactRateLimits) {
+                    false => WindowMode::Buckets,
+                    true => WindowMode::Starts,
                 },
             }),
             keep_ms: or(set.keep_ms, limits.finished_age_ms_max),
@@ -99,7 +99,7 @@ impl QueueSettings {
 
 impl Default for QueueSettings {
     fn default() -> QueueSettings {
-        QueueSettings::new(&SettingsRow::default(), &Limits::default(), 0)
+        QueueSettings::new(&SettingsRow::default(), &Limits::default(), Level::FIRST)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Denial, Key, Name, TaskId, TaskState};
+use super::{Denial, Key, Level, Name, TaskId, TaskState};
 
 /// A rejected command changes nothing. The `Display` texts are not part of the state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -25,7 +25,7 @@ pub enum Rejection {
     #[error(
         "this requires feature level {level}, which is enabled once all members run a version that supports it"
     )]
-    FeatureNotActive { level: u32 },
+    FeatureNotActive { level: Level },
     #[error("task {id} already exists and was {}; use Run to retry it", .state.to_string().to_lowercase())]
     AlreadyEnded { id: TaskId, state: TaskState },
     /// The action is not valid in the task's current state.

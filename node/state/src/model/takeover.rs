@@ -5,9 +5,6 @@ use taskstore_proto::v1;
 
 use super::{Encoded, LeaseTime, Namespaces};
 
-/// The feature level that takeover requires.
-pub const TAKEOVER_LEVEL: u32 = 6;
-
 /// Exists while the store allows takeover. Persisted as postcard: only append fields and variants.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TakeoverRow {

@@ -9,7 +9,7 @@ use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::data::State;
-use crate::model::{TaskRow, TaskState};
+use crate::model::{Feature, Level, TaskRow, TaskState};
 
 /// Lower tags are reserved for states.
 const LABEL: u32 = 64;
@@ -31,14 +31,14 @@ impl Selection {
         }
     }
 
-    pub fn level(&self) -> u32 {
+    pub fn level(&self) -> Level {
         let levels = Vec::from(self.clone()).into_iter().map(|one| match one {
-            Criterion::Label(_) => 5,
-            Criterion::State(TaskState::Pending) => 3,
-            Criterion::State(TaskState::Cancelled) => 2,
-            Criterion::State(_) => 1,
+            Criterion::Label(_) => Feature::TaskDetails.level(),
+            Criterion::State(TaskState::Pending) => Feature::Links.level(),
+            Criterion::State(TaskState::Cancelled) => Feature::TaskActions.level(),
+            Criterion::State(_) => Level::FIRST,
         });
-        levels.max().unwrap_or(1)
+        levels.max().unwrap_or(Level::FIRST)
     }
 
     pub(crate) fn matches(&self, row: &TaskRow, state: &State) -> bool {
@@ -123,7 +123,7 @@ mod tests {
         };
         let bytes = [2, 2, 64, 1, b'a'];
         assert_eq!(postcard::to_stdvec(&labelled).unwrap(), bytes);
-        assert_eq!(labelled.level(), 5);
+        assert_eq!(labelled.level(), Level(5));
         assert_eq!(postcard::from_bytes(&bytes), Ok(labelled));
         assert!(postcard::from_bytes::<Selection>(&[1, 65]).is_err());
     }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use taskstore_proto::v1::{self, Wait};
 
 use crate::data::State;
-use crate::model::{Carried, Phase, TaskRow, TaskState, TaskView, WallTime, failure};
+use crate::model::{Carried, Feature, Phase, TaskRow, TaskState, TaskView, WallTime, failure};
 
 impl State {
     /// Returns a task without its payload, which is stored outside the state.
@@ -42,7 +42,7 @@ impl State {
             ..v1::Task::default()
         };
         // Below feature level 3 these fields cannot be forwarded, and every member must give the same response.
-        if self.feature_level() >= 3 {
+        if self.feature_level().has(Feature::ExtendedResponses) {
             let (waits_for, until_ms) = self.waits_for(row);
             (task.waits_for, task.waits_until_ms) = (waits_for.into(), until_ms.0);
             if let Some((running, _)) = history.phase.running() {

@@ -13,8 +13,8 @@ use crate::commands::{
 use crate::data::{Loader, PayloadEffect};
 use crate::legacy::{LegacyCreate, LegacyTask};
 use crate::model::{
-    Backoff, CreateTasks, Creation, Limits, LogPosition, Name, NewTask, Rejection, Seq, TaskId,
-    Token, UniqueKey,
+    Backoff, CreateTasks, Creation, Level, Limits, LogPosition, Name, NewTask, Rejection, Seq,
+    TaskId, Token, UniqueKey,
 };
 
 mod facts;
@@ -142,9 +142,9 @@ impl World {
         World::at_level(2, limits)
     }
 
-    pub fn at_level(level: u32, limits: Limits) -> World {
+    pub fn at_level(level: impl Into<Level>, limits: Limits) -> World {
         let mut world = World::with(limits);
-        assert_eq!(world.one(Command::SetLevel(level)), Outcome::Done);
+        assert_eq!(world.one(Command::SetLevel(level.into())), Outcome::Done);
         world
     }
 

@@ -7,7 +7,7 @@ use crate::State;
 use crate::commands::{
     Acquire, Add, Command, Condition, Delete, Effect, HeldLease, Outcome, Put, Write, WriteResult,
 };
-use crate::model::{Key, KeyRange, Limits, Name, Token, WriteRejection};
+use crate::model::{Key, KeyRange, Level, Limits, Name, Token, WriteRejection};
 use crate::query::{Compacted, Record, RecordChanges};
 
 pub type TransactionResult = Result<WriteResult, WriteRejection>;
@@ -84,7 +84,7 @@ impl World {
 
     pub fn of_records_with(limits: Limits) -> World {
         let mut world = World::with(limits);
-        world.apply(vec![Command::SetLevel(2)]);
+        world.apply(vec![Command::SetLevel(Level(2))]);
         world
     }
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::commands::FatalError;
-use crate::model::{FEATURE_LEVEL, TaskState};
+use crate::model::{Level, TaskState};
 
 #[test]
 fn clocks_never_go_back() {
@@ -125,18 +125,18 @@ fn finished_tasks_are_deleted_by_age_and_count() {
 #[test]
 fn an_entry_with_an_unsupported_level_is_not_applied() {
     let mut world = World::new();
-    let known = FEATURE_LEVEL;
+    let known = Level::LATEST;
     assert_eq!(world.apply(vec![Command::SetLevel(known)]), [Outcome::Done]);
     let before = world.state.tables().meta.clone();
     let entry = Entry {
         lease_time_ms: 0,
         wall_time_ms: u64::MAX,
-        commands: vec![Command::Tick, Command::SetLevel(known + 1)],
+        commands: vec![Command::Tick, Command::SetLevel(known.next())],
     };
     let result = world
         .state
         .apply(LogPosition::new(1, 9), entry, &mut Vec::new());
-    let level = known + 1;
+    let level = known.next();
     assert_eq!(result, Err(FatalError::UnknownLevel { level, known }));
     assert_eq!(world.state.tables().meta, before);
 }

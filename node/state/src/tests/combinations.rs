@@ -5,7 +5,7 @@ use taskstore_proto::v1::{self, QueueRules};
 use super::*;
 use crate::commands::{ConfigureQueue, Effect, ReportProgress, SettleTask};
 use crate::model::{
-    CreateEffect, Encoded, FEATURE_LEVEL, QueueLimit, TaskState, WritePart, WriteRejection,
+    CreateEffect, Encoded, Level, QueueLimit, TaskState, WritePart, WriteRejection,
 };
 use crate::testing::records::{is_at, put};
 
@@ -15,14 +15,14 @@ struct Queue {
 
 impl Queue {
     fn with(settings: QueueRules) -> Queue {
-        Queue::at_level(FEATURE_LEVEL, Limits::default(), settings)
+        Queue::at_level(Level::LATEST, Limits::default(), settings)
     }
 
     fn fifo() -> Queue {
         Queue::with(fifo())
     }
 
-    fn at_level(level: u32, limits: Limits, settings: QueueRules) -> Queue {
+    fn at_level(level: impl Into<Level>, limits: Limits, settings: QueueRules) -> Queue {
         let world = World::at_level(level, limits);
         let mut queue = Queue { world };
         queue.configure(settings);
@@ -180,7 +180,7 @@ fn fifo_groups_change_behaviour_only_when_the_feature_level_rises() {
     for (level, claimed) in [(5, &["a"][..]), (6, &NONE)] {
         let mut queue = Queue::at_level(5, Limits::default(), fifo());
         retry_earlier_task(&mut queue);
-        queue.world.one(Command::SetLevel(level));
+        queue.world.one(Command::SetLevel(Level(level)));
         assert_eq!(queue.claim(), claimed, "level {level}");
     }
 }
@@ -290,7 +290,7 @@ fn an_expired_task_does_not_hold_its_unique_key() {
             tick_items_max,
             ..Limits::default()
         };
-        let mut queue = Queue::at_level(FEATURE_LEVEL, limits, QueueRules::default());
+        let mut queue = Queue::at_level(Level::LATEST, limits, QueueRules::default());
         queue.create("other", expiring());
         queue.create("old", keyed(expiring()));
         queue.world.wall_time_ms += 101;
@@ -305,7 +305,7 @@ fn a_claim_skips_tasks_that_still_wait_to_be_expired() {
         tick_items_max: 1,
         ..Limits::default()
     };
-    let mut queue = Queue::at_level(FEATURE_LEVEL, limits, QueueRules::default());
+    let mut queue = Queue::at_level(Level::LATEST, limits, QueueRules::default());
     for id in ["x", "y", "z"] {
         queue.create(id, expiring());
     }

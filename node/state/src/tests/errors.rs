@@ -3,6 +3,7 @@
 use prost::Message;
 
 use super::*;
+use crate::model::Level;
 use limits::{
     BATCH_ITEMS_MAX, CLAIM_BYTES_MAX, EARLIER_ERROR_BYTES_MAX, ERROR_BYTES_MAX,
     ERROR_OVERHEAD_BYTES, RESPONSE_BYTES_MAX,
@@ -88,7 +89,7 @@ fn no_error_history_is_stored_below_its_feature_level() {
         end(&mut world, "a", failure(error));
     }
     assert!(world.state.tables().errors.is_empty());
-    world.apply(vec![Command::SetLevel(4)]);
+    world.apply(vec![Command::SetLevel(Level(4))]);
     assert!(errors(&world, "a").is_empty());
     end(&mut world, "a", failure("third"));
     let third = (START_MS + 3_000, "third".to_owned());

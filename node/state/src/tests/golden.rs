@@ -11,9 +11,9 @@ use crate::legacy::LegacyCounters;
 use crate::model::{
     AccessPolicy, AccessRow, AccessRule, AttemptError, Caller, Changed, Completion, CreateEffect,
     Denial, DetailsRow, Encoded, ErrorsRow, History, InitialPhase, Issuer, Key, LastSettle,
-    LeaseHolder, LimitKind, Links, LinksRow, Meta, ParentRow, Pattern, Permission, Phase, QueueRow,
-    Reservation, RunningLease, Scope, SettingsRow, SettleKind, TaskOptions, TaskRow, TaskState,
-    TaskTexts, Totals, Turn, TurnRow, UniqueKeyRow,
+    LeaseHolder, Level, LimitKind, Links, LinksRow, Meta, ParentRow, Pattern, Permission, Phase,
+    QueueRow, Reservation, RunningLease, Scope, SettingsRow, SettleKind, TaskOptions, TaskRow,
+    TaskState, TaskTexts, Totals, Turn, TurnRow, UniqueKeyRow,
 };
 use crate::query::Selection;
 use crate::testing::golden::Golden;
@@ -152,7 +152,7 @@ fn encodings_match_the_golden_file() {
                 above: 3,
             }),
         ),
-        ("level", Command::SetLevel(1)),
+        ("level", Command::SetLevel(Level(1))),
     ];
     for (what, command) in commands {
         golden.line(&format!("command/{what}"), command);
@@ -171,7 +171,7 @@ fn encodings_match_the_golden_file() {
         ("lease-lost", Rejection::LeaseLost { id: id("t1") }),
         ("too-old", Rejection::IdTooOld { id: id("t1") }),
         ("full", Rejection::Full { bound: "b".into() }),
-        ("feature", Rejection::FeatureNotActive { level: 2 }),
+        ("feature", Rejection::FeatureNotActive { level: Level(2) }),
     ];
     let outcomes = [
         ("done", Outcome::Done),
@@ -291,7 +291,7 @@ fn encodings_match_the_golden_file() {
     let meta = Meta {
         lease_time_ms: LeaseTime(1),
         wall_time_ms: WallTime(2),
-        feature_level: 1,
+        feature_level: Level(1),
         revision: 3,
         last_seq: 4,
         members_reserved_to: 5,
@@ -412,7 +412,7 @@ fn level_2(golden: &mut Golden, first: Meta) {
     golden.line("2/row/cancelled", row(cancelled));
     golden.line("2/state", TaskState::Cancelled);
     let meta = Meta {
-        feature_level: 2,
+        feature_level: Level(2),
         delay_time_ms: DelayTime(6),
         ..first
     };
@@ -554,7 +554,7 @@ fn level_5(golden: &mut Golden) {
     };
     golden.line("5/row/running-for", row(Phase::RunningFor(running, 600)));
     let meta = Meta {
-        feature_level: 5,
+        feature_level: Level(5),
         namespace_removed_at: 300,
         ..Meta::default()
     };

@@ -3,7 +3,8 @@
 use taskstore_proto::v1;
 
 use super::*;
-use crate::commands::{EVICTION_LEVEL, Effect, Evict, Growth, SettleTask};
+use crate::commands::{Effect, Evict, Growth, SettleTask};
+use crate::model::Feature;
 use crate::testing::golden::Golden;
 use crate::testing::records::{acquire, delete, put, write};
 
@@ -13,7 +14,7 @@ const EVERYTHING: Evict = Evict {
 };
 
 fn world() -> World {
-    World::at_level(EVICTION_LEVEL, Limits::default())
+    World::at_level(Feature::Eviction.level(), Limits::default())
 }
 
 fn create(ids: &[&str], fields: v1::NewTask) -> Command {

@@ -4,11 +4,11 @@ use taskstore_proto::v1::QueueRules;
 
 use super::*;
 use crate::commands::{ConfigureQueue, Effect, SettingsChange, Write};
-use crate::model::{Encoded, Key, LimitKind};
+use crate::model::{Encoded, Key, Level, LimitKind};
 use crate::query::Compacted;
 use crate::testing::records::{delete, put, write};
 
-const LEVEL: u32 = 5;
+const LEVEL: Level = Level(5);
 
 fn world() -> World {
     let limits = Limits {

@@ -4,7 +4,7 @@ use taskstore_proto::v1::{QueueRules, Wait};
 
 use super::*;
 use crate::commands::{ConfigureQueue, Effect, ExtendLease, HeldLease, SettingsChange};
-use crate::model::{Encoded, Links, TaskState, WritePart, WriteRejection};
+use crate::model::{Encoded, Level, Links, TaskState, WritePart, WriteRejection};
 
 fn world() -> World {
     World::at_level(3, Limits::default())
@@ -343,7 +343,7 @@ fn one_start_an_hour_is_one_every_hour() {
     world.fill(9);
     assert_eq!(world.start("c0", 9).len(), 1);
     // An earlier start counts for at most one more bucket.
-    world.one(Command::SetLevel(5));
+    world.one(Command::SetLevel(Level(5)));
     world.pass(HOUR + HOUR / 16);
     for hour in 1..5 {
         assert_eq!(world.start(&format!("c{hour}"), 9).len(), 1);

@@ -1,7 +1,7 @@
 //! Retries and dead letters, from feature level 2 on.
 
 use super::*;
-use crate::model::{Rejection, TaskState};
+use crate::model::{Level, Rejection, TaskState};
 use limits::ATTEMPTS_DEFAULT;
 
 const DAY_MS: u64 = 24 * 3_600_000;
@@ -82,7 +82,7 @@ fn payloads_of_discarded_tasks_are_evicted_oldest_first() {
 fn a_task_that_was_discarded_at_level_1_has_no_payload() {
     let mut world = World::new();
     give_up(&mut world, "a");
-    world.apply(vec![Command::SetLevel(2)]);
+    world.apply(vec![Command::SetLevel(Level(2))]);
     assert_eq!(
         world.act("a", Action::Run),
         Err(Rejection::PayloadGone { id: id("a") })
@@ -180,7 +180,7 @@ fn a_create_without_attempts_is_the_retry_of_one_with_an_earlier_default() {
         created.map(|created| created.existed)
     };
     assert_eq!(created(&mut world, 10), Ok(false));
-    world.apply(vec![Command::SetLevel(2)]);
+    world.apply(vec![Command::SetLevel(Level(2))]);
     assert_eq!(created(&mut world, 0), Ok(true));
     assert_eq!(created(&mut world, 10), Ok(true));
     let other = Err(Rejection::Duplicate { id: id("a") });

@@ -5,7 +5,7 @@ use taskstore_proto::v1;
 
 use super::*;
 use crate::commands::{ScheduleChange, SetSchedule};
-use crate::model::{ScheduleRow, ScheduleTick, TaskOptions, TaskState};
+use crate::model::{Level, ScheduleRow, ScheduleTick, TaskOptions, TaskState};
 use crate::testing::golden::Golden;
 use limits::SCHEDULE_RETRY_MS;
 
@@ -13,7 +13,7 @@ const HOUR: u64 = 3_600_000;
 
 fn world(limits: Limits) -> World {
     let mut world = World::with(limits);
-    world.one(Command::SetLevel(3));
+    world.one(Command::SetLevel(Level(3)));
     world
 }
 
@@ -343,7 +343,7 @@ fn a_tick_ends_the_backoff_of_a_failed_run() {
 #[test]
 fn a_tick_into_a_full_queue_is_retried() {
     for (max_length, max_bytes) in [(1, 0), (0, 1)] {
-        let mut world = World::at_level(crate::model::FEATURE_LEVEL, Limits::default());
+        let mut world = World::at_level(crate::model::Level::LATEST, Limits::default());
         let configure = |max_length, max_bytes| {
             let settings = v1::QueueRules {
                 max_length,

@@ -4,7 +4,7 @@ use super::schedules::{hourly, set, tick};
 use super::takeover::allow;
 use super::*;
 use crate::commands::{Drain, ScheduleChange};
-use crate::model::{Namespaces, Split, TAKEOVER_LEVEL};
+use crate::model::{Feature, Namespaces, Split};
 use crate::query::{QueueCursor, QueueFilter, QueueScan};
 use crate::testing::golden::Golden;
 use crate::testing::records::put;
@@ -51,7 +51,7 @@ fn claim_in(world: &mut World, namespace: &str) -> Option<Settle> {
 
 /// A store that allows takeover, with the tasks `a` and `b` in each of `ns` and `other`.
 fn primary(limits: Limits) -> World {
-    let mut world = World::at_level(TAKEOVER_LEVEL, limits);
+    let mut world = World::at_level(Feature::Takeover.level(), limits);
     world.one(allow("u"));
     for namespace in ["ns", "other"] {
         world.apply(vec![create_in(namespace, "a"), create_in(namespace, "b")]);

@@ -4,7 +4,7 @@ use taskstore_proto::v1::{self, TakeoverPhase as Phase};
 
 use super::*;
 use crate::commands::{Deadlines, Drain, ReserveMembers};
-use crate::model::{Encoded, Namespaces, TAKEOVER_LEVEL, TakeoverPhase, TakeoverRow};
+use crate::model::{Encoded, Feature, Namespaces, TakeoverPhase, TakeoverRow};
 use crate::testing::golden::Golden;
 
 fn destination(url: &str) -> v1::BackupDestination {
@@ -33,7 +33,7 @@ fn phase(world: &World) -> Phase {
 
 /// A store that allows takeover, with the running task `a` and the available task `b`.
 fn primary() -> (World, Token) {
-    let mut world = World::at_level(TAKEOVER_LEVEL, Limits::default());
+    let mut world = World::at_level(Feature::Takeover.level(), Limits::default());
     world.one(allow("u"));
     world.create("q", vec![task("a"), task("b")]);
     let token = world.claim(claim_of(&["q"], "first", 1))[0].token;

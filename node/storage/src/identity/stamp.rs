@@ -5,6 +5,7 @@ use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use crate::log::{Geometry, LogError};
+use state::model::Level;
 
 const MAGIC: &[u8; 8] = b"TSKSTAMP";
 const LAYOUT: u8 = 1;
@@ -12,8 +13,6 @@ const FLAG_INITIALIZED: u8 = 1;
 const FLAG_REMOVED: u8 = 2;
 const FLAG_FENCED: u8 = 4;
 const FLAG_LOST_LOG: u8 = 8;
-/// The feature level of a store that never raised it.
-const FEATURE_LEVEL_FIRST: u32 = 1;
 
 /// One incarnation of a cluster. Snapshots, backups and shipped log record the one they belong to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display)]
@@ -81,7 +80,7 @@ pub struct Stamp {
     /// The log lacks entries that the member had acknowledged. Raft never starts on this volume again.
     pub has_lost_log: bool,
     /// The store's feature level. A build that does not support it cannot interpret any other data here.
-    pub feature_level: u32,
+    pub feature_level: Level,
 }
 
 impl Stamp {
@@ -94,7 +93,7 @@ impl Stamp {
             is_removed: false,
             is_fenced: false,
             has_lost_log: false,
-            feature_level: FEATURE_LEVEL_FIRST,
+            feature_level: Level::FIRST,
         }
     }
 
@@ -117,8 +116,8 @@ impl Stamp {
             out.put_u16_le(text.len() as u16);
             out.put_slice(text.as_bytes());
         }
-        if self.feature_level > FEATURE_LEVEL_FIRST {
-            out.put_u32_le(self.feature_level);
+        if self.feature_level > Level::FIRST {
+            out.put_u32_le(self.feature_level.0);
         }
         let sum = crc32c::crc32c(&out);
         out.put_u32_le(sum);
@@ -152,7 +151,7 @@ impl Stamp {
                 .map_err(|_| damage("contains invalid UTF-8"))
         };
         let (cluster_id, volume_uid) = (text()?, text()?);
-        let feature_level = from.try_get_u32_le().unwrap_or(FEATURE_LEVEL_FIRST);
+        let feature_level = from.try_get_u32_le().map_or(Level::FIRST, Level);
         Ok(Stamp {
             identity: Identity {
                 cluster_id,

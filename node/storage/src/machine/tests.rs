@@ -14,7 +14,7 @@ use crate::version::feature_level_known;
 use state::commands;
 use state::commands::{Command, Outcome};
 use state::legacy::LegacyCreate;
-use state::model::Limits;
+use state::model::{Level, Limits};
 use state::testing::{START_MS, claim_of, id, name, task};
 
 fn identity() -> Lineage {
@@ -155,7 +155,7 @@ async fn an_entry_that_cannot_be_read_or_needs_a_higher_level_is_never_skipped()
         apply(&mut machine, vec![longer]).await.is_err(),
         "trailing bytes"
     );
-    let unknown = feature_level_known() + 1;
+    let unknown = feature_level_known().next();
     let raise = commands(1, vec![Command::SetLevel(unknown)]);
     let error = apply(&mut machine, vec![raise])
         .await
@@ -297,7 +297,7 @@ async fn a_snapshot_moves_to_another_member_and_survives_its_restart() {
 /// brought it.
 #[tokio::test]
 async fn an_unsupported_level_is_stamped_before_it_stops_the_member() {
-    let unknown = feature_level_known() + 1;
+    let unknown = feature_level_known().next();
     let dir = tempfile::tempdir().expect("a directory");
     let newer = Limits {
         feature_level_max: unknown,
@@ -338,7 +338,7 @@ async fn an_unsupported_level_is_stamped_before_it_stops_the_member() {
         };
         met.expect_err("an unknown level");
         assert_eq!(home.stamp().feature_level, unknown, "as entry: {as_entry}");
-        assert_eq!(store.read(|state| state.feature_level()), 1);
+        assert_eq!(store.read(|state| state.feature_level()), Level::FIRST);
     }
 }
 

@@ -244,7 +244,7 @@ fn inconsistent_rows_are_rejected_even_with_valid_hashes() {
     let (_dir, snapshots) = directory();
     let whole = world();
     let mut lying = frozen(&whole);
-    lying.tables.meta.feature_level = crate::version::feature_level_known() + 1;
+    lying.tables.meta.feature_level = crate::version::feature_level_known().next();
     let handle = snapshots
         .write(&lying, &mut Held(&whole.payloads))
         .expect("its bytes are whole");

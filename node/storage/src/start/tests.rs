@@ -3,6 +3,7 @@
 use super::*;
 use crate::codec::log_id;
 use crate::log::Geometry;
+use state::model::Level;
 
 fn identity() -> Identity {
     Identity {
@@ -25,7 +26,7 @@ fn stamp() -> Stamp {
         is_removed: false,
         is_fenced: false,
         has_lost_log: false,
-        feature_level: 1,
+        feature_level: Level(1),
     }
 }
 

@@ -5,6 +5,7 @@
 
 use crds::Reason;
 use crds::split::Ownership;
+use taskstore_proto::level::Feature;
 
 use super::scope::BackupScope;
 use crate::actions::MemberAction;
@@ -12,8 +13,6 @@ use crate::plan::draft::Draft;
 use crate::plan::reports::{Condition, no, yes};
 use crate::world::standby::{BucketSettings, TakeoverPhase};
 use crate::world::{Leader, list};
-
-const TAKEOVER_FEATURE_LEVEL: u32 = 6;
 
 pub fn plan(draft: &mut Draft<'_>) {
     let Some(leader) = draft.serving() else {
@@ -87,10 +86,10 @@ fn allow(draft: &mut Draft<'_>, leader: &Leader<'_>, scope: &BackupScope<'_>) ->
         return yes(Reason::TakeoverAllowed, "a standby may take over");
     }
     let pending = |message: String| no(Reason::TakeoverPending, message);
-    let level = leader.raft.feature_level;
-    if level < TAKEOVER_FEATURE_LEVEL {
+    let (level, needed) = (leader.raft.feature_level, Feature::Takeover.level());
+    if level < needed {
         return pending(format!(
-            "takeover needs feature level {TAKEOVER_FEATURE_LEVEL}, and the store stays at {level} until every member \
+            "takeover needs feature level {needed}, and the store stays at {level} until every member \
              runs a newer image"
         ));
     }

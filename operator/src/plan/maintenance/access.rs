@@ -9,6 +9,7 @@
 use crds::conditions::get;
 use crds::{ConditionType, MemberId};
 use jiff::SignedDuration;
+use taskstore_proto::level::Feature;
 
 use crate::actions::MemberAction;
 use crate::plan::draft::Draft;
@@ -17,7 +18,6 @@ use crate::world::{
     App, IssuerState, Leader, Pod, PodPhase, SecretState, audiences, digest, unknown_keys,
 };
 
-const ACCESS_FEATURE_LEVEL: u32 = 5;
 /// Poll interval for a missing Secret, because Secrets are not watched.
 const POLL_INTERVAL: SignedDuration = SignedDuration::from_secs(20);
 
@@ -45,7 +45,7 @@ fn enforce(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<AccessState> {
     if let Some(next) = observed.issuer.next(unknown_keys(&observed.members)) {
         draft.wake_at(next);
     }
-    let (level, needed) = (leader.raft.feature_level, ACCESS_FEATURE_LEVEL);
+    let (level, needed) = (leader.raft.feature_level, Feature::Authorization.level());
     if level < needed {
         return Some(AccessState::TooEarly { level, needed });
     }
@@ -94,7 +94,8 @@ fn disable(draft: &mut Draft<'_>, leader: &Leader<'_>) -> Option<AccessState> {
     let had_rules = get(&draft.recorded.conditions, ConditionType::AccessReady).is_some();
     // A restored store denies all access if its backup had rules.
     let may_have_rules = had_rules || draft.plan.progress.restored.is_some();
-    if may_have_rules && leader.raft.feature_level >= ACCESS_FEATURE_LEVEL && !is_applied(draft) {
+    if may_have_rules && leader.raft.feature_level.has(Feature::Authorization) && !is_applied(draft)
+    {
         send(draft, leader.id);
         return None;
     }

@@ -247,14 +247,14 @@ impl World {
             Action::Member(MemberAction::RaiseFeatureLevel { leader, level }) => {
                 let knows = |member| {
                     let pod = self.objects.pod_of(member);
-                    pod.is_some_and(|pod| feature_level_max(pod) >= *level)
+                    pod.is_some_and(|pod| feature_level_max(pod) >= level.0)
                         && serves(&self.objects, &self.disks, member)
                 };
                 let config = self.raft.config.clone().unwrap_or_default();
                 if self.raft.leader != Some(*leader) || !config.members().into_iter().all(knows) {
                     return Err(Rejected("not every member knows the level"));
                 }
-                self.raft.feature_level = self.raft.feature_level.max(*level);
+                self.raft.feature_level = self.raft.feature_level.max(level.0);
                 self.raft.spread(&self.objects, &mut self.disks);
             }
             Action::Member(MemberAction::SetTakeover { leader, is_allowed }) => {

@@ -9,6 +9,7 @@ use operator::world::{
     Lifecycle, Link, LogPosition, Member, Observed, Phase, Pod, PodPhase, Raft as RaftReport,
     Report, RestoreProgress, StartMode,
 };
+use taskstore_proto::level::Level;
 
 use super::client_writes::held;
 
@@ -432,10 +433,10 @@ impl Raft {
                 .as_ref()
                 .filter(|_| !is_too_old)
                 .map(|known| RaftReport {
-                    feature_level: self.feature_level.max(1),
+                    feature_level: Level(self.feature_level.max(1)),
                     feature_level_max: match leads {
-                        true => self.feature_level_max(objects, disks),
-                        false => 0,
+                        true => Level(self.feature_level_max(objects, disks)),
+                        false => Level::UNKNOWN,
                     },
                     term: self.term,
                     leads,

@@ -11,6 +11,7 @@ use super::rig::{append, id, log_id};
 use crate::transport::append::{put_append, read_append};
 use crate::transport::frame::{FrameError, FrameWriter, Tag};
 use crate::transport::wire::*;
+use state::model::Level;
 use storage::types::{self, Entry, EntryBytes};
 
 fn hex(bytes: &[u8]) -> String {
@@ -142,7 +143,7 @@ fn raft_messages_keep_their_bytes() {
     let report = MemberReport {
         ready: true,
         disk_high_water: false,
-        feature_level_max: 1,
+        feature_level_max: Level(1),
         version: "v".into(),
     };
     golden(

@@ -136,7 +136,7 @@ fn body_hash(conditions: &[Condition], effects: &[Effect]) -> [u8; 16] {
             typed.push(Cow::Borrowed(effect));
             continue;
         };
-        typed.push(Cow::Owned(create.clone().at_level(4)));
+        typed.push(Cow::Owned(create.clone().into_legacy()));
         let options = &create.new.options;
         let typed_fields = options.details.as_deref().map(Details::encode_typed);
         if let Some(fields) = typed_fields.filter(|fields| !fields.is_empty()) {

@@ -8,11 +8,11 @@ use crate::commands::transaction::effects::{
     Acquire, Add, Delete, ExtendLease, Put, Release, ReportProgress, SettleTask,
 };
 use crate::legacy::LegacyCreateEffect;
-use crate::model::{CreateEffect, Links, Name, NewTask, UniqueKey};
+use crate::model::{CreateEffect, Feature, Level, Links, Name, NewTask, UniqueKey};
 use crate::validate::{Fields, Invalid};
 
 macro_rules! effects {
-    ($($(#[$doc:meta])* $name:ident($fields:ty) $(from $message:ident)?, level $level:literal;)*) => {
+    ($($(#[$doc:meta])* $name:ident($fields:ty) $(from $message:ident)?, needs $feature:ident;)*) => {
         /// Persisted as postcard: only append variants.
         #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
         pub enum Effect {
@@ -26,9 +26,9 @@ macro_rules! effects {
                 }
             }
 
-            pub fn level(&self) -> u32 {
+            pub fn level(&self) -> Level {
                 match self {
-                    $(Effect::$name(_) => $level,)*
+                    $(Effect::$name(_) => Feature::$feature.level(),)*
                 }
             }
 
@@ -47,29 +47,36 @@ macro_rules! effects {
 }
 
 effects! {
-    Put(Put) from Put, level 2;
-    Delete(Delete) from Delete, level 2;
-    Add(Add) from Add, level 2;
-    Acquire(Acquire) from Acquire, level 2;
+    Put(Put) from Put, needs Records;
+    Delete(Delete) from Delete, needs Records;
+    Add(Add) from Add, needs Records;
+    Acquire(Acquire) from Acquire, needs Records;
     /// Up to feature level 4, as is `CreateLinked`.
     #[serde(with = "LegacyCreateEffect::<Option<UniqueKey>>")]
-    Create(CreateEffect), level 2;
-    Settle(SettleTask), level 2;
-    Release(Release), level 2;
-    Extend(ExtendLease), level 2;
+    Create(CreateEffect), needs Records;
+    Settle(SettleTask), needs Records;
+    Release(Release), needs Records;
+    Extend(ExtendLease), needs Records;
     #[serde(with = "LegacyCreateEffect::<(Option<UniqueKey>, Links)>")]
-    CreateLinked(CreateEffect), level 3;
-    CreateTask(CreateEffect), level 5;
-    Progress(ReportProgress), level 6;
+    CreateLinked(CreateEffect), needs Links;
+    CreateTask(CreateEffect), needs TaskDetails;
+    Progress(ReportProgress), needs TransactionProgress;
 }
 
 impl CreateEffect {
     /// Picks the effect format for a store at this feature level.
-    pub fn at_level(self, level: u32) -> Effect {
-        match level {
-            5.. => Effect::CreateTask(self),
-            _ if self.new.options.links != Links::default() => Effect::CreateLinked(self),
-            _ => Effect::Create(self),
+    pub fn at_level(self, level: Level) -> Effect {
+        match level.has(Feature::TaskDetails) {
+            true => Effect::CreateTask(self),
+            false => self.into_legacy(),
+        }
+    }
+
+    /// Picks the effect format that has no task details.
+    pub fn into_legacy(self) -> Effect {
+        match self.new.options.links == Links::default() {
+            true => Effect::Create(self),
+            false => Effect::CreateLinked(self),
         }
     }
 }

@@ -13,14 +13,13 @@ use std::iter;
 use crate::commands::length_limits::Growth;
 use crate::commands::{
     Condition, CreatePlan, CreateRequest, EffectError, EffectTarget, Extend, HeldLease,
-    PlannedEffect, RECORDS_LEVEL, Settle, TargetQueue, Write, WriteContext, WriteForecast,
-    WriteResult, write_id,
+    PlannedEffect, Settle, TargetQueue, Write, WriteContext, WriteForecast, WriteResult, write_id,
 };
 use crate::data::{Footprint, OtherEffects, State};
 use crate::legacy::legacy_conflict_rejection;
 use crate::model::{
-    Changed, Key, LimitKind, Rejection, TaskState, WriteOutcome, WritePart, WriteRejection,
-    WriteRow,
+    Changed, Feature, Key, LimitKind, Rejection, TaskState, WriteOutcome, WritePart,
+    WriteRejection, WriteRow,
 };
 use crate::query::response_bytes;
 use limits::{WRITE_BYTES_MAX, WRITE_ROW_BYTES};
@@ -37,8 +36,8 @@ enum WriteFailure {
 
 impl State {
     pub(crate) fn write(&mut self, write: &Write) -> Result<WriteResult, WriteRejection> {
-        if self.feature_level() < RECORDS_LEVEL {
-            let level = RECORDS_LEVEL;
+        if !self.feature_level().has(Feature::Records) {
+            let level = Feature::Records.level();
             return Err(whole_write(Rejection::FeatureNotActive { level }));
         }
         let id = write_id(write);
@@ -84,7 +83,9 @@ impl State {
 
     /// Predicts the outcome, so that the leader knows whether to wait. Only apply decides.
     pub fn forecast_write(&self, write: &Write) -> WriteForecast {
-        if self.feature_level() < RECORDS_LEVEL || self.recent_write(&write_id(write)).is_some() {
+        if !self.feature_level().has(Feature::Records)
+            || self.recent_write(&write_id(write)).is_some()
+        {
             return WriteForecast::Rejected;
         }
         match self.plans(write) {
@@ -199,7 +200,7 @@ impl State {
         }
         self.check_combined_capacity(write, &plans)?;
         self.check_net_growth(&plans)?;
-        if self.feature_level() >= 4 {
+        if self.feature_level().has(Feature::TransactionConcurrency) {
             self.check_concurrency(&plans)?;
         }
         Ok(plans)
@@ -233,9 +234,9 @@ impl State {
     }
 
     pub(crate) fn changed_twice(&self, what: Changed) -> Rejection {
-        match self.feature_level() {
-            ..5 => legacy_conflict_rejection(what),
-            5.. => Rejection::ChangedTwice { what },
+        match self.feature_level().has(Feature::TypedErrors) {
+            false => legacy_conflict_rejection(what),
+            true => Rejection::ChangedTwice { what },
         }
     }
 

@@ -4,9 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::{Effect, HeldLease};
 use crate::data::State;
-use crate::model::{Key, Name, NewTask, payload_hash};
-
-pub const RECORDS_LEVEL: u32 = 2;
+use crate::model::{Feature, Key, Level, Name, NewTask, payload_hash};
 
 /// A transaction: if all conditions hold, all effects are applied atomically.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -25,9 +23,9 @@ pub struct Write {
 }
 
 impl Write {
-    pub fn level(&self) -> u32 {
+    pub fn level(&self) -> Level {
         let levels = self.effects.iter().map(Effect::level);
-        levels.max().unwrap_or(RECORDS_LEVEL)
+        levels.max().unwrap_or(Feature::Records.level())
     }
 
     pub fn new_tasks(&self) -> impl Iterator<Item = &NewTask> {

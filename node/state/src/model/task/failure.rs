@@ -1,6 +1,8 @@
 //! The errors that the store itself assigns to tasks. From feature level 5 on they are stored as fixed codes, and
 //! turned into messages when a task is read.
 
+use crate::model::{Feature, Level};
+
 /// The first character of every code. A worker's error never starts with it.
 pub const MARK: char = '\0';
 
@@ -11,12 +13,12 @@ pub(crate) const TIMED_OUT: &str = "\0ran too long";
 const TOO_MANY_EXPIRATIONS: &str = "\0leases ran out ";
 
 /// The error of a task that was discarded after too many lease expirations.
-pub(crate) fn too_many_expirations(level: u32, leases: u32) -> String {
+pub(crate) fn too_many_expirations(level: Level, leases: u32) -> String {
     let code = format!("{TOO_MANY_EXPIRATIONS}{leases}");
-    match level {
+    match level.has(Feature::TypedErrors) {
         // These levels store the message itself, so no release may reword it.
-        ..5 => message(&code),
-        5.. => code,
+        false => message(&code),
+        true => code,
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::model::Feature;
 use crate::model::clocks::{DelayTime, LeaseTime, Now, WallTime};
 
 /// Persisted as postcard: only append variants and fields, here and in the types below.
@@ -103,20 +104,22 @@ pub struct Completion {
 impl Now {
     pub fn available(self) -> Phase {
         let since_ms = self.wall_time_ms;
-        match self.level {
-            ..2 => Phase::Available,
-            2..5 => Phase::AvailableAgain { since_ms },
-            5.. => Phase::Requeued { since_ms },
+        if self.level.has(Feature::RequeueAtBack) {
+            Phase::Requeued { since_ms }
+        } else if self.level.has(Feature::AvailableSince) {
+            Phase::AvailableAgain { since_ms }
+        } else {
+            Phase::Available
         }
     }
 
     pub fn retryable(self, wait_ms: u64) -> Phase {
-        match (wait_ms, self.level) {
+        match (wait_ms, self.level.has(Feature::DelayClock)) {
             (0, _) => self.available(),
-            (_, ..2) => Phase::Retryable {
+            (_, false) => Phase::Retryable {
                 due_ms: self.wall_time_ms.after(wait_ms),
             },
-            (_, 2..) => Phase::Backoff {
+            (_, true) => Phase::Backoff {
                 until_ms: self.delay_time_ms.after(wait_ms),
             },
         }
@@ -124,9 +127,9 @@ impl Now {
 
     pub fn discarded(self) -> Phase {
         let finished_ms = self.wall_time_ms;
-        match self.level {
-            ..2 => Phase::Discarded { finished_ms },
-            2.. => Phase::DiscardedWithPayload { finished_ms },
+        match self.level.has(Feature::Redrive) {
+            false => Phase::Discarded { finished_ms },
+            true => Phase::DiscardedWithPayload { finished_ms },
         }
     }
 }

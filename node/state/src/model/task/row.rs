@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::{Now, PayloadFacts, Phase, QueueId, Seq, TaskId, TaskState, WallTime};
+use crate::model::{Feature, Now, PayloadFacts, Phase, QueueId, Seq, TaskId, TaskState, WallTime};
 use limits::RESPONSE_ROW_BYTES;
 
 /// See `format/task.rs` for the stored form. There are millions of these, so every byte matters.
@@ -241,7 +241,7 @@ impl InitialPhase {
         match not_before_ms {
             WallTime::NONE => InitialPhase::Available,
             _ if not_before_ms > now.wall_time_ms => InitialPhase::Scheduled,
-            _ if now.level >= 5 => InitialPhase::AvailableOverdue,
+            _ if now.level.has(Feature::RequeueAtBack) => InitialPhase::AvailableOverdue,
             _ => InitialPhase::Available,
         }
     }

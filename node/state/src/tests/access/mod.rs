@@ -10,8 +10,8 @@ use crate::commands::{
     Target, TaskAction, WithCaller, Write,
 };
 use crate::model::{
-    AccessPolicy, AccessRow, AccessRule, Caller, CreateTasks, FEATURE_LEVEL, Issuer, Limits, Links,
-    Name, Pattern, Permission, Rejection, Scope, TaskOptions, Token, disjoint,
+    AccessPolicy, AccessRow, AccessRule, Caller, CreateTasks, Issuer, Level, Limits, Links, Name,
+    Pattern, Permission, Rejection, Scope, TaskOptions, Token, disjoint,
 };
 use crate::testing::records::key;
 use crate::testing::{World, claim_of, complete, id, name, reload, task};
@@ -135,7 +135,7 @@ fn wildcards_are_trailing_and_patterns_nest() {
 }
 
 fn world() -> World {
-    let mut world = World::at_level(FEATURE_LEVEL, Limits::default());
+    let mut world = World::at_level(Level::LATEST, Limits::default());
     world.create("mail", vec![task("m1"), task("m2")]);
     world.create("orders", vec![task("o1")]);
     world.create("reports-1", vec![task("r1")]);

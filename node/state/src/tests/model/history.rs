@@ -10,7 +10,7 @@ use crate::commands::{
 };
 use crate::legacy::LegacyCreate;
 use crate::model::{
-    CreateEffect, CreateTasks, Creation, Encoded, Name, NewTask, TaskState, Token, UniqueKey,
+    CreateEffect, CreateTasks, Creation, Encoded, Level, Name, NewTask, TaskState, Token, UniqueKey,
 };
 use crate::testing::{START_MS, World, claim_of, complete, discard, fail, id, name, records, task};
 use crate::tests::takeover;
@@ -438,7 +438,7 @@ impl Step {
                 configure(queue, SettingsChange::Settings(Encoded(settings)))
             }
             Step::Pause(queue, paused) => configure(queue, SettingsChange::Paused(paused)),
-            Step::RaiseLevel(level) => Command::SetLevel(level),
+            Step::RaiseLevel(level) => Command::SetLevel(Level(level)),
             Step::AllowTakeover(true) => takeover::allow("u"),
             Step::AllowTakeover(false) => Command::SetTakeover(None),
             Step::Drain(drain_ms) => takeover::drain(drain_ms),

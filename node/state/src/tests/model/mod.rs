@@ -191,7 +191,7 @@ impl Model {
             Command::Write(write) => Expected::Done(self.settle_and_create(at, write)),
             Command::ConfigureQueue(set) => Expected::Done(self.configure(set)),
             Command::SetLevel(level) => {
-                self.level = self.level.max(*level);
+                self.level = self.level.max(level.0);
                 Expected::Done(Ok(()))
             }
             Command::SetTakeover(destination) => {

@@ -13,7 +13,7 @@ use super::outcome::Expected;
 use super::{Model, Takeover, Task};
 use crate::State;
 use crate::commands::{Command, Entry};
-use crate::model::{FEATURE_LEVEL, Limits, LogPosition, TaskState};
+use crate::model::{Level, Limits, LogPosition, TaskState};
 use crate::testing::{World, name, reload};
 
 pub(super) type Checked = Result<(), TestCaseError>;
@@ -32,7 +32,7 @@ fn all_queue_features_together_match_the_model() {
         vec(vec(featured_step(), 1..4), 1..60),
     );
     check("all_queue_features", histories, |(p, q, mut entries)| {
-        let level = Step::RaiseLevel(FEATURE_LEVEL);
+        let level = Step::RaiseLevel(Level::LATEST.0);
         entries.insert(0, vec![level, Step::Configure(0, p), Step::Configure(1, q)]);
         run(24, entries)
     });
@@ -44,7 +44,7 @@ fn a_drain_and_a_seal_match_the_model() {
     check("a_drain_and_a_seal", histories, |mut entries| {
         entries.insert(
             0,
-            vec![Step::RaiseLevel(FEATURE_LEVEL), Step::AllowTakeover(true)],
+            vec![Step::RaiseLevel(Level::LATEST.0), Step::AllowTakeover(true)],
         );
         run(24, entries)
     });

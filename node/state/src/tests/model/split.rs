@@ -11,7 +11,7 @@ use super::properties::{Checked, Pair, check};
 use crate::State;
 use crate::commands::{Command, Drain, Outcome, ScheduleChange};
 use crate::format::Row;
-use crate::model::{FEATURE_LEVEL, LogPosition, Name, Namespaces, QueueId, Split, TakeoverPhase};
+use crate::model::{Level, LogPosition, Name, Namespaces, QueueId, Split, TakeoverPhase};
 use crate::testing::records::{acquire, delete, put, put_for, write};
 use crate::testing::{START_MS, World, name, reload};
 use crate::tests::schedules::{hourly, set};
@@ -47,7 +47,7 @@ fn event() -> impl Strategy<Value = Event> {
 fn each_side_of_a_split_is_the_old_state_restricted_to_its_namespaces() {
     check("each_side_of_a_split", vec(event(), 1..60), |events| {
         let mut pair = Pair::new(1 << 20);
-        pair.apply_steps(&[Step::RaiseLevel(FEATURE_LEVEL), Step::AllowTakeover(true)])?;
+        pair.apply_steps(&[Step::RaiseLevel(Level::LATEST.0), Step::AllowTakeover(true)])?;
         for event in events {
             let before = pair.world.state.last_successor_record();
             apply(&mut pair, event)?;

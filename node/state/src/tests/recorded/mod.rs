@@ -5,7 +5,7 @@
 
 use super::*;
 use crate::commands::TaskFilter;
-use crate::model::{FEATURE_LEVEL, Key, TaskState};
+use crate::model::{Key, Level, TaskState};
 
 mod player;
 
@@ -40,7 +40,7 @@ fn limits() -> Limits {
 }
 
 /// The frozen levels. A new one gets its log with its first release.
-const LOGS: [&[u8]; FEATURE_LEVEL as usize] = [
+const LOGS: [&[u8]; Level::LATEST.0 as usize] = [
     include_bytes!("level-1.log"),
     include_bytes!("level-2.log"),
     include_bytes!("level-3.log"),
@@ -80,12 +80,12 @@ fn recorded_logs_replay_to_the_same_hashes() {
         let raise = Entry {
             lease_time_ms: 0,
             wall_time_ms: 0,
-            commands: vec![Command::SetLevel(FEATURE_LEVEL)],
+            commands: vec![Command::SetLevel(Level::LATEST)],
         };
         state
             .apply(LogPosition::new(1, entries + 1), raise, &mut effects)
             .expect("a known level");
-        assert_eq!(state.feature_level(), FEATURE_LEVEL);
+        assert_eq!(state.feature_level(), Level::LATEST);
         assert!(state.access().is_none() && reload(&state).access().is_none());
     }
 }
@@ -107,8 +107,8 @@ fn play(seed: u64, entries: u32) -> Vec<Recorded> {
         };
         let mut commands = player.entry(&mut world);
         match round {
-            0 => commands.push(Command::SetLevel(FEATURE_LEVEL - 1)),
-            _ if round == entries / 10 => commands.push(Command::SetLevel(FEATURE_LEVEL)),
+            0 => commands.push(Command::SetLevel(Level(Level::LATEST.0 - 1))),
+            _ if round == entries / 10 => commands.push(Command::SetLevel(Level::LATEST)),
             _ => {}
         }
         let entry = Entry {
@@ -140,7 +140,7 @@ fn random_entries_leave_a_state_that_can_be_loaded() {
 #[test]
 fn store_limits_are_the_same_in_every_release() {
     let expected = Limits {
-        feature_level_max: FEATURE_LEVEL,
+        feature_level_max: Level::LATEST,
         task_rows_max: 4_000_000,
         queues_max: 100_000,
         payloads_bytes_max: 4 << 30,

@@ -62,7 +62,7 @@ impl Player {
     /// From level 5 on, some commands have a caller with limited permissions.
     fn called(&mut self, world: &World) -> Command {
         let command = self.command(world);
-        if world.state.feature_level() < 5 || self.below(6) > 0 {
+        if world.state.feature_level().0 < 5 || self.below(6) > 0 {
             return command;
         }
         Command::WithCaller(WithCaller {
@@ -103,7 +103,7 @@ impl Player {
 
     fn command(&mut self, world: &World) -> Command {
         self.made += 1;
-        let level = world.state.feature_level();
+        let level = world.state.feature_level().0;
         let kinds = match level {
             ..2 => 40_u32,
             2 => 80,
@@ -376,7 +376,7 @@ impl Player {
                             TaskState::Available,
                         ])
                     }),
-                    labels: match world.state.feature_level() {
+                    labels: match world.state.feature_level().0 {
                         ..5 => Vec::new(),
                         5.. => self.labels(),
                     },
@@ -431,7 +431,7 @@ impl Player {
                 })
             }
             _ => {
-                let is_first_level = world.state.feature_level() < 5;
+                let is_first_level = world.state.feature_level().0 < 5;
                 let due = world.state.due_schedules(now_ms, 3, 1_000).into_iter();
                 let ticks = due.map(|(namespace, row)| {
                     let mut message = self.message(world);
@@ -512,7 +512,7 @@ impl Player {
     fn effect(&mut self, world: &World, namespace: &Name) -> Effect {
         let (key, _, token) = self.key(world, namespace);
         let ttl_ms = self.one_of(&[0, 0, 4_000]);
-        let kinds = match world.state.feature_level() {
+        let kinds = match world.state.feature_level().0 {
             ..3 => 17,
             3..5 => 20,
             5.. => 23,

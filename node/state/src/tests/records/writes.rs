@@ -1,7 +1,7 @@
 //! Transactions are atomic and idempotent.
 
 use super::*;
-use crate::model::{Links, TaskState, UniqueKey};
+use crate::model::{Level, Links, TaskState, UniqueKey};
 
 #[test]
 fn a_write_puts_adds_and_deletes_together() {
@@ -286,7 +286,7 @@ fn a_write_is_rejected_below_its_feature_level() {
     let mut world = World::new();
     let hash = world.state.hash();
     let rejected = world.write(vec![], vec![put("a", "1")]);
-    let rejection = Rejection::FeatureNotActive { level: 2 };
+    let rejection = Rejection::FeatureNotActive { level: Level(2) };
     assert_eq!(
         rejected,
         Err(WriteRejection {

@@ -5,7 +5,7 @@ use taskstore_proto::v1;
 
 use crate::commands::{EffectError, EffectRule, EffectTarget, PlannedEffect, WriteContext};
 use crate::data::State;
-use crate::model::{Key, LeaseEnd, LeaseRow, Name, RecordRow};
+use crate::model::{Feature, Key, LeaseEnd, LeaseRow, Name, RecordRow};
 use crate::validate::{Fields, Invalid};
 use limits::LEASE_MS_DEFAULT;
 
@@ -53,7 +53,12 @@ impl EffectRule for Acquire {
             holder: self.holder.as_str().into(),
             end: match self.drop {
                 true => LeaseEnd::Drop,
-                false if has_value || context.state.feature_level() < 5 => LeaseEnd::Keep,
+                false
+                    if has_value
+                        || !context.state.feature_level().has(Feature::RemoveEmptyLocks) =>
+                {
+                    LeaseEnd::Keep
+                }
                 false => LeaseEnd::DropUnlessPut,
             },
         };

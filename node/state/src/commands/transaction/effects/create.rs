@@ -5,7 +5,7 @@ use crate::commands::create::{CreatePlan, CreateRequest};
 use crate::commands::outcome::Created;
 use crate::commands::transaction::context::{EffectError, WriteContext};
 use crate::commands::transaction::effect_rule::{EffectRule, EffectTarget, PlannedEffect};
-use crate::model::{CreateEffect, Rejection};
+use crate::model::{CreateEffect, Feature, Rejection};
 
 impl EffectRule for CreateEffect {
     fn target(&self) -> EffectTarget<'_> {
@@ -34,7 +34,10 @@ impl EffectRule for CreateEffect {
             ignores_options: false,
             other_effects: &context.other_effects,
         };
-        let skips_duplicates = context.state.feature_level() >= 5;
+        let skips_duplicates = context
+            .state
+            .feature_level()
+            .has(Feature::SkipDuplicateCreates);
         match create.check(context.state) {
             Ok(CreatePlan::Unchanged(other))
                 if other.id != self.new.task.id && skips_duplicates =>
