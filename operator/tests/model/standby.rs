@@ -208,7 +208,7 @@ fn the_takeover_permission_follows_the_spec() {
     let before = pods(&world);
     world.tick(3_600);
     world.run();
-    world.edit(|cluster| cluster.spec.image = Some("taskstore:2".into()));
+    world.edit(|cluster| cluster.spec.image = Some("sealable:2".into()));
     world.run();
     assert_eq!(
         condition(&world, ConditionType::Progressing),
