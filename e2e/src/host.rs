@@ -95,3 +95,10 @@ fn present(marker: &str) -> bool {
         find(marker).is_some()
     }
 }
+
+/// Returns a port that is free now.
+pub fn free_port() -> Result<u16> {
+    Ok(std::net::TcpListener::bind("127.0.0.1:0")?
+        .local_addr()?
+        .port())
+}

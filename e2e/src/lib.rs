@@ -1,36 +1,21 @@
 //! The development harness: everything that drives the product from outside.
 //!
 //! ```text
-//! programs (cargo) ─▶ release (images, charts) ─▶ cluster (Kubernetes, install) ─▶ tests, demo
+//! build ─▶ release ─▶ cluster ─▶ demo, tests ─▶ checks
 //! ```
 //!
-//! [`programs`] builds this checkout, [`release`] packages it, and [`cluster`] installs it on a local or external
-//! Kubernetes cluster, where [`tests`] and [`demo`] run. Only `cluster::local` needs root.
-//!
-//! [`verify`] runs all checks, including those that need no cluster. [`docs`] turns the manual's examples into test
-//! scripts. Third-party tools come from [`binaries`] and [`host`], and build results are kept in [`cache`].
+//! [`build`] compiles this checkout, [`release`] packages it, and [`cluster`] installs it on a local or external
+//! Kubernetes cluster, where [`demo`] and [`tests`] run. Only `cluster::local` needs root. [`checks`] has everything
+//! that `cargo verify` runs. Imports between these run one way.
 
-pub mod advisories;
-pub mod baseline;
-pub mod binaries;
-pub mod cache;
+pub mod build;
+pub mod checks;
 pub mod cluster;
-pub mod conda;
-pub mod conformance;
 pub mod demo;
 pub mod docs;
-pub mod go;
 pub mod host;
-pub mod operator_only;
-pub mod outbox;
 pub mod process;
-pub mod programs;
 pub mod progress;
-pub mod python;
 pub mod release;
 pub mod skips;
-pub mod soak;
 pub mod tests;
-pub mod typescript;
-pub mod ui;
-pub mod verify;

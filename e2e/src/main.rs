@@ -2,10 +2,12 @@
 
 use anyhow::Result;
 use clap::{Parser, Subcommand};
+use e2e::build::baseline;
+use e2e::checks::{advisories, operator, ui, verify};
 use e2e::cluster::{Cluster, install, local};
 use e2e::progress::say;
 use e2e::release::{artifacts, manifest, pgo};
-use e2e::{demo, operator_only, tests, verify};
+use e2e::{demo, tests};
 use std::process::ExitCode;
 
 #[derive(Parser)]
@@ -21,7 +23,7 @@ struct Arguments {
 #[derive(Subcommand, Debug)]
 enum Command {
     /// Check the dependencies for known vulnerabilities
-    Advisories(e2e::advisories::Options),
+    Advisories(advisories::Options),
     /// Build a release: images, binaries, charts, `install.yaml`, the Python package and checksums
     Artifacts(artifacts::Artifacts),
     /// Build the earlier binary of the upgrade test, and print its path
@@ -37,7 +39,7 @@ enum Command {
     /// Run the demo: process the Debian package index while killing the leader and the operator
     Demo(demo::Settings),
     /// Test the operator against a real API server: crash recovery, and load with many clusters
-    Operator(operator_only::Selection),
+    Operator(operator::Selection),
     /// Build and push both images, and print the install command
     Images(artifacts::Images),
     /// Regenerate `charts/install.yaml` from both charts
@@ -97,19 +99,19 @@ async fn main() -> ExitCode {
 
 async fn run(command: Command) -> Result<ExitCode> {
     match command {
-        Command::Advisories(options) => e2e::advisories::check(&options).await?,
+        Command::Advisories(options) => advisories::check(&options).await?,
         Command::Artifacts(settings) => {
             println!("{}", artifacts::write(&settings).await?.display())
         }
-        Command::Baseline => println!("{}", e2e::baseline::binary().await?.display()),
+        Command::Baseline => println!("{}", baseline::binary().await?.display()),
         Command::Cluster(command) => cluster(command).await?,
         Command::Demo(settings) => return demo::main(&settings).await,
-        Command::Operator(selection) => operator_only::main(&selection).await?,
+        Command::Operator(selection) => operator::main(&selection).await?,
         Command::Images(settings) => artifacts::push(&settings).await?,
         Command::Manifest => manifest::write().await?,
         Command::Pgo => println!("{}", pgo::taskstore().await?.display()),
         Command::E2e(selection) => return tests::main(&selection).await,
-        Command::Screenshot => e2e::ui::screenshot().await?,
+        Command::Screenshot => ui::screenshot().await?,
         Command::Verify(selection) => return verify::main(&selection).await,
     }
     Ok(ExitCode::SUCCESS)

@@ -24,7 +24,7 @@ fn objects_are_read_as_strictly_as_by_the_api_server() {
 #[test]
 fn runbook_links_point_to_existing_headings() {
     let read = |path: &str| {
-        let file = e2e::programs::workspace().join(path);
+        let file = e2e::build::cargo::workspace().join(path);
         std::fs::read_to_string(file).expect(path)
     };
     let anchor = |heading: &str| {

@@ -86,7 +86,7 @@ fn pure_code_has_no_side_effects() {
 #[test]
 fn only_raft_and_storage_use_openraft() {
     check(|path, text| {
-        // The meter sorts symbols by their crate's name.
+        // The cost benchmark groups symbols by their crate's name.
         let only_names_it = ["e2e/tests/tidy.rs", "taskstore-bench-cost/profile.rs"];
         if within(path, SEES_OPENRAFT) || only_names_it.iter().any(|file| path.ends_with(file)) {
             return None;

@@ -1,18 +1,17 @@
 //! Installs the product on a cluster as users do: with `kubectl apply`, or by both charts with Helm.
 
+use crate::build::cargo::{NODE, OPERATOR, workspace};
 use crate::cluster::{Cluster, Kind, local};
-use crate::programs::{NODE, OPERATOR, workspace};
 use crate::progress::step;
 use crate::release::images::{self, Image, Product};
-use crate::release::manifest::{self, default_image};
+use crate::release::manifest::{self, CRDS_RELEASE, default_image};
 use anyhow::{Context, Result, anyhow};
 use std::time::Duration;
 use tokio::time::timeout;
 
-pub const NAMESPACE: &str = "taskstore-system";
-pub const RELEASE: &str = "taskstore";
+pub use crate::release::manifest::{NAMESPACE, RELEASE};
+
 pub const DEPLOYMENT: &str = "taskstore-operator";
-pub const CRDS_RELEASE: &str = "taskstore-crds";
 /// Lets Helm adopt objects from `kubectl apply` or an earlier release.
 const TAKE_OVER: &str = "--take-ownership";
 const WAIT: &str = "--timeout=180s";

@@ -4,13 +4,12 @@
 pub mod audit;
 pub mod bucket;
 pub mod install;
-pub mod kubernetes;
 pub mod local;
 pub mod metrics;
 pub mod port_forward;
 pub mod store;
 
-use crate::binaries;
+use crate::build::{kubernetes, tools};
 use crate::process::{feed, find, output, program};
 use anyhow::{Context, Result, bail};
 use std::path::{Path, PathBuf};
@@ -79,7 +78,7 @@ impl Cluster {
         let own = find("helm").filter(|_| self.kind == Kind::External);
         let helm = match own {
             Some(file) => file,
-            None => binaries::helm().await?,
+            None => tools::helm().await?,
         };
         output(&mut self.command(&helm, arguments)).await
     }

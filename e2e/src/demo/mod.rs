@@ -10,10 +10,10 @@ mod index;
 mod report;
 mod work;
 
+use crate::build::cargo::{self, NODE, OPERATOR, RELAY, workspace};
 use crate::cluster::store::{self, KUBECTL_TIMEOUT, READY_TIMEOUT, Store};
 use crate::cluster::{Cluster, Kind, install, local};
 use crate::process;
-use crate::programs::{self, NODE, OPERATOR, RELAY, workspace};
 use crate::progress::{say, spent, step, time_summary};
 use anyhow::{Result, bail};
 use clap::Args;
@@ -55,7 +55,7 @@ pub async fn main(settings: &Settings) -> Result<ExitCode> {
     // Build Go and Rust concurrently, because each leaves a core idle at times.
     let (cluster, ()) = tokio::try_join!(Cluster::open(settings.kubeconfig.as_deref()), async {
         match is_built_here {
-            true => programs::compile(&[NODE, RELAY, OPERATOR]).await.map(drop),
+            true => cargo::compile(&[NODE, RELAY, OPERATOR]).await.map(drop),
             false => Ok(()),
         }
     })?;

@@ -1,6 +1,6 @@
 //! Checks the chart's alerts and dashboard queries with promtool, and runs the alert tests in `alerts.test.yaml`.
 
-use crate::binaries;
+use crate::build::tools;
 use crate::process::{output, program};
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
@@ -38,7 +38,7 @@ pub async fn check(rendered: &str) -> Result<()> {
     fs::write(file("dashboards.yaml"), dashboards.to_string())?;
     fs::write(file("tests.yaml"), TESTS)?;
     fs::write(file("outbox.yaml"), include_str!("outbox.test.yaml"))?;
-    let promtool = binaries::promtool().await?;
+    let promtool = tools::promtool().await?;
     let files = ["alerts.yaml", "dashboards.yaml"];
     output(program(&promtool, ["check", "rules"]).args(files.map(file))).await?;
     let tests = ["tests.yaml", "outbox.yaml"];

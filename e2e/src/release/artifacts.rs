@@ -1,13 +1,15 @@
 //! `cargo images` pushes both images to a registry. `cargo artifacts` writes all files of a release, and can push and
 //! sign its images and charts too.
 
+use crate::build::architecture::Architecture;
+use crate::build::cargo::{self, Build, NODE, OPERATOR, PLUGIN, RELAY, workspace};
+use crate::build::{python, typescript};
+use crate::host;
 use crate::process::{find, output, program};
-use crate::programs::{self, Build, NODE, OPERATOR, PLUGIN, RELAY, workspace};
 use crate::progress::step;
-use crate::release::images::{self, Architecture};
+use crate::release::images;
 use crate::release::licenses::{self, LICENSE, NOTICES};
 use crate::release::{VERSION, charts, components, manifest, pgo, sbom};
-use crate::{host, python, typescript};
 use anyhow::{Result, ensure};
 use clap::Args;
 use std::fs;
@@ -68,12 +70,12 @@ pub async fn push(settings: &Images) -> Result<()> {
     let registry = registry(&settings.registry)?;
     host::ensure_packages(&[("buildah", "buildah")]).await?;
     let here = [Architecture::here()?];
-    let built = programs::compile_for(build(settings.how), &[NODE, RELAY, OPERATOR], &here).await?;
+    let built = cargo::compile_for(build(settings.how), &[NODE, RELAY, OPERATOR], &here).await?;
     let licenses = licenses::collect(&components::find(&here).await?)?;
     let work = tempfile::tempdir()?;
     write_images(&registry, &built[0], here[0], licenses.path(), work.path()).await?;
     push_images(&registry, &here, work.path(), settings.how).await?;
-    let file = programs::target_dir().await?.join("install.yaml");
+    let file = cargo::target_dir().await?.join("install.yaml");
     fs::write(&file, install_yaml(&registry)?)?;
     println!("kubectl apply -f {}", file.display());
     Ok(())
@@ -108,7 +110,7 @@ pub async fn write(settings: &Artifacts) -> Result<PathBuf> {
             );
             dir.clone()
         }
-        None => programs::target_dir().await?.join("artifacts"),
+        None => cargo::target_dir().await?.join("artifacts"),
     };
     if dir.exists() {
         fs::remove_dir_all(&dir)?;
@@ -149,7 +151,7 @@ async fn binaries_and_images(
     host::ensure_packages(&[("buildah", "buildah")]).await?;
     let names = [NODE, RELAY, OPERATOR, PLUGIN];
     let built = match build(settings.how) {
-        Build::Quick => programs::compile_for(Build::Quick, &names, architectures).await?,
+        Build::Quick => cargo::compile_for(Build::Quick, &names, architectures).await?,
         Build::Image => pgo::compile_release(&names, architectures).await?,
     };
     let components = components::find(architectures).await?;

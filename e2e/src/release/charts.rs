@@ -3,9 +3,9 @@
 //! The check lints and renders them with every values file in their `ci` directories, and parses the output as strictly
 //! as the API server.
 
-use crate::binaries;
+use crate::build::cargo::{NODE, OPERATOR, workspace};
+use crate::build::tools;
 use crate::process::{output, program};
-use crate::programs::{NODE, OPERATOR, workspace};
 use crate::release::{VERSION, alerts, licenses};
 use anyhow::{Context, Result, bail, ensure};
 use k8s_openapi::api::apps::v1::Deployment;
@@ -54,7 +54,7 @@ const WANTED: &[(&str, &[&str])] = &[
 ];
 
 pub async fn check() -> Result<()> {
-    let helm = binaries::helm().await?;
+    let helm = tools::helm().await?;
     for chart in NAMES {
         let dir = workspace().join("charts").join(chart);
         for values in values(&dir)? {
@@ -84,7 +84,7 @@ pub async fn check() -> Result<()> {
 
 /// Packages both charts into `dir`, with the images in `registry` as their defaults.
 pub async fn package(registry: &str, dir: &Path) -> Result<()> {
-    let helm = binaries::helm().await?;
+    let helm = tools::helm().await?;
     let work = tempfile::tempdir()?;
     for chart in NAMES {
         let source = workspace().join("charts").join(chart);
@@ -111,7 +111,7 @@ pub async fn package(registry: &str, dir: &Path) -> Result<()> {
 ///
 /// Charts go below `charts/`, because one has the same name and tag as the member image.
 pub async fn push(chart: &str, dir: &Path, registry: &str, plain_http: bool) -> Result<String> {
-    let mut push = program(binaries::helm().await?, ["push"]);
+    let mut push = program(tools::helm().await?, ["push"]);
     push.arg(dir.join(format!("{chart}-{VERSION}.tgz")))
         .arg(format!("oci://{registry}/charts"))
         .arg(format!("--plain-http={plain_http}"));

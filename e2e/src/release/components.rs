@@ -1,8 +1,8 @@
 //! Finds the code that is linked into the released binaries: crates, the Rust standard library and glibc.
 
+use crate::build::architecture::Architecture;
+use crate::build::cargo::cargo;
 use crate::process::{output, program, run};
-use crate::programs::cargo;
-use crate::release::images::Architecture;
 use anyhow::{Context, Result};
 use serde::Deserialize;
 use std::collections::{BTreeSet, HashMap};

@@ -1,12 +1,14 @@
 //! Publishes a release to a registry on loopback, and checks what a user would download.
 
+use crate::build::architecture::Architecture;
+use crate::build::cargo::{NODE, OPERATOR, PLUGIN};
+use crate::build::tools;
+use crate::host;
 use crate::process::{output, program};
-use crate::programs::{NODE, OPERATOR, PLUGIN};
 use crate::release::artifacts::{self, Artifacts, BuildOptions, CHECKSUMS, Images, PUSHED};
-use crate::release::images::{Architecture, Buildah};
+use crate::release::images::Buildah;
 use crate::release::licenses::{IMAGE_DIR, LICENSE, NOTICES};
 use crate::release::{VERSION, charts, registry, sbom};
-use crate::{binaries, python};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use std::fs;
@@ -21,7 +23,7 @@ const APACHE: &str = "Apache License";
 
 pub async fn check() -> Result<()> {
     let work = tempfile::tempdir()?;
-    let address = format!("127.0.0.1:{}", python::free_port()?);
+    let address = format!("127.0.0.1:{}", host::free_port()?);
     let _server = registry::serve(&work.path().join("registry"), &address).await?;
 
     let registry = format!("{address}/images");
@@ -69,7 +71,7 @@ async fn check_pushed(release: &Path, registry: &str) -> Result<()> {
         .zip(["kind: CustomResourceDefinition", &operator])
     {
         let source = format!("oci://{}", by_digest(&format!("charts/{chart}"))?);
-        let mut render = program(binaries::helm().await?, ["template", "--plain-http"]);
+        let mut render = program(tools::helm().await?, ["template", "--plain-http"]);
         let rendered = output(render.arg(&source)).await?;
         ensure!(rendered.contains(wanted), "{source} lacks {wanted:?}");
     }

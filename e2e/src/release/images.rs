@@ -1,8 +1,9 @@
 //! Container images with only static binaries, built with buildah and cached as OCI archives.
 
-use crate::cache::{self, Key};
+use crate::build::architecture::Architecture;
+use crate::build::cache::{self, Key};
+use crate::build::cargo::{self, Build, NEXT_NODE, NODE, OPERATOR, RELAY, workspace};
 use crate::process::{output, program};
-use crate::programs::{self, Build, NEXT_NODE, NODE, OPERATOR, RELAY, workspace};
 use crate::progress::step;
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
@@ -54,16 +55,14 @@ pub async fn product() -> Result<Product> {
 }
 
 pub async fn packed(build: Build) -> Result<Product> {
-    let built = programs::compile_as(build, &[NODE, RELAY, OPERATOR]).await?;
+    let built = cargo::compile_as(build, &[NODE, RELAY, OPERATOR]).await?;
     let (node, operator) = (built.join(NODE), built.join(OPERATOR));
     let (node, operator) = tokio::try_join!(pack(NODE, &node), pack(OPERATOR, &operator))?;
     Ok(Product { node, operator })
 }
 
 pub async fn next_version() -> Result<Image> {
-    let binary = programs::compile(&[NEXT_NODE, RELAY])
-        .await?
-        .join(NEXT_NODE);
+    let binary = cargo::compile(&[NEXT_NODE, RELAY]).await?.join(NEXT_NODE);
     pack(NODE, &binary).await
 }
 
@@ -132,37 +131,6 @@ pub async fn push(reference: &str, archives: &[PathBuf], plain_http: bool) -> Re
         .await?;
     let repository = reference.rsplit_once(':').map_or(reference, |name| name.0);
     Ok(format!("{repository}@{}", fs::read_to_string(digest)?))
-}
-
-/// A CPU architecture, by its Rust and OCI names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Architecture {
-    pub rust: &'static str,
-    pub oci: &'static str,
-}
-
-impl Architecture {
-    pub const X86_64: Self = Self {
-        rust: "x86_64",
-        oci: "amd64",
-    };
-    const ARM64: Self = Self {
-        rust: "aarch64",
-        oci: "arm64",
-    };
-    const ALL: [Self; 2] = [Self::X86_64, Self::ARM64];
-
-    pub fn here() -> Result<Self> {
-        let mut all = Self::ALL.into_iter();
-        let here = all.find(|one| one.rust == std::env::consts::ARCH);
-        here.context("images are made for x86-64 and arm64")
-    }
-
-    pub fn other() -> Result<Self> {
-        let here = Self::here()?;
-        let mut all = Self::ALL.into_iter();
-        all.find(|one| *one != here).context("there are two")
-    }
 }
 
 /// Runs buildah with a temporary directory for its images, which is removed when this is dropped.

@@ -1,6 +1,6 @@
 //! Collects the license texts that must accompany the binaries, and adds them to images.
 
-use crate::programs::workspace;
+use crate::build::cargo::workspace;
 use crate::release::components::{Components, Crate, Glibc};
 use crate::release::images::Buildah;
 use anyhow::{Context, Result};

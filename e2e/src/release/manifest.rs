@@ -1,13 +1,15 @@
 //! `charts/install.yaml`: both charts rendered with their defaults, for installing without Helm.
 
-use crate::binaries;
-use crate::cluster::install::{CRDS_RELEASE, NAMESPACE, RELEASE};
+use crate::build::cargo::{NODE, OPERATOR, workspace};
+use crate::build::tools;
 use crate::process::{output, program};
-use crate::programs::{NODE, OPERATOR, workspace};
 use anyhow::{Context, Result, ensure};
 use std::fs;
 use std::path::PathBuf;
 
+pub const NAMESPACE: &str = "taskstore-system";
+pub const RELEASE: &str = "taskstore";
+pub const CRDS_RELEASE: &str = "taskstore-crds";
 const COMMAND: &str = "cargo harness manifest";
 
 /// Returns the name of a binary's image in the manifest: without a registry, tagged with the version.
@@ -47,7 +49,7 @@ pub async fn check() -> Result<()> {
 }
 
 async fn render() -> Result<String> {
-    let helm = binaries::helm().await?;
+    let helm = tools::helm().await?;
     let mut text = format!(
         "# Generated from both charts by `{COMMAND}`.\n\
          apiVersion: v1\nkind: Namespace\nmetadata:\n  name: {NAMESPACE}\n"

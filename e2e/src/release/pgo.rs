@@ -1,12 +1,12 @@
 //! Builds the release's `taskstore` with profile-guided optimisation (PGO): an instrumented build, a training load, and
 //! a build that uses its profile.
 
-use crate::cache::{self, Key};
-use crate::conda;
+use crate::build::architecture::Architecture;
+use crate::build::cache::{self, Key};
+use crate::build::cargo::{self, Build, NODE, cargo};
+use crate::build::conda;
 use crate::process::{output, program};
-use crate::programs::{self, Build, NODE, cargo};
 use crate::progress::{say, step};
-use crate::release::images::Architecture;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use std::fs;
@@ -41,14 +41,14 @@ pub async fn compile_release(
 ) -> Result<Vec<PathBuf>> {
     if Architecture::here()? != Architecture::X86_64 {
         say("Building without PGO, which needs an x86-64 machine");
-        return programs::compile_for(Build::Image, names, architectures).await;
+        return cargo::compile_for(Build::Image, names, architectures).await;
     }
     let optimised = taskstore().await?;
     let others = names.iter().copied().filter(|name| *name != NODE);
     let others: Vec<&str> = others.collect();
     let is_native_only = architectures.len() == 1;
     let plain = if is_native_only { &others } else { names };
-    let mut dirs = programs::compile_for(Build::Image, plain, architectures).await?;
+    let mut dirs = cargo::compile_for(Build::Image, plain, architectures).await?;
     for name in others {
         fs::copy(dirs[0].join(name), optimised.with_file_name(name))?;
     }
@@ -67,11 +67,11 @@ pub async fn taskstore() -> Result<PathBuf> {
         ensure!(!is_set, "unset {name}, which overrides the flags for PGO");
     }
     let profdata = llvm_profdata().await?;
-    let training = programs::compile(&[TRAINING]).await?.join(TRAINING);
+    let training = cargo::compile(&[TRAINING]).await?.join(TRAINING);
     // A target directory of its own, so that these binaries never replace those of other builds.
-    let dir = programs::target_dir().await?.join("pgo");
+    let dir = cargo::target_dir().await?.join("pgo");
     let binary = dir
-        .join(programs::host_triple().await?)
+        .join(cargo::host_triple().await?)
         .join("image")
         .join(NODE);
     let profile = dir.join("taskstore.profdata");

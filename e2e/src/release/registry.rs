@@ -1,6 +1,6 @@
 //! Runs a real container registry for tests.
 
-use crate::binaries;
+use crate::build::tools;
 use crate::process::program;
 use anyhow::{Context, Result, ensure};
 use std::fs;
@@ -18,7 +18,7 @@ pub async fn serve(dir: &Path, address: &str) -> Result<Child> {
         dir.display()
     );
     fs::write(&settings, text)?;
-    let mut registry = program(binaries::registry().await?, ["serve"]);
+    let mut registry = program(tools::registry().await?, ["serve"]);
     let log = fs::File::create(dir.join("log"))?;
     registry.arg(settings).stdout(log.try_clone()?).stderr(log);
     let mut process = registry.spawn().context("start the registry")?;

@@ -1,6 +1,6 @@
 //! Renders the CycloneDX SBOM of the released binaries.
 
-use crate::programs::NODE;
+use crate::build::cargo::NODE;
 use crate::release::VERSION;
 use crate::release::components::{Components, Crate, Glibc};
 use serde_json::{Value, json};

@@ -3,12 +3,13 @@
 
 use super::TestContext;
 use super::support::fixtures::small;
+use crate::build::cargo::{self, NODE, PLUGIN, workspace};
+use crate::build::python;
 use crate::cluster::bucket;
 use crate::cluster::store::{READY_TIMEOUT, Store};
 use crate::docs::{Target, rewritten, script};
+use crate::host;
 use crate::process::{output, program, search_path};
-use crate::programs::{self, NODE, PLUGIN, workspace};
-use crate::{binaries, host};
 use anyhow::{Context, Result, ensure};
 use std::ffi::OsString;
 use std::fs;
@@ -108,7 +109,7 @@ async fn run_page(test: &TestContext, page: &str) -> Result<()> {
         bash.envs(bucket::credentials()?);
     }
     if commands.contains("python3 ") {
-        binaries::python().await?.add_python_path(&mut bash);
+        python::tools().await?.add_python_path(&mut bash);
     }
     output(&mut bash).await.context(page.to_owned()).map(drop)
 }
@@ -161,7 +162,7 @@ async fn write_kubeconfig(test: &TestContext, file: &Path) -> Result<()> {
 async fn path(test: &TestContext) -> Result<OsString> {
     let kubectl = test.cluster.kubectl_command(&[]);
     let kubectl = PathBuf::from(kubectl.as_std().get_program());
-    let mut dirs = vec![programs::compile(&[NODE, PLUGIN]).await?];
+    let mut dirs = vec![cargo::compile(&[NODE, PLUGIN]).await?];
     dirs.extend(kubectl.parent().map(Path::to_path_buf));
     dirs.extend(std::env::split_paths(&search_path()));
     Ok(std::env::join_paths(dirs)?)

@@ -1,11 +1,11 @@
 //! Runs e2e tests sequentially or concurrently, each in its own namespace.
 
 use super::{Measurements, Needs, Selected, Subject, TestCase, TestContext, all, sample};
-use crate::binaries;
+use crate::build::cargo::{self, NEXT_NODE, NODE, OPERATOR, PLUGIN};
+use crate::build::tools;
 use crate::cluster::install;
 use crate::cluster::store::KUBECTL_TIMEOUT;
 use crate::cluster::{Cluster, Kind};
-use crate::programs::{self, NEXT_NODE, NODE, OPERATOR, PLUGIN};
 use crate::progress::say;
 use anyhow::{Context, Result, bail};
 use clap::Args;
@@ -86,13 +86,13 @@ pub async fn run(cluster: &Cluster, selection: &Selection) -> Result<Report> {
         .any(|entry| entry.subject == Subject::Product)
     {
         // Build first, so that it does not count against any test's timeout.
-        programs::compile(&[NODE, NEXT_NODE, OPERATOR, PLUGIN]).await?;
+        cargo::compile(&[NODE, NEXT_NODE, OPERATOR, PLUGIN]).await?;
         if !selection.installed {
             install::with_helm(cluster).await?;
         }
     }
     if selected.iter().any(|entry| entry.needs.may_use_bucket()) {
-        binaries::versitygw().await?;
+        tools::versitygw().await?;
     }
     let mut report = Report::default();
     let start = Instant::now();

@@ -1,6 +1,6 @@
 //! Chooses the e2e tests for `cargo verify`: the core tests, and a rotating sample of the others.
 
-use crate::cache;
+use crate::build::cache;
 use anyhow::{Context, Result};
 use std::fs;
 use std::path::PathBuf;

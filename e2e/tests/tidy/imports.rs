@@ -1,5 +1,4 @@
-//! Checks that imports run one way: within each directory of the operator, and between the top modules of the state
-//! machine and of the service. The parts of a directory are its files, its subdirectories and its own `mod.rs`.
+//! Checks that imports run one way. The parts of a directory are its files, its subdirectories and its own `mod.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -25,13 +24,26 @@ fn modules_of_the_service_import_one_way() {
     assert_no_cycles("node/service/src", 0);
 }
 
+#[test]
+fn directories_of_the_server_import_one_way() {
+    assert_no_cycles("node/server/src", 0);
+}
+
+#[test]
+fn directories_of_the_harness_import_one_way() {
+    assert_no_cycles("e2e/src", 0);
+}
+
 /// `depth` is how many levels of subdirectories are checked too.
 fn assert_no_cycles(source_dir: &str, depth: usize) {
     let source = super::root().join(source_dir);
     let mut files = Vec::new();
     super::collect(&source, &mut files);
+    // Unit tests may import anything. The harness's `tests` are its e2e tests, which are ordinary code.
     files.retain(|file| {
-        !file.starts_with(source.join("tests")) && !file.starts_with(source.join("testing"))
+        let is_in = |dir| file.starts_with(source.join(dir));
+        source_dir == "e2e/src"
+            || !(is_in("tests") || is_in("testing") || file.ends_with("tests.rs"))
     });
     let modules: BTreeMap<Module, String> = files
         .iter()

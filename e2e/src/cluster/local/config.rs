@@ -6,7 +6,7 @@ use super::layout::{
     CONTROL, CONTROL_NAME, PAUSE_IMAGE, PODS, REGISTRY, S3, S3_BUCKET, S3_NAME, S3_NAMESPACE,
     S3_PORT, WORKERS, Worker, home, pki, state,
 };
-use crate::cluster::kubernetes::{COMPONENTS, Kubernetes};
+use crate::build::kubernetes::{COMPONENTS, Kubernetes};
 use anyhow::{Context, Result};
 use std::fs;
 use std::path::Path;

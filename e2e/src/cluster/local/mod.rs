@@ -15,12 +15,13 @@ mod sysctl;
 mod teardown;
 mod token_keys;
 
-use crate::cluster::kubernetes::{self, Kubernetes};
+use crate::build::architecture::Architecture;
+use crate::build::cache;
+use crate::build::cargo::harness;
+use crate::build::kubernetes::{self, Kubernetes};
+use crate::host;
 use crate::process::{feed, find, output, program, run};
-use crate::programs::harness;
 use crate::progress::{say, step};
-use crate::release::images::Architecture;
-use crate::{cache, host};
 use anyhow::{Context, Result, bail};
 use layout::{CONTROL_NAME, S3_NAME, WORKERS, Worker};
 use std::fs;

@@ -2,7 +2,7 @@
 
 use super::layout::{S3, S3_NAME, S3_PORT, buckets, state};
 use super::{config, machines, network, wait_for};
-use crate::binaries;
+use crate::build::tools;
 use crate::progress::say;
 use anyhow::Result;
 use std::fs;
@@ -13,7 +13,7 @@ const BINARY: &str = "bin/versitygw";
 
 /// Starts the server for the buckets, unless it runs already.
 pub async fn serve() -> Result<()> {
-    let binary = binaries::versitygw().await?;
+    let binary = tools::versitygw().await?;
     let _lock = super::lock().await?;
     start(&binary).await
 }
@@ -21,7 +21,7 @@ pub async fn serve() -> Result<()> {
 /// Starts the server again if its buckets are there, as after a kill or for a new Kubernetes.
 pub(super) async fn revive() -> Result<()> {
     if buckets().exists() {
-        start(&binaries::versitygw().await?).await?;
+        start(&tools::versitygw().await?).await?;
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! Creates a cluster, and checks the API server's validation of the CRDs.
 
+use crate::build::cargo::workspace;
 use crate::cluster::store::{READY_TIMEOUT, Store};
-use crate::programs::workspace;
 use crate::tests::TestContext;
 use crate::tests::support::fixtures::small;
 use crate::tests::support::load::Load;

@@ -1,10 +1,10 @@
 //! `kubectl taskstore` on a running cluster: status, switchover under load, plan, report, and errors that name a
 //! missing permission.
 
+use crate::build::cargo::{self, PLUGIN};
 use crate::cluster::install::{DEPLOYMENT, NAMESPACE};
 use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store};
 use crate::process::{output, program, search_path};
-use crate::programs::{self, PLUGIN};
 use crate::tests::TestContext;
 use crate::tests::support::fixtures::loaded;
 use anyhow::{Context, Result, ensure};
@@ -133,7 +133,7 @@ pub struct Plugin {
 impl Plugin {
     pub async fn of(test: &TestContext) -> Result<Self> {
         Ok(Self {
-            dir: programs::compile(&[PLUGIN]).await?,
+            dir: cargo::compile(&[PLUGIN]).await?,
             test: test.clone(),
         })
     }

@@ -2,9 +2,9 @@
 //! having no operator.
 
 use super::plugin::without_operator;
+use crate::build::cargo::workspace;
 use crate::cluster::install;
 use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store};
-use crate::programs::workspace;
 use crate::release::images::{self, Image};
 use crate::tests::TestContext;
 use crate::tests::lifecycle::rollout::image_in;

@@ -1,9 +1,9 @@
 //! Checks that the bucket and the encryption key are enough without Kubernetes. The CLI lists, verifies, exports and
 //! restores a backup, and must get the state that the restored cluster reports.
 
+use crate::build::cargo::{self, NODE};
 use crate::cluster::bucket;
 use crate::process::{output, program};
-use crate::programs::{self, NODE};
 use crate::tests::TestContext;
 use anyhow::{Context, Result, ensure};
 use crds::TaskStoreBackupStatus;
@@ -85,7 +85,7 @@ impl OfflineCli {
             format!("--incarnation={incarnation}"),
         ];
         Ok(Self {
-            taskstore: programs::compile(&[NODE]).await?.join(NODE),
+            taskstore: cargo::compile(&[NODE]).await?.join(NODE),
             dir,
             bucket,
         })

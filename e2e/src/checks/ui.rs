@@ -1,8 +1,9 @@
 //! Drives the web UI in a real browser, for its tests and for the README's screenshot. The scripts are in `e2e/ui`.
 
+use crate::build::cargo::{self, NODE, harness};
+use crate::build::tools;
+use crate::host;
 use crate::process::{find, program};
-use crate::programs::{self, NODE, harness};
-use crate::{binaries, host};
 use anyhow::{Context, Result, ensure};
 use tokio::process::Command;
 
@@ -21,7 +22,7 @@ pub async fn screenshot() -> Result<()> {
     let mut script = node(&[]).await?;
     script
         .arg(harness().join("ui/screenshot.js"))
-        .arg(programs::workspace().join(SCREENSHOT));
+        .arg(cargo::workspace().join(SCREENSHOT));
     println!("Simulating four minutes of traffic for {SCREENSHOT}");
     let status = script.status().await.context("start node")?;
     ensure!(status.success(), "the screenshot failed: see above");
@@ -31,8 +32,8 @@ pub async fn screenshot() -> Result<()> {
 /// Returns a Node.js command with the environment that `e2e/ui/support.js` expects.
 async fn node(flags: &[&str]) -> Result<Command> {
     host::ensure_packages(&[("chromium", "chromium"), ("nodejs", "node"), ("npm", "npm")]).await?;
-    let libraries = binaries::browser_libraries().await?;
-    let store = programs::compile(&[NODE]).await?.join(NODE);
+    let libraries = tools::browser_libraries().await?;
+    let store = cargo::compile(&[NODE]).await?.join(NODE);
     let mut node = program("node", flags);
     node.env("NODE_PATH", libraries)
         .env("TASKSTORE", store)

@@ -1,7 +1,7 @@
 //! The soak test as a check: one minute of it with the quick build, and the tests with planted failures.
 
+use crate::build::cargo::{NODE, cargo, compile, workspace};
 use crate::process::program;
-use crate::programs::{NODE, cargo, compile, workspace};
 use crate::skips;
 use anyhow::{Context, Result, ensure};
 use std::process::Stdio;

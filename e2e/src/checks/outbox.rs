@@ -1,7 +1,7 @@
 //! Prepares the tests of the outbox relay that need PostgreSQL, members and the database drivers of its docs.
 
-use crate::binaries;
-use crate::programs::{NODE, cargo, compile, workspace};
+use crate::build::cargo::{NODE, cargo, compile, workspace};
+use crate::build::tools;
 use crate::release::charts;
 use anyhow::{Context, Result};
 use std::fs;
@@ -18,10 +18,10 @@ pub async fn tests() -> Result<Command> {
 
     let mut test = cargo(&["quick-test", "--workspace", "--test", "postgres"]);
     test.args(["--", "--ignored"])
-        .env("TASKSTORE_POSTGRES", binaries::postgres().await?)
+        .env("TASKSTORE_POSTGRES", tools::postgres().await?)
         .env(
             "TASKSTORE_OUTBOX_LIBRARIES",
-            binaries::outbox_libraries().await?,
+            tools::outbox_libraries().await?,
         )
         .env("TASKSTORE", compile(&[NODE]).await?.join(NODE));
     Ok(test)

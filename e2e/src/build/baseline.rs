@@ -1,8 +1,8 @@
 //! Builds the oldest `taskstore` binary that a store can be upgraded from, out of the git history.
 
-use crate::cache::{self, Key};
+use crate::build::cache::{self, Key};
+use crate::build::cargo::{NODE, cargo, workspace};
 use crate::process::{output, program};
-use crate::programs::{NODE, cargo, workspace};
 use crate::progress::step;
 use anyhow::{Context, Result, bail};
 use std::fs;

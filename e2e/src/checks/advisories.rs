@@ -2,10 +2,10 @@
 //!
 //! This is not part of `cargo verify`, because its result changes without a commit.
 
-use crate::cache::{self, Key};
-use crate::conda;
+use crate::build::cache::{self, Key};
+use crate::build::cargo::workspace;
+use crate::build::conda;
 use crate::process::{find, program};
-use crate::programs::workspace;
 use crate::progress::step;
 use anyhow::{Context, Result, ensure};
 use std::fs;

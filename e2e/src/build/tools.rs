@@ -1,17 +1,15 @@
 //! Third-party tools at pinned versions, built or downloaded once and then cached.
 
-use crate::cache::{self, Key};
-use crate::cluster::kubernetes;
+use crate::build::cache::{self, Key};
+use crate::build::go::{FAST_BUILD_FLAGS, go, go_version};
+use crate::build::kubernetes;
+use crate::host;
 use crate::process::{find, output, program};
-use crate::programs::workspace;
 use crate::progress::step;
-use crate::{host, python};
 use anyhow::{Context, Result, bail};
 use std::fs;
 use std::path::PathBuf;
 
-/// Without inlining and debug info, Go compiles a third faster.
-pub const FAST_BUILD_FLAGS: &str = "-gcflags=all=-l -dwarf=false";
 const HELM: &str = "v4.3.1";
 const VERSITYGW: &str = "v1.8.0";
 const ACTIONLINT: &str = "v1.7.11";
@@ -107,25 +105,6 @@ async fn packages(name: &str, wanted: &[&str]) -> Result<PathBuf> {
     Ok(dir.join("node_modules"))
 }
 
-/// The Python package's dependencies and tools, without the package itself.
-pub async fn python() -> Result<python::Tools> {
-    const PACKAGES: &[(&str, &str)] = &[
-        ("openssl", "openssl"),
-        ("python3", "python3"),
-        ("python3-pip", "pip"),
-    ];
-    host::ensure_packages(PACKAGES).await?;
-    let version = output(&mut program("python3", ["--version"])).await?;
-    let named = workspace().join(python::PACKAGE).join("pyproject.toml");
-    let key = Key::default().text(&version).file(&named)?;
-    let dir = cache::entry("python", "checks", &key, async |fresh| {
-        let install = python::install(&fresh);
-        step("Install the tools for Python (once)", install).await
-    })
-    .await?;
-    Ok(python::Tools { dir })
-}
-
 /// Returns the directory with PostgreSQL's server binaries. They come from a Debian package instead of the cache,
 /// because the server cannot run as root, and no other user can read root's cache.
 pub async fn postgres() -> Result<PathBuf> {
@@ -206,19 +185,4 @@ pub async fn installed(
     })
     .await?;
     Ok(dir.join(name))
-}
-
-pub fn go<const N: usize>(arguments: [&str; N]) -> tokio::process::Command {
-    let mut command = program("go", arguments);
-    // Static binaries run on any Linux and in an empty image.
-    command.env("CGO_ENABLED", "0");
-    command
-}
-
-/// Returns the version of the Go compiler, which everything built with it depends on.
-pub async fn go_version() -> Result<String> {
-    if find("go").is_none() {
-        bail!("the Go compiler (1.26 or newer) is missing: see https://go.dev/dl");
-    }
-    output(&mut go(["env", "GOVERSION"])).await
 }

@@ -1,8 +1,9 @@
 //! Checks the four clients with the conformance suite, after linting and type-checking the suite itself.
 
+use crate::build::cargo::{NODE, compile, example, workspace};
+use crate::build::python;
+use crate::checks::{go, typescript};
 use crate::process::output;
-use crate::programs::{NODE, compile, example, workspace};
-use crate::{binaries, go, typescript};
 use anyhow::Result;
 
 const SUITE: &str = "node/clients/conformance";
@@ -11,7 +12,7 @@ const CASES_AT_A_TIME: &str = "-n8";
 
 /// Runs the sample of cases that `seed` chooses, or all of them without one.
 pub async fn check(seed: Option<String>) -> Result<()> {
-    let tools = binaries::python().await?;
+    let tools = python::tools().await?;
     let run = |name, arguments: &[&str]| {
         let mut command = tools.run(name, arguments);
         command.current_dir(workspace().join(SUITE));
@@ -37,7 +38,7 @@ pub async fn check(seed: Option<String>) -> Result<()> {
     for (client, words) in drivers {
         cases.env(format!("TASKSTORE_DRIVER_{client}"), command_line(&words));
     }
-    crate::python::pytest(&mut cases).await
+    crate::checks::python::pytest(&mut cases).await
 }
 
 /// Quotes the words as a shell would read them.

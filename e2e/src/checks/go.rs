@@ -1,11 +1,13 @@
 //! Checks the Go client: formatting, lints, tests against a real member with the race detector, and the examples in its
 //! docs, which build a fresh module outside the checkout.
 
+use crate::build::cargo::{NODE, compile, target_dir, workspace};
+use crate::build::go::{go, go_version};
+use crate::build::tools;
 use crate::docs::{Target, rewritten, script};
+use crate::host;
 use crate::process::{output, program, search_path};
-use crate::programs::{NODE, compile, target_dir, workspace};
 use crate::release::charts;
-use crate::{binaries, host};
 use anyhow::{Context, Result, ensure};
 use std::fs;
 use std::net::TcpListener;
@@ -20,13 +22,13 @@ const SECONDS_MAX: &str = "600";
 
 pub async fn check() -> Result<()> {
     let package = "honnef.co/go/tools/cmd/staticcheck";
-    let staticcheck = binaries::installed("staticcheck", package, STATICCHECK, "a minute").await?;
+    let staticcheck = tools::installed("staticcheck", package, STATICCHECK, "a minute").await?;
     let built = compile(&[NODE]).await?;
     let module = workspace().join(MODULE);
 
     // One at a time: each step uses all CPUs, and the later ones reuse what the first has compiled.
     check_format(&module).await?;
-    output(binaries::go(["vet", "./..."]).current_dir(&module)).await?;
+    output(go(["vet", "./..."]).current_dir(&module)).await?;
     let mut lint = program(staticcheck, ["./..."]);
     output(lint.env("CGO_ENABLED", "0").current_dir(&module)).await?;
     let mut tests =
@@ -45,9 +47,9 @@ pub async fn driver() -> Result<Vec<String>> {
 
 /// Returns a `go` command in the module. The race detector needs a C compiler.
 async fn with_race_detector<const N: usize>(arguments: [&str; N]) -> Result<Command> {
-    binaries::go_version().await?;
+    go_version().await?;
     host::ensure_packages(&[("gcc", "gcc")]).await?;
-    let mut go = binaries::go(arguments);
+    let mut go = go(arguments);
     go.env("CGO_ENABLED", "1")
         .current_dir(workspace().join(MODULE));
     Ok(go)
@@ -55,7 +57,7 @@ async fn with_race_detector<const N: usize>(arguments: [&str; N]) -> Result<Comm
 
 async fn check_format(dir: &Path) -> Result<()> {
     // An installation may put only `go` on the PATH.
-    let root = output(&mut binaries::go(["env", "GOROOT"])).await?;
+    let root = output(&mut go(["env", "GOROOT"])).await?;
     let mut gofmt = program(Path::new(root.trim()).join("bin/gofmt"), ["-l", "."]);
     let files = output(gofmt.current_dir(dir)).await?;
     ensure!(files.is_empty(), "gofmt would change:\n{files}");

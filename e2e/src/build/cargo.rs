@@ -1,9 +1,9 @@
 //! Builds this checkout's binaries with the aliases in `.cargo/config.toml`.
 
+use crate::build::architecture::Architecture;
 use crate::host;
 use crate::process::{output, program};
 use crate::progress::step;
-use crate::release::images::Architecture;
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
 use std::path::{Path, PathBuf};

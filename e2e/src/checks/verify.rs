@@ -1,13 +1,15 @@
 //! `cargo verify`: runs all checks in order, or the named ones, and prints a summary.
 
+use crate::build::cargo::{Build, NODE, OPERATOR, cargo, workspace};
+use crate::build::{baseline, tools};
+use crate::checks::{conformance, go, operator, outbox, python, soak, typescript, ui};
 use crate::cluster::local::{self, Startup};
 use crate::cluster::{Cluster, Kind};
 use crate::process::{output, program};
-use crate::programs::{Build, NODE, OPERATOR, cargo, workspace};
 use crate::progress::say;
 use crate::release::{charts, dry_run, images, manifest};
 use crate::skips::{self, Outcome, Policy, Skipped, Verdict};
-use crate::{baseline, binaries, conformance, go, operator_only, python, tests, typescript, ui};
+use crate::tests;
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use futures::future::BoxFuture;
@@ -209,7 +211,7 @@ async fn test(coverage: Coverage) -> Result<()> {
 }
 
 async fn outbox(coverage: Coverage) -> Result<()> {
-    randomized(crate::outbox::tests().await?, coverage).await
+    randomized(outbox::tests().await?, coverage).await
 }
 
 async fn randomized(mut test: Command, coverage: Coverage) -> Result<()> {
@@ -230,15 +232,15 @@ async fn clients(coverage: Coverage) -> Result<()> {
 async fn soak(coverage: Coverage) -> Result<()> {
     match coverage {
         Coverage::All => {
-            crate::soak::check(None).await?;
-            succeeded(&mut crate::soak::planted_failures().await?).await
+            soak::check(None).await?;
+            succeeded(&mut soak::planted_failures().await?).await
         }
-        Coverage::Sample(seed) => crate::soak::check(Some(seed)).await,
+        Coverage::Sample(seed) => soak::check(Some(seed)).await,
     }
 }
 
 async fn azure() -> Result<()> {
-    let emulator = binaries::azurite().await?;
+    let emulator = tools::azurite().await?;
     let mut test = cargo(&["quick-test", "--workspace", "--test", "members"]);
     test.args(["--", "--ignored", "azure::"])
         .env("TASKSTORE_AZURITE", emulator);
@@ -269,7 +271,7 @@ async fn memory() -> Result<()> {
 
 /// Names the files, because actionlint finds them by itself only in a git checkout.
 async fn workflows() -> Result<()> {
-    let mut lint = program(binaries::actionlint().await?, ["-shellcheck="]);
+    let mut lint = program(tools::actionlint().await?, ["-shellcheck="]);
     for file in std::fs::read_dir(workspace().join(".github/workflows"))? {
         lint.arg(file?.path());
     }
@@ -318,7 +320,7 @@ async fn operator_scenario() -> Result<()> {
     let arguments = ["--clusters", "20", "--case", "create-3"]
         .map(String::from)
         .to_vec();
-    operator_only::main(&operator_only::Selection { arguments }).await
+    operator::main(&operator::Selection { arguments }).await
 }
 
 /// Runs the e2e tests, and deletes the cluster afterwards if this run created it.

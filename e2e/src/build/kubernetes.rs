@@ -1,11 +1,11 @@
 //! Upstream Kubernetes binaries for the local cluster. They come from conda-forge if a conda tool is installed, which
 //! takes seconds, and are built from source otherwise.
 
-use crate::binaries::{FAST_BUILD_FLAGS, go, go_version};
-use crate::cache::{self, Key};
-use crate::conda;
+use crate::build::cache::{self, Key};
+use crate::build::cargo::harness;
+use crate::build::conda;
+use crate::build::go::{FAST_BUILD_FLAGS, go, go_version};
 use crate::process::output;
-use crate::programs::harness;
 use crate::progress::{say, step};
 use anyhow::{Context, Result, bail};
 use std::fs;

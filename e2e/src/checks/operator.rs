@@ -1,7 +1,7 @@
 //! `cargo operator`: tests the operator against a real API server without kubelets, using `operator/examples/real`.
 
-use crate::cluster::kubernetes;
-use crate::programs::{self, OPERATOR};
+use crate::build::cargo::{self, OPERATOR};
+use crate::build::kubernetes;
 use anyhow::{Context, Result, ensure};
 use std::path::Path;
 
@@ -14,8 +14,8 @@ pub struct Selection {
 
 pub async fn main(selection: &Selection) -> Result<()> {
     let kubernetes = kubernetes::components().await?;
-    let operator = programs::compile(&[OPERATOR]).await?.join(OPERATOR);
-    let program = programs::example("real").await?;
+    let operator = cargo::compile(&[OPERATOR]).await?.join(OPERATOR);
+    let program = cargo::example("real").await?;
     let path = |option: &str, path: &Path| format!("--{option}={}", path.display());
     let mut run = tokio::process::Command::new(program);
     run.arg(path("kubernetes", &kubernetes))

@@ -1,0 +1,12 @@
+//! The checks of a checkout. [`verify`] lists and runs them.
+
+pub mod advisories;
+mod conformance;
+mod go;
+pub mod operator;
+mod outbox;
+mod python;
+mod soak;
+mod typescript;
+pub mod ui;
+pub mod verify;
