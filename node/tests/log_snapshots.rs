@@ -300,14 +300,17 @@ async fn a_log_with_free_space_is_not_compacted() {
 async fn log_usage_is_published_by_the_frame_that_changes_it() {
     let mut member = Member::new().await;
     let mut used = member.log.watch_used_percent();
-    let told = tokio::spawn(async move { used.wait_for(|percent| *percent >= 80).await.is_ok() });
+    let notified =
+        tokio::spawn(async move { used.wait_for(|percent| *percent >= 80).await.is_ok() });
     let mut next = 0;
     while !member.log.disk().unwrap().is_high() {
         member.append(blanks(1, next..next + 1)).await.unwrap();
         next += 1;
     }
-    let told = tokio::time::timeout(TIMEOUT, told).await.expect("told");
-    assert!(told.unwrap());
+    let notified = tokio::time::timeout(TIMEOUT, notified)
+        .await
+        .expect("notified");
+    assert!(notified.unwrap());
     let left = GEOMETRY.usable_bytes() - member.log.disk().unwrap().used_bytes;
     assert!(
         left * 100 >= GEOMETRY.usable_bytes() * 15,
@@ -317,5 +320,5 @@ async fn log_usage_is_published_by_the_frame_that_changes_it() {
     let mut used = member.log.watch_used_percent();
     let freed = used.wait_for(|percent| *percent < 80);
     let freed = tokio::time::timeout(TIMEOUT, freed).await;
-    assert!(freed.expect("told").is_ok());
+    assert!(freed.expect("notified").is_ok());
 }

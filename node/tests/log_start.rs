@@ -221,8 +221,8 @@ async fn an_interrupted_install_is_finished_and_drops_the_older_log() {
 async fn hooks_report_the_purge_point_and_the_duration_of_each_flush() {
     let root = TempDir::new().unwrap();
     let home = home(root.path());
-    let told = Arc::new(Mutex::new(Vec::new()));
-    let reporter = told.clone();
+    let reported = Arc::new(Mutex::new(Vec::new()));
+    let reporter = reported.clone();
     let purged = Arc::new(move |to| {
         reporter.lock().unwrap().push(to);
         Ok(())
@@ -239,7 +239,7 @@ async fn hooks_report_the_purge_point_and_the_duration_of_each_flush() {
         .unwrap();
     append(&mut member.log, 1, 0..9).await;
     member.log.purge(log_id(1, 4)).await.unwrap();
-    assert_eq!(*told.lock().unwrap(), [log_id(1, 4)]);
+    assert_eq!(*reported.lock().unwrap(), [log_id(1, 4)]);
     // An empty frame may follow each of the two frames.
     assert!((2..=4).contains(&flushes.load(Ordering::Relaxed)));
 }

@@ -18,14 +18,14 @@ type Meta = openraft::alias::SnapshotMetaOf<TypeConfig>;
 type SnapshotOf = openraft::alias::SnapshotOf<TypeConfig, ()>;
 
 #[derive(Default, Clone)]
-struct Remembers {
+struct MachineState {
     applied: (Option<LogId>, StoredMembership),
     snapshot: Option<Meta>,
 }
 
 /// Clones share what the machine remembers, because a snapshot builder must see it.
 #[derive(Default, Clone)]
-struct Machine(std::sync::Arc<std::sync::Mutex<Remembers>>);
+struct Machine(std::sync::Arc<std::sync::Mutex<MachineState>>);
 
 impl RaftSnapshotBuilder<TypeConfig> for Machine {
     type SnapshotData = ();

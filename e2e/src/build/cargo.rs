@@ -48,8 +48,8 @@ pub async fn compile_for(
     let mut targets = Vec::new();
     for architecture in architectures.iter().filter(|one| **one != here) {
         let target = host.replacen(here.rust, architecture.rust, 1);
-        let mut ask = program("rustc", ["--print=target-libdir", "--target", &target]);
-        let library = output(&mut ask).await?;
+        let mut rustc = program("rustc", ["--print=target-libdir", "--target", &target]);
+        let library = output(&mut rustc).await?;
         ensure!(
             Path::new(library.trim()).is_dir(),
             "Rust has no library for {target}: run `rustup target add {target}`, or skip it with --native-only"

@@ -52,9 +52,9 @@ async fn ready(test: &TestContext, name: &str) -> Result<()> {
 /// grows.
 pub async fn volumes(test: TestContext) -> Result<()> {
     let start = Instant::now();
-    test.apply(&pod("folder", "worker-1", "local")).await?;
+    test.apply(&pod("directory", "worker-1", "local")).await?;
     test.apply(&pod("sized", "worker-2", "local-sized")).await?;
-    ready(&test, "folder").await?;
+    ready(&test, "directory").await?;
     ready(&test, "sized").await?;
     test.measurements
         .add("two_pods_ready_seconds", start.elapsed().as_secs_f64());

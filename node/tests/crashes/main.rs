@@ -8,10 +8,10 @@
 //! `CRASH_SCENARIO=load` runs one scenario. `CRASH_WITHOUT_SYNC=CutSync` ignores the fsyncs of one step, to check that
 //! a test notices.
 
+mod crash_test;
+mod expected;
 mod history;
-mod lab;
 mod member;
-mod promises;
 mod recorder;
 mod restore_cases;
 mod restores;

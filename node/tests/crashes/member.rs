@@ -8,8 +8,8 @@ use futures::TryStreamExt;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage, RaftStateMachine};
 use openraft::type_config::TypeConfigExt;
 
+use super::expected::{Expected, VolumeState};
 use super::history::{self, History, MEMBER};
-use super::promises::{Life, Promises};
 use member::config::Config;
 use member::{Member, Phase};
 use raft::certs::Authority;
@@ -73,15 +73,15 @@ impl Rig {
     }
 
     /// Formats a blank volume with a small log, as on the operator's request. Returns the volume's previous state.
-    pub fn format_if_blank(&self, root: &Path) -> Result<Life, String> {
+    pub fn format_if_blank(&self, root: &Path) -> Result<VolumeState, String> {
         let said = |error| format!("{error}");
         let volume = Volume::open(root).map_err(|error| error.to_string())?;
         let Content::Blank = volume.content().map_err(said)? else {
-            return Ok(Life::Member);
+            return Ok(VolumeState::Member);
         };
         let identity = self.config(root).member;
         volume.format(identity, GEOMETRY).map_err(said)?;
-        Ok(Life::Blank)
+        Ok(VolumeState::Blank)
     }
 
     /// Opens the disk. An error means that the member rejects its disk, `None` that the member was removed.
@@ -99,16 +99,16 @@ impl Rig {
     pub async fn try_start(
         &self,
         root: &Path,
-        promises: Arc<Mutex<Promises>>,
+        expected: Arc<Mutex<Expected>>,
     ) -> Result<Option<Driver>, String> {
-        self.try_start_as(self.config(root), promises).await
+        self.try_start_as(self.config(root), expected).await
     }
 
     /// Like `try_start`, for the member of this configuration.
     pub async fn try_start_as(
         &self,
         config: Config,
-        promises: Arc<Mutex<Promises>>,
+        expected: Arc<Mutex<Expected>>,
     ) -> Result<Option<Driver>, String> {
         let Some(disk) = self.open(config).await? else {
             return Ok(None);
@@ -120,7 +120,7 @@ impl Rig {
         let mut driver = Driver {
             disk,
             machine,
-            promises,
+            expected,
         };
         let applied = driver.apply_committed().await;
         applied.map_err(|error| error.to_string())?;
@@ -135,18 +135,18 @@ impl Rig {
 pub struct Driver {
     pub disk: Box<Disk>,
     pub machine: Machine,
-    promises: Arc<Mutex<Promises>>,
+    expected: Arc<Mutex<Expected>>,
 }
 
 /// Notes what a restart may find. While the operation runs, that is any of the requested values; afterwards only
 /// the last.
-macro_rules! promise {
-    ($driver:ident, $what:ident, $asked:expr, $done:expr) => {{
-        let asked = Vec::from($asked);
-        let last = asked.last().expect("something is asked for").clone();
-        $driver.promises.lock().unwrap().$what.extend(asked);
+macro_rules! request {
+    ($driver:ident, $what:ident, $requested:expr, $done:expr) => {{
+        let requested = Vec::from($requested);
+        let last = requested.last().expect("something is asked for").clone();
+        $driver.expected.lock().unwrap().$what.extend(requested);
         let done = $done;
-        $driver.promises.lock().unwrap().$what = vec![last];
+        $driver.expected.lock().unwrap().$what = vec![last];
         done
     }};
 }
@@ -154,7 +154,7 @@ macro_rules! promise {
 impl Driver {
     pub async fn append(&mut self, entries: Vec<Entry>) {
         let ids: Vec<_> = entries.iter().map(|entry| Some(entry.log_id)).collect();
-        promise!(self, lasts, ids, {
+        request!(self, lasts, ids, {
             let (done, on_disk) = TypeConfig::oneshot();
             let appended = self.disk.log.append(entries, IOFlushed::signal(done));
             appended.await.unwrap();
@@ -163,13 +163,13 @@ impl Driver {
     }
 
     pub async fn vote(&mut self, vote: Vote) {
-        promise!(self, votes, [Some(vote)], {
+        request!(self, votes, [Some(vote)], {
             self.disk.log.save_vote(&vote).await.unwrap()
         })
     }
 
     pub async fn truncate_after(&mut self, last: LogId) {
-        promise!(self, lasts, [Some(last)], {
+        request!(self, lasts, [Some(last)], {
             self.disk.log.truncate_after(Some(last)).await.unwrap()
         })
     }
@@ -243,13 +243,13 @@ impl Driver {
         let before = self.disk.store.snapshots().positions();
         let two = [cut].into_iter().chain(before.first().copied()).collect();
         let (log, store) = (self.disk.log.clone(), self.disk.store.clone());
-        promise!(self, snapshots, [before, two], {
+        request!(self, snapshots, [before, two], {
             let cut = store.take_snapshot(|log_id| log.flushed(log_id));
             match cut.await {
                 Ok(_) => Ok(()),
                 Err(error) => {
                     let before = self.disk.store.snapshots().positions();
-                    self.promises.lock().unwrap().snapshots = vec![before];
+                    self.expected.lock().unwrap().snapshots = vec![before];
                     return Err(error);
                 }
             }
@@ -258,7 +258,7 @@ impl Driver {
 
     pub async fn purge(&mut self, upto: LogId) {
         let last = self.last().await.max(Some(upto));
-        promise!(self, lasts, [last], {
+        request!(self, lasts, [last], {
             self.disk.log.purge(upto).await.unwrap()
         })
     }
@@ -289,8 +289,8 @@ impl Driver {
             .chain(before.first().copied())
             .collect();
         let snapshot = with_meta(handle).unwrap();
-        promise!(self, lasts, [last], {
-            promise!(self, snapshots, [before, two], {
+        request!(self, lasts, [last], {
+            request!(self, snapshots, [before, two], {
                 let installed = self
                     .machine
                     .install_snapshot(&snapshot.meta, snapshot.snapshot);

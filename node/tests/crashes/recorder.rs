@@ -6,55 +6,56 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use super::promises::Promises;
-use super::volume::{ENDS, End, Left, LeftId, ModelDisk, Tree};
+use super::expected::Expected;
+use super::volume::{CRASH_KINDS, ContentId, CrashKind, CrashedVolume, ModelDisk, Tree};
 use storage::step::watch::{Watcher, Watching, watch};
 use storage::step::{FileOp, Step};
 
 /// Environment variable that names steps whose fsyncs are ignored, to see whether a test notices.
 const WITHOUT_SYNC: &str = "CRASH_WITHOUT_SYNC";
 
-pub struct Moment {
+pub struct CrashPoint {
     /// `None` means after the last step.
     pub step: Option<Step>,
     pub is_after: bool,
-    pub ends: Vec<(End, LeftId)>,
-    pub promises: Promises,
+    pub outcomes: Vec<(CrashKind, ContentId)>,
+    pub expected: Expected,
 }
 
-impl Moment {
-    pub fn named(&self, end: End) -> String {
+impl CrashPoint {
+    pub fn named(&self, kind: CrashKind) -> String {
         match self.step {
-            None => format!("{end:?} at the end"),
-            Some(step) if self.is_after => format!("{end:?} after {step:?}"),
-            Some(step) => format!("{end:?} before {step:?}"),
+            None => format!("{kind:?} at the end"),
+            Some(step) if self.is_after => format!("{kind:?} after {step:?}"),
+            Some(step) => format!("{kind:?} before {step:?}"),
         }
     }
 }
 
 #[derive(Default)]
 pub struct Recorded {
-    pub moments: Vec<Moment>,
-    pub left: HashMap<LeftId, Left>,
+    pub points: Vec<CrashPoint>,
+    pub volumes: HashMap<ContentId, CrashedVolume>,
 }
 
 impl Recorded {
-    /// Returns every state in which a crash may leave the volume, once, with the first moment that leads to it.
-    pub fn distinct_ends(&self) -> impl Iterator<Item = (&Left, String)> {
+    /// Returns every state in which a crash may leave the volume, once, with the first crash point that leads to it.
+    pub fn distinct_volumes(&self) -> impl Iterator<Item = (&CrashedVolume, String)> {
         let mut seen = HashSet::new();
-        let ends = self
-            .moments
+        let outcomes = self
+            .points
             .iter()
-            .flat_map(|moment| moment.ends.iter().map(move |end| (moment, end)));
-        ends.filter(move |(_, (_, id))| seen.insert(*id))
-            .map(|(moment, (end, id))| (&self.left[id], moment.named(*end)))
+            .flat_map(|point| point.outcomes.iter().map(move |kind| (point, kind)));
+        outcomes
+            .filter(move |(_, (_, id))| seen.insert(*id))
+            .map(|(point, (kind, id))| (&self.volumes[id], point.named(*kind)))
     }
 
     /// Returns the volume as it was when this step was taken for the first time.
     pub fn tree(&self, step: Step, is_after: bool) -> &Tree {
-        let is_it = |moment: &&Moment| moment.step == Some(step) && moment.is_after == is_after;
-        let moment = self.moments.iter().find(is_it).expect("it was taken");
-        self.left[&moment.ends[0].1].tree()
+        let is_it = |point: &&CrashPoint| point.step == Some(step) && point.is_after == is_after;
+        let point = self.points.iter().find(is_it).expect("it was taken");
+        self.volumes[&point.outcomes[0].1].tree()
     }
 }
 
@@ -64,23 +65,23 @@ struct Model {
     disk: Option<ModelDisk>,
     recorded: Recorded,
     /// What the disk could hold after a crash now.
-    ends: Vec<(End, LeftId)>,
+    outcomes: Vec<(CrashKind, ContentId)>,
 }
 
 pub struct Recorder {
     model: Mutex<Model>,
-    promises: Arc<Mutex<Promises>>,
+    expected: Arc<Mutex<Expected>>,
     fails: Mutex<BTreeMap<Step, io::ErrorKind>>,
     without_sync: Vec<String>,
 }
 
 impl Recorder {
     /// Starts to watch a volume. Nothing is recorded before `record` is called.
-    pub fn watch(root: &Path, promises: Arc<Mutex<Promises>>) -> (Arc<Recorder>, Watching) {
+    pub fn watch(root: &Path, expected: Arc<Mutex<Expected>>) -> (Arc<Recorder>, Watching) {
         let left_out = std::env::var(WITHOUT_SYNC).unwrap_or_default();
         let recorder = Arc::new(Recorder {
             model: Mutex::default(),
-            promises,
+            expected,
             fails: Mutex::default(),
             without_sync: left_out.split(',').map(String::from).collect(),
         });
@@ -103,13 +104,13 @@ impl Recorder {
     /// Returns how often the step was taken so far.
     pub fn times(&self, step: Step) -> usize {
         let model = self.model();
-        let of_step = |moment: &&Moment| moment.step == Some(step) && moment.is_after;
-        model.recorded.moments.iter().filter(of_step).count()
+        let of_step = |point: &&CrashPoint| point.step == Some(step) && point.is_after;
+        model.recorded.points.iter().filter(of_step).count()
     }
 
-    /// Records the current moment, in which no step is in progress.
-    pub fn end(&self, promises: Promises) {
-        self.model().note(None, true, promises);
+    /// Records the current crash point, in which no step is in progress.
+    pub fn end(&self, expected: Expected) {
+        self.model().note(None, true, expected);
     }
 
     /// Returns everything recorded so far and stops recording.
@@ -125,21 +126,21 @@ impl Recorder {
 impl Model {
     fn see(&mut self) {
         let Some(disk) = &self.disk else { return };
-        let ends = ENDS.map(|end| {
-            let left = disk.at(end);
-            let id = left.id();
-            self.recorded.left.entry(id).or_insert(left);
-            (end, id)
+        let outcomes = CRASH_KINDS.map(|kind| {
+            let crashed = disk.at(kind);
+            let id = crashed.id();
+            self.recorded.volumes.entry(id).or_insert(crashed);
+            (kind, id)
         });
-        self.ends = ends.to_vec();
+        self.outcomes = outcomes.to_vec();
     }
 
-    fn note(&mut self, step: Option<Step>, is_after: bool, promises: Promises) {
-        self.recorded.moments.push(Moment {
+    fn note(&mut self, step: Option<Step>, is_after: bool, expected: Expected) {
+        self.recorded.points.push(CrashPoint {
             step,
             is_after,
-            ends: self.ends.clone(),
-            promises,
+            outcomes: self.outcomes.clone(),
+            expected,
         });
     }
 }
@@ -149,11 +150,11 @@ impl Watcher for Recorder {
         if let Some(kind) = self.fails.lock().unwrap().remove(&step) {
             return Err(kind.into());
         }
-        let promises = self.promises.lock().unwrap().clone();
+        let expected = self.expected.lock().unwrap().clone();
         let mut model = self.model();
         if let Some(disk) = &mut model.disk {
             disk.before(act);
-            model.note(Some(step), false, promises);
+            model.note(Some(step), false, expected);
         }
         Ok(())
     }
@@ -161,12 +162,12 @@ impl Watcher for Recorder {
     fn after(&self, step: Step, act: FileOp<'_>, is_done: bool) {
         let is_left_out = matches!(act, FileOp::Sync(_) | FileOp::SyncDirectory(_))
             && self.without_sync.contains(&format!("{step:?}"));
-        let promises = self.promises.lock().unwrap().clone();
+        let expected = self.expected.lock().unwrap().clone();
         let mut model = self.model();
         let Some(disk) = &mut model.disk else { return };
         if disk.after(act, is_done && !is_left_out) {
             model.see();
         }
-        model.note(Some(step), true, promises);
+        model.note(Some(step), true, expected);
     }
 }

@@ -11,7 +11,7 @@ use object_store::memory::InMemory;
 use object_store::path::Path as ObjectPath;
 use object_store::{ObjectStore, ObjectStoreExt};
 
-use crate::lab::{Lab, scratch};
+use crate::crash_test::{CrashTest, scratch};
 use crate::member::Rig;
 use crate::restores::{Written, is_restored, lineage};
 use crate::rewrites::NEW_MEMBER;
@@ -249,11 +249,11 @@ async fn a_restore_from_a_failing_object_store_is_complete_or_retried() {
         ));
         let wanted = written.order(RecoveryTarget::Latest).wanted;
         let facts = loop {
-            let folder = scratch();
+            let directory = scratch();
             match restore(
                 &bucket,
                 &wanted,
-                folder.path(),
+                directory.path(),
                 &ProgressReporter::default(),
             )
             .await
@@ -278,8 +278,8 @@ async fn an_encrypted_store_is_restored_only_with_its_keys() {
     let keys = scratch();
     let key = |byte: &str| byte.repeat(42) + "A=";
     fs::write(keys.path().join("a"), key("A")).unwrap();
-    let folder = Some(keys.path().to_owned());
-    let written = Written::encrypted(&rig.history, &[20, 70], 100, folder).await;
+    let directory = Some(keys.path().to_owned());
+    let written = Written::encrypted(&rig.history, &[20, 70], 100, directory).await;
     let latest = || written.order(RecoveryTarget::Latest);
     restored(&rig, &latest(), 100).await;
     restored(&rig, &written.order(RecoveryTarget::Index(33)), 33).await;
@@ -301,20 +301,20 @@ async fn an_encrypted_store_is_restored_only_with_its_keys() {
 /// Returns the files with the parts of the second backup.
 fn parts(written: &Written) -> Vec<PathBuf> {
     let backup = written.path().join("c/1/backups/b-2");
-    let folders = fs::read_dir(backup)
+    let directories = fs::read_dir(backup)
         .unwrap()
         .map(|entry| entry.unwrap().path());
-    let mut folders = folders.filter(|path| path.is_dir());
-    let folder = folders.next().expect("the parts");
-    let parts = fs::read_dir(folder).unwrap();
+    let mut directories = directories.filter(|path| path.is_dir());
+    let directory = directories.next().expect("the parts");
+    let parts = fs::read_dir(directory).unwrap();
     parts.map(|entry| entry.unwrap().path()).collect()
 }
 
 /// Runs a restore test, and checks that it leaves nothing behind.
 async fn drilled(written: &Written) -> Result<RestoreTestReport, Error> {
-    let (archive, folder) = (written.archive().await, scratch());
-    let drilled = test_restore(&archive, folder.path(), &ProgressReporter::default()).await;
-    assert!(fs::read_dir(folder.path()).unwrap().next().is_none());
+    let (archive, directory) = (written.archive().await, scratch());
+    let drilled = test_restore(&archive, directory.path(), &ProgressReporter::default()).await;
+    assert!(fs::read_dir(directory.path()).unwrap().next().is_none());
     drilled
 }
 
@@ -388,12 +388,12 @@ fn a_log_that_gives_a_different_state_is_detected() {
     ] {
         let mut other = facts.clone();
         change(&mut other);
-        let told = check_same_state(&other, backup, "b-2")
+        let reported = check_same_state(&other, backup, "b-2")
             .unwrap_err()
             .to_string();
         assert!(
-            told.contains("the log after b-1 gives a different state"),
-            "{told}"
+            reported.contains("the log after b-1 gives a different state"),
+            "{reported}"
         );
     }
 }
@@ -403,18 +403,18 @@ async fn a_restore_that_fails_at_its_last_step_leaves_a_blank_volume() {
     let rig = Rig::new();
     let written = Written::new(&rig.history, &[20], 41).await;
     for step in [Step::StoreDirRename, Step::CurrentReplace, Step::CutWrite] {
-        let mut lab = Lab::blank(&rig, "failing");
-        let recorder = lab.watch();
+        let mut test = CrashTest::blank(&rig, "failing");
+        let recorder = test.watch();
         recorder.fail_once(step, io::ErrorKind::StorageFull);
         let order = written.order(RecoveryTarget::Latest);
-        let failed = rig.restore(lab.root(), &order).await.unwrap_err();
+        let failed = rig.restore(test.root(), &order).await.unwrap_err();
         assert!(!failed.is_final(), "{failed}");
-        lab.recorded();
-        let opened = Volume::open(lab.root()).unwrap();
+        test.recorded();
+        let opened = Volume::open(test.root()).unwrap();
         assert!(matches!(opened.content(), Ok(Content::Blank)), "{step:?}");
         drop(opened);
-        rig.restore(lab.root(), &order).await.unwrap();
-        is_restored(&rig, lab.root(), 41).await.unwrap();
+        rig.restore(test.root(), &order).await.unwrap();
+        is_restored(&rig, test.root(), 41).await.unwrap();
     }
 }
 
@@ -434,12 +434,12 @@ async fn a_member_reports_its_restore_also_after_a_restart() {
         (member.phase(), member.status())
     };
     let (phase, status) = run(&config).await;
-    let told = status.restore.unwrap();
-    assert_eq!((phase, told.refused), (Phase::Blank, true));
+    let reported = status.restore.unwrap();
+    assert_eq!((phase, reported.refused), (Phase::Blank, true));
     assert!(
-        told.problem.contains("42.segment does not exist"),
+        reported.problem.contains("42.segment does not exist"),
         "{}",
-        told.problem
+        reported.problem
     );
     config.restore = Some(written.order(RecoveryTarget::Latest));
     for _ in 0..2 {
@@ -471,12 +471,12 @@ async fn a_restore_is_rejected_if_the_store_already_has_that_incarnation() {
     taskstore::app::restore::run(&member, &written.order(RecoveryTarget::Latest))
         .await
         .unwrap();
-    let told = member.status().restore.unwrap();
+    let reported = member.status().restore.unwrap();
     assert_eq!(
-        (told.refused, told.outlived_by),
+        (reported.refused, reported.outlived_by),
         (true, 6),
         "{}",
-        told.problem
+        reported.problem
     );
     assert_eq!(member.phase(), Phase::Blank);
 }

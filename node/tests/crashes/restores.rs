@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use tempfile::TempDir;
 
+use super::crash_test::{CrashTest, Report, scratch};
 use super::history::History;
-use super::lab::{Lab, Report, scratch};
 use super::member::{GEOMETRY, Rig};
 use super::rewrites::{NEW_MEMBER, is_begun};
-use super::volume::Left;
+use super::volume::CrashedVolume;
 use backup::bucket::credentials::Credentials;
 use backup::bucket::destination::Destination;
 use backup::error::Error;
@@ -32,7 +32,7 @@ const SEGMENT_ENTRIES: usize = 7;
 
 /// A bucket with backups of the history, and its log up to some entry.
 pub struct Written {
-    folder: TempDir,
+    directory: TempDir,
     encryption_keys: Option<PathBuf>,
     pub backups: Vec<Manifest>,
 }
@@ -64,14 +64,14 @@ impl Written {
         encryption_keys: Option<PathBuf>,
     ) -> Written {
         let mut written = Written {
-            folder: scratch(),
+            directory: scratch(),
             encryption_keys,
             backups: Vec::new(),
         };
         let archive = written.archive().await;
         for (n, index) in backups.iter().enumerate() {
-            let folder = scratch();
-            let snapshot = history.snapshot(folder.path(), *index).await;
+            let directory = scratch();
+            let snapshot = history.snapshot(directory.path(), *index).await;
             let order = BackupSpec {
                 name: BackupName::parse(&format!("b-{}", n + 1)).unwrap(),
                 asked_by: None,
@@ -110,7 +110,7 @@ impl Written {
     }
 
     pub fn path(&self) -> &Path {
-        self.folder.path()
+        self.directory.path()
     }
 
     pub fn order(&self, upto: RecoveryTarget) -> RestoreRequest {
@@ -157,28 +157,28 @@ pub async fn is_restored(rig: &Rig, root: &Path, index: u64) -> Result<(), Strin
 
 pub async fn restore(rig: &Rig, report: &mut Report) {
     let written = Written::new(&rig.history, &[20], 41).await;
-    let mut lab = Lab::blank(rig, "restore");
-    lab.watch();
+    let mut test = CrashTest::blank(rig, "restore");
+    test.watch();
     let order = written.order(RecoveryTarget::Latest);
-    rig.restore(lab.root(), &order).await.unwrap();
-    let recorded = lab.recorded();
+    rig.restore(test.root(), &order).await.unwrap();
+    let recorded = test.recorded();
     report.scenarios += 1;
     report.count(&recorded);
-    for (left, how) in recorded.distinct_ends() {
-        if let Err(wrong) = go_on(rig, left, &order, report).await {
-            report.wrong.push(format!("{}: {how}: {wrong}", lab.name));
+    for (crashed, how) in recorded.distinct_volumes() {
+        if let Err(wrong) = resume(rig, crashed, &order, report).await {
+            report.wrong.push(format!("{}: {how}: {wrong}", test.name));
         }
     }
 }
 
-async fn go_on(
+async fn resume(
     rig: &Rig,
-    left: &Left,
+    crashed: &CrashedVolume,
     order: &RestoreRequest,
     report: &mut Report,
 ) -> Result<(), String> {
     let volume = scratch();
-    left.tree().write_to(volume.path());
+    crashed.tree().write_to(volume.path());
     report.starts += 1;
     let content = Volume::open(volume.path()).map(|volume| volume.content());
     let content = content.map_err(|error| error.to_string())?;

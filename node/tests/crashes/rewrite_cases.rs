@@ -4,8 +4,8 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
+use crate::crash_test::{CrashTest, IMAGE};
 use crate::history::{MEMBER, SECOND_TERM};
-use crate::lab::{IMAGE, Lab};
 use crate::member::{Driver, GEOMETRY, Rig};
 use crate::rewrites::{NEW_MEMBER, is_rewritten};
 use crate::volume::Tree;
@@ -25,9 +25,9 @@ async fn upto(rig: &Rig, member: &mut Driver, count: u64) {
 }
 
 /// Prepares a volume with two snapshots, and a log that is purged up to the older one.
-async fn used(rig: &Rig) -> Lab<'_> {
-    let lab = Lab::formatted(rig, "");
-    let mut member = lab.start().await;
+async fn used(rig: &Rig) -> CrashTest<'_> {
+    let test = CrashTest::formatted(rig, "");
+    let mut member = test.start().await;
     for count in [10, 20, 30] {
         upto(rig, &mut member, count).await;
         if count < 30 {
@@ -36,7 +36,7 @@ async fn used(rig: &Rig) -> Lab<'_> {
     }
     member.purge_behind_the_older(&rig.history).await;
     member.stop();
-    lab
+    test
 }
 
 /// Rewrites the identity, and checks what the new member has and what was reported.
@@ -92,31 +92,31 @@ fn damage(path: &Path) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_state_comes_from_a_snapshot_or_from_the_log_alone() {
     let rig = Rig::new();
-    let lab = used(&rig).await;
-    rewritten(&rig, lab.root(), 29, 1).await;
+    let test = used(&rig).await;
+    rewritten(&rig, test.root(), 29, 1).await;
 
-    let lab = used(&rig).await;
-    damage(&list(&lab.root().join(SNAPSHOTS)).unwrap()[0].path);
-    rewritten(&rig, lab.root(), 29, 1).await;
+    let test = used(&rig).await;
+    damage(&list(&test.root().join(SNAPSHOTS)).unwrap()[0].path);
+    rewritten(&rig, test.root(), 29, 1).await;
 
-    let lab = Lab::formatted(&rig, "");
-    let mut member = lab.start().await;
+    let test = CrashTest::formatted(&rig, "");
+    let mut member = test.start().await;
     upto(&rig, &mut member, SECOND_TERM + 5).await;
     member.stop();
-    rewritten(&rig, lab.root(), SECOND_TERM + 4, 2).await;
+    rewritten(&rig, test.root(), SECOND_TERM + 4, 2).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_snapshot_is_enough_if_the_log_has_nothing_after_it() {
     let rig = Rig::new();
-    let lab = Lab::formatted(&rig, "");
-    let mut member = lab.start().await;
+    let test = CrashTest::formatted(&rig, "");
+    let mut member = test.start().await;
     upto(&rig, &mut member, 21).await;
     member.cut().await.unwrap();
     member.purge(rig.history.id(20)).await;
     member.vote(Vote::new(7, 3)).await;
     member.stop();
-    rewritten(&rig, lab.root(), 20, 7).await;
+    rewritten(&rig, test.root(), 20, 7).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -124,94 +124,94 @@ async fn a_leaders_snapshot_that_was_being_installed_counts_as_installed() {
     let rig = Rig::new();
     let elsewhere = tempfile::tempdir().unwrap();
     let sent = rig.history.snapshot(elsewhere.path(), 50).await;
-    let lab = used(&rig).await;
-    let member = lab.start().await;
+    let test = used(&rig).await;
+    let member = test.start().await;
     let received = member.receive(&sent, usize::MAX).unwrap();
     let snapshots = member.disk.store.snapshots();
     snapshots.mark_installing(&received).unwrap();
     snapshots.publish(received).unwrap();
     member.stop();
-    rewritten(&rig, lab.root(), 50, 1).await;
+    rewritten(&rig, test.root(), 50, 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_uncommitted_tail_is_kept_for_the_new_member_but_not_applied_by_the_old_one() {
     let rig = Rig::new();
-    let mut lab = used(&rig).await;
-    let mut member = lab.start().await;
+    let mut test = used(&rig).await;
+    let mut member = test.start().await;
     member.append(rig.history.slice(30..40)).await;
     member.stop();
     // After half a rewrite the former member may start again. It must not apply its last entries, because other
     // members may know that they were never committed.
-    let recorder = lab.watch();
+    let recorder = test.watch();
     recorder.fail_once(Step::StoreDirRename, io::ErrorKind::Other);
-    let refused = rig.rewrite(lab.root(), MEMBER, NEW_MEMBER).await;
+    let refused = rig.rewrite(test.root(), MEMBER, NEW_MEMBER).await;
     assert!(refused.is_err());
-    drop(lab.recorded());
-    let former = rig.start_as(lab.root(), MEMBER).await.unwrap();
+    drop(test.recorded());
+    let former = rig.start_as(test.root(), MEMBER).await.unwrap();
     let known = rig.history.id(29);
     assert_eq!(former.applied(), Some(known));
     assert_eq!(former.hash(), rig.history.hash(Some(known)));
     former.stop();
-    rewritten(&rig, lab.root(), 39, 1).await;
+    rewritten(&rig, test.root(), 39, 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rewrite_may_be_repeated_and_followed_by_another() {
     let rig = Rig::new();
-    let lab = used(&rig).await;
+    let test = used(&rig).await;
     for _ in 0..2 {
-        rewritten(&rig, lab.root(), 29, 1).await;
+        rewritten(&rig, test.root(), 29, 1).await;
     }
-    let before = Tree::of(lab.root()).id();
-    rig.rewrite(lab.root(), MEMBER, NEW_MEMBER).await.unwrap();
-    assert_eq!(Tree::of(lab.root()).id(), before, "nothing is left to do");
+    let before = Tree::of(test.root()).id();
+    rig.rewrite(test.root(), MEMBER, NEW_MEMBER).await.unwrap();
+    assert_eq!(Tree::of(test.root()).id(), before, "nothing is left to do");
     let third = (4 << 32) + 2;
-    let member = rig.rewrite(lab.root(), NEW_MEMBER, third).await.unwrap();
+    let member = rig.rewrite(test.root(), NEW_MEMBER, third).await.unwrap();
     let raft = member.status().raft.unwrap();
     assert_eq!((raft.term, raft.last_log_index), (3, 29));
-    let mut member = rig.start_as(lab.root(), third).await.unwrap();
+    let mut member = rig.start_as(test.root(), third).await.unwrap();
     assert_eq!(member.disk.home.stamp().log, GEOMETRY);
     assert_eq!(member.last().await, Some(rig.history.id(29)));
     member.stop();
-    refused(&rig, lab.root(), MEMBER, "stamped with incarnation 4").await;
+    refused(&rig, test.root(), MEMBER, "stamped with incarnation 4").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_volume_or_that_of_another_member_is_not_rewritten() {
     let rig = Rig::new();
-    let lab = Lab::blank(&rig, "");
-    drop(Volume::open(lab.root()).unwrap());
-    refused(&rig, lab.root(), MEMBER, "Blank").await;
+    let test = CrashTest::blank(&rig, "");
+    drop(Volume::open(test.root()).unwrap());
+    refused(&rig, test.root(), MEMBER, "Blank").await;
 
-    let lab = used(&rig).await;
-    refused(&rig, lab.root(), MEMBER + 1, "member id").await;
-    let segment = lab.root().join("store-1/log/segment-0000");
+    let test = used(&rig).await;
+    refused(&rig, test.root(), MEMBER + 1, "member id").await;
+    let segment = test.root().join("store-1/log/segment-0000");
     let whole = fs::read(&segment).unwrap();
     let at = whole.iter().position(|byte| *byte != 0).unwrap() + 40;
     let mut bad = whole.clone();
     bad[at] ^= 1;
     fs::write(&segment, bad).unwrap();
-    refused(&rig, lab.root(), MEMBER, "segment 0").await;
+    refused(&rig, test.root(), MEMBER, "segment 0").await;
     fs::write(&segment, whole).unwrap();
-    is_as_before(&rig, lab.root(), 29).await;
-    for snapshot in list(&lab.root().join(SNAPSHOTS)).unwrap() {
+    is_as_before(&rig, test.root(), 29).await;
+    for snapshot in list(&test.root().join(SNAPSHOTS)).unwrap() {
         damage(&snapshot.path);
     }
-    refused(&rig, lab.root(), MEMBER, "no valid snapshot").await;
+    refused(&rig, test.root(), MEMBER, "no valid snapshot").await;
 
-    let lab = used(&rig).await;
-    let member = lab.start().await;
+    let test = used(&rig).await;
+    let member = test.start().await;
     member.disk.home.mark_removed().unwrap();
     member.stop();
-    refused(&rig, lab.root(), MEMBER, "Removed").await;
+    refused(&rig, test.root(), MEMBER, "Removed").await;
 
-    let lab = Lab::formatted(&rig, "");
-    refused(&rig, lab.root(), MEMBER, "the log is empty").await;
-    let mut member = lab.start().await;
+    let test = CrashTest::formatted(&rig, "");
+    refused(&rig, test.root(), MEMBER, "the log is empty").await;
+    let mut member = test.start().await;
     member.vote(Vote::new(1, 1)).await;
     member.stop();
-    refused(&rig, lab.root(), MEMBER, "the log is empty").await;
+    refused(&rig, test.root(), MEMBER, "the log is empty").await;
 
     for (from, to, words) in [
         (MEMBER, MEMBER, "rewrite-from must be"),
@@ -219,7 +219,7 @@ async fn a_damaged_volume_or_that_of_another_member_is_not_rewritten() {
         (1, MEMBER, "rewrite-from must be"),
         (1 << 32, NEW_MEMBER, "rewrite-from must be"),
     ] {
-        let refused = rig.rewrite(lab.root(), from, to).await.err().unwrap();
+        let refused = rig.rewrite(test.root(), from, to).await.err().unwrap();
         assert!(refused.contains(words), "{from} {to}: {refused}");
     }
 }
@@ -228,17 +228,17 @@ async fn a_damaged_volume_or_that_of_another_member_is_not_rewritten() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_volume_of_another_pvc_is_reported_and_adopted_only_on_request() {
     let rig = Rig::new();
-    let lab = used(&rig).await;
-    let member = lab.start().await;
+    let test = used(&rig).await;
+    let member = test.start().await;
     member.disk.home.mark_removed().unwrap();
     member.stop();
     let elsewhere = |member_id| {
-        let mut config = rig.config_of(lab.root(), member_id);
+        let mut config = rig.config_of(test.root(), member_id);
         config.member.cluster_id = "another".into();
         config.member.volume_uid = "came-back".into();
         config
     };
-    let before = Tree::of(lab.root()).id();
+    let before = Tree::of(test.root()).id();
     let mut config = elsewhere(MEMBER + 7);
     config.inspect = true;
     let member = rig.member(config);
@@ -259,7 +259,7 @@ async fn a_volume_of_another_pvc_is_reported_and_adopted_only_on_request() {
     };
     let refused = takes(MEMBER + 7).await.status().damage;
     assert!(refused.contains("not below 1"), "{refused}");
-    assert_eq!(Tree::of(lab.root()).id(), before, "nothing has changed");
+    assert_eq!(Tree::of(test.root()).id(), before, "nothing has changed");
     for _ in 0..2 {
         let taken = takes(NEW_MEMBER).await;
         assert_eq!(taken.phase(), Phase::Recovering);
@@ -285,25 +285,28 @@ async fn has_no_room(rig: &Rig, root: &Path) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rewrite_on_a_full_disk_removes_only_redundant_data() {
     let rig = Rig::new();
-    let mut lab = used(&rig).await;
-    lab.leave_an_image();
-    let recorder = lab.watch();
+    let mut test = used(&rig).await;
+    test.leave_an_image();
+    let recorder = test.watch();
     let full = io::ErrorKind::StorageFull;
     recorder.fail_once(Step::SegmentFill, full);
     recorder.fail_once(Step::CutWrite, full);
-    has_no_room(&rig, lab.root()).await;
-    let left = list(&lab.root().join(SNAPSHOTS)).unwrap();
+    has_no_room(&rig, test.root()).await;
+    let left = list(&test.root().join(SNAPSHOTS)).unwrap();
     assert_eq!(left.len(), 1);
     assert_eq!(left[0].position.index, 19);
-    assert!(!lab.root().join(IMAGE).exists());
+    assert!(!test.root().join(IMAGE).exists());
     assert!(
-        !lab.root().join("store-2.rewriting").exists(),
+        !test.root().join("store-2.rewriting").exists(),
         "its space is free"
     );
     recorder.fail_once(Step::CutWrite, full);
-    has_no_room(&rig, lab.root()).await;
-    assert_eq!(fs::read_dir(lab.root().join(SNAPSHOTS)).unwrap().count(), 1);
-    drop(lab.recorded());
-    is_as_before(&rig, lab.root(), 29).await;
-    rewritten(&rig, lab.root(), 29, 1).await;
+    has_no_room(&rig, test.root()).await;
+    assert_eq!(
+        fs::read_dir(test.root().join(SNAPSHOTS)).unwrap().count(),
+        1
+    );
+    drop(test.recorded());
+    is_as_before(&rig, test.root(), 29).await;
+    rewritten(&rig, test.root(), 29, 1).await;
 }

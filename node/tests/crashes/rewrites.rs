@@ -7,11 +7,11 @@ use std::sync::{Arc, Mutex};
 
 use openraft::storage::RaftLogReader;
 
+use super::crash_test::{CrashTest, Report, scratch};
+use super::expected::{Expected, VolumeState};
 use super::history::MEMBER;
-use super::lab::{Lab, Report, scratch};
 use super::member::{Driver, Rig};
-use super::promises::{Life, Promises};
-use super::volume::Left;
+use super::volume::CrashedVolume;
 use member::config::Config;
 use member::{Member, Phase};
 use storage::step::Step;
@@ -43,16 +43,16 @@ impl Rig {
     }
 
     pub async fn start_with(&self, config: Config) -> Result<Driver, String> {
-        let promises = Arc::new(Mutex::new(Promises::of(Life::Member)));
-        let started = self.try_start_as(config, promises).await?;
+        let expected = Arc::new(Mutex::new(Expected::of(VolumeState::Member)));
+        let started = self.try_start_as(config, expected).await?;
         started.ok_or_else(|| "it was removed".into())
     }
 }
 
 /// Prepares a volume with snapshots, a purged log, and last entries that the member does not know to be committed.
-async fn volume<'a>(rig: &'a Rig, name: &'static str) -> (Lab<'a>, LogId) {
-    let lab = Lab::formatted(rig, name);
-    let mut member = lab.start().await;
+async fn volume<'a>(rig: &'a Rig, name: &'static str) -> (CrashTest<'a>, LogId) {
+    let test = CrashTest::formatted(rig, name);
+    let mut member = test.start().await;
     for part in 0..3 {
         member
             .agree(rig.history.slice(part * 12..part * 12 + 12))
@@ -65,30 +65,30 @@ async fn volume<'a>(rig: &'a Rig, name: &'static str) -> (Lab<'a>, LogId) {
     member.vote(Vote::new_committed(VOTED, 9)).await;
     member.append(rig.history.slice(36..42)).await;
     member.stop();
-    (lab, rig.history.id(41))
+    (test, rig.history.id(41))
 }
 
-async fn crashed(mut lab: Lab<'_>, last: LogId, report: &mut Report) {
-    let recorded = lab.recorded();
+async fn crashed(mut test: CrashTest<'_>, last: LogId, report: &mut Report) {
+    let recorded = test.recorded();
     report.scenarios += 1;
     report.count(&recorded);
-    for (left, how) in recorded.distinct_ends() {
-        if let Err(wrong) = start_all(&lab, left, last, report).await {
-            report.wrong.push(format!("{}: {how}: {wrong}", lab.name));
+    for (crashed, how) in recorded.distinct_volumes() {
+        if let Err(wrong) = start_all(&test, crashed, last, report).await {
+            report.wrong.push(format!("{}: {how}: {wrong}", test.name));
         }
     }
 }
 
 async fn start_all(
-    lab: &Lab<'_>,
-    left: &Left,
+    test: &CrashTest<'_>,
+    crashed: &CrashedVolume,
     last: LogId,
     report: &mut Report,
 ) -> Result<(), String> {
-    let rig = lab.rig;
+    let rig = test.rig;
     let again = || {
         let volume = scratch();
-        left.tree().write_to(volume.path());
+        crashed.tree().write_to(volume.path());
         volume
     };
     report.starts += 3;
@@ -153,18 +153,18 @@ pub async fn is_begun(
 }
 
 pub async fn rewrite(rig: &Rig, report: &mut Report) {
-    let (mut lab, last) = volume(rig, "rewrite").await;
-    lab.watch();
-    rig.rewrite(lab.root(), MEMBER, NEW_MEMBER).await.unwrap();
-    crashed(lab, last, report).await;
+    let (mut test, last) = volume(rig, "rewrite").await;
+    test.watch();
+    rig.rewrite(test.root(), MEMBER, NEW_MEMBER).await.unwrap();
+    crashed(test, last, report).await;
 }
 
 /// The rewrite deletes the older snapshot, and what an earlier version has left, to make room, and tries again.
 pub async fn rewrite_on_a_full_disk(rig: &Rig, report: &mut Report) {
-    let (mut lab, last) = volume(rig, "rewrite on a full disk").await;
-    lab.leave_an_image();
-    let recorder = lab.watch();
+    let (mut test, last) = volume(rig, "rewrite on a full disk").await;
+    test.leave_an_image();
+    let recorder = test.watch();
     recorder.fail_once(Step::CutWrite, io::ErrorKind::StorageFull);
-    rig.rewrite(lab.root(), MEMBER, NEW_MEMBER).await.unwrap();
-    crashed(lab, last, report).await;
+    rig.rewrite(test.root(), MEMBER, NEW_MEMBER).await.unwrap();
+    crashed(test, last, report).await;
 }

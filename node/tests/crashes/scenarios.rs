@@ -3,10 +3,10 @@
 use std::fs;
 use std::io;
 
+use super::crash_test::{CrashTest, Report, scratch};
+use super::expected::{Expected, VolumeState};
 use super::history::SECOND_TERM;
-use super::lab::{Lab, Report, scratch};
 use super::member::{GEOMETRY, Rig};
-use super::promises::{Life, Promises};
 use super::restores::restore;
 use super::rewrites::{rewrite, rewrite_on_a_full_disk};
 use super::volume::Tree;
@@ -53,48 +53,48 @@ pub async fn run_all() -> Report {
 }
 
 async fn format(rig: &Rig, report: &mut Report) {
-    let mut lab = Lab::blank(rig, "format");
-    lab.promises.lock().unwrap().lives = vec![Life::Blank, Life::Member];
-    lab.watch();
-    rig.format_if_blank(lab.root()).unwrap();
-    lab.promises.lock().unwrap().lives = vec![Life::Member];
-    lab.start().await.stop();
-    lab.finish(report).await;
+    let mut test = CrashTest::blank(rig, "format");
+    test.expected.lock().unwrap().volume_states = vec![VolumeState::Blank, VolumeState::Member];
+    test.watch();
+    rig.format_if_blank(test.root()).unwrap();
+    test.expected.lock().unwrap().volume_states = vec![VolumeState::Member];
+    test.start().await.stop();
+    test.finish(report).await;
 }
 
 async fn format_of_a_half_made_volume(rig: &Rig, report: &mut Report) {
-    let mut first = Lab::blank(rig, "");
+    let mut first = CrashTest::blank(rig, "");
     first.watch();
     rig.format_if_blank(first.root()).unwrap();
     let recorded = first.recorded();
     let half = recorded.tree(Step::StoreDirRename, false);
-    let ordered = Promises {
-        lives: vec![Life::Blank, Life::Member],
-        ..Promises::of(Life::Blank)
+    let ordered = Expected {
+        volume_states: vec![VolumeState::Blank, VolumeState::Member],
+        ..Expected::of(VolumeState::Blank)
     };
-    let mut lab = Lab::with(rig, "format of a half-made volume", half, ordered);
-    lab.watch();
-    rig.format_if_blank(lab.root()).unwrap();
-    lab.finish(report).await;
+    let mut test = CrashTest::with(rig, "format of a half-made volume", half, ordered);
+    test.watch();
+    rig.format_if_blank(test.root()).unwrap();
+    test.finish(report).await;
 }
 
 /// The stamp records that the log is in use before the first frame is acknowledged.
 async fn first_frames(rig: &Rig, report: &mut Report) {
-    let mut lab = Lab::formatted(rig, "first frames");
-    lab.watch();
-    let mut member = lab.start().await;
+    let mut test = CrashTest::formatted(rig, "first frames");
+    test.watch();
+    let mut member = test.start().await;
     member.vote(Vote::new_committed(1, 1)).await;
     member.agree(rig.history.slice(0..3)).await;
     member.stop();
-    lab.start().await.stop();
-    lab.finish(report).await;
+    test.start().await.stop();
+    test.finish(report).await;
 }
 
 /// Segments are reused, snapshots are taken, and the log is purged up to the older one.
 async fn load(rig: &Rig, report: &mut Report) {
-    let mut lab = Lab::formatted(rig, "load");
-    let recorder = lab.watch();
-    let mut member = lab.start().await;
+    let mut test = CrashTest::formatted(rig, "load");
+    let recorder = test.watch();
+    let mut member = test.start().await;
     let mut next = 0;
     while next < 130 {
         let count = 1 + next % 3;
@@ -108,15 +108,15 @@ async fn load(rig: &Rig, report: &mut Report) {
     member.stop();
     let begun = recorder.times(Step::NextSegmentSync);
     assert!(begun > GEOMETRY.segments as usize, "{begun} segments begun");
-    lab.finish(report).await;
+    test.finish(report).await;
 }
 
 async fn votes_and_truncations(rig: &Rig, report: &mut Report) {
-    let mut lab = Lab::formatted(rig, "votes and truncations");
-    let mut member = lab.start().await;
+    let mut test = CrashTest::formatted(rig, "votes and truncations");
+    let mut member = test.start().await;
     member.vote(Vote::new_committed(1, 1)).await;
     member.agree(rig.history.slice(0..SECOND_TERM)).await;
-    lab.watch();
+    test.watch();
     member.append(rig.history.stray(3)).await;
     member.vote(Vote::new(2, 2)).await;
     member.vote(Vote::new_committed(2, 2)).await;
@@ -126,16 +126,16 @@ async fn votes_and_truncations(rig: &Rig, report: &mut Report) {
         .agree(rig.history.slice(SECOND_TERM..SECOND_TERM + 4))
         .await;
     member.stop();
-    lab.finish(report).await;
+    test.finish(report).await;
 }
 
 /// On a full disk a snapshot takes the space of the ballast file. Any other error only delays the snapshot.
 async fn cuts_on_a_bad_disk(rig: &Rig, report: &mut Report) {
-    let mut lab = Lab::formatted(rig, "cuts on a bad disk");
-    let mut member = lab.start().await;
+    let mut test = CrashTest::formatted(rig, "cuts on a bad disk");
+    let mut member = test.start().await;
     member.agree(rig.history.slice(0..20)).await;
     member.cut().await.unwrap();
-    let recorder = lab.watch();
+    let recorder = test.watch();
     member.agree(rig.history.slice(20..24)).await;
     recorder.fail_once(Step::CutSync, io::ErrorKind::Other);
     member.cut().await.unwrap_err();
@@ -146,7 +146,7 @@ async fn cuts_on_a_bad_disk(rig: &Rig, report: &mut Report) {
     member.cut().await.unwrap();
     member.purge_behind_the_older(&rig.history).await;
     member.stop();
-    lab.finish(report).await;
+    test.finish(report).await;
 }
 
 /// A transfer is interrupted and continues after a restart. If a crash has damaged its first part, it starts over.
@@ -154,31 +154,31 @@ async fn transfer(rig: &Rig, report: &mut Report) {
     let leader = scratch();
     let older = rig.history.snapshot(&leader.path().join("a"), 70).await;
     let sent = rig.history.snapshot(&leader.path().join("b"), 90).await;
-    let mut lab = Lab::formatted(rig, "transfer");
-    lab.sent = Some(sent.clone());
-    let mut member = lab.start().await;
+    let mut test = CrashTest::formatted(rig, "transfer");
+    test.sent = Some(sent.clone());
+    let mut member = test.start().await;
     member.agree(rig.history.slice(0..20)).await;
-    lab.watch();
+    test.watch();
     assert!(member.receive(&older, 2).is_none());
     assert!(member.receive(&sent, 2).is_none());
     member.stop();
-    let member = lab.start().await;
+    let member = test.start().await;
     assert!(member.receive(&sent, 2).is_none());
     member.stop();
-    lab.finish(report).await;
+    test.finish(report).await;
 }
 
 async fn transfer_nobody_needs(rig: &Rig, report: &mut Report) {
     let leader = scratch();
     let sent = rig.history.snapshot(leader.path(), 90).await;
-    let mut lab = Lab::formatted(rig, "transfer nobody needs");
-    lab.sent = Some(sent.clone());
-    let mut member = lab.start().await;
+    let mut test = CrashTest::formatted(rig, "transfer nobody needs");
+    test.sent = Some(sent.clone());
+    let mut member = test.start().await;
     member.agree(rig.history.slice(0..20)).await;
     assert!(member.receive(&sent, 2).is_none());
     member.stop();
     // The received bytes never reached the disk.
-    let names = fs::read_dir(lab.snapshots_directory()).unwrap();
+    let names = fs::read_dir(test.snapshots_directory()).unwrap();
     let paths: Vec<_> = names.map(|entry| entry.unwrap().path()).collect();
     let half = paths
         .iter()
@@ -186,33 +186,33 @@ async fn transfer_nobody_needs(rig: &Rig, report: &mut Report) {
     let half = half.expect("a half transfer");
     let bytes = fs::read(half).unwrap().len();
     fs::write(half, vec![0; bytes]).unwrap();
-    lab.watch();
-    let member = lab.start().await;
+    test.watch();
+    let member = test.start().await;
     let received = member.receive(&sent, usize::MAX).expect("anew");
     drop(received);
     member.stop();
-    lab.finish(report).await;
+    test.finish(report).await;
 }
 
 async fn install(rig: &Rig, name: &'static str, strays: u64, upto: u64, report: &mut Report) {
     let leader = scratch();
     let sent = rig.history.snapshot(leader.path(), upto).await;
-    let mut lab = Lab::formatted(rig, name);
-    lab.sent = Some(sent.clone());
-    let mut member = lab.start().await;
+    let mut test = CrashTest::formatted(rig, name);
+    test.sent = Some(sent.clone());
+    let mut member = test.start().await;
     member.agree(rig.history.slice(0..30)).await;
     member.cut().await.unwrap();
     member.agree(rig.history.slice(30..SECOND_TERM)).await;
     if strays > 0 {
         member.append(rig.history.stray(strays)).await;
     }
-    lab.watch();
+    test.watch();
     let received = member.receive(&sent, usize::MAX).expect("all of it");
     member.install(&rig.history, received).await;
     member.agree(rig.history.slice(upto + 1..upto + 4)).await;
     member.stop();
-    lab.start().await.stop();
-    lab.finish(report).await;
+    test.start().await.stop();
+    test.finish(report).await;
 }
 
 async fn install_over_a_shorter_log(rig: &Rig, report: &mut Report) {
@@ -227,21 +227,21 @@ async fn install_over_strays(rig: &Rig, report: &mut Report) {
 async fn install_from_elsewhere(rig: &Rig, report: &mut Report) {
     let leader = scratch();
     let sent = rig.history.snapshot(leader.path(), 90).await;
-    let mut lab = Lab::formatted(rig, "install from elsewhere");
-    let mut member = lab.start().await;
+    let mut test = CrashTest::formatted(rig, "install from elsewhere");
+    let mut member = test.start().await;
     member.agree(rig.history.slice(0..SECOND_TERM)).await;
-    lab.watch();
+    test.watch();
     member.install(&rig.history, sent).await;
     member.stop();
-    lab.finish(report).await;
+    test.finish(report).await;
 }
 
 /// Only the first changed sector of the last frame has reached the disk.
 async fn torn_tail(rig: &Rig, report: &mut Report) {
-    let mut first = Lab::formatted(rig, "");
+    let mut first = CrashTest::formatted(rig, "");
     let mut member = first.start().await;
     member.agree(rig.history.slice(0..9)).await;
-    let before = first.promises.lock().unwrap().clone();
+    let before = first.expected.lock().unwrap().clone();
     first.watch();
     member.append(rig.history.slice(9..20)).await;
     member.stop();
@@ -250,84 +250,89 @@ async fn torn_tail(rig: &Rig, report: &mut Report) {
         recorded.tree(Step::FrameWrite, true),
         recorded.tree(Step::FrameWrite, false),
     );
-    let mut lab = Lab::with(rig, "torn tail", not_yet, before);
+    let mut test = CrashTest::with(rig, "torn tail", not_yet, before);
     let (path, new, old) = whole.changed(not_yet).remove(0);
     let mut torn = old.to_vec();
     let at = (0..new.len()).find(|at| new[*at] != old[*at]).unwrap() / 512 * 512;
     torn[at..at + 512].copy_from_slice(&new[at..at + 512]);
-    fs::write(lab.root().join(path), torn).unwrap();
-    lab.watch();
-    lab.start().await.stop();
-    lab.finish(report).await;
+    fs::write(test.root().join(path), torn).unwrap();
+    test.watch();
+    test.start().await.stop();
+    test.finish(report).await;
 }
 
 /// The newest snapshot fails its verification, and an older one is still there.
 async fn bad_newest_snapshot(rig: &Rig, report: &mut Report) {
-    let mut lab = Lab::formatted(rig, "bad newest snapshot");
+    let mut test = CrashTest::formatted(rig, "bad newest snapshot");
     let mut next = 0;
     for _ in 0..2 {
-        let mut member = lab.start().await;
+        let mut member = test.start().await;
         for _ in 0..2 {
             member.agree(rig.history.slice(next..next + 10)).await;
             member.cut().await.unwrap();
             next += 10;
         }
         member.stop();
-        let newest = list(&lab.snapshots_directory()).unwrap().remove(0);
+        let newest = list(&test.snapshots_directory()).unwrap().remove(0);
         let mut bytes = fs::read(&newest.path).unwrap();
         bytes[100] ^= 1;
         fs::write(&newest.path, bytes).unwrap();
-        fs::write(lab.snapshots_directory().join("cut.tmp"), b"half").unwrap();
+        fs::write(test.snapshots_directory().join("cut.tmp"), b"half").unwrap();
     }
-    let good = lab.promises.lock().unwrap().snapshots[0][1];
-    lab.promises.lock().unwrap().snapshots = vec![vec![good]];
-    lab.watch();
-    lab.start().await.stop();
-    lab.finish(report).await;
+    let good = test.expected.lock().unwrap().snapshots[0][1];
+    test.expected.lock().unwrap().snapshots = vec![vec![good]];
+    test.watch();
+    test.start().await.stop();
+    test.finish(report).await;
 }
 
 /// The log is full, so the start takes a snapshot and purges the log before Raft would run.
 async fn full_log(rig: &Rig, report: &mut Report) {
-    let mut lab = Lab::formatted(rig, "full log");
-    let mut member = lab.start().await;
+    let mut test = CrashTest::formatted(rig, "full log");
+    let mut member = test.start().await;
     let mut next = 0;
     while !member.disk.log.disk().unwrap().is_high() {
         member.agree(rig.history.slice(next..next + 1)).await;
         next += 1;
     }
     member.stop();
-    let twin = Lab::with(rig, "", &Tree::of(lab.root()), Promises::of(Life::Member));
+    let twin = CrashTest::with(
+        rig,
+        "",
+        &Tree::of(test.root()),
+        Expected::of(VolumeState::Member),
+    );
     let cut = twin.start().await;
     let cut_to = cut.disk.store.snapshots().positions();
     assert_eq!(cut_to.len(), 1);
     cut.stop();
-    lab.promises.lock().unwrap().snapshots.push(cut_to);
-    lab.watch();
-    let member = lab.start().await;
+    test.expected.lock().unwrap().snapshots.push(cut_to);
+    test.watch();
+    let member = test.start().await;
     assert!(!member.disk.log.disk().unwrap().is_high());
     member.stop();
-    lab.finish(report).await;
+    test.finish(report).await;
 }
 
 async fn removal(rig: &Rig, report: &mut Report) {
-    let mut lab = Lab::formatted(rig, "removal");
-    let mut member = lab.start().await;
+    let mut test = CrashTest::formatted(rig, "removal");
+    let mut member = test.start().await;
     member.agree(rig.history.slice(0..5)).await;
-    lab.promises.lock().unwrap().lives = vec![Life::Member, Life::Removed];
-    lab.watch();
+    test.expected.lock().unwrap().volume_states = vec![VolumeState::Member, VolumeState::Removed];
+    test.watch();
     member.disk.home.mark_removed().unwrap();
-    lab.promises.lock().unwrap().lives = vec![Life::Removed];
+    test.expected.lock().unwrap().volume_states = vec![VolumeState::Removed];
     member.stop();
-    lab.finish(report).await;
+    test.finish(report).await;
 }
 
 async fn earlier_version(rig: &Rig, report: &mut Report) {
-    let mut lab = Lab::formatted(rig, "earlier version");
-    let mut member = lab.start().await;
+    let mut test = CrashTest::formatted(rig, "earlier version");
+    let mut member = test.start().await;
     member.agree(rig.history.slice(0..20)).await;
     member.stop();
-    lab.leave_an_image();
-    lab.watch();
-    lab.start().await.stop();
-    lab.finish(report).await;
+    test.leave_an_image();
+    test.watch();
+    test.start().await.stop();
+    test.finish(report).await;
 }

@@ -117,7 +117,7 @@ impl Content {
 
 /// A kind of crash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum End {
+pub enum CrashKind {
     /// The process is killed. The kernel's memory survives.
     Kill,
     /// The power fails. Names and bytes that were not fsynced change as the two fields say.
@@ -142,8 +142,8 @@ pub enum Bytes {
     Zeroed,
 }
 
-pub const ENDS: [End; 8] = [
-    End::Kill,
+pub const CRASH_KINDS: [CrashKind; 8] = [
+    CrashKind::Kill,
     power_cut(Names::Lost, Bytes::Kept),
     power_cut(Names::Lost, Bytes::Lost),
     power_cut(Names::Lost, Bytes::Zeroed),
@@ -153,8 +153,8 @@ pub const ENDS: [End; 8] = [
     power_cut(Names::Newest, Bytes::Lost),
 ];
 
-const fn power_cut(names: Names, bytes: Bytes) -> End {
-    End::PowerCut { names, bytes }
+const fn power_cut(names: Names, bytes: Bytes) -> CrashKind {
+    CrashKind::PowerCut { names, bytes }
 }
 
 /// What the disk holds, and the part that cannot be lost.
@@ -191,9 +191,9 @@ impl ModelDisk {
 
     /// Reads a volume that was written from what a crash left. After a kill, what was not durable before still is
     /// not.
-    pub fn of_left(root: &Path, left: &Left) -> ModelDisk {
+    pub fn after_crash(root: &Path, crashed: &CrashedVolume) -> ModelDisk {
         let mut disk = ModelDisk::of(root);
-        if let Some(was) = &left.unsynced {
+        if let Some(was) = &crashed.unsynced {
             let mut inodes = HashMap::new();
             was.now.compare_names(
                 was.now.root,
@@ -272,13 +272,15 @@ impl ModelDisk {
     }
 
     /// Returns what a crash of this kind would leave now.
-    pub fn at(&self, end: End) -> Left {
-        match end {
-            End::Kill => Left {
+    pub fn at(&self, kind: CrashKind) -> CrashedVolume {
+        match kind {
+            CrashKind::Kill => CrashedVolume {
                 tree: self.state.tree(Names::Kept, Bytes::Kept),
                 unsynced: Some(Arc::new(self.state.clone())),
             },
-            End::PowerCut { names, bytes } => Left::durable(self.state.tree(names, bytes)),
+            CrashKind::PowerCut { names, bytes } => {
+                CrashedVolume::durable(self.state.tree(names, bytes))
+            }
         }
     }
 }
@@ -340,16 +342,16 @@ impl State {
 
 /// A volume as a crash leaves it.
 #[derive(Clone)]
-pub struct Left {
+pub struct CrashedVolume {
     tree: Tree,
     /// The state at a kill, from which a later power loss can still take what was not fsynced.
     unsynced: Option<Arc<State>>,
 }
 
-impl Left {
-    pub fn durable(tree: Tree) -> Left {
+impl CrashedVolume {
+    pub fn durable(tree: Tree) -> CrashedVolume {
         let unsynced = None;
-        Left { tree, unsynced }
+        CrashedVolume { tree, unsynced }
     }
 
     pub fn tree(&self) -> &Tree {
@@ -357,7 +359,7 @@ impl Left {
     }
 
     /// Returns an id that is equal for two volumes if their content and their unsynced part are equal.
-    pub fn id(&self) -> LeftId {
+    pub fn id(&self) -> ContentId {
         let now = self.tree.id();
         let Some(state) = &self.unsynced else {
             return now;
@@ -384,15 +386,15 @@ impl Left {
 #[derive(Clone, Default)]
 pub struct Tree(BTreeMap<PathBuf, Option<Blob>>);
 
-pub type LeftId = blake3::Hash;
+pub type ContentId = blake3::Hash;
 
 impl Tree {
     pub fn of(root: &Path) -> Tree {
-        ModelDisk::of(root).at(End::Kill).tree
+        ModelDisk::of(root).at(CrashKind::Kill).tree
     }
 
     /// Returns an id that is equal for the same names and bytes.
-    pub fn id(&self) -> LeftId {
+    pub fn id(&self) -> ContentId {
         let mut hasher = blake3::Hasher::new();
         for (path, blob) in &self.0 {
             hasher.update(path.as_os_str().as_encoded_bytes());

@@ -6,7 +6,7 @@ use openraft::storage::{RaftLogReader, RaftLogStorage};
 use storage::start::StartError;
 use storage::types::Vote;
 
-use crate::scene::{self, End, Files, Kind, Scene, TERM};
+use crate::fixture::{self, End, Files, Fixture, Kind, TERM};
 use crate::tally::Tally;
 
 /// How a start ends, according to the start table.
@@ -40,8 +40,8 @@ enum Outcome {
 }
 
 /// Opens the files and records the outcome.
-pub async fn run(tally: &mut Tally, scene: &Scene, files: &Files, expected: Row, what: &str) {
-    let outcome = open(scene.kind, files).await;
+pub async fn run(tally: &mut Tally, fixture: &Fixture, files: &Files, expected: Row, what: &str) {
+    let outcome = open(fixture.kind, files).await;
     let (row, is_right) = match (&outcome, expected) {
         (
             Outcome::Starts { base, end, is },
@@ -50,7 +50,7 @@ pub async fn run(tally: &mut Tally, scene: &Scene, files: &Files, expected: Row,
                 end: to,
             },
         ) => {
-            let should = to.map(|to| &scene.ends[&to]);
+            let should = to.map(|to| &fixture.ends[&to]);
             (
                 "starts",
                 (*base, *end) == (from, to) && is.as_ref() == should,
@@ -65,7 +65,7 @@ pub async fn run(tally: &mut Tally, scene: &Scene, files: &Files, expected: Row,
     };
     let wrong = format!(
         "{:?}, {what}: {outcome:?}, expected {expected:?}",
-        scene.kind
+        fixture.kind
     );
     // A member that starts must hold what it held before.
     let is_silent = row == "starts" && !is_right;
@@ -73,8 +73,8 @@ pub async fn run(tally: &mut Tally, scene: &Scene, files: &Files, expected: Row,
 }
 
 async fn open(kind: Kind, files: &Files) -> Outcome {
-    let root = scene::written(files);
-    let mut member = match scene::open(root.path()).await {
+    let root = fixture::written(files);
+    let mut member = match fixture::open(root.path()).await {
         Ok(Some(member)) => member,
         Ok(None) => return Outcome::Blank,
         Err(StartError::Damaged(reason)) => return Outcome::Damaged(reason),
@@ -109,8 +109,8 @@ async fn open(kind: Kind, files: &Files) -> Outcome {
 }
 
 /// Returns the expected outcome for an undamaged volume.
-pub fn untouched(scene: &Scene) -> Row {
-    crate::snapshots::row(scene.kind, crate::snapshots::Fates::default())
+pub fn untouched(fixture: &Fixture) -> Row {
+    crate::snapshots::row(fixture.kind, crate::snapshots::FileStates::default())
 }
 
 pub fn name(parts: &[&dyn Debug]) -> String {

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::scene::{Files, Scene};
+use crate::fixture::{Files, Fixture};
 
 const PAGE_BYTES: usize = 4096;
 
@@ -32,7 +32,7 @@ impl Damage {
         self,
         path: &Path,
         files: &mut Files,
-        scene: &Scene,
+        fixture: &Fixture,
         rng: &mut fastrand::Rng,
     ) -> bool {
         let Some(bytes) = files.get_mut(path) else {
@@ -41,7 +41,7 @@ impl Damage {
         let before = bytes.clone();
         match self {
             Damage::Gone => return files.remove(path).is_some(),
-            Damage::Foreign => bytes.clone_from(&scene.foreign[path]),
+            Damage::Foreign => bytes.clone_from(&fixture.foreign[path]),
             Damage::Flip => bytes[rng.usize(0..before.len())] ^= 1 << rng.u32(0..8),
             Damage::Truncated => bytes.truncate(rng.usize(0..before.len())),
             Damage::Appended => bytes.extend((0..rng.usize(1..6_000)).map(|_| rng.u8(..))),

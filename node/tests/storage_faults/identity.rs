@@ -2,33 +2,33 @@
 
 use crate::case::{self, Row, name};
 use crate::damage::{DAMAGES, Damage};
-use crate::scene::{HOME, Kind, Scene, current_path, identity_path};
+use crate::fixture::{Fixture, HOME, Kind, current_path, identity_path};
 use crate::tally::Tally;
 
-pub async fn trials(scenes: &[Scene], rng: &mut fastrand::Rng) -> Tally {
+pub async fn trials(fixtures: &[Fixture], rng: &mut fastrand::Rng) -> Tally {
     let mut tally = Tally::default();
-    for scene in scenes {
+    for fixture in fixtures {
         let what = "untouched";
         case::run(
             &mut tally,
-            scene,
-            &scene.files,
-            case::untouched(scene),
+            fixture,
+            &fixture.files,
+            case::untouched(fixture),
             what,
         )
         .await;
         for damage in DAMAGES.into_iter().flat_map(|damage| [damage; 8]) {
-            stamp(&mut tally, scene, damage, rng).await;
-            current(&mut tally, scene, damage, rng).await;
+            stamp(&mut tally, fixture, damage, rng).await;
+            current(&mut tally, fixture, damage, rng).await;
         }
-        directories(&mut tally, scene).await;
+        directories(&mut tally, fixture).await;
     }
     tally
 }
 
-async fn stamp(tally: &mut Tally, scene: &Scene, damage: Damage, rng: &mut fastrand::Rng) {
-    let mut files = scene.files.clone();
-    if !damage.hit(&identity_path(), &mut files, scene, rng) {
+async fn stamp(tally: &mut Tally, fixture: &Fixture, damage: Damage, rng: &mut fastrand::Rng) {
+    let mut files = fixture.files.clone();
+    if !damage.hit(&identity_path(), &mut files, fixture, rng) {
         return;
     }
     let expected = match damage {
@@ -37,12 +37,12 @@ async fn stamp(tally: &mut Tally, scene: &Scene, damage: Damage, rng: &mut fastr
         _ => Row::Damaged("the identity file"),
     };
     let what = name(&[&"identity", &damage]);
-    case::run(tally, scene, &files, expected, &what).await;
+    case::run(tally, fixture, &files, expected, &what).await;
 }
 
-async fn current(tally: &mut Tally, scene: &Scene, damage: Damage, rng: &mut fastrand::Rng) {
-    let mut files = scene.files.clone();
-    if !damage.hit(&current_path(), &mut files, scene, rng) {
+async fn current(tally: &mut Tally, fixture: &Fixture, damage: Damage, rng: &mut fastrand::Rng) {
+    let mut files = fixture.files.clone();
+    if !damage.hit(&current_path(), &mut files, fixture, rng) {
         return;
     }
     let text = files
@@ -50,30 +50,30 @@ async fn current(tally: &mut Tally, scene: &Scene, damage: Damage, rng: &mut fas
         .map(|bytes| std::str::from_utf8(bytes));
     let expected = match text {
         // White space at the end does not change the meaning.
-        Some(Ok(text)) if text.trim_end() == HOME => case::untouched(scene),
+        Some(Ok(text)) if text.trim_end() == HOME => case::untouched(fixture),
         _ => Row::Damaged("CURRENT"),
     };
     let what = name(&[&"CURRENT", &damage, &text]);
-    case::run(tally, scene, &files, expected, &what).await;
+    case::run(tally, fixture, &files, expected, &what).await;
 }
 
 /// Removes whole directories.
-async fn directories(tally: &mut Tally, scene: &Scene) {
+async fn directories(tally: &mut Tally, fixture: &Fixture) {
     let without = |lost: &str| {
-        let mut files = scene.files.clone();
+        let mut files = fixture.files.clone();
         files.retain(|path, _| !path.starts_with(lost));
         files
     };
     let lost_home = Row::Damaged("CURRENT names store-1, which is missing");
-    case::run(tally, scene, &without(HOME), lost_home, "no home").await;
-    case::run(tally, scene, &without(""), Row::Blank, "an empty volume").await;
+    case::run(tally, fixture, &without(HOME), lost_home, "no home").await;
+    case::run(tally, fixture, &without(""), Row::Blank, "an empty volume").await;
     let no_log = Row::Damaged("missing");
-    case::run(tally, scene, &without("store-1/log"), no_log, "no log").await;
-    if scene.kind == Kind::Fresh {
-        let mut files = scene.files.clone();
-        let path = crate::scene::snapshot_path(crate::scene::NEWEST);
+    case::run(tally, fixture, &without("store-1/log"), no_log, "no log").await;
+    if fixture.kind == Kind::Fresh {
+        let mut files = fixture.files.clone();
+        let path = crate::fixture::snapshot_path(crate::fixture::NEWEST);
         files.insert(path, b"anything".to_vec());
         let row = Row::Damaged("there is a snapshot but no log");
-        case::run(tally, scene, &files, row, "a snapshot without a log").await;
+        case::run(tally, fixture, &files, row, "a snapshot without a log").await;
     }
 }

@@ -12,25 +12,25 @@ mod volume;
 
 mod case;
 mod damage;
+mod fixture;
 mod identity;
 mod running;
-mod scene;
 mod snapshots;
 
-use scene::{KINDS, Scene};
+use fixture::{Fixture, KINDS};
 use tally::Tally;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_damage_to_storage_is_detected_and_handled_as_the_start_table_says() {
     let seed = trials::seed("--test storage_faults");
     let mut rng = fastrand::Rng::with_seed(seed);
-    let scenes = futures::future::join_all(KINDS.map(Scene::new)).await;
+    let fixtures = futures::future::join_all(KINDS.map(Fixture::new)).await;
     let mut tally = Tally::default();
     // Every kind of case belongs in this list, so that one line sums up all of them.
     let kinds = [
-        ("snapshots", snapshots::trials(&scenes, &mut rng).await),
-        ("identity", identity::trials(&scenes, &mut rng).await),
-        ("running", running::trials(&scenes, &mut rng).await),
+        ("snapshots", snapshots::trials(&fixtures, &mut rng).await),
+        ("identity", identity::trials(&fixtures, &mut rng).await),
+        ("running", running::trials(&fixtures, &mut rng).await),
     ];
     for (kind, of_kind) in kinds {
         println!("{kind}: trials={} {:?}", of_kind.trials, of_kind.rows);

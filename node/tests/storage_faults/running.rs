@@ -15,45 +15,45 @@ use tempfile::TempDir;
 use crate::case::{self, Row, name};
 use crate::damage::{DAMAGES, Damage};
 use crate::faults::scratch;
-use crate::scene::{
-    self, END, Files, Kind, LATER, SENT, SENT_END, Scene, TERM, grow, identity, identity_path,
+use crate::fixture::{
+    self, END, Files, Fixture, Kind, LATER, SENT, SENT_END, TERM, grow, identity, identity_path,
     leader, snapshot_path,
 };
-use crate::snapshots::{Fates, Snapshot, kept, row};
+use crate::snapshots::{FileStates, Snapshot, kept, row};
 use crate::tally::Tally;
 use crate::volume::Opened;
 
 const CHUNK_BYTES: usize = 5_000;
 
-pub async fn trials(scenes: &[Scene], rng: &mut fastrand::Rng) -> Tally {
+pub async fn trials(fixtures: &[Fixture], rng: &mut fastrand::Rng) -> Tally {
     let mut tally = Tally::default();
-    let of_kind = |kind| scenes.iter().find(|scene| scene.kind == kind);
+    let of_kind = |kind| fixtures.iter().find(|fixture| fixture.kind == kind);
     let lagging = of_kind(Kind::PurgedBehindOlder).expect("all kinds are there");
-    for scene in scenes {
-        match scene.kind {
+    for fixture in fixtures {
+        match fixture.kind {
             Kind::TwoSnapshots | Kind::PurgedBehindOlder | Kind::PurgedBehindNewest => {
                 for damage in DAMAGES.into_iter().flat_map(|damage| [damage; 4]) {
-                    kept_ones(&mut tally, scene, damage, rng).await;
+                    kept_ones(&mut tally, fixture, damage, rng).await;
                 }
             }
-            // This scene knows the states of a follower before and after the install of a leader's snapshot.
+            // This fixture knows the states of a follower before and after the install of a leader's snapshot.
             Kind::Installing => {
                 for _ in 0..20 {
-                    sent(&mut tally, (lagging, scene), rng).await;
-                    arriving(&mut tally, (lagging, scene), rng).await;
-                    arrived(&mut tally, (lagging, scene), rng).await;
+                    sent(&mut tally, (lagging, fixture), rng).await;
+                    arriving(&mut tally, (lagging, fixture), rng).await;
+                    arrived(&mut tally, (lagging, fixture), rng).await;
                 }
             }
             _ => {}
         }
-        stamp(&mut tally, scene).await;
+        stamp(&mut tally, fixture).await;
     }
     tally
 }
 
 async fn running(files: &Files) -> (TempDir, Opened<SystemDisk>) {
-    let root = scene::written(files);
-    let mut member = scene::open(root.path()).await.unwrap().unwrap();
+    let root = fixture::written(files);
+    let mut member = fixture::open(root.path()).await.unwrap().unwrap();
     assert!(member.replay().await);
     (root, member)
 }
@@ -62,13 +62,19 @@ async fn running(files: &Files) -> (TempDir, Opened<SystemDisk>) {
 fn ended(root: &TempDir, member: Opened<SystemDisk>) -> Files {
     member.log.close();
     drop(member);
-    scene::read(root.path())
+    fixture::read(root.path())
 }
 
 /// Damages the file in place, because the member may have it open.
-fn hit(damage: Damage, root: &Path, path: &Path, scene: &Scene, rng: &mut fastrand::Rng) -> bool {
-    let mut files = scene::read(root);
-    let is_hit = damage.hit(path, &mut files, scene, rng);
+fn hit(
+    damage: Damage,
+    root: &Path,
+    path: &Path,
+    fixture: &Fixture,
+    rng: &mut fastrand::Rng,
+) -> bool {
+    let mut files = fixture::read(root);
+    let is_hit = damage.hit(path, &mut files, fixture, rng);
     match files.get(path) {
         Some(bytes) => fs::write(root.join(path), bytes).unwrap(),
         None if is_hit => fs::remove_file(root.join(path)).unwrap(),
@@ -79,30 +85,30 @@ fn hit(damage: Damage, root: &Path, path: &Path, scene: &Scene, rng: &mut fastra
 
 /// Damages snapshots that a running member keeps. The member works on, with or without another snapshot, and
 /// starts again.
-async fn kept_ones(tally: &mut Tally, scene: &Scene, damage: Damage, rng: &mut fastrand::Rng) {
-    let [newest, older] = kept(scene.kind).map(|index| snapshot_path(index.unwrap()));
+async fn kept_ones(tally: &mut Tally, fixture: &Fixture, damage: Damage, rng: &mut fastrand::Rng) {
+    let [newest, older] = kept(fixture.kind).map(|index| snapshot_path(index.unwrap()));
     for hits in [[true, false], [false, true], [true, true]] {
         for cuts in [false, true] {
-            let (root, mut member) = running(&scene.files).await;
-            let mut fate = |is_hit: bool, path: &PathBuf| match is_hit
-                && hit(damage, root.path(), path, scene, rng)
+            let (root, mut member) = running(&fixture.files).await;
+            let mut state = |is_hit: bool, path: &PathBuf| match is_hit
+                && hit(damage, root.path(), path, fixture, rng)
             {
                 true if damage == Damage::Gone => Snapshot::Gone,
                 true => Snapshot::Bad,
                 false => Snapshot::Whole,
             };
-            let random_faults = Fates {
-                newest: fate(hits[0], &newest),
-                older: fate(hits[1], &older),
-                ..Fates::default()
+            let states = FileStates {
+                newest: state(hits[0], &newest),
+                older: state(hits[1], &older),
+                ..FileStates::default()
             };
-            if cuts && random_faults.newest == Snapshot::Bad {
+            if cuts && states.newest == Snapshot::Bad {
                 // The cut would read payloads from the damaged snapshot, and end the process. The next start would then
                 // be the same as in the test without a cut.
                 continue;
             }
             grow(&mut member, END + 1..=LATER).await;
-            let mut expected = row(scene.kind, random_faults);
+            let mut expected = row(fixture.kind, states);
             if let Row::Starts { end, .. } = &mut expected {
                 *end = Some(LATER);
             }
@@ -116,8 +122,8 @@ async fn kept_ones(tally: &mut Tally, scene: &Scene, damage: Damage, rng: &mut f
                 };
             }
             let files = ended(&root, member);
-            let what = name(&[&"running", &damage, &random_faults, &cuts]);
-            case::run(tally, scene, &files, expected, &what).await;
+            let what = name(&[&"running", &damage, &states, &cuts]);
+            case::run(tally, fixture, &files, expected, &what).await;
         }
     }
 }
@@ -152,14 +158,14 @@ async fn install(member: &Opened<SystemDisk>, arrived: SnapshotHandle) -> io::Re
 }
 
 /// Records whether a bad snapshot was rejected before it changed anything.
-fn refused(tally: &mut Tally, is_refused: bool, what: &str) {
-    let wrong = (!is_refused).then(|| format!("{what} was taken"));
-    tally.note("refused", !is_refused, wrong);
+fn rejected(tally: &mut Tally, is_rejected: bool, what: &str) {
+    let wrong = (!is_rejected).then(|| format!("{what} was taken"));
+    tally.note("rejected", !is_rejected, wrong);
 }
 
 /// Returns the expected outcome if no snapshot was installed.
 fn unmoved() -> Row {
-    row(Kind::PurgedBehindOlder, Fates::default())
+    row(Kind::PurgedBehindOlder, FileStates::default())
 }
 
 fn installed(index: u64) -> Row {
@@ -171,18 +177,22 @@ fn installed(index: u64) -> Row {
 
 /// Damages the leader's snapshot on its disk before it is sent. The follower must reject it, and accept the leader's
 /// next snapshot.
-async fn sent(tally: &mut Tally, (lagging, scene): (&Scene, &Scene), rng: &mut fastrand::Rng) {
+async fn sent(
+    tally: &mut Tally,
+    (lagging, fixture): (&Fixture, &Fixture),
+    rng: &mut fastrand::Rng,
+) {
     let (root, member) = running(&lagging.files).await;
     let leaders = scratch();
     let mut leader = leader(leaders.path(), &identity()).await;
     let bad = leader.store.snapshots().newest().unwrap();
     let damage = [Damage::Flip, Damage::ZeroedPage, Damage::Truncated][rng.usize(0..3)];
-    hit(damage, leaders.path(), &snapshot_path(SENT), scene, rng);
+    hit(damage, leaders.path(), &snapshot_path(SENT), fixture, rng);
     let is_taken = receive(&bad, &member).is_ok();
     let files = ended(&root, member);
     let what = name(&[&"sent", &damage, &is_taken]);
-    case::run(tally, scene, &files, unmoved(), &what).await;
-    refused(tally, !is_taken, &what);
+    case::run(tally, fixture, &files, unmoved(), &what).await;
+    rejected(tally, !is_taken, &what);
 
     grow(&mut leader, SENT + 1..=SENT_END).await;
     leader.cut().await.unwrap();
@@ -190,16 +200,20 @@ async fn sent(tally: &mut Tally, (lagging, scene): (&Scene, &Scene), rng: &mut f
     let (root, member) = running(&files).await;
     let arrived = receive(&good, &member).unwrap();
     install(&member, arrived).await.unwrap();
-    let mut scene = scene.clone();
-    scene
+    let mut fixture = fixture.clone();
+    fixture
         .ends
         .insert(SENT_END, (good.header.state_hash, good.id.clone()));
     let files = ended(&root, member);
-    case::run(tally, &scene, &files, installed(SENT_END), "sent again").await;
+    case::run(tally, &fixture, &files, installed(SENT_END), "sent again").await;
 }
 
 /// Damages a snapshot that has partly arrived, while the follower is down.
-async fn arriving(tally: &mut Tally, (lagging, scene): (&Scene, &Scene), rng: &mut fastrand::Rng) {
+async fn arriving(
+    tally: &mut Tally,
+    (lagging, fixture): (&Fixture, &Fixture),
+    rng: &mut fastrand::Rng,
+) {
     let (root, member) = running(&lagging.files).await;
     let leaders = scratch();
     let leader = leader(leaders.path(), &identity()).await;
@@ -215,9 +229,9 @@ async fn arriving(tally: &mut Tally, (lagging, scene): (&Scene, &Scene), rng: &m
         Damage::Gone,
     ];
     let damage = damages[rng.usize(0..damages.len())];
-    damage.hit(&half, &mut files, scene, rng);
+    damage.hit(&half, &mut files, fixture, rng);
     let what = name(&[&"arriving", &damage]);
-    case::run(tally, scene, &files, unmoved(), &what).await;
+    case::run(tally, fixture, &files, unmoved(), &what).await;
 
     let (root, member) = running(&files).await;
     // Data that differs from the leader's is only detected at the end of the transfer, which is then repeated.
@@ -225,11 +239,15 @@ async fn arriving(tally: &mut Tally, (lagging, scene): (&Scene, &Scene), rng: &m
     let arrived = arrived.expect("a good transfer is taken");
     install(&member, arrived).await.unwrap();
     let files = ended(&root, member);
-    case::run(tally, scene, &files, installed(SENT), &what).await;
+    case::run(tally, fixture, &files, installed(SENT), &what).await;
 }
 
 /// Damages a snapshot that has arrived and was verified, before it is installed.
-async fn arrived(tally: &mut Tally, (lagging, scene): (&Scene, &Scene), rng: &mut fastrand::Rng) {
+async fn arrived(
+    tally: &mut Tally,
+    (lagging, fixture): (&Fixture, &Fixture),
+    rng: &mut fastrand::Rng,
+) {
     let (root, member) = running(&lagging.files).await;
     let leaders = scratch();
     let leader = leader(leaders.path(), &identity()).await;
@@ -237,20 +255,20 @@ async fn arrived(tally: &mut Tally, (lagging, scene): (&Scene, &Scene), rng: &mu
     let arrived = receive(&sent, &member).unwrap();
     let path = PathBuf::from("store-1/snapshots/arrived-0.tmp");
     let damage = [Damage::Flip, Damage::ZeroedPage, Damage::Truncated][rng.usize(0..3)];
-    assert!(hit(damage, root.path(), &path, scene, rng));
+    assert!(hit(damage, root.path(), &path, fixture, rng));
     let what = name(&[&"arrived", &damage]);
     let is_installed = install(&member, arrived).await.is_ok();
     let files = ended(&root, member);
-    case::run(tally, scene, &files, unmoved(), &what).await;
-    refused(tally, !is_installed, &what);
+    case::run(tally, fixture, &files, unmoved(), &what).await;
+    rejected(tally, !is_installed, &what);
 }
 
 /// Empties the identity file of a running member. The member's next change of its stamp writes the file anew.
 /// Without such a change the next start finds the damage.
-async fn stamp(tally: &mut Tally, scene: &Scene) {
+async fn stamp(tally: &mut Tally, fixture: &Fixture) {
     for is_written in [false, true] {
-        let root = scene::written(&scene.files);
-        let member = scene::open(root.path()).await.unwrap().unwrap();
+        let root = fixture::written(&fixture.files);
+        let member = fixture::open(root.path()).await.unwrap().unwrap();
         fs::write(root.path().join(identity_path()), b"").unwrap();
         if is_written {
             member.home.mark_removed().unwrap();
@@ -260,6 +278,6 @@ async fn stamp(tally: &mut Tally, scene: &Scene) {
             false => Row::Damaged("the identity file"),
         };
         let files = ended(&root, member);
-        case::run(tally, scene, &files, expected, "the stamp is lost").await;
+        case::run(tally, fixture, &files, expected, "the stamp is lost").await;
     }
 }

@@ -2,8 +2,8 @@
 
 use crate::case::{self, Row, name};
 use crate::damage::{DAMAGES, Damage};
-use crate::scene::{
-    END, Files, Kind, NEWEST, OLDER, SENT, SENT_END, Scene, marker_path, snapshot_path,
+use crate::fixture::{
+    END, Files, Fixture, Kind, NEWEST, OLDER, SENT, SENT_END, marker_path, snapshot_path,
 };
 use crate::tally::Tally;
 
@@ -26,24 +26,24 @@ pub enum Marker {
 }
 
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Fates {
+pub struct FileStates {
     pub newest: Snapshot,
     pub older: Snapshot,
     pub marker: Marker,
 }
 
 /// Returns the expected outcome of a start, by what happened to which file. This is the start table once more.
-pub fn row(kind: Kind, random_faults: Fates) -> Row {
+pub fn row(kind: Kind, states: FileStates) -> Row {
     let starts = |base, end| Row::Starts {
         base,
         end: Some(end),
     };
     let none_good = Row::Damaged("no valid snapshot");
-    let Fates {
+    let FileStates {
         newest,
         older,
         marker,
-    } = random_faults;
+    } = states;
     let (has_newest, has_older) = (newest == Snapshot::Whole, older == Snapshot::Whole);
     match kind {
         Kind::Fresh => Row::Starts {
@@ -86,52 +86,52 @@ pub fn kept(kind: Kind) -> [Option<u64>; 2] {
     }
 }
 
-pub async fn trials(scenes: &[Scene], rng: &mut fastrand::Rng) -> Tally {
+pub async fn trials(fixtures: &[Fixture], rng: &mut fastrand::Rng) -> Tally {
     let mut tally = Tally::default();
-    for scene in scenes {
-        files(&mut tally, scene, rng).await;
-        places(&mut tally, scene).await;
-        markers(&mut tally, scene, rng).await;
-        bystanders(&mut tally, scene, rng).await;
+    for fixture in fixtures {
+        files(&mut tally, fixture, rng).await;
+        places(&mut tally, fixture).await;
+        markers(&mut tally, fixture, rng).await;
+        bystanders(&mut tally, fixture, rng).await;
     }
     tally
 }
 
 /// Damages the newest snapshot, the older one, and both.
-async fn files(tally: &mut Tally, scene: &Scene, rng: &mut fastrand::Rng) {
-    let [newest, older] = kept(scene.kind);
+async fn files(tally: &mut Tally, fixture: &Fixture, rng: &mut fastrand::Rng) {
+    let [newest, older] = kept(fixture.kind);
     for hits in [[true, false], [false, true], [true, true]] {
         for damage in DAMAGES.into_iter().flat_map(|damage| [damage; 12]) {
-            let mut files = scene.files.clone();
-            let mut fate = |is_hit: bool, index: Option<u64>| {
+            let mut files = fixture.files.clone();
+            let mut state = |is_hit: bool, index: Option<u64>| {
                 let path = snapshot_path(index.unwrap_or(0));
-                match is_hit && damage.hit(&path, &mut files, scene, rng) {
+                match is_hit && damage.hit(&path, &mut files, fixture, rng) {
                     true if damage == Damage::Gone => Snapshot::Gone,
                     true => Snapshot::Bad,
                     false => Snapshot::Whole,
                 }
             };
-            let random_faults = Fates {
-                newest: fate(hits[0], newest),
-                older: fate(hits[1], older),
+            let states = FileStates {
+                newest: state(hits[0], newest),
+                older: state(hits[1], older),
                 marker: Marker::Whole,
             };
-            if random_faults.newest == Snapshot::Whole && random_faults.older == Snapshot::Whole {
+            if states.newest == Snapshot::Whole && states.older == Snapshot::Whole {
                 continue;
             }
-            let what = name(&[&damage, &random_faults]);
-            case::run(tally, scene, &files, row(scene.kind, random_faults), &what).await;
+            let what = name(&[&damage, &states]);
+            case::run(tally, fixture, &files, row(fixture.kind, states), &what).await;
         }
     }
 }
 
 /// Puts good snapshots under wrong names.
-async fn places(tally: &mut Tally, scene: &Scene) {
-    let [Some(newest), Some(older)] = kept(scene.kind) else {
+async fn places(tally: &mut Tally, fixture: &Fixture) {
+    let [Some(newest), Some(older)] = kept(fixture.kind) else {
         return;
     };
     let (newest, older) = (snapshot_path(newest), snapshot_path(older));
-    let both = |newest, older| Fates {
+    let both = |newest, older| FileStates {
         newest,
         older,
         marker: Marker::Whole,
@@ -141,51 +141,51 @@ async fn places(tally: &mut Tally, scene: &Scene) {
         (&older, &older, both(Snapshot::Bad, Snapshot::Whole)),
         (&newest, &newest, both(Snapshot::Whole, Snapshot::Bad)),
     ];
-    for (as_newest, as_older, random_faults) in rows {
-        let mut files = scene.files.clone();
-        files.insert(newest.clone(), scene.files[as_newest].clone());
-        files.insert(older.clone(), scene.files[as_older].clone());
-        let what = name(&[&"misplaced", &random_faults]);
-        case::run(tally, scene, &files, row(scene.kind, random_faults), &what).await;
+    for (as_newest, as_older, states) in rows {
+        let mut files = fixture.files.clone();
+        files.insert(newest.clone(), fixture.files[as_newest].clone());
+        files.insert(older.clone(), fixture.files[as_older].clone());
+        let what = name(&[&"misplaced", &states]);
+        case::run(tally, fixture, &files, row(fixture.kind, states), &what).await;
     }
 }
 
-async fn markers(tally: &mut Tally, scene: &Scene, rng: &mut fastrand::Rng) {
-    let Some(whole) = scene.files.get(&marker_path()) else {
+async fn markers(tally: &mut Tally, fixture: &Fixture, rng: &mut fastrand::Rng) {
+    let Some(whole) = fixture.files.get(&marker_path()) else {
         return;
     };
     for damage in DAMAGES.into_iter().flat_map(|damage| [damage; 20]) {
         for newest in [Snapshot::Whole, Snapshot::Bad, Snapshot::Gone] {
-            let mut files = scene.files.clone();
-            damage.hit(&marker_path(), &mut files, scene, rng);
+            let mut files = fixture.files.clone();
+            damage.hit(&marker_path(), &mut files, fixture, rng);
             let marker = match files.get(&marker_path()) {
                 Some(bytes) if bytes == whole => continue,
                 None => Marker::Other,
                 Some(bytes) if is_position(bytes) => Marker::Other,
                 Some(_) => Marker::Unreadable,
             };
-            hit_newest(&mut files, scene, newest, rng);
-            let random_faults = Fates {
+            hit_newest(&mut files, fixture, newest, rng);
+            let states = FileStates {
                 newest,
                 older: Snapshot::Whole,
                 marker,
             };
-            let what = name(&[&damage, &random_faults]);
-            case::run(tally, scene, &files, row(scene.kind, random_faults), &what).await;
+            let what = name(&[&damage, &states]);
+            case::run(tally, fixture, &files, row(fixture.kind, states), &what).await;
         }
     }
 }
 
-fn hit_newest(files: &mut Files, scene: &Scene, fate: Snapshot, rng: &mut fastrand::Rng) {
-    let [Some(newest), _] = kept(scene.kind) else {
+fn hit_newest(files: &mut Files, fixture: &Fixture, state: Snapshot, rng: &mut fastrand::Rng) {
+    let [Some(newest), _] = kept(fixture.kind) else {
         return;
     };
-    let damage = match fate {
+    let damage = match state {
         Snapshot::Whole => return,
         Snapshot::Bad => Damage::Flip,
         Snapshot::Gone => Damage::Gone,
     };
-    damage.hit(&snapshot_path(newest), files, scene, rng);
+    damage.hit(&snapshot_path(newest), files, fixture, rng);
 }
 
 /// Whether the marker is two numbers with a dash between them.
@@ -197,7 +197,7 @@ fn is_position(bytes: &[u8]) -> bool {
 }
 
 /// Puts other files beside the snapshots. A start ignores them, whatever they contain.
-async fn bystanders(tally: &mut Tally, scene: &Scene, rng: &mut fastrand::Rng) {
+async fn bystanders(tally: &mut Tally, fixture: &Fixture, rng: &mut fastrand::Rng) {
     let names = [
         "ballast",
         "cut.tmp",
@@ -209,10 +209,10 @@ async fn bystanders(tally: &mut Tally, scene: &Scene, rng: &mut fastrand::Rng) {
         "lost+found",
     ];
     for file in names {
-        let mut files = scene.files.clone();
+        let mut files = fixture.files.clone();
         let path = marker_path().with_file_name(file);
         files.insert(path, (0..rng.usize(0..9_000)).map(|_| rng.u8(..)).collect());
         let what = name(&[&"beside", &file]);
-        case::run(tally, scene, &files, case::untouched(scene), &what).await;
+        case::run(tally, fixture, &files, case::untouched(fixture), &what).await;
     }
 }

@@ -153,7 +153,7 @@ fn take_certificate_and_return_it(world: &mut World) {
     world.edit(|cluster| cluster.spec.tls.secret_name = None);
 }
 
-fn ask_clients_for_certificates(world: &mut World) {
+fn require_client_certificates(world: &mut World) {
     world.secrets = vec!["apps".into()];
     world.edit(|cluster| cluster.spec.tls.client_ca_secret_name = Some("apps".into()));
 }
@@ -507,7 +507,7 @@ pub static CASES: &[Case] = &[
     Case { name: "last authority goes", from: 3, happens: rotate_and_forget },
     Case { name: "certificate of the user's taken", from: 3, happens: take_certificate },
     Case { name: "certificate of the user's returned", from: 3, happens: take_certificate_and_return_it },
-    Case { name: "clients asked for certificates", from: 3, happens: ask_clients_for_certificates },
+    Case { name: "clients asked for certificates", from: 3, happens: require_client_certificates },
     Case { name: "backup scheduled", from: 3, happens: schedule_backup },
     Case { name: "backup by hand", from: 3, happens: back_up_by_hand },
     Case { name: "drill failed", from: 3, happens: fail_restore_test },

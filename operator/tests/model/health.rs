@@ -308,19 +308,19 @@ fn events(world: &mut World) -> String {
 fn events_tell_what_happened_and_warn_only_of_problems() {
     let mut world = World::new();
     world.create(3, VolumePolicy::Retain, VolumePolicy::Retain);
-    let mut told = vec![events(&mut world)];
+    let mut reported = vec![events(&mut world)];
     world.edit(|cluster| cluster.spec.image = Some("taskstore:2".into()));
-    told.push(events(&mut world));
+    reported.push(events(&mut world));
     world.kill_node("n3");
-    told.push(events(&mut world));
+    reported.push(events(&mut world));
     world.kill_node("n2");
-    told.push(events(&mut world));
+    reported.push(events(&mut world));
     ["n2", "n3"].iter().for_each(|it| world.revive_node(it));
-    told.push(events(&mut world));
+    reported.push(events(&mut world));
     world.edit(|cluster| cluster.spec.tls.secret_name = Some("own".into()));
-    told.push(events(&mut world));
+    reported.push(events(&mut world));
     assert_eq!(
-        told,
+        reported,
         [
             "CreateVolume CreatePod Initialize LeaderChanged Serving",
             "OperationStarted SetImage TransferLeader LeaderChanged SetImage OperationEnded",

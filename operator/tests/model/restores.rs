@@ -105,7 +105,7 @@ fn backup(phase: BackupPhase) -> TaskStoreBackup {
     backup
 }
 
-fn ask(
+fn decide(
     restore: &TaskStoreRestore,
     cluster: Option<TaskStoreCluster>,
     backup: Option<TaskStoreBackup>,
@@ -131,20 +131,20 @@ fn words(next: &Next) -> String {
 #[test]
 fn a_restore_waits_for_its_backup_and_resolves_the_source() {
     let restore = from_backup();
-    let missing = ask(&restore, None, None);
+    let missing = decide(&restore, None, None);
     assert_eq!(
         words(&missing),
         "Pending waiting for TaskStoreBackup b to be created"
     );
     assert!(missing.polls && !missing.makes_cluster);
-    let running = ask(&restore, None, Some(backup(BackupPhase::Running)));
+    let running = decide(&restore, None, Some(backup(BackupPhase::Running)));
     assert_eq!(
         words(&running),
         "Pending waiting for TaskStoreBackup b to complete"
     );
-    let failed = ask(&restore, None, Some(backup(BackupPhase::Failed)));
+    let failed = decide(&restore, None, Some(backup(BackupPhase::Failed)));
     assert_eq!(words(&failed), "Failed TaskStoreBackup b failed");
-    let complete = ask(&restore, None, Some(backup(BackupPhase::Completed)));
+    let complete = decide(&restore, None, Some(backup(BackupPhase::Completed)));
     let source = complete.status.source.expect("it is known");
     let expected = BucketSource {
         backup: Some("b".into()),
@@ -157,15 +157,15 @@ fn a_restore_waits_for_its_backup_and_resolves_the_source() {
 fn an_existing_cluster_is_never_touched() {
     let restore = from_bucket();
     let theirs = TaskStoreCluster::new("demo", TaskStoreClusterSpec::default());
-    let rejected = ask(&restore, Some(theirs.clone()), None);
+    let rejected = decide(&restore, Some(theirs.clone()), None);
     assert_eq!(
         words(&rejected),
         "Failed TaskStoreCluster demo already exists"
     );
     assert!(rejected.status.source.is_none(), "nobody begins with it");
-    let recorded = ask(&restore, None, None);
+    let recorded = decide(&restore, None, None);
     let restore = then(restore, recorded);
-    let rejected = ask(&restore, Some(theirs), None);
+    let rejected = decide(&restore, Some(theirs), None);
     assert_eq!(
         words(&rejected),
         "Failed TaskStoreCluster demo already exists"
@@ -173,23 +173,23 @@ fn an_existing_cluster_is_never_touched() {
     let mut of_another = made();
     of_another.metadata.labels = Some([(label::RESTORE_UID.into(), "other".into())].into());
     assert_eq!(
-        ask(&restore, Some(of_another), None).status.phase,
+        decide(&restore, Some(of_another), None).status.phase,
         RestorePhase::Failed
     );
-    assert!(ask(&restore, None, None).makes_cluster);
+    assert!(decide(&restore, None, None).makes_cluster);
 }
 
 #[test]
 fn a_restore_tracks_its_cluster_to_completion() {
     let restore = from_bucket();
-    let recorded = ask(&restore, None, None);
+    let recorded = decide(&restore, None, None);
     let restore = then(restore, recorded);
     let mut cluster = made();
-    let restoring = ask(&restore, Some(cluster.clone()), None);
+    let restoring = decide(&restore, Some(cluster.clone()), None);
     assert_eq!(restoring.status.cluster_uid.as_deref(), Some("c-uid"));
     let restore = then(restore, restoring);
 
-    let gone = ask(&restore, None, None);
+    let gone = decide(&restore, None, None);
     assert_eq!(
         words(&gone),
         "Failed TaskStoreCluster demo was deleted before the restore completed"
@@ -197,7 +197,7 @@ fn a_restore_tracks_its_cluster_to_completion() {
     let mut again = cluster.clone();
     again.metadata.uid = Some("another".into());
     assert_eq!(
-        ask(&restore, Some(again), None).status.phase,
+        decide(&restore, Some(again), None).status.phase,
         RestorePhase::Failed
     );
 
@@ -208,7 +208,7 @@ fn a_restore_tracks_its_cluster_to_completion() {
         Reason::Restoring,
     );
     assert_eq!(
-        words(&ask(&restore, Some(cluster.clone()), None)),
+        words(&decide(&restore, Some(cluster.clone()), None)),
         "Restoring words"
     );
     let mut rejected = cluster.clone();
@@ -218,11 +218,14 @@ fn a_restore_tracks_its_cluster_to_completion() {
         State::True,
         Reason::RestoreRefused,
     );
-    assert_eq!(words(&ask(&restore, Some(rejected), None)), "Failed words");
+    assert_eq!(
+        words(&decide(&restore, Some(rejected), None)),
+        "Failed words"
+    );
 
     fill(&mut cluster);
     assert_eq!(
-        words(&ask(&restore, Some(cluster.clone()), None)),
+        words(&decide(&restore, Some(cluster.clone()), None)),
         "Starting words"
     );
     says(
@@ -231,12 +234,12 @@ fn a_restore_tracks_its_cluster_to_completion() {
         State::True,
         Reason::Serving,
     );
-    let done = ask(&restore, Some(cluster.clone()), None);
+    let done = decide(&restore, Some(cluster.clone()), None);
     assert_eq!(words(&done), "Completed ");
     assert!(done.status.completed_at.is_some() && done.status.restored.is_some());
     let restore = then(restore, done.clone());
     assert_eq!(
-        ask(&restore, None, None),
+        decide(&restore, None, None),
         done,
         "final whatever comes later"
     );
@@ -246,7 +249,7 @@ fn a_restore_tracks_its_cluster_to_completion() {
 fn an_in_place_restore_only_resolves_its_source() {
     let mut restore = from_backup();
     restore.spec.cluster.spec = None;
-    let nothing = ask(&restore, Some(made()), None);
+    let nothing = decide(&restore, Some(made()), None);
     assert_eq!(
         nothing.status.phase,
         RestorePhase::Failed,
@@ -255,33 +258,36 @@ fn an_in_place_restore_only_resolves_its_source() {
     let identity = json!({"identity": {"clusterId": "c-uid", "incarnation": 1}});
     restore.spec.cluster.in_place = Some(serde_json::from_value(identity).unwrap());
     assert_eq!(
-        words(&ask(&restore, None, None)),
+        words(&decide(&restore, None, None)),
         "Failed TaskStoreCluster demo not found, so it cannot be restored in place"
     );
-    let waiting = ask(&restore, Some(made()), Some(backup(BackupPhase::Running)));
+    let waiting = decide(&restore, Some(made()), Some(backup(BackupPhase::Running)));
     assert_eq!(
         words(&waiting),
         "Pending waiting for TaskStoreBackup b to complete"
     );
-    let given = ask(&restore, Some(made()), Some(backup(BackupPhase::Completed)));
+    let given = decide(&restore, Some(made()), Some(backup(BackupPhase::Completed)));
     assert!(given.status.source.is_some() && !given.makes_cluster && given.polls);
     let mut restore = then(restore, given);
 
     // The phase and message that the cluster has set stay, unless the cluster is paused.
     let status = restore.status.as_mut().unwrap();
     (status.phase, status.message) = (RestorePhase::Restoring, Some("half".into()));
-    assert_eq!(words(&ask(&restore, Some(made()), None)), "Restoring half");
+    assert_eq!(
+        words(&decide(&restore, Some(made()), None)),
+        "Restoring half"
+    );
     let mut paused = made();
     paused.spec.paused = true;
     assert_eq!(
-        words(&ask(&restore, Some(paused), None)),
+        words(&decide(&restore, Some(paused), None)),
         "Restoring waiting until the cluster is unpaused (spec.paused)"
     );
     let mut again = made();
     again.metadata.uid = Some("another".into());
     for cluster in [None, Some(again)] {
         assert_eq!(
-            words(&ask(&restore, cluster, None)),
+            words(&decide(&restore, cluster, None)),
             "Failed TaskStoreCluster demo was deleted before the restore completed"
         );
     }
@@ -293,7 +299,7 @@ fn run(dies_at: Option<(usize, bool)>) -> (TaskStoreRestore, Option<TaskStoreClu
     let (mut restore, mut cluster, mut effects) = (from_backup(), None, 0);
     let mut makes = 0;
     for pass in 0..20 {
-        let next = ask(
+        let next = decide(
             &restore,
             cluster.clone(),
             Some(backup(BackupPhase::Completed)),
@@ -405,7 +411,7 @@ fn a_recreated_split_with_other_namespaces_is_not_reported_as_completed() {
     restored.parent.cluster_id = "old".into();
     restored.namespaces = Some(vec!["a".into()]);
     let phase = |namespaces| {
-        ask(&split(namespaces), Some(cluster.clone()), None)
+        decide(&split(namespaces), Some(cluster.clone()), None)
             .status
             .phase
     };
@@ -432,7 +438,7 @@ fn a_reapplied_restore_shows_what_was_restored() {
         Reason::Serving,
     );
     // The backup itself may have been pruned meanwhile.
-    let shown = ask(&from_backup(), Some(cluster.clone()), None);
+    let shown = decide(&from_backup(), Some(cluster.clone()), None);
     assert_eq!(words(&shown), "Completed ");
     assert!(!shown.makes_cluster && shown.status.restored.is_some());
     assert_eq!(shown.status.completed_at, None, "nobody knows when");
@@ -443,7 +449,7 @@ fn a_reapplied_restore_shows_what_was_restored() {
         State::False,
         Reason::WaitingForLeader,
     );
-    let starting = ask(&from_backup(), Some(cluster.clone()), None);
+    let starting = decide(&from_backup(), Some(cluster.clone()), None);
     assert_eq!(starting.status.phase, RestorePhase::Starting);
     says(
         &mut cluster,
@@ -453,7 +459,7 @@ fn a_reapplied_restore_shows_what_was_restored() {
     );
     let again = then(from_backup(), starting);
     assert_eq!(
-        words(&ask(&again, Some(cluster.clone()), None)),
+        words(&decide(&again, Some(cluster.clone()), None)),
         "Completed "
     );
 
@@ -465,7 +471,7 @@ fn a_reapplied_restore_shows_what_was_restored() {
         restore(json!({"backup": "another"})),
     ] {
         assert_eq!(
-            words(&ask(&other, Some(cluster.clone()), None)),
+            words(&decide(&other, Some(cluster.clone()), None)),
             "Failed TaskStoreCluster demo already exists",
             "other data was asked for"
         );
@@ -477,9 +483,9 @@ fn a_restore_reapplied_midway_continues_with_its_cluster() {
     let cluster = made_before();
     let restore = from_bucket();
     assert_eq!(objects::restore(Some(&restore), &cluster), Restore::Missing);
-    let resolved = ask(&restore, Some(cluster.clone()), None);
+    let resolved = decide(&restore, Some(cluster.clone()), None);
     let restore = then(restore, resolved);
-    let taken = ask(&restore, Some(cluster.clone()), None);
+    let taken = decide(&restore, Some(cluster.clone()), None);
     assert!(!taken.makes_cluster);
     assert_eq!(taken.status.phase, RestorePhase::Restoring);
     let restore = then(restore, taken);
@@ -507,7 +513,10 @@ fn an_in_place_restore_is_left_to_a_cluster_that_uses_its_accepted_spec() {
         None,
         now(),
     ));
-    assert_eq!(words(&ask(&order, Some(cluster.clone()), None)), "Pending ");
+    assert_eq!(
+        words(&decide(&order, Some(cluster.clone()), None)),
+        "Pending "
+    );
 
     // Without a kept spec, no reconcile of the cluster writes to the restore.
     cluster.status = Some(operator::status::invalid(
@@ -516,7 +525,7 @@ fn an_in_place_restore_is_left_to_a_cluster_that_uses_its_accepted_spec() {
         now(),
     ));
     assert_eq!(
-        words(&ask(&order, Some(cluster), None)),
+        words(&decide(&order, Some(cluster), None)),
         "Pending waiting until the cluster's spec is fixed"
     );
 }

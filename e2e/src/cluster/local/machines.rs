@@ -117,7 +117,7 @@ async fn boot(
     command
         .env("STATE", state())
         .env("CGROUP", &cgroup)
-        .env("HOME_FOLDER", home(name))
+        .env("MACHINE_DIR", home(name))
         .envs(environment.iter().copied())
         .env(
             "PATH",

@@ -25,13 +25,13 @@ use storage::snapshot::Position;
 const REQUESTS_MAX: usize = 1_000;
 
 /// Returns a bucket for a process that crashes at request `at`, and a counter of its requests. Later requests fail.
-fn mortal(memory: &Arc<InMemory>, at: usize, fate: Fault) -> (Bucket, Arc<AtomicUsize>) {
+fn mortal(memory: &Arc<InMemory>, at: usize, fault: Fault) -> (Bucket, Arc<AtomicUsize>) {
     let asked = Arc::new(AtomicUsize::new(0));
     let count = asked.clone();
     let store = FaultyStore::new(memory.clone(), move |_, _| {
         match count.fetch_add(1, Ordering::Relaxed) {
             before if before < at => Fault::Fine,
-            this if this == at => fate,
+            this if this == at => fault,
             _ => Fault::Refused,
         }
     });
@@ -48,9 +48,9 @@ async fn outlives_any_death<T>(
     done.map(drop).expect("nothing is in its way");
     let expected = objects(&undisturbed).await;
     for at in 0..REQUESTS_MAX {
-        for fate in [Fault::Refused, Fault::ResponseLost] {
+        for fault in [Fault::Refused, Fault::ResponseLost] {
             let memory = Arc::new(before.fork());
-            let (bucket, asked) = mortal(&memory, at, fate);
+            let (bucket, asked) = mortal(&memory, at, fault);
             let first = work(&bucket).await;
             if asked.load(Ordering::Relaxed) <= at {
                 first.map(drop).expect("nobody died");
@@ -59,8 +59,8 @@ async fn outlives_any_death<T>(
             proven(&memory).await;
             let next = work(&bucket_over(memory.clone())).await;
             next.map(drop)
-                .unwrap_or_else(|error| panic!("after request {at} was {fate:?}: {error}"));
-            assert_eq!(objects(&memory).await, expected, "request {at}: {fate:?}");
+                .unwrap_or_else(|error| panic!("after request {at} was {fault:?}: {error}"));
+            assert_eq!(objects(&memory).await, expected, "request {at}: {fault:?}");
         }
     }
     panic!("it never ends")
@@ -114,9 +114,9 @@ async fn starting_a_chain() {
         for at in 0.. {
             assert!(at < REQUESTS_MAX, "it never ends");
             let mut is_over = false;
-            for fate in [Fault::Refused, Fault::ResponseLost] {
+            for fault in [Fault::Refused, Fault::ResponseLost] {
                 let memory = Arc::new(before.fork());
-                let (bucket, asked) = mortal(&memory, at, fate);
+                let (bucket, asked) = mortal(&memory, at, fault);
                 let first = begin(&bucket).await;
                 is_over = asked.load(Ordering::Relaxed) <= at;
                 assert!(!is_over || first.is_ok(), "{first:?}");
@@ -125,7 +125,7 @@ async fn starting_a_chain() {
                 assert_eq!(
                     (found.end, found.gap_ms),
                     (whole.end, whole.gap_ms),
-                    "after request {at} was {fate:?}"
+                    "after request {at} was {fault:?}"
                 );
                 let mut found = found.end;
                 assert_eq!(proven(&memory).await.len(), 1);
@@ -193,9 +193,9 @@ async fn reserving_an_incarnation() {
 async fn writing_a_backup() {
     let (cut, reporter) = (cut("one", 3), ProgressReporter::default());
     for at in 0..REQUESTS_MAX {
-        for fate in [Fault::Refused, Fault::ResponseLost] {
+        for fault in [Fault::Refused, Fault::ResponseLost] {
             let memory = Arc::new(InMemory::new());
-            let (bucket, asked) = mortal(&memory, at, fate);
+            let (bucket, asked) = mortal(&memory, at, fault);
             let first = write(&ours(&bucket), &cut.handle, &order("b-1"), &reporter).await;
             if asked.load(Ordering::Relaxed) <= at {
                 first.expect("nobody died");
@@ -207,7 +207,7 @@ async fn writing_a_backup() {
             let next = write(&ours(&sound), &cut.handle, &order("b-1"), &reporter).await;
             let manifest = next.expect("nothing is in its way");
             assert!(listed.iter().all(|listed| *listed == manifest));
-            assert_eq!(proven(&memory).await, [manifest], "request {at}: {fate:?}");
+            assert_eq!(proven(&memory).await, [manifest], "request {at}: {fault:?}");
         }
     }
     panic!("it never ends")

@@ -31,7 +31,7 @@ const FLIPS: usize = 50;
 const CUTS: usize = 20;
 
 /// One change to one object.
-struct Harm {
+struct Corruption {
     what: String,
     object: Path,
     /// `None` means that the object is removed.
@@ -39,14 +39,18 @@ struct Harm {
 }
 
 /// Returns the changes to try on one object. Bytes are flipped and cut at random places and at both ends.
-fn harms(rng: &mut fastrand::Rng, object: &Path, others: &BTreeMap<Path, Bytes>) -> Vec<Harm> {
+fn corruptions(
+    rng: &mut fastrand::Rng,
+    object: &Path,
+    others: &BTreeMap<Path, Bytes>,
+) -> Vec<Corruption> {
     let content = &others[object];
-    let harm = |what: String, content: Option<Bytes>| Harm {
+    let corruption = |what: String, content: Option<Bytes>| Corruption {
         what,
         object: object.clone(),
         content,
     };
-    let mut harms = vec![harm("removed".into(), None)];
+    let mut corruptions = vec![corruption("removed".into(), None)];
     for n in 0..FLIPS {
         let at = match n {
             0 => 0,
@@ -55,7 +59,7 @@ fn harms(rng: &mut fastrand::Rng, object: &Path, others: &BTreeMap<Path, Bytes>)
         };
         let mut bad = content.to_vec();
         bad[at] ^= 1 << rng.u8(..8);
-        harms.push(harm(format!("byte {at} flipped"), Some(bad.into())));
+        corruptions.push(corruption(format!("byte {at} flipped"), Some(bad.into())));
     }
     for n in 0..CUTS {
         let at = match n {
@@ -63,13 +67,17 @@ fn harms(rng: &mut fastrand::Rng, object: &Path, others: &BTreeMap<Path, Bytes>)
             1 => content.len() - 1,
             _ => rng.usize(..content.len()),
         };
-        harms.push(harm(format!("cut at {at}"), Some(content.slice(..at))));
+        corruptions.push(corruption(
+            format!("cut at {at}"),
+            Some(content.slice(..at)),
+        ));
     }
     let longer = [content.clone(), Bytes::from_static(b"\0")].concat();
-    harms.push(harm("longer by a byte".into(), Some(longer.into())));
+    corruptions.push(corruption("longer by a byte".into(), Some(longer.into())));
     let swapped = others.iter().filter(|(_, other)| *other != content);
-    harms.extend(swapped.map(|(from, other)| harm(format!("is {from}"), Some(other.clone()))));
-    harms
+    corruptions
+        .extend(swapped.map(|(from, other)| corruption(format!("is {from}"), Some(other.clone()))));
+    corruptions
 }
 
 /// Ships a log that continues after the newest backup, and returns its last position.
@@ -105,7 +113,7 @@ async fn all_damage_to_a_backup_is_detected_and_named() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_damage_to_an_encrypted_backup_is_detected_and_named() {
-    let (_folder, keys) = keys(&["a"]);
+    let (_directory, keys) = keys(&["a"]);
     damage_all("encrypted backup damage", keys).await;
 }
 
@@ -144,16 +152,16 @@ async fn damage_all(what: &str, keys: Keys) {
     let dir = tempfile::tempdir().expect("a directory");
     let (mut trials, mut silent, mut unnamed) = (0, 0, Vec::new());
     for object in &of_newest {
-        for harm in harms(&mut rng, object, &all) {
+        for corruption in corruptions(&mut rng, object, &all) {
             if rng.usize(..one_in) != 0 {
                 continue;
             }
-            match &harm.content {
+            match &corruption.content {
                 Some(content) => {
                     let payload = PutPayload::from_bytes(content.clone());
-                    store.put(&harm.object, payload).await.expect("put");
+                    store.put(&corruption.object, payload).await.expect("put");
                 }
-                None => store.delete(&harm.object).await.expect("deleted"),
+                None => store.delete(&corruption.object).await.expect("deleted"),
             }
             let (reporter, at) = (ProgressReporter::default(), name("b-3"));
             // Every tenth case downloads the backup, as a restore does.
@@ -176,16 +184,19 @@ async fn damage_all(what: &str, keys: Keys) {
             match read {
                 Ok(_) => {
                     silent += 1;
-                    unnamed.push(format!("silent: {} {}", harm.object, harm.what));
+                    unnamed.push(format!("silent: {} {}", corruption.object, corruption.what));
                 }
                 Err(error) => {
-                    let is_named = error.to_string().contains(harm.object.as_ref());
+                    let is_named = error.to_string().contains(corruption.object.as_ref());
                     let is_damage = matches!(
                         error,
                         Error::Damaged { .. } | Error::Missing { .. } | Error::Newer { .. }
                     ) || matches!(error, Error::Foreign { .. });
                     if !is_named || !is_damage {
-                        unnamed.push(format!("{} {}: {error}", harm.object, harm.what));
+                        unnamed.push(format!(
+                            "{} {}: {error}",
+                            corruption.object, corruption.what
+                        ));
                     }
                 }
             }

@@ -55,7 +55,7 @@ fn is_locked(read: Result<(), Error>, object: &str, key: &str) {
 #[tokio::test]
 async fn the_bucket_reveals_nothing_about_the_content_of_a_backup() {
     let store = Arc::new(InMemory::new());
-    let (_folder, keys) = keys(&["a"]);
+    let (_directory, keys) = keys(&["a"]);
     let bucket = bucket_over(store.clone()).with_keys(keys);
     let cut = cut("salt-that-is-in-every-row", 5);
     let reporter = ProgressReporter::default();
@@ -80,9 +80,9 @@ async fn the_bucket_reveals_nothing_about_the_content_of_a_backup() {
 #[tokio::test]
 async fn a_backup_whose_keys_are_not_mounted_yet_is_retryable() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
-    let (_folder, some) = keys(&["a"]);
+    let (_directory, some) = keys(&["a"]);
     write_as(&bucket.clone().with_keys(some), "b-1", "salt").await;
-    let (_folder, none) = keys(&[]);
+    let (_directory, none) = keys(&[]);
     let read = read_back(&bucket.with_keys(none), "b-1").await;
     assert!(matches!(&read, Err(error) if !error.is_final()), "{read:?}");
 }
@@ -137,7 +137,7 @@ async fn a_new_key_applies_at_once_and_old_backups_stay_readable_with_theirs() {
 #[tokio::test]
 async fn without_keys_backups_can_be_listed_and_deleted_but_not_read() {
     let store = Arc::new(InMemory::new());
-    let (_folder, keys) = keys(&["a"]);
+    let (_directory, keys) = keys(&["a"]);
     let bucket = bucket_over(store.clone()).with_keys(keys);
     write_as(&bucket, "b-1", "one").await;
     write_as(&bucket, "b-2", "two").await;

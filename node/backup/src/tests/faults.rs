@@ -17,9 +17,9 @@ const ORDERS_MAX: usize = 60;
 
 /// Returns a store that fails one request in six, in a way that fits the kind of request.
 pub fn unreliable(memory: &Arc<InMemory>, seed: u64) -> Arc<FaultyStore> {
-    let fate = Mutex::new(random_faults(seed, 6));
+    let fault = Mutex::new(random_faults(seed, 6));
     FaultyStore::new(memory.clone(), move |access, _| {
-        fate.lock().expect("no panic under it")(access)
+        fault.lock().expect("no panic under it")(access)
     })
 }
 

@@ -15,7 +15,7 @@ use crate::log::ship::newest;
 async fn checked(denied: Option<(Access, Fault)>) -> (Result<(), CheckError>, usize) {
     let memory = Arc::new(InMemory::new());
     let store = FaultyStore::new(memory.clone(), move |access, _| match denied {
-        Some((which, fate)) if which == access => fate,
+        Some((which, fault)) if which == access => fault,
         _ => Fault::Fine,
     });
     let checked = check(&ours(&bucket_over(store)), "1").await;
@@ -41,11 +41,11 @@ async fn each_missing_permission_is_named_and_an_outage_is_not_one() {
         assert_eq!(*missing, access, "{reason}");
         assert!(reason.contains("AccessDenied"), "{reason}");
         assert_eq!(left, usize::from(access == Access::Delete), "{access}");
-        for fate in [Fault::Refused, Fault::Silent] {
-            let (rejected, _) = checked(Some((access, fate))).await;
+        for fault in [Fault::Refused, Fault::Silent] {
+            let (rejected, _) = checked(Some((access, fault))).await;
             assert!(
                 matches!(rejected, Err(CheckError::Failed(_))),
-                "{access} {fate:?}: {rejected:?}"
+                "{access} {fault:?}: {rejected:?}"
             );
         }
     }
@@ -54,9 +54,9 @@ async fn each_missing_permission_is_named_and_an_outage_is_not_one() {
 /// The operator updates a cluster's condition only when its message changes.
 #[tokio::test]
 async fn the_same_problem_always_gives_the_same_message() {
-    for fate in [Fault::Refused, Fault::Forbidden, Fault::NoBucket] {
+    for fault in [Fault::Refused, Fault::Forbidden, Fault::NoBucket] {
         let bucket = bucket_over(FaultyStore::new(Arc::new(InMemory::new()), move |_, _| {
-            fate
+            fault
         }));
         let mut found = Vec::new();
         for unique in ["1", "2"] {

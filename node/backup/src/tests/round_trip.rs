@@ -157,7 +157,7 @@ async fn a_repeated_request_returns_the_existing_backup() {
 async fn a_recreated_object_does_not_adopt_the_backup_of_its_predecessor() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
     let cut = cut("asked", 0);
-    let ask = async |uid: Option<&str>| {
+    let request = async |uid: Option<&str>| {
         let asked = BackupSpec {
             asked_by: uid.map(str::to_owned),
             ..order("b-1")
@@ -170,10 +170,10 @@ async fn a_recreated_object_does_not_adopt_the_backup_of_its_predecessor() {
         )
         .await
     };
-    let first = ask(Some("one")).await.expect("written");
-    assert_eq!(ask(Some("one")).await.expect("it is there"), first);
-    assert_eq!(ask(None).await.expect("anybody's will do"), first);
-    let other = ask(Some("two")).await;
+    let first = request(Some("one")).await.expect("written");
+    assert_eq!(request(Some("one")).await.expect("it is there"), first);
+    assert_eq!(request(None).await.expect("anybody's will do"), first);
+    let other = request(Some("two")).await;
     assert!(matches!(other, Err(Error::Taken { .. })), "{other:?}");
 
     let by_hand = write(

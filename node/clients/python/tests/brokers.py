@@ -52,8 +52,8 @@ def tasks_left(store: Store) -> int:
 class OneMember:
     """`taskstore dev`."""
 
-    def __init__(self, folder: Path, lease: float) -> None:
-        self._member = Member(folder / "store")
+    def __init__(self, directory: Path, lease: float) -> None:
+        self._member = Member(directory / "store")
         self.settings = {
             "broker_url": f"taskstore+http://{self._member.endpoint}/shop?lease={lease}&{LONG_DEADLINE}"
         }
@@ -75,7 +75,7 @@ class OneMember:
 class Cluster:
     """The store of `taskstore bench`: three members, with a load of their own."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, directory: Path) -> None:
         command = [
             taskstore_binary(),
             "bench",
@@ -84,22 +84,22 @@ class Cluster:
             f"--seconds={BENCH_SECONDS}",
         ]
         self._bench = subprocess.Popen(
-            [*command, f"--dir={folder}"], stdout=subprocess.DEVNULL, start_new_session=True
+            [*command, f"--dir={directory}"], stdout=subprocess.DEVNULL, start_new_session=True
         )
         until(lambda: self._leader() is not None, "the leader")
         self.hosts = sorted(self._members())
-        (self.authority,) = folder.glob("*/m1.tls/ca.crt")
+        (self.authority,) = directory.glob("*/m1.tls/ca.crt")
         """Their certificates are for `localhost`."""
 
     def _members(self) -> dict[str, int]:
         """Return the process of each address."""
         found = {}
-        for folder in Path("/proc").glob("[0-9]*"):
+        for directory in Path("/proc").glob("[0-9]*"):
             with suppress(OSError):
-                words = (folder / "cmdline").read_text().split("\0")
-                parent = re.search(r"^PPid:\s*(\d+)", (folder / "status").read_text(), re.MULTILINE)
+                words = (directory / "cmdline").read_text().split("\0")
+                parent = re.search(r"^PPid:\s*(\d+)", (directory / "status").read_text(), re.MULTILINE)
                 if parent and int(parent[1]) == self._bench.pid and "--listen-ip" in words:
-                    found[words[words.index("--listen-ip") + 1]] = int(folder.name)
+                    found[words[words.index("--listen-ip") + 1]] = int(directory.name)
         return found
 
     def _leader(self) -> int | None:
@@ -124,8 +124,8 @@ class Cluster:
 class ThreeMembers(Cluster):
     """Celery's settings for three members."""
 
-    def __init__(self, folder: Path, lease: float) -> None:
-        super().__init__(folder)
+    def __init__(self, directory: Path, lease: float) -> None:
+        super().__init__(directory)
         endpoints = ",".join(f"{host}:7400" for host in self.hosts)
         trust = f"server_name=localhost&ca_file={self.authority}"
         self.settings = {
@@ -145,11 +145,11 @@ class ThreeMembers(Cluster):
 class RedisServer:
     """One `redis-server` with its own defaults."""
 
-    def __init__(self, folder: Path, *words: str, file: Path | None = None) -> None:
-        folder.mkdir()
+    def __init__(self, directory: Path, *words: str, file: Path | None = None) -> None:
+        directory.mkdir()
         (self.port,) = free_ports(1)
         self.client = Redis(port=self.port)
-        where = ["--port", str(self.port), "--bind", "127.0.0.1", "--dir", str(folder)]
+        where = ["--port", str(self.port), "--bind", "127.0.0.1", "--dir", str(directory)]
         self._command = ["redis-server", *([str(file)] if file else []), *where, *words]
         self.start()
 
@@ -180,8 +180,8 @@ def timeout(seconds: float) -> dict[str, object]:
 class OneRedis:
     """Redis with its default configuration."""
 
-    def __init__(self, folder: Path, lease: float) -> None:
-        self._server = RedisServer(folder / "redis")
+    def __init__(self, directory: Path, lease: float) -> None:
+        self._server = RedisServer(directory / "redis")
         url = f"redis://127.0.0.1:{self._server.port}/0"
         self.settings = {"broker_url": url, "broker_transport_options": timeout(lease)}
 
@@ -200,20 +200,20 @@ class OneRedis:
 class ThreeRedis:
     """Redis with two replicas and three sentinels, which fail over when the test allows it."""
 
-    def __init__(self, folder: Path, lease: float) -> None:
-        self._primary = RedisServer(folder / "0")
+    def __init__(self, directory: Path, lease: float) -> None:
+        self._primary = RedisServer(directory / "0")
         port = self._primary.port
-        replicas = [RedisServer(folder / str(n), "--replicaof", "127.0.0.1", str(port)) for n in (1, 2)]
+        replicas = [RedisServer(directory / str(n), "--replicaof", "127.0.0.1", str(port)) for n in (1, 2)]
         until(lambda: self._info("connected_slaves") == len(replicas), "both replicas")
         self._servers = [self._primary, *replicas]
         for number in range(3):
-            file = folder / f"sentinel{number}.conf"
+            file = directory / f"sentinel{number}.conf"
             file.write_text(f"""
                 sentinel monitor shop 127.0.0.1 {port} 2
                 sentinel down-after-milliseconds shop 600000
                 sentinel failover-timeout shop 5000
             """)
-            sentinel = RedisServer(folder / f"sentinel{number}", "--sentinel", file=file)
+            sentinel = RedisServer(directory / f"sentinel{number}", "--sentinel", file=file)
             self._servers.append(sentinel)
         sentinels = self._servers[-3:]
         for one in sentinels:

@@ -38,12 +38,12 @@ PORTS = itertools.cycle(range(10_000 + 1_000 * PROCESS, 11_000 + 1_000 * PROCESS
 
 def _install_entry_points() -> None:
     """Register the package's entry points as if it were installed. Subprocesses inherit `sys.path`."""
-    folder = tempfile.mkdtemp(prefix="taskstore-metadata-")
-    atexit.register(shutil.rmtree, folder)
+    directory = tempfile.mkdtemp(prefix="taskstore-metadata-")
+    atexit.register(shutil.rmtree, directory)
     write = "import sys, flit_core.buildapi as b; b.prepare_metadata_for_build_wheel(sys.argv[1])"
     variables = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
-    subprocess.run([sys.executable, "-c", write, folder], cwd=PACKAGE, env=variables, check=True)
-    sys.path.append(folder)
+    subprocess.run([sys.executable, "-c", write, directory], cwd=PACKAGE, env=variables, check=True)
+    sys.path.append(directory)
 
 
 _install_entry_points()
@@ -86,15 +86,15 @@ def taskstore_binary() -> str:
 class Member:
     """`taskstore dev` on free ports."""
 
-    def __init__(self, folder: Path, *more: str) -> None:
-        self.folder = folder
+    def __init__(self, directory: Path, *more: str) -> None:
+        self.directory = directory
         # Another process may take a free port before the member does.
         for _ in range(5):
             self.port, self.health_port = free_ports(2)
             self.command = [
                 taskstore_binary(),
                 "dev",
-                *("--data-dir", str(folder)),
+                *("--data-dir", str(directory)),
                 *("--client-port", str(self.port)),
                 *("--health-port", str(self.health_port)),
                 *more,

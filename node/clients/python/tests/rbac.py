@@ -14,15 +14,15 @@ DOCS = Path(__file__).parents[4] / "docs"
 class RbacMember(Member):
     """`taskstore dev --access`, with rules in YAML or JSON. Tokens stand in for ServiceAccounts."""
 
-    def __init__(self, folder: Path, rules: str) -> None:
+    def __init__(self, directory: Path, rules: str) -> None:
         rules = rules.replace("serviceAccount", "token")
-        self._tokens = folder / "tokens"
+        self._tokens = directory / "tokens"
         self._tokens.mkdir()
         for name in re.findall(r'token"?: "?([\w-]+)', rules):
             self.token_file(name).write_text(name * 16)
-        file = folder / "access.yaml"
+        file = directory / "access.yaml"
         file.write_text(f"tokensSecretName: tokens\nrules:\n  {rules}")
-        super().__init__(folder / "member", "--access", str(file))
+        super().__init__(directory / "member", "--access", str(file))
 
     def token_file(self, name: str) -> Path:
         return self._tokens / name

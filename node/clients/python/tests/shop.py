@@ -73,14 +73,14 @@ def third_time(self):
 class Shop:
     """The app. Its tasks count in a store how often they run, whatever the broker is."""
 
-    def __init__(self, folder: Path, settings: Mapping[str, object], counters: str) -> None:
-        (folder / "shop.py").write_text(APP)
-        self.folder = folder
+    def __init__(self, directory: Path, settings: Mapping[str, object], counters: str) -> None:
+        (directory / "shop.py").write_text(APP)
+        self.directory = directory
         self.app = Celery("shop")
         self.app.conf.update(settings)
         self.counters = Store(counters, namespace="counters")
         self._variables = os.environ | {
-            "PYTHONPATH": os.pathsep.join([str(folder), *sys.path]),
+            "PYTHONPATH": os.pathsep.join([str(directory), *sys.path]),
             "PYTHONWARNINGS": "ignore",
             "COUNTERS": counters,
             "SETTINGS": json.dumps(settings),
@@ -90,12 +90,12 @@ class Shop:
     def celery(self, *words: str) -> subprocess.Popen[bytes]:
         """Run a `celery` command."""
         number = len(self._started)
-        with (self.folder / f"{number}.log").open("wb") as output:
+        with (self.directory / f"{number}.log").open("wb") as output:
             command = [sys.executable, "-m", "celery", "-A", "shop", *words]
             program = subprocess.Popen(
                 command,
                 env=self._variables,
-                cwd=self.folder,
+                cwd=self.directory,
                 stdout=output,
                 stderr=output,
                 start_new_session=True,
@@ -111,7 +111,7 @@ class Shop:
 
     def log(self, program: subprocess.Popen[bytes]) -> str:
         """Return what a command has printed so far."""
-        return (self.folder / f"{self._started.index(program)}.log").read_text()
+        return (self.directory / f"{self._started.index(program)}.log").read_text()
 
     def send(self, task: str, *args: object, **options: Any) -> Any:
         """Send a task by name, as a web server without the task's code does."""
@@ -136,7 +136,7 @@ class Shop:
             kill(program)
         self.app.close()
         self.counters.close()
-        for log in sorted(self.folder.glob("*.log")):
+        for log in sorted(self.directory.glob("*.log")):
             sys.stdout.write(f"--- {log.name}\n{log.read_text()}")
 
 

@@ -81,19 +81,19 @@ def creates(urls: dict[str, str]) -> None:
         apps[broker].close()
 
 
-def worked(folder: Path, command: list[str], variables: dict[str, str], tasks: int) -> float:
+def worked(directory: Path, command: list[str], variables: dict[str, str], tasks: int) -> float:
     """Return a worker's throughput. The first and last task record the time."""
-    paths = [folder / "speed.py", *(Path(folder, name) for name in ("first", "last"))]
+    paths = [directory / "speed.py", *(Path(directory, name) for name in ("first", "last"))]
     # Cache bytecode, so that processes start as fast as with an installed package.
     compiled = {
         "PYTHONDONTWRITEBYTECODE": "",
         "PYTHONPYCACHEPREFIX": str(Path(tempfile.gettempdir(), "speed")),
     }
-    path = os.pathsep.join([str(folder), *sys.path])
+    path = os.pathsep.join([str(directory), *sys.path])
     environment = {**os.environ, **compiled, "PYTHONPATH": path, **variables}
-    with (folder / "log").open("wb") as log:
+    with (directory / "log").open("wb") as log:
         worker = subprocess.Popen(
-            [sys.executable, *command], env=environment, cwd=folder, stdout=log, stderr=log
+            [sys.executable, *command], env=environment, cwd=directory, stdout=log, stderr=log
         )
     until(lambda: all(path.exists() and path.read_text() for path in paths), "the end of the tasks")
     worker.terminate()
@@ -105,34 +105,34 @@ def worked(folder: Path, command: list[str], variables: dict[str, str], tasks: i
 def celery(url: str, pool: str, tasks: int) -> tuple[float, float]:
     """Return the throughput of one producer and of a Celery worker."""
     with tempfile.TemporaryDirectory() as name:
-        folder = Path(name)
-        (folder / "speed.py").write_text(CELERY)
+        directory = Path(name)
+        (directory / "speed.py").write_text(CELERY)
         app = Celery(broker=url)
 
         def send(path: str) -> None:
             app.send_task("speed.work", [path], ignore_result=True)
 
-        send(str(folder / "first"))
+        send(str(directory / "first"))
         begin = time.monotonic()
         for _ in range(tasks):
             send("")
         created = tasks / (time.monotonic() - begin)
-        send(str(folder / "last"))
+        send(str(directory / "last"))
         app.close()
         command = ["-m", "celery", "--app=speed", "worker", *POOLS[pool]]
-        return created, worked(folder, command, {"BROKER": url}, tasks)
+        return created, worked(directory, command, {"BROKER": url}, tasks)
 
 
 def own(endpoint: str, kind: str, tasks: int) -> tuple[float, float]:
     """Return the same for a worker of this package."""
     with tempfile.TemporaryDirectory() as name, Store(endpoint, namespace="own") as store:
-        folder = Path(name)
-        (folder / "speed.py").write_text(OWN)
+        directory = Path(name)
+        (directory / "speed.py").write_text(OWN)
         begin = time.monotonic()
-        store.create_many("speed", [str(folder / "first"), *[""] * tasks, str(folder / "last")])
+        store.create_many("speed", [str(directory / "first"), *[""] * tasks, str(directory / "last")])
         created = tasks / (time.monotonic() - begin)
         variables = {"TASKSTORE_ENDPOINTS": endpoint, "TASKSTORE_NAMESPACE": "own"}
-        return created, worked(folder, ["speed.py", kind], variables, tasks)
+        return created, worked(directory, ["speed.py", kind], variables, tasks)
 
 
 def main(rounds: int, tasks: int) -> None:

@@ -14,18 +14,28 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
-def source(package: str, folder: Path) -> Path:
+def source(package: str, directory: Path) -> Path:
     """Fetch the source of an installed package."""
     wanted = f"{package}=={version(package)}"
-    words = ["pip", "download", "--quiet", "--no-deps", "--no-binary", package, "--dest", str(folder), wanted]
+    words = [
+        "pip",
+        "download",
+        "--quiet",
+        "--no-deps",
+        "--no-binary",
+        package,
+        "--dest",
+        str(directory),
+        wanted,
+    ]
     subprocess.run([sys.executable, "-m", *words], check=True, timeout=600)
-    (archive,) = folder.glob("*.tar.gz")
+    (archive,) = directory.glob("*.tar.gz")
     with tarfile.open(archive) as files:
-        files.extractall(folder, filter="data")
-    return folder / archive.name.removesuffix(".tar.gz")
+        files.extractall(directory, filter="data")
+    return directory / archive.name.removesuffix(".tar.gz")
 
 
-def run(folder: Path, variables: Mapping[str, str], *words: str) -> None:
+def run(directory: Path, variables: Mapping[str, str], *words: str) -> None:
     """Run a suite with the libraries of this process.
 
     These suites are timing-dependent, so a failed test is retried.
@@ -42,7 +52,7 @@ def run(folder: Path, variables: Mapping[str, str], *words: str) -> None:
     done = subprocess.run(
         [sys.executable, "-m", "pytest", *options, *words],
         env={**os.environ, "PYTHONPATH": os.pathsep.join(["", *sys.path]), **variables},
-        cwd=folder,
+        cwd=directory,
         capture_output=True,
         text=True,
         check=False,

@@ -36,9 +36,9 @@ if TYPE_CHECKING:
 class StoreShop(Shop):
     """An app on a store."""
 
-    def __init__(self, folder: Path, endpoint: str, namespace: str, options: str = "") -> None:
+    def __init__(self, directory: Path, endpoint: str, namespace: str, options: str = "") -> None:
         url = f"taskstore+http://{endpoint}/{namespace}?lease={LEASE}&deadline=30{options}"
-        super().__init__(folder, {"broker_url": url, "result_backend": url}, endpoint)
+        super().__init__(directory, {"broker_url": url, "result_backend": url}, endpoint)
         self.store = Store(endpoint, namespace=namespace)
 
     def close(self) -> None:
@@ -165,7 +165,7 @@ def test_shutdown_releases_prefetched_tasks_immediately(shop: StoreShop) -> None
 
 
 def test_beat_sends_its_tasks(shop: StoreShop) -> None:
-    shop.worker("-B", "-s", str(shop.folder / "schedule"))
+    shop.worker("-B", "-s", str(shop.directory / "schedule"))
     until(lambda: shop.count("tick") > 2, "the third tick")
 
 

@@ -109,7 +109,7 @@ LARGE = dict.fromkeys(
 )
 
 
-def run(folder: Path, member: Member, *words: str, redis: int = 0) -> None:
+def run(directory: Path, member: Member, *words: str, redis: int = 0) -> None:
     """Run a suite against a store."""
     url = f"taskstore+http://{member.endpoint}/suite"
     variables = {
@@ -118,22 +118,22 @@ def run(folder: Path, member: Member, *words: str, redis: int = 0) -> None:
         "REDIS_HOST": "127.0.0.1",
         "REDIS_PORT": str(redis),
     }
-    suites.run(folder, variables, *words)
+    suites.run(directory, variables, *words)
 
 
 def test_kombu_suite(tmp_path: Path, member: Member) -> None:
-    folder = suites.source("kombu", tmp_path)
-    (folder / "t/integration/test_taskstore.py").write_text(KOMBU)
-    run(folder, member, "t/integration/test_taskstore.py")
+    directory = suites.source("kombu", tmp_path)
+    (directory / "t/integration/test_taskstore.py").write_text(KOMBU)
+    run(directory, member, "t/integration/test_taskstore.py")
 
 
 def test_celery_suite(tmp_path: Path, member: Member) -> None:
-    folder = suites.source("celery", tmp_path)
+    directory = suites.source("celery", tmp_path)
     is_all = os.environ.get("CELERY_SUITE") == "all"
     left_out = suites.but(LEFT_OUT if is_all else {**LEFT_OUT, **LARGE})
     server = RedisServer(tmp_path / "redis")
     try:
         words = ("-pcelery.contrib.pytest", "-k", left_out, *(ALL if is_all else PART))
-        run(folder, member, *words, redis=server.port)
+        run(directory, member, *words, redis=server.port)
     finally:
         server.close()

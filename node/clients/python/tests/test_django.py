@@ -98,18 +98,18 @@ def options(rbac_member: RbacMember, name: str) -> str:
 @pytest.fixture(scope="module")
 def shop(tmp_path_factory: pytest.TempPathFactory, member: Member, rbac_member: RbacMember) -> Iterator[Path]:
     """A project, which this process uses as a web server does."""
-    folder = tmp_path_factory.mktemp("site")
-    (folder / "shop_settings.py").write_text(SETTINGS)
-    (folder / "shop_tasks.py").write_text(TASKS)
+    directory = tmp_path_factory.mktemp("site")
+    (directory / "shop_settings.py").write_text(SETTINGS)
+    (directory / "shop_tasks.py").write_text(TASKS)
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("ENDPOINT", member.endpoint)
         patch.setenv("GUARDED", options(rbac_member, "web"))
         patch.setenv("DJANGO_SETTINGS_MODULE", "shop_settings")
-        patch.syspath_prepend(folder)
+        patch.syspath_prepend(directory)
         import django  # noqa: PLC0415
 
         django.setup()
-        yield folder
+        yield directory
         for alias in settings.TASKS:
             task_backends[alias].store.close()
 

@@ -195,11 +195,11 @@ def test_invalid_settings_are_rejected(tmp_path: Path, monkeypatch: pytest.Monke
 class Authority:
     """A certificate authority and what it signs, made as docs/access.md shows."""
 
-    def __init__(self, folder: Path, name: str) -> None:
-        self.folder = folder
+    def __init__(self, directory: Path, name: str) -> None:
+        self.directory = directory
         self.name = name
         self._make("-subj", f"/CN={name}", "-keyout", f"{name}.key", "-out", f"{name}.crt")
-        self.file = folder / f"{name}.crt"
+        self.file = directory / f"{name}.crt"
 
     def sign(self, name: str, extensions: list[str]) -> None:
         added = [word for extension in extensions for word in ("-addext", extension)]
@@ -211,7 +211,7 @@ class Authority:
     def _make(self, *words: str) -> None:
         curve = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2"]
         command = ["openssl", "req", "-x509", *curve, *words]
-        subprocess.run(command, cwd=self.folder, check=True, capture_output=True)
+        subprocess.run(command, cwd=self.directory, check=True, capture_output=True)
 
 
 LEAF = ["basicConstraints=critical,CA:false", "subjectAltName=DNS:demo.shop.svc"]

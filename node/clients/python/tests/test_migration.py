@@ -98,12 +98,12 @@ def test_celery_migrate_moves_waiting_tasks(tmp_path: Path, member: Member) -> N
     """`celery migrate` moves tasks that wait, and those with an ETA."""
     brokers = [kind(tmp_path, LEASE) for kind in (OneRedis, OneMember)]
     old, new = brokers
-    folders = [tmp_path / "old", tmp_path / "new"]
-    for folder in folders:
-        folder.mkdir()
+    directories = [tmp_path / "old", tmp_path / "new"]
+    for directory in directories:
+        directory.mkdir()
     before, after = (
-        Shop(folder, broker.settings, member.endpoint)
-        for folder, broker in zip(folders, brokers, strict=True)
+        Shop(directory, broker.settings, member.endpoint)
+        for directory, broker in zip(directories, brokers, strict=True)
     )
     try:
         names = [f"moved-{number}" for number in range(5)]

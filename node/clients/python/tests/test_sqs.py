@@ -433,8 +433,8 @@ def test_signature_is_valid_for_15_minutes(
 
 
 def test_moto_suite(tmp_path: Path, own_member: Member) -> None:
-    folder = suites.source("moto", tmp_path)
-    (folder / "tests/test_sqs/conftest.py").write_text(MOTO)
+    directory = suites.source("moto", tmp_path)
+    (directory / "tests/test_sqs/conftest.py").write_text(MOTO)
     variables = {
         **VARIABLES,
         "TEST_SERVER_MODE": "true",
@@ -443,11 +443,11 @@ def test_moto_suite(tmp_path: Path, own_member: Member) -> None:
         "MOTO_CALL_RESET_API": "false",
     }
     files = [f"tests/test_sqs/{name}.py" for name in ("test_sqs", "test_sqs_message_attributes")]
-    suites.run(folder, variables, "-k", suites.but(MOTO_LEFT_OUT), *files)
+    suites.run(directory, variables, "-k", suites.but(MOTO_LEFT_OUT), *files)
 
 
 def test_kombu_sqs_suite(tmp_path: Path, own_member: Member) -> None:
-    folder = suites.source("kombu", tmp_path)
+    directory = suites.source("kombu", tmp_path)
     variables = {**VARIABLES, "SQS_HOST": "127.0.0.1", "SQS_PORT": str(own_member.port)}
     words = ("-k", suites.but(KOMBU_LEFT_OUT), "t/integration/test_sqs.py")
-    suites.run(folder, variables, *words)
+    suites.run(directory, variables, *words)

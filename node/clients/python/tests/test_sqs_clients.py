@@ -46,7 +46,7 @@ PROGRAMS = {
     "go": ["go run -trimpath '-gcflags=all=-l -dwarf=false' ."],  # Compiles in half the time.
     "java": [f"mvn --quiet --batch-mode {COPY}", "java -cp target/dependency/* Client.java"],
 }
-"""The commands that fetch and run the program in the folder of a language."""
+"""The commands that fetch and run the program in the directory of a language."""
 MESSAGES = 200
 PAGE = Path(__file__).parents[4] / "docs" / "sqs.md"
 SETTINGS_OF_CELERY = re.compile(
@@ -62,12 +62,12 @@ def test_sdk_sends_receives_and_deletes(
     for program, *_ in commands:
         if not shutil.which(program):
             pytest.skip(f"{program} is not installed")
-    folder = shutil.copytree(Path(__file__).parent / "sqs_clients" / language, tmp_path / language)
+    directory = shutil.copytree(Path(__file__).parent / "sqs_clients" / language, tmp_path / language)
     commands[-1].append(f"http://{member.endpoint}/{namespace}")
     variables = {**os.environ, **VARIABLES}
     for command in commands:
         done = subprocess.run(
-            command, cwd=folder, env=variables, capture_output=True, text=True, check=False, timeout=600
+            command, cwd=directory, env=variables, capture_output=True, text=True, check=False, timeout=600
         )
         assert done.returncode == 0, done.stdout + done.stderr
     assert done.stdout == "grüße from ann\n"

@@ -5,7 +5,7 @@ PKI=$STATE/pki
 
 # The cluster never survives a reboot of the machine, so fsync would gain nothing here. Without it the disk is
 # free for what is being tested.
-supervise etcd "$STATE/bin/etcd" --name=control --data-dir="$HOME_FOLDER/etcd" --unsafe-no-fsync \
+supervise etcd "$STATE/bin/etcd" --name=control --data-dir="$MACHINE_DIR/etcd" --unsafe-no-fsync \
   --listen-client-urls=http://127.0.0.1:2379 --advertise-client-urls=http://127.0.0.1:2379 \
   --listen-peer-urls=http://127.0.0.1:2380 --initial-advertise-peer-urls=http://127.0.0.1:2380 \
   --initial-cluster=control=http://127.0.0.1:2380 --log-level=warn
@@ -19,7 +19,7 @@ supervise kube-apiserver "$STATE/bin/kube-apiserver" \
   --enable-admission-plugins=NodeRestriction --kubelet-preferred-address-types=InternalIP \
   --kubelet-certificate-authority="$PKI/ca.crt" \
   --kubelet-client-certificate="$PKI/apiserver-to-kubelet.crt" --kubelet-client-key="$PKI/apiserver-to-kubelet.key" \
-  --audit-policy-file="$STATE/config/audit.yaml" --audit-log-path="$HOME_FOLDER/logs/audit.log" \
+  --audit-policy-file="$STATE/config/audit.yaml" --audit-log-path="$MACHINE_DIR/logs/audit.log" \
   --allow-privileged=true --profiling=false
 
 supervise kube-controller-manager "$STATE/bin/kube-controller-manager" \
@@ -31,13 +31,13 @@ supervise kube-controller-manager "$STATE/bin/kube-controller-manager" \
 supervise kube-scheduler "$STATE/bin/kube-scheduler" --kubeconfig="$PKI/kube-scheduler.kubeconfig" \
   --leader-elect=false --bind-address=127.0.0.1 --profiling=false
 
-supervise coredns "$STATE/bin/coredns" -conf "$HOME_FOLDER/Corefile"
+supervise coredns "$STATE/bin/coredns" -conf "$MACHINE_DIR/Corefile"
 
 # This kube-proxy serves the machine itself, whose route to all services leads here. It has a /run of its own,
 # because iptables keeps its lock there.
 supervise kube-proxy unshare --mount --propagation slave sh -c \
   'mount -t tmpfs -o mode=755 control /run && exec "$@"' sh \
-  "$STATE/bin/kube-proxy" --config="$HOME_FOLDER/kube-proxy.yaml"
+  "$STATE/bin/kube-proxy" --config="$MACHINE_DIR/kube-proxy.yaml"
 
 supervise local-provisioner "$STATE/bin/taskstore-e2e" cluster provision \
   --kubeconfig="$PKI/local-provisioner.kubeconfig" --volumes="$STATE/volumes"

@@ -192,18 +192,18 @@ async fn both_ends_detect_a_dead_connection_during_a_long_poll() {
 async fn a_pre_vote_asks_the_peer_and_is_never_granted_on_its_behalf() {
     let (candidate, peer) = pair().await;
     let mut client = candidate.factory().new_client(id(2), &peer.name).await;
-    let ask = VoteRequest::new(Vote::new(2, id(1)), Some(log_id(1, 5)));
+    let request = VoteRequest::new(Vote::new(2, id(1)), Some(log_id(1, 5)));
     let option = || RPCOption::new(SOON);
     assert!(
         !client
-            .pre_vote(ask.clone(), option())
+            .pre_vote(request.clone(), option())
             .await
             .unwrap()
             .vote_granted
     );
     assert!(
         !client
-            .vote(ask.clone(), option())
+            .vote(request.clone(), option())
             .await
             .unwrap()
             .vote_granted
@@ -211,15 +211,15 @@ async fn a_pre_vote_asks_the_peer_and_is_never_granted_on_its_behalf() {
     *peer.raft.grants.lock().unwrap() = true;
     assert!(
         client
-            .pre_vote(ask.clone(), option())
+            .pre_vote(request.clone(), option())
             .await
             .unwrap()
             .vote_granted
     );
-    let granted = client.vote(ask.clone(), option()).await.unwrap();
+    let granted = client.vote(request.clone(), option()).await.unwrap();
     assert_eq!(
         (granted.vote, granted.last_log_id),
-        (ask.vote, ask.last_log_id)
+        (request.vote, request.last_log_id)
     );
 }
 
@@ -228,10 +228,10 @@ async fn an_unreachable_peer_grants_no_vote() {
     let (candidate, peer) = pair().await;
     peer.stop.cancel();
     let mut client = candidate.factory().new_client(id(2), &peer.name).await;
-    let ask = VoteRequest::new(Vote::new(2, id(1)), None);
+    let request = VoteRequest::new(Vote::new(2, id(1)), None);
     assert!(
         client
-            .pre_vote(ask, RPCOption::new(Duration::from_millis(200)))
+            .pre_vote(request, RPCOption::new(Duration::from_millis(200)))
             .await
             .is_err()
     );
@@ -241,9 +241,9 @@ async fn an_unreachable_peer_grants_no_vote() {
 async fn a_leadership_transfer_reaches_the_peer_and_gets_a_reply() {
     let (leader, target) = pair().await;
     let mut client = leader.factory().new_client(id(2), &target.name).await;
-    let ask = TransferLeaderRequest::new(vote(1, 1), id(2), Some(log_id(1, 9)));
+    let request = TransferLeaderRequest::new(vote(1, 1), id(2), Some(log_id(1, 9)));
     client
-        .transfer_leader(ask, RPCOption::new(SOON))
+        .transfer_leader(request, RPCOption::new(SOON))
         .await
         .unwrap()
         .unwrap();

@@ -223,21 +223,21 @@ impl RaftHandler for ScriptedRaft {
 
     async fn vote(
         &self,
-        ask: VoteRequest<TypeConfig>,
+        request: VoteRequest<TypeConfig>,
     ) -> Result<VoteResponse<TypeConfig>, Stopped> {
         Ok(VoteResponse::new(
-            ask.vote,
-            ask.last_log_id,
+            request.vote,
+            request.last_log_id,
             *self.grants.lock().unwrap(),
         ))
     }
 
     async fn pre_vote(
         &self,
-        ask: VoteRequest<TypeConfig>,
+        request: VoteRequest<TypeConfig>,
     ) -> Result<VoteResponse<TypeConfig>, Stopped> {
         Ok(VoteResponse::new(
-            ask.vote,
+            request.vote,
             None,
             *self.grants.lock().unwrap(),
         ))
@@ -245,9 +245,9 @@ impl RaftHandler for ScriptedRaft {
 
     async fn transfer_leader(
         &self,
-        ask: TransferLeaderRequest<TypeConfig>,
+        request: TransferLeaderRequest<TypeConfig>,
     ) -> Result<TransferLeaderResponse<TypeConfig>, Stopped> {
-        self.transfers.lock().unwrap().push(*ask.to_node_id());
+        self.transfers.lock().unwrap().push(*request.to_node_id());
         Ok(Ok(()))
     }
 

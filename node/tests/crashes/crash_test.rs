@@ -10,10 +10,10 @@ use futures::FutureExt;
 use openraft::storage::RaftLogReader;
 use tempfile::TempDir;
 
+use super::expected::{Expected, Found, VolumeState};
 use super::member::{Driver, Rig};
-use super::promises::{Found, Life, Promises};
-use super::recorder::{Moment, Recorded, Recorder};
-use super::volume::{End, Left, LeftId, ModelDisk, Tree};
+use super::recorder::{CrashPoint, Recorded, Recorder};
+use super::volume::{ContentId, CrashKind, CrashedVolume, ModelDisk, Tree};
 use storage::snapshot::{SnapshotHandle, Verification, scan};
 use storage::step::Step;
 use storage::step::watch::Watching;
@@ -42,14 +42,14 @@ pub struct Report {
     pub starts: usize,
     pub steps: BTreeMap<Step, usize>,
     pub wrong: Vec<String>,
-    started: HashMap<LeftId, Arc<Started>>,
+    started: HashMap<ContentId, Arc<Started>>,
 }
 
 impl Report {
     pub fn count(&mut self, recorded: &Recorded) {
-        self.crashes += recorded.moments.len();
-        for moment in &recorded.moments {
-            if let Some(step) = moment.step {
+        self.crashes += recorded.points.len();
+        for point in &recorded.points {
+            if let Some(step) = point.step {
                 *self.steps.entry(step).or_default() += 1;
             }
         }
@@ -58,9 +58,9 @@ impl Report {
 
 /// A volume as a crash left it.
 struct Crash {
-    left: Left,
-    id: LeftId,
-    promises: Arc<Promises>,
+    volume: CrashedVolume,
+    id: ContentId,
+    expected: Arc<Expected>,
     /// The steps that led to the crash, for people.
     path: String,
 }
@@ -73,52 +73,62 @@ struct Started {
 }
 
 impl Started {
-    fn crashes(&self) -> impl Iterator<Item = (&Moment, &End, &LeftId)> {
-        let moments = self.recorded.moments.iter();
-        moments.flat_map(|moment| moment.ends.iter().map(move |(end, id)| (moment, end, id)))
+    fn crashes(&self) -> impl Iterator<Item = (&CrashPoint, &CrashKind, &ContentId)> {
+        let points = self.recorded.points.iter();
+        points.flat_map(|point| {
+            point
+                .outcomes
+                .iter()
+                .map(move |(kind, id)| (point, kind, id))
+        })
     }
 }
 
-pub struct Lab<'a> {
+pub struct CrashTest<'a> {
     pub rig: &'a Rig,
     pub name: &'static str,
     volume: TempDir,
-    pub promises: Arc<Mutex<Promises>>,
+    pub expected: Arc<Mutex<Expected>>,
     recorder: Arc<Recorder>,
     watching: Watching,
     /// The leader's snapshot whose transfer continues after a crash.
     pub sent: Option<SnapshotHandle>,
 }
 
-impl<'a> Lab<'a> {
-    pub fn blank(rig: &'a Rig, name: &'static str) -> Lab<'a> {
+impl<'a> CrashTest<'a> {
+    pub fn blank(rig: &'a Rig, name: &'static str) -> CrashTest<'a> {
         let volume = scratch();
-        let promises = Arc::new(Mutex::new(Promises::of(Life::Blank)));
-        let (recorder, watching) = Recorder::watch(volume.path(), promises.clone());
-        Lab {
+        let expected = Arc::new(Mutex::new(Expected::of(VolumeState::Blank)));
+        let (recorder, watching) = Recorder::watch(volume.path(), expected.clone());
+        CrashTest {
             rig,
             name,
             volume,
-            promises,
+            expected,
             recorder,
             watching,
             sent: None,
         }
     }
 
-    pub fn formatted(rig: &'a Rig, name: &'static str) -> Lab<'a> {
-        let lab = Lab::blank(rig, name);
-        rig.format_if_blank(lab.root()).unwrap();
-        *lab.promises.lock().unwrap() = Promises::of(Life::Member);
-        lab
+    pub fn formatted(rig: &'a Rig, name: &'static str) -> CrashTest<'a> {
+        let test = CrashTest::blank(rig, name);
+        rig.format_if_blank(test.root()).unwrap();
+        *test.expected.lock().unwrap() = Expected::of(VolumeState::Member);
+        test
     }
 
-    /// Creates a lab whose volume has this content and these promises.
-    pub fn with(rig: &'a Rig, name: &'static str, tree: &Tree, promises: Promises) -> Lab<'a> {
-        let lab = Lab::blank(rig, name);
-        tree.write_to(lab.root());
-        *lab.promises.lock().unwrap() = promises;
-        lab
+    /// Starts from a volume with this content.
+    pub fn with(
+        rig: &'a Rig,
+        name: &'static str,
+        tree: &Tree,
+        expected: Expected,
+    ) -> CrashTest<'a> {
+        let test = CrashTest::blank(rig, name);
+        tree.write_to(test.root());
+        *test.expected.lock().unwrap() = expected;
+        test
     }
 
     pub fn root(&self) -> &Path {
@@ -145,7 +155,7 @@ impl<'a> Lab<'a> {
     }
 
     pub async fn start(&self) -> Driver {
-        let started = self.rig.try_start(self.root(), self.promises.clone()).await;
+        let started = self.rig.try_start(self.root(), self.expected.clone()).await;
         started.unwrap().expect("not removed")
     }
 
@@ -159,13 +169,13 @@ impl<'a> Lab<'a> {
         report.scenarios += 1;
         report.count(&recorded);
         let mut crashes = Vec::new();
-        for moment in &recorded.moments {
-            for (end, id) in &moment.ends {
-                let path = format!("{}: {}", self.name, moment.named(*end));
+        for point in &recorded.points {
+            for (kind, id) in &point.outcomes {
+                let path = format!("{}: {}", self.name, point.named(*kind));
                 crashes.push(Crash {
-                    left: recorded.left[id].clone(),
+                    volume: recorded.volumes[id].clone(),
                     id: *id,
-                    promises: Arc::new(moment.promises.clone()),
+                    expected: Arc::new(point.expected.clone()),
                     path,
                 });
             }
@@ -185,26 +195,26 @@ impl<'a> Lab<'a> {
         report: &mut Report,
     ) -> Vec<Crash> {
         let mut next = Vec::new();
-        let mut seen: HashMap<LeftId, Vec<Arc<Promises>>> = HashMap::new();
+        let mut seen: HashMap<ContentId, Vec<Arc<Expected>>> = HashMap::new();
         for crash in crashes {
             let seen = seen.entry(crash.id).or_default();
-            if seen.contains(&crash.promises) {
+            if seen.contains(&crash.expected) {
                 continue;
             }
-            seen.push(crash.promises.clone());
+            seen.push(crash.expected.clone());
             let started = self.started(&crash, is_crashed, report).await;
-            if let Some(breach) = crash.promises.breach(&started.found) {
-                report.wrong.push(format!("{}: {breach}", crash.path));
+            if let Some(violation) = crash.expected.violation(&started.found) {
+                report.wrong.push(format!("{}: {violation}", crash.path));
             }
-            for (moment, end, id) in started.crashes() {
+            for (point, kind, id) in started.crashes() {
                 next.push(Crash {
-                    left: started.recorded.left[id].clone(),
+                    volume: started.recorded.volumes[id].clone(),
                     id: *id,
-                    promises: match moment.step {
-                        Some(_) => crash.promises.clone(),
-                        None => Arc::new(moment.promises.clone()),
+                    expected: match point.step {
+                        Some(_) => crash.expected.clone(),
+                        None => Arc::new(point.expected.clone()),
                     },
-                    path: format!("{}, then {}", crash.path, moment.named(*end)),
+                    path: format!("{}, then {}", crash.path, point.named(*kind)),
                 });
             }
         }
@@ -217,29 +227,29 @@ impl<'a> Lab<'a> {
             return known.clone();
         }
         let volume = scratch();
-        crash.left.tree().write_to(volume.path());
+        crash.volume.tree().write_to(volume.path());
         report.starts += 1;
-        let promises = Arc::new(Mutex::new(Promises::of(Life::Member)));
-        let disk = ModelDisk::of_left(volume.path(), &crash.left);
+        let expected = Arc::new(Mutex::new(Expected::of(VolumeState::Member)));
+        let disk = ModelDisk::after_crash(volume.path(), &crash.volume);
         let mut watched = is_crashed.then(|| {
-            let watched = Recorder::watch(volume.path(), promises.clone());
+            let watched = Recorder::watch(volume.path(), expected.clone());
             watched.0.record(disk);
             watched
         });
         let mut recorded = Recorded::default();
         let looked = async {
-            let begun = self.begin(volume.path(), promises).await;
+            let begun = self.begin(volume.path(), expected).await;
             if let Some((recorder, watching)) = watched.take() {
                 drop(watching);
                 if let Ok((found, driver)) = &begun {
                     // From now on others rely on what the member has found.
-                    recorder.end(found.promised(driver.as_ref()));
+                    recorder.end(found.expected_next(driver.as_ref()));
                 }
                 recorded = recorder.recorded();
             }
             match begun? {
                 (found, Some(driver)) => {
-                    self.go_on(driver).await?;
+                    self.resume(driver).await?;
                     Ok(found)
                 }
                 (found, None) => Ok(found),
@@ -262,9 +272,9 @@ impl<'a> Lab<'a> {
     async fn begin(
         &self,
         root: &Path,
-        promises: Arc<Mutex<Promises>>,
+        expected: Arc<Mutex<Expected>>,
     ) -> Result<(Found, Option<Driver>), String> {
-        let life = self.rig.format_if_blank(root)?;
+        let volume_state = self.rig.format_if_blank(root)?;
         let surveyed = scan(
             &root.join(SNAPSHOTS),
             &self.rig.snapshot_identity(),
@@ -273,14 +283,14 @@ impl<'a> Lab<'a> {
         .map_err(|error| error.to_string())?;
         let good = surveyed.iter().filter_map(|one| one.good.as_ref());
         let mut found = Found {
-            life,
+            volume_state,
             last: None,
             vote: None,
             snapshots: good.map(SnapshotHandle::position).collect(),
             wrong: None,
         };
-        let Some(mut driver) = self.rig.try_start(root, promises).await? else {
-            found.life = Life::Removed;
+        let Some(mut driver) = self.rig.try_start(root, expected).await? else {
+            found.volume_state = VolumeState::Removed;
             return Ok((found, None));
         };
         found.last = driver.last().await;
@@ -290,7 +300,7 @@ impl<'a> Lab<'a> {
     }
 
     /// Completes a snapshot's transfer, applies the rest of the log, and adds new entries.
-    async fn go_on(&self, mut driver: Driver) -> Result<(), String> {
+    async fn resume(&self, mut driver: Driver) -> Result<(), String> {
         let history = &self.rig.history;
         if let Some(sent) = &self.sent {
             let received = driver.receive(sent, usize::MAX).expect("all of it");

@@ -72,7 +72,7 @@ pub const KINDS: [Kind; 9] = [
 ];
 
 #[derive(Clone)]
-pub struct Scene {
+pub struct Fixture {
     pub kind: Kind,
     pub files: Files,
     /// The same files of a member in another cluster.
@@ -127,8 +127,8 @@ async fn open_as(
     volume::open(root, identity, SystemDisk, LogOptions::default(), fatal).await
 }
 
-impl Scene {
-    pub async fn new(kind: Kind) -> Scene {
+impl Fixture {
+    pub async fn new(kind: Kind) -> Fixture {
         let files = build(kind, &identity()).await;
         let mut ends = BTreeMap::new();
         if kind != Kind::Fresh {
@@ -142,7 +142,7 @@ impl Scene {
             let before = build(Kind::PurgedBehindOlder, &identity()).await;
             ends.extend([end_of(&before, None).await]);
         }
-        Scene {
+        Fixture {
             kind,
             foreign: build(kind, &foreign()).await,
             files,

@@ -6,7 +6,7 @@ use storage::types::{LogId, Vote};
 
 /// The state of a volume when a member starts on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Life {
+pub enum VolumeState {
     Blank,
     Member,
     Removed,
@@ -14,33 +14,33 @@ pub enum Life {
 
 /// The values that a restart may find, in the order of the requests. The first one was acknowledged last.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Promises {
-    pub lives: Vec<Life>,
+pub struct Expected {
+    pub volume_states: Vec<VolumeState>,
     pub lasts: Vec<Option<LogId>>,
     pub votes: Vec<Option<Vote>>,
     /// The valid snapshots, newest first.
     pub snapshots: Vec<Vec<Position>>,
 }
 
-impl Promises {
-    pub fn of(life: Life) -> Promises {
-        Promises {
-            lives: vec![life],
+impl Expected {
+    pub fn of(volume_state: VolumeState) -> Expected {
+        Expected {
+            volume_states: vec![volume_state],
             lasts: vec![None],
             votes: vec![None],
             snapshots: vec![Vec::new()],
         }
     }
 
-    /// Returns which promise is broken, if any.
-    pub fn breach(&self, found: &Found) -> Option<String> {
+    /// Returns which expectation is violated, if any.
+    pub fn violation(&self, found: &Found) -> Option<String> {
         if let Some(wrong) = &found.wrong {
             return Some(wrong.clone());
         }
-        if !self.lives.contains(&found.life) {
-            return Some(format!("is {:?}", found.life));
+        if !self.volume_states.contains(&found.volume_state) {
+            return Some(format!("is {:?}", found.volume_state));
         }
-        if found.life != Life::Member {
+        if found.volume_state != VolumeState::Member {
             return None;
         }
         if !self.lasts.contains(&found.last) {
@@ -59,22 +59,22 @@ impl Promises {
 /// What a restart has found.
 #[derive(Debug, Clone)]
 pub struct Found {
-    pub life: Life,
+    pub volume_state: VolumeState,
     pub last: Option<LogId>,
     pub vote: Option<Vote>,
     pub snapshots: Vec<Position>,
-    /// Why the state is wrong, whatever was promised.
+    /// Why the state is wrong, whatever was expected.
     pub wrong: Option<String>,
 }
 
 impl Found {
     /// Returns what the next restart must find. A member that has started never forgets what it found.
-    pub fn promised(&self, started: Option<&Driver>) -> Promises {
+    pub fn expected_next(&self, started: Option<&Driver>) -> Expected {
         let Some(started) = started else {
-            return Promises::of(self.life);
+            return Expected::of(self.volume_state);
         };
-        Promises {
-            lives: vec![Life::Member],
+        Expected {
+            volume_states: vec![VolumeState::Member],
             lasts: vec![self.last],
             votes: vec![self.vote],
             snapshots: vec![started.disk.store.snapshots().positions()],
@@ -83,7 +83,7 @@ impl Found {
 
     pub fn wrong(what: String) -> Found {
         Found {
-            life: Life::Member,
+            volume_state: VolumeState::Member,
             last: None,
             vote: None,
             snapshots: Vec::new(),
