@@ -50,11 +50,11 @@ async fn a_connection_is_throttled_until_it_reads_its_responses() {
             StatusCode::OK => unread.push(response),
             _ => break response,
         }
-        assert!(unread.len() <= fit, "{} answers are kept", unread.len());
+        assert!(unread.len() <= fit, "{} responses are kept", unread.len());
     };
     assert_eq!(rejected.status(), StatusCode::TOO_MANY_REQUESTS);
     assert!(rejected.headers().contains_key("retry-after"));
-    assert!(unread.len() > fit / 2, "{} answers", unread.len());
+    assert!(unread.len() > fit / 2, "{} responses", unread.len());
     // Small responses are exempt from the limit, so that a client learns that its write was applied.
     let complete = client.post(format!("http://{address}/v1/namespaces/n/tasks/a:complete"));
     let complete = complete

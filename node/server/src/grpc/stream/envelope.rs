@@ -57,7 +57,8 @@ fn bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
 #[derive(Default)]
 pub struct Response<'a> {
     pub number: u64,
-    pub answer: &'a [u8],
+    /// The encoded response of the call: the field `answer`.
+    pub message: &'a [u8],
     pub error: &'a [u8],
     pub leader: &'a str,
 }
@@ -67,12 +68,12 @@ impl Response<'_> {
     pub fn put(&self, out: &mut Vec<u8>) {
         /// The tags, the number and the lengths.
         const OVERHEAD_BYTES: usize = 32;
-        let (answer, error, leader) = (self.answer, self.error, self.leader.as_bytes());
-        out.reserve(HEAD_BYTES + OVERHEAD_BYTES + answer.len() + error.len() + leader.len());
+        let (message, error, leader) = (self.message, self.error, self.leader.as_bytes());
+        out.reserve(HEAD_BYTES + OVERHEAD_BYTES + message.len() + error.len() + leader.len());
         out.extend_from_slice(&[0; HEAD_BYTES]);
         let start = out.len();
         encoding::uint64::encode(1, &self.number, out);
-        for (tag, field) in [(2, answer), (3, error), (4, leader)] {
+        for (tag, field) in [(2, message), (3, error), (4, leader)] {
             if !field.is_empty() {
                 encoding::encode_key(tag, WireType::LengthDelimited, out);
                 encoding::encode_varint(field.len() as u64, out);
@@ -158,7 +159,7 @@ mod tests {
         {
             Response {
                 number: *number,
-                answer,
+                message: answer,
                 error,
                 leader,
             }

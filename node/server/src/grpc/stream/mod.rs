@@ -1,12 +1,12 @@
 //! The `Calls` service, which multiplexes many calls over one bidirectional gRPC stream.
 //!
 //! ```text
-//! request body ─▶ Session ─▶ InFlight ─▶ Outbox ─▶ response body
+//! request body ─▶ Session ─▶ InFlight ─▶ SendBuffer ─▶ response body
 //! ```
 
 mod envelope;
 mod in_flight;
-mod outbox;
+mod send_buffer;
 
 use std::borrow::Cow;
 use std::future::poll_fn;
@@ -30,7 +30,7 @@ use tokio::time::{Instant, sleep};
 use tonic::Status;
 
 use self::in_flight::{Call, InFlight};
-use self::outbox::Outbox;
+use self::send_buffer::SendBuffer;
 use crate::auth::Token;
 use crate::error::{ApiResult, Problem, Reason};
 use crate::handlers::dispatch::Deadline;
@@ -79,7 +79,7 @@ pub fn connect(
             partial: None,
             token: None,
             calls: InFlight::default(),
-            outbox: Outbox::new(writer),
+            send_buffer: SendBuffer::new(writer),
             phase: Phase::Open,
         };
         session.run().await
@@ -115,7 +115,7 @@ struct Session<'a> {
     /// A token applies to all later calls, until the next one.
     token: Option<Token>,
     calls: InFlight<'a>,
-    outbox: Outbox,
+    send_buffer: SendBuffer,
     phase: Phase,
 }
 
@@ -136,7 +136,7 @@ impl<'a> Session<'a> {
             self.poll_calls(cx)
         })
         .await?;
-        self.outbox.finish(&match self.phase {
+        self.send_buffer.finish(&match self.phase {
             Phase::Ending(status) => status,
             Phase::Open | Phase::Stopping => Status::ok(""),
         })
@@ -148,16 +148,16 @@ impl<'a> Session<'a> {
         loop {
             while let Some((call, result)) = self.calls.next_finished() {
                 self.respond(call, result);
-                if self.outbox.is_full() {
-                    self.outbox.flush()?;
+                if self.send_buffer.is_full() {
+                    self.send_buffer.flush()?;
                 }
             }
-            self.outbox.flush()?;
+            self.send_buffer.flush()?;
             if !matches!(self.phase, Phase::Open) && self.calls.is_empty() {
                 return Poll::Ready(Ok(()));
             }
             // Backpressure: read calls only while the client reads their responses.
-            ready!(self.outbox.poll_ready(cx))?;
+            ready!(self.send_buffer.poll_ready(cx))?;
             if matches!(self.phase, Phase::Ending(_)) {
                 return Poll::Pending;
             }
@@ -182,7 +182,7 @@ impl<'a> Session<'a> {
     fn read_calls(&mut self) -> ApiResult<()> {
         let malformed = |error| Problem::malformed("message", error);
         while self.frames.has_rest()
-            && !self.outbox.is_full()
+            && !self.send_buffer.is_full()
             && let Some(message) = self.frames.next_bytes().map_err(malformed)?
         {
             // The call reserves its own memory.
@@ -273,22 +273,22 @@ impl<'a> Session<'a> {
 
     fn respond(&mut self, call: Call, result: ApiResult<Vec<u8>>) {
         let budget = &self.port.responses;
-        let admitted = result.and_then(|answer| {
+        let admitted = result.and_then(|message| {
             Ok((
-                budget.take(answer.len(), call.is_read, self.connection)?,
-                answer,
+                budget.take(message.len(), call.is_read, self.connection)?,
+                message,
             ))
         });
         match admitted {
-            Ok((permit, answer)) => {
+            Ok((permit, message)) => {
                 let leader = self.port.dispatcher.leader();
                 let response = envelope::Response {
                     number: call.number,
-                    answer: &answer,
+                    message: &message,
                     error: &[],
                     leader: leader.as_deref().unwrap_or_default(),
                 };
-                self.outbox.push(&response, permit, Some(call.slot));
+                self.send_buffer.push(&response, permit, Some(call.slot));
             }
             Err(problem) => self.reject(call.number, problem),
         }
@@ -304,7 +304,7 @@ impl<'a> Session<'a> {
                 error,
                 ..Default::default()
             };
-            self.outbox.push(&response, permit, None);
+            self.send_buffer.push(&response, permit, None);
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::net::connection::Slot;
 use crate::net::http2::ResponseWriter;
 use limits::STREAM_BACKLOG_MAX;
 
-pub struct Outbox {
+pub struct SendBuffer {
     writer: ResponseWriter,
     bytes: Vec<u8>,
     /// Covers `bytes`. `None` while there are none.
@@ -21,9 +21,9 @@ pub struct Outbox {
     backlog: usize,
 }
 
-impl Outbox {
-    pub fn new(writer: ResponseWriter) -> Outbox {
-        Outbox {
+impl SendBuffer {
+    pub fn new(writer: ResponseWriter) -> SendBuffer {
+        SendBuffer {
             writer,
             bytes: Vec::new(),
             permit: None,
