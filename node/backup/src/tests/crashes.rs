@@ -8,7 +8,9 @@ use object_store::memory::InMemory;
 use object_store::path::Path;
 
 use super::entries::{Log, log};
-use super::rig::{Fault, FaultyStore, bucket_over, cut, objects, order, ours, proven};
+use super::rig::{
+    Fault, FaultyStore, backed_up, bucket_over, cut, newest, objects, order, ours, proven,
+};
 use crate::bucket::Bucket;
 use crate::delete::prune;
 use crate::error::Error;
@@ -17,7 +19,6 @@ use crate::log::chain::{ChainBackup, start};
 use crate::log::ship::{End, end, round};
 use crate::progress::ProgressReporter;
 use crate::restore::reservations::reserve;
-use crate::retention::RetentionPolicy;
 use crate::write::write;
 use storage::snapshot::Position;
 
@@ -153,19 +154,9 @@ async fn retention() {
     ship(&bucket, &log).await.expect("shipped");
     for (name, large) in [("b-1", 1), ("b-2", 9), ("b-3", 16)] {
         let cut = cut(name, large);
-        let written = write(
-            &ours(&bucket),
-            &cut.handle,
-            &order(name),
-            &ProgressReporter::default(),
-        )
-        .await;
-        written.expect("written");
+        backed_up(&bucket, &cut, name).await;
     }
-    let keep = RetentionPolicy {
-        count: Some(1),
-        ..RetentionPolicy::default()
-    };
+    let keep = newest(1);
     let requests = outlives_any_death(&memory, async |bucket| {
         // At this late time, nobody can still be writing what the first try left unfinished.
         prune(&ours(bucket), &keep, u64::MAX).await

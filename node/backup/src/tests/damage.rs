@@ -12,7 +12,7 @@ use object_store::path::Path;
 use object_store::{ObjectStoreExt, PutPayload};
 
 use super::entries::log;
-use super::rig::{bucket_over, cut, keys, name, objects, order, ours};
+use super::rig::{back_up, bucket_over, cut, keys, name, objects, order, ours};
 use crate::bucket::Bucket;
 use crate::download::download;
 use crate::encryption::keys::Keys;
@@ -22,7 +22,7 @@ use crate::log::ship::{End, Step, step};
 use crate::manifest::Manifest;
 use crate::progress::ProgressReporter;
 use crate::verify::verify;
-use crate::write::{BackupSpec, write};
+use crate::write::BackupSpec;
 use state::testing::START_MS;
 use storage::snapshot::Position;
 
@@ -134,14 +134,7 @@ async fn damage_all(what: &str, keys: Keys) {
             created_at_ms,
             ..order(text)
         };
-        let written = write(
-            &ours(&bucket),
-            &cut.handle,
-            &asked,
-            &ProgressReporter::default(),
-        )
-        .await;
-        written.expect("written");
+        back_up(&bucket, cut, &asked).await.expect("written");
     }
     let behind = ship_all(&bucket, newest.handle.position()).await;
     let all = objects(&store).await;

@@ -8,28 +8,22 @@ use std::sync::atomic::Ordering;
 use object_store::memory::InMemory;
 
 use super::entries::log;
-use super::rig::{self, bucket_over, cut, keys, name, objects, order, ours};
+use super::rig::{
+    self, back_up, backed_up, bucket_over, cut, keys, name, newest, objects, order, ours,
+};
 use crate::bucket::Bucket;
 use crate::delete::{delete, prune};
 use crate::error::Error;
 use crate::list::{State, backups};
 use crate::log::ship::{End, Step, first_indexes, read, step};
 use crate::progress::ProgressReporter;
-use crate::retention::RetentionPolicy;
 use crate::verify::verify;
 use crate::write::{find, write};
 use storage::snapshot::Position;
 
 async fn write_as(bucket: &Bucket, text: &str, salt: &str) {
     let cut = cut(salt, 5);
-    let written = write(
-        &ours(bucket),
-        &cut.handle,
-        &order(text),
-        &ProgressReporter::default(),
-    )
-    .await;
-    written.expect("written");
+    backed_up(bucket, &cut, text).await;
 }
 
 async fn read_back(bucket: &Bucket, text: &str) -> Result<(), Error> {
@@ -122,13 +116,7 @@ async fn a_new_key_applies_at_once_and_old_backups_stay_readable_with_theirs() {
     read_back(&bucket, "new").await.expect("good");
     fs::remove_file(&february).expect("removed");
     let cut = cut("none", 0);
-    let rejected = write(
-        &ours(&bucket),
-        &cut.handle,
-        &order("none"),
-        &ProgressReporter::default(),
-    )
-    .await;
+    let rejected = back_up(&bucket, &cut, &order("none")).await;
     let rejected = rejected.expect_err("it must not be written without a key");
     assert_eq!(rejected.to_string(), "encryption_keys contains no key");
     assert!(!rejected.is_final());
@@ -159,10 +147,7 @@ async fn without_keys_backups_can_be_listed_and_deleted_but_not_read() {
     is_locked(read_back(&bucket, "b-1").await, "/b-1/", "a");
     let segment = read(&ours(&bucket), 1).await.map(drop);
     is_locked(segment, "/log/00000000000000000001.segment", "a");
-    let keep = RetentionPolicy {
-        count: Some(1),
-        ..RetentionPolicy::default()
-    };
+    let keep = newest(1);
     let pruned = prune(&ours(&bucket), &keep, 0).await.expect("pruned");
     assert_eq!(pruned.deleted.len(), 1);
     let left = &pruned.kept[0];

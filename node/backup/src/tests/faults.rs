@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use object_store::memory::InMemory;
 
-use super::rig::{Cut, cut, objects, order, ours, proven};
+use super::rig::{Cut, back_up, cut, objects, order, ours, proven};
 use crate::error::Error;
 use crate::progress::ProgressReporter;
 use crate::testing::{FaultyStore, bucket_over, random_faults};
@@ -49,13 +49,7 @@ async fn run(seed: u64, cuts: [&Cut; 2]) {
             break manifest;
         }
     };
-    let again = write(
-        &ours(&bucket_over(memory.clone())),
-        &cuts[0].handle,
-        &asked,
-        &reporter,
-    )
-    .await;
+    let again = back_up(&bucket_over(memory.clone()), cuts[0], &asked).await;
     assert_eq!(again.expect("there is one"), manifest, "seed {seed}");
     let manifests = objects(&memory).await;
     let manifests = manifests

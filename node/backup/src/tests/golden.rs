@@ -6,14 +6,13 @@ use object_store::memory::InMemory;
 use object_store::path::Path;
 
 use super::entries::log;
-use super::rig::{bucket_over, cut, lineage, name, order, ours};
+use super::rig::{back_up, bucket_over, cut, lineage, name, order};
 use crate::encryption::keys::Key;
 use crate::encryption::{ObjectSecrets, added_bytes, decrypt, encrypt};
 use crate::error::Error;
 use crate::log::segment::{Head, decode, encode};
 use crate::manifest::{Encryption, Manifest, ManifestRef};
-use crate::progress::ProgressReporter;
-use crate::write::{BackupSpec, write};
+use crate::write::BackupSpec;
 use state::testing::START_MS;
 use storage::shared_state::position;
 use storage::snapshot::Position;
@@ -35,13 +34,7 @@ async fn a_manifest_keeps_its_golden_text() {
     };
     let bucket = bucket_over(Arc::new(InMemory::new()));
     let cut = cut("golden", 0);
-    let written = write(
-        &ours(&bucket),
-        &cut.handle,
-        &asked,
-        &ProgressReporter::default(),
-    )
-    .await;
+    let written = back_up(&bucket, &cut, &asked).await;
     let text = String::from_utf8(written.expect("written").encode()).expect("text");
     assert!(text == GOLDEN, "the manifest now is:\n{text}");
 }

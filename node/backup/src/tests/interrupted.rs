@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use object_store::memory::InMemory;
 
-use super::rig::{Cut, Fault, FaultyStore, bucket_over, cut, name, objects, order, ours, proven};
+use super::rig::{
+    Cut, Fault, FaultyStore, back_up, bucket_over, cut, name, objects, order, ours, proven,
+};
 use crate::bucket::Bucket;
 use crate::delete::delete;
-use crate::progress::ProgressReporter;
-use crate::write::write;
 
 /// Returns a bucket that fails every request after the first `requests`, as if the process had died. With `is_lost`,
 /// the last accepted request succeeds but its response is lost.
@@ -28,14 +28,7 @@ fn dying(memory: &Arc<InMemory>, requests: usize, is_lost: bool) -> (Bucket, Arc
 }
 
 async fn written(bucket: &Bucket, cut: &Cut) -> bool {
-    let written = write(
-        &ours(bucket),
-        &cut.handle,
-        &order("b-1"),
-        &ProgressReporter::default(),
-    )
-    .await;
-    written.is_ok()
+    back_up(bucket, cut, &order("b-1")).await.is_ok()
 }
 
 #[tokio::test]

@@ -9,7 +9,8 @@ use object_store::memory::InMemory;
 use super::entries::{Log, log, time_at};
 use super::faults::unreliable;
 use super::rig::{
-    Cut, Fault, FaultyStore, SLOW, bucket_over, cut, keys, name, objects, order, ours,
+    Cut, Fault, FaultyStore, SLOW, backed_up, bucket_over, cut, keys, name, newest, objects, order,
+    ours,
 };
 use crate::bucket::Bucket;
 use crate::delete::prune;
@@ -17,9 +18,7 @@ use crate::error::{Access, Error};
 use crate::log::chain::{ChainBackup, Tail, resume, start, tail};
 use crate::log::replay::{RecoveryTarget, ReplaySummary, replay};
 use crate::log::ship::{End, Step, end, first_indexes, round, step};
-use crate::progress::ProgressReporter;
 use crate::retention::RetentionPolicy;
-use crate::write::write;
 use storage::shared_state::position;
 use storage::snapshot::Position;
 use storage::types::Entry;
@@ -56,6 +55,10 @@ async fn read(
     };
     let reached = replay(&ours(bucket), after, upto, each).await?;
     Ok((entries, reached))
+}
+
+async fn replayed(bucket: &Bucket, after: Position, upto: RecoveryTarget) -> Vec<Entry> {
+    read(bucket, after, upto).await.expect("good").0
 }
 
 fn at(log: &Log, index: u64) -> Position {
@@ -111,13 +114,11 @@ async fn a_replay_to_any_index_or_time_gives_the_committed_entries() {
             .into_iter()
             .filter(|upto| *upto >= after)
         {
-            let (entries, _) = read(&bucket, from, RecoveryTarget::Index(upto))
-                .await
-                .expect("good");
+            let entries = replayed(&bucket, from, RecoveryTarget::Index(upto)).await;
             assert_eq!(entries, log.entries[after as usize..upto as usize]);
             // Raft's own entries have no time, so a replay takes them together with the entry before.
             let moment = RecoveryTarget::WallTimeMs(time_at(upto) + 999);
-            let (entries, _) = read(&bucket, from, moment).await.expect("good");
+            let entries = replayed(&bucket, from, moment).await;
             let next = entries.last().map_or(after, |last| last.log_id.index);
             assert!(
                 (upto..=upto + 1).contains(&next.max(upto)),
@@ -166,13 +167,9 @@ async fn after_a_gap_a_new_chain_starts_from_a_backup() {
     assert_eq!(stopped, Step::Gap);
     let backup = End::of_backup(at(&log, 80), time_at(80));
     ship(&bucket, &log, backup).await;
-    let (entries, _) = read(&bucket, at(&log, 80), RecoveryTarget::Latest)
-        .await
-        .expect("good");
+    let entries = replayed(&bucket, at(&log, 80), RecoveryTarget::Latest).await;
     assert_eq!(entries, log.entries[80..]);
-    let (entries, _) = read(&bucket, NOTHING, RecoveryTarget::Index(50))
-        .await
-        .expect("good");
+    let entries = replayed(&bucket, NOTHING, RecoveryTarget::Index(50)).await;
     assert_eq!(entries, log.entries[..50]);
     let rejected = read(&bucket, NOTHING, RecoveryTarget::Index(90)).await;
     let Err(Error::Missing { object }) = rejected else {
@@ -220,9 +217,7 @@ async fn parallel_chains_are_read_as_one_whichever_ends_first() {
         let last = ends[survivor].last.index;
         assert!(last > 50);
         for backup in [20, 24] {
-            let (entries, _) = read(&bucket, at(&log, backup), RecoveryTarget::Index(last))
-                .await
-                .expect("good");
+            let entries = replayed(&bucket, at(&log, backup), RecoveryTarget::Index(last)).await;
             assert_eq!(
                 entries,
                 log.entries[backup as usize..last as usize],
@@ -279,9 +274,7 @@ async fn two_chains_that_meet_at_one_entry_merge() {
         "the second goes on behind the first's"
     );
     for from in [20, 24, 26, 40] {
-        let (entries, _) = read(&bucket, at(&log, from), RecoveryTarget::Latest)
-            .await
-            .expect("good");
+        let entries = replayed(&bucket, at(&log, from), RecoveryTarget::Latest).await;
         assert_eq!(entries, log.entries[from as usize..]);
     }
 }
@@ -297,9 +290,7 @@ async fn an_ended_chain_continues_in_an_overlapping_one() {
         small.committed.store(38, Ordering::Relaxed);
         ship(&bucket, &small, backup(&small, 24)).await;
         for from in [20, 24, 31, 38, 40] {
-            let (entries, _) = read(&bucket, at(&small, from), RecoveryTarget::Latest)
-                .await
-                .expect("good");
+            let entries = replayed(&bucket, at(&small, from), RecoveryTarget::Latest).await;
             assert_eq!(
                 entries,
                 small.entries[from as usize..committed as usize],
@@ -316,9 +307,7 @@ async fn damage_before_a_backup_does_not_block_its_replay() {
     ship(&bucket, &log, End::of_backup(NOTHING, 0)).await;
     let older = ours(&bucket).segment(15);
     bucket.put(&older, "bad".into()).await.expect("put");
-    let (entries, _) = read(&bucket, at(&log, 30), RecoveryTarget::Latest)
-        .await
-        .expect("good");
+    let entries = replayed(&bucket, at(&log, 30), RecoveryTarget::Latest).await;
     assert_eq!(entries, log.entries[30..]);
     let rejected = read(&bucket, at(&log, 10), RecoveryTarget::Latest).await;
     assert!(
@@ -342,9 +331,7 @@ async fn a_key_used_only_before_a_backup_can_be_removed() {
     log.committed.store(60, Ordering::Relaxed);
     ship(&bucket, &log, end).await;
     let (_new, bucket) = with_keys(&["b"]);
-    let (entries, _) = read(&bucket, at(&log, 30), RecoveryTarget::Latest)
-        .await
-        .expect("good");
+    let entries = replayed(&bucket, at(&log, 30), RecoveryTarget::Latest).await;
     assert_eq!(entries, log.entries[30..]);
     let rejected = read(&bucket, at(&log, 20), RecoveryTarget::Latest).await;
     assert!(
@@ -360,14 +347,7 @@ async fn without_a_shipped_log_the_time_between_backups_is_a_gap() {
     let log = log(late.handle.position().index + 5);
     let mut whole = Vec::new();
     for (cut, name) in [(&early, "b-1"), (&late, "b-2")] {
-        let written = write(
-            &ours(&bucket),
-            &cut.handle,
-            &order(name),
-            &ProgressReporter::default(),
-        )
-        .await;
-        whole.push(written.expect("written").wall_time_ms);
+        whole.push(backed_up(&bucket, cut, name).await.wall_time_ms);
         let begun = resume(&ours(&bucket), None, &log).await;
         let begun = begun.expect("listed").expect("the log has what comes next");
         let gap_ms = (whole.len() > 1).then(|| (whole[0], whole[1]));
@@ -384,14 +364,7 @@ async fn shipping_continues_after_an_unreadable_last_segment() {
     let log = log(late_index + 5);
     let (_lost, keys) = keys(&["a"]);
     let before = bucket_over(memory.clone()).with_keys(keys);
-    let written = write(
-        &ours(&before),
-        &early.handle,
-        &order("b-1"),
-        &ProgressReporter::default(),
-    )
-    .await;
-    written.expect("written");
+    backed_up(&before, &early, "b-1").await;
     log.committed.store(late_index - 1, Ordering::Relaxed);
     ship(&before, &log, End::of_backup(NOTHING, 0)).await;
 
@@ -420,9 +393,7 @@ async fn shipping_continues_after_an_unreadable_last_segment() {
     assert!(begun.is_new && begun.gap_ms.is_some(), "{begun:?}");
     log.committed.store(u64::MAX, Ordering::Relaxed);
     ship(&bucket, &log, begun.end).await;
-    let (entries, _) = read(&bucket, begun.end.last, RecoveryTarget::Latest)
-        .await
-        .expect("good");
+    let entries = replayed(&bucket, begun.end.last, RecoveryTarget::Latest).await;
     assert_eq!(entries, log.entries[late_index as usize..]);
     let rejected = read(&bucket, NOTHING, RecoveryTarget::Latest).await;
     assert!(
@@ -444,9 +415,7 @@ async fn a_returning_member_continues_after_what_others_shipped() {
     let found = step(&ours(&bucket), &away, &log).await.expect("asked");
     assert_eq!(found, Step::Shipped(others));
     ship(&bucket, &log, others).await;
-    let (entries, _) = read(&bucket, NOTHING, RecoveryTarget::Latest)
-        .await
-        .expect("good");
+    let entries = replayed(&bucket, NOTHING, RecoveryTarget::Latest).await;
     assert_eq!(entries, log.entries);
 }
 
@@ -515,10 +484,7 @@ async fn retention_keeps_the_log_that_the_oldest_backup_needs() {
     let log = in_segments_of(1, 100);
     ship(&bucket, &log, End::of_backup(NOTHING, 0)).await;
     let segments = objects(&memory).await.len();
-    let keep = RetentionPolicy {
-        count: Some(1),
-        ..RetentionPolicy::default()
-    };
+    let keep = newest(1);
     prune(&ours(&bucket), &keep, 0).await.expect("pruned");
     assert_eq!(
         objects(&memory).await.len(),
@@ -528,30 +494,19 @@ async fn retention_keeps_the_log_that_the_oldest_backup_needs() {
     // This backup ends at entry 3, so every segment is still needed.
     let small = cut("small", 2);
     assert_eq!(small.handle.position().index, 3);
-    let reporter = ProgressReporter::default();
-    write(&ours(&bucket), &small.handle, &order("b-1"), &reporter)
-        .await
-        .expect("written");
+    backed_up(&bucket, &small, "b-1").await;
     prune(&ours(&bucket), &keep, 0).await.expect("pruned");
     let larger = cut("larger", 16);
-    write(&ours(&bucket), &larger.handle, &order("b-2"), &reporter)
-        .await
-        .expect("written");
-    let before = objects(&memory).await;
-    let in_log = before
-        .keys()
-        .filter(|path| path.as_ref().contains("/log/"))
-        .count();
-    assert_eq!(in_log, segments);
+    backed_up(&bucket, &larger, "b-2").await;
+    let in_log = async || {
+        let paths = objects(&memory).await.into_keys();
+        paths.filter(|path| path.as_ref().contains("/log/")).count()
+    };
+    assert_eq!(in_log().await, segments);
     let pruned = prune(&ours(&bucket), &keep, 0).await.expect("pruned");
     assert_eq!(pruned.deleted, [name("b-1")]);
-    let after = objects(&memory).await;
-    let in_log = after
-        .keys()
-        .filter(|path| path.as_ref().contains("/log/"))
-        .count();
     assert_eq!(
-        in_log,
+        in_log().await,
         segments - 9,
         "a backup of 17 needs none before 18, and eight more stay"
     );
@@ -574,9 +529,7 @@ async fn a_copy_of_the_store_that_ships_to_the_same_bucket_is_detected() {
         panic!("{rejected:?}");
     };
     assert!(found.contains("different entry 34"), "{found}");
-    let (entries, _) = read(&bucket, NOTHING, RecoveryTarget::Latest)
-        .await
-        .expect("good");
+    let entries = replayed(&bucket, NOTHING, RecoveryTarget::Latest).await;
     assert_eq!(entries, log.entries);
 }
 
@@ -587,14 +540,7 @@ async fn the_backup_that_starts_a_chain_is_kept_as_long_as_an_older_one() {
     let mut began = Vec::new();
     for (text, large) in [("b-1", 2), ("b-2", 4), ("b-3", 16), ("b-4", 30)] {
         let cut = cut(text, large);
-        let written = write(
-            &ours(&bucket),
-            &cut.handle,
-            &order(text),
-            &ProgressReporter::default(),
-        )
-        .await;
-        began.push(written.expect("written").log_id.index);
+        began.push(backed_up(&bucket, &cut, text).await.log_id.index);
     }
     // The log is shipped from the first backup on, breaks off, and starts over after the third one.
     for (from, committed) in [(began[0], 12), (began[2], 60)] {
@@ -602,9 +548,8 @@ async fn the_backup_that_starts_a_chain_is_kept_as_long_as_an_older_one() {
         ship(&bucket, &log, End::of_backup(at(&log, from), 0)).await;
     }
     let mut keep = RetentionPolicy {
-        count: Some(1),
         in_use: [name("b-1")].into(),
-        ..RetentionPolicy::default()
+        ..newest(1)
     };
     let pruned = prune(&ours(&bucket), &keep, 0).await.expect("pruned");
     assert_eq!(pruned.deleted, [name("b-2")]);

@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use object_store::memory::InMemory;
 
-use super::rig::{Fault, FaultyStore, bucket_over, objects, ours};
+use super::rig::{Fault, FaultyStore, PERMISSIONS, bucket_over, destination_at, objects, ours};
 use crate::bucket::credentials::Credentials;
-use crate::bucket::destination::Destination;
 use crate::check::{CheckError, check};
 use crate::error::{Access, Error};
 use crate::list::{archives, backups};
@@ -26,14 +25,7 @@ async fn checked(denied: Option<(Access, Fault)>) -> (Result<(), CheckError>, us
 async fn each_missing_permission_is_named_and_an_outage_is_not_one() {
     let (fine, left) = checked(None).await;
     assert!(fine.is_ok() && left == 0, "{fine:?}");
-    let rights = [
-        Access::Write,
-        Access::Read,
-        Access::Create,
-        Access::List,
-        Access::Delete,
-    ];
-    for access in rights {
+    for access in PERMISSIONS {
         let (rejected, left) = checked(Some((access, Fault::Forbidden))).await;
         let Err(CheckError::MissingPermission { missing, reason }) = &rejected else {
             panic!("{access}: {rejected:?}");
@@ -93,10 +85,7 @@ async fn a_missing_bucket_is_an_error_and_a_missing_prefix_is_empty() {
         assert!(reason.contains("NoSuchBucket"), "{reason}");
     }
     let dir = tempfile::tempdir().expect("a directory");
-    let destination = Destination {
-        url: format!("file://{}", dir.path().display()),
-        ..Destination::default()
-    };
+    let destination = destination_at(&format!("file://{}", dir.path().display()));
     let connected = destination.connect(&Credentials::Environment).await;
     for empty in [
         bucket_over(Arc::new(InMemory::new())),
@@ -112,10 +101,7 @@ async fn a_missing_bucket_is_an_error_and_a_missing_prefix_is_empty() {
 #[cfg(unix)]
 #[tokio::test]
 async fn a_missing_directory_is_named() {
-    let destination = Destination {
-        url: "file:///nowhere/at/all".into(),
-        ..Destination::default()
-    };
+    let destination = destination_at("file:///nowhere/at/all");
     let rejected = destination.connect(&Credentials::Environment).await;
     assert!(
         rejected

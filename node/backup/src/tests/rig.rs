@@ -13,14 +13,17 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
 use tempfile::TempDir;
 
 use crate::bucket::Bucket;
+use crate::bucket::destination::Destination;
 use crate::encryption::keys::Keys;
+use crate::error::{Access, Error};
 use crate::layout::{self, Archive, BackupName};
 use crate::list::{State, backups};
 use crate::manifest::{Creator, Manifest};
 use crate::progress::ProgressReporter;
+use crate::retention::RetentionPolicy;
 pub use crate::testing::{Fault, FaultyStore, SLOW, bucket_over};
 use crate::verify::verify;
-use crate::write::BackupSpec;
+use crate::write::{BackupSpec, write};
 use state::model::{Level, NewTask, PayloadFacts};
 use state::testing::records::{acquire, put};
 use state::testing::{START_MS, World, task};
@@ -32,6 +35,13 @@ use storage::snapshot::{
 use storage::types::{MemberName, Membership, StoredMembership};
 
 pub const CLUSTER: &str = "c-1";
+pub const PERMISSIONS: [Access; 5] = [
+    Access::Write,
+    Access::Read,
+    Access::Create,
+    Access::List,
+    Access::Delete,
+];
 
 pub fn lineage() -> Lineage {
     layout::lineage(CLUSTER, 1).expect("a lineage")
@@ -42,6 +52,13 @@ pub fn ours(bucket: &Bucket) -> Archive {
     Archive {
         bucket: bucket.clone(),
         lineage: lineage(),
+    }
+}
+
+pub fn destination_at(url: &str) -> Destination {
+    Destination {
+        url: url.into(),
+        ..Destination::default()
     }
 }
 
@@ -60,6 +77,23 @@ pub fn order(text: &str) -> BackupSpec {
             version: "0.1.0".into(),
         },
         bytes_per_second_max: None,
+    }
+}
+
+pub async fn back_up(bucket: &Bucket, cut: &Cut, spec: &BackupSpec) -> Result<Manifest, Error> {
+    let reporter = ProgressReporter::default();
+    write(&ours(bucket), &cut.handle, spec, &reporter).await
+}
+
+pub async fn backed_up(bucket: &Bucket, cut: &Cut, name: &str) -> Manifest {
+    back_up(bucket, cut, &order(name)).await.expect("written")
+}
+
+/// Returns the policy that keeps this many backups.
+pub fn newest(count: usize) -> RetentionPolicy {
+    RetentionPolicy {
+        count: Some(count),
+        ..RetentionPolicy::default()
     }
 }
 

@@ -7,12 +7,11 @@ use object_store::memory::InMemory;
 use taskstore_proto::v1::BackupPhase;
 
 use super::rig::{
-    CLUSTER, Fault, FaultyStore, bucket_over, cut, cut_at_level, lineage, name, objects, order,
-    ours, proven,
+    CLUSTER, Fault, FaultyStore, back_up, backed_up, bucket_over, cut, cut_at_level,
+    destination_at, lineage, name, newest, objects, order, ours, proven,
 };
 use crate::bucket::Bucket;
 use crate::bucket::credentials::Credentials;
-use crate::bucket::destination::Destination;
 use crate::delete::{delete, prune};
 use crate::download::download;
 use crate::error::{Access, Error};
@@ -40,10 +39,7 @@ fn now_ms() -> u64 {
 }
 
 async fn local_bucket(dir: &std::path::Path) -> Bucket {
-    let destination = Destination {
-        url: format!("file://{}", dir.display()),
-        ..Destination::default()
-    };
+    let destination = destination_at(&format!("file://{}", dir.display()));
     let connected = destination.connect(&Credentials::Environment).await;
     connected.expect("a directory is a destination")
 }
@@ -105,9 +101,7 @@ async fn a_download_overwrites_nothing_and_leaves_no_temporary_file() {
     let bucket = bucket_over(store.clone());
     let cut = cut("placed", 5);
     let reporter = ProgressReporter::default();
-    write(&ours(&bucket), &cut.handle, &order("b-1"), &reporter)
-        .await
-        .expect("written");
+    backed_up(&bucket, &cut, "b-1").await;
     let to = dir.path().join("b-1.snapshot");
     // Somebody's file has the name that the unfinished download would use.
     let partial = dir.path().join("b-1.snapshot.partial");
@@ -138,9 +132,7 @@ async fn a_repeated_request_returns_the_existing_backup() {
     let bucket = bucket_over(store.clone());
     let (first, second) = (cut("first", 5), cut("second", 5));
     let reporter = ProgressReporter::default();
-    let written = write(&ours(&bucket), &first.handle, &order("b-1"), &reporter)
-        .await
-        .expect("written");
+    let written = backed_up(&bucket, &first, "b-1").await;
     let before = objects(&store).await;
     let later = BackupSpec {
         created_at_ms: START_MS + 1,
@@ -162,13 +154,7 @@ async fn a_recreated_object_does_not_adopt_the_backup_of_its_predecessor() {
             asked_by: uid.map(str::to_owned),
             ..order("b-1")
         };
-        write(
-            &ours(&bucket),
-            &cut.handle,
-            &asked,
-            &ProgressReporter::default(),
-        )
-        .await
+        back_up(&bucket, &cut, &asked).await
     };
     let first = request(Some("one")).await.expect("written");
     assert_eq!(request(Some("one")).await.expect("it is there"), first);
@@ -176,25 +162,13 @@ async fn a_recreated_object_does_not_adopt_the_backup_of_its_predecessor() {
     let other = request(Some("two")).await;
     assert!(matches!(other, Err(Error::Taken { .. })), "{other:?}");
 
-    let by_hand = write(
-        &ours(&bucket),
-        &cut.handle,
-        &order("b-2"),
-        &ProgressReporter::default(),
-    )
-    .await;
+    let by_hand = back_up(&bucket, &cut, &order("b-2")).await;
     assert_eq!(by_hand.expect("written").asked_by, None);
     let asked = BackupSpec {
         asked_by: Some("one".into()),
         ..order("b-2")
     };
-    let other = write(
-        &ours(&bucket),
-        &cut.handle,
-        &asked,
-        &ProgressReporter::default(),
-    )
-    .await;
+    let other = back_up(&bucket, &cut, &asked).await;
     assert!(matches!(other, Err(Error::Taken { .. })), "{other:?}");
 }
 
@@ -204,14 +178,7 @@ async fn an_inaccessible_manifest_does_not_block_other_backups() {
     for (text, large) in [("b-1", 1), ("b-2", 2), ("b-3", 3)] {
         let cut = cut(text, large);
         let bucket = bucket_over(memory.clone());
-        let written = write(
-            &ours(&bucket),
-            &cut.handle,
-            &order(text),
-            &ProgressReporter::default(),
-        )
-        .await;
-        written.expect("written");
+        backed_up(&bucket, &cut, text).await;
     }
     let archived = FaultyStore::new(memory, |access, path| {
         match access == Access::Read && path.as_ref().contains("/b-1/") {
@@ -219,10 +186,7 @@ async fn an_inaccessible_manifest_does_not_block_other_backups() {
             false => Fault::Fine,
         }
     });
-    let keep = RetentionPolicy {
-        count: Some(1),
-        ..RetentionPolicy::default()
-    };
+    let keep = newest(1);
     let bucket = bucket_over(archived);
     let dir = tempfile::tempdir().expect("a directory");
     let tested = test_restore(&ours(&bucket), dir.path(), &ProgressReporter::default()).await;
@@ -264,22 +228,12 @@ async fn a_fast_clock_does_not_make_a_backup_the_newest_forever() {
             created_at_ms,
             ..order(text)
         };
-        let written = write(
-            &ours(&bucket),
-            &cut.handle,
-            &asked,
-            &ProgressReporter::default(),
-        )
-        .await;
-        written.expect("written");
+        back_up(&bucket, cut, &asked).await.expect("written");
     }
     let listed = backups(&ours(&bucket)).await.expect("listed");
     let listed: Vec<_> = listed.iter().map(|listed| listed.name.as_str()).collect();
     assert_eq!(listed, ["ahead", "right"], "oldest first");
-    let keep = RetentionPolicy {
-        count: Some(1),
-        ..RetentionPolicy::default()
-    };
+    let keep = newest(1);
     let pruned = prune(&ours(&bucket), &keep, START_MS).await;
     assert_eq!(pruned.expect("pruned").deleted, [name("ahead")]);
 }
@@ -289,22 +243,12 @@ async fn retention_deletes_nothing_while_a_restore_may_be_reading() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
     let cut = cut("kept", 0);
     for text in ["b-1", "b-2"] {
-        let written = write(
-            &ours(&bucket),
-            &cut.handle,
-            &order(text),
-            &ProgressReporter::default(),
-        )
-        .await;
-        written.expect("written");
+        backed_up(&bucket, &cut, text).await;
     }
     let successor = layout::lineage("elsewhere", 2).expect("a lineage");
     let claimed = reserve(&bucket, CLUSTER, &successor).await;
     assert!(claimed.expect("claimed"));
-    let keep = RetentionPolicy {
-        count: Some(1),
-        ..RetentionPolicy::default()
-    };
+    let keep = newest(1);
     let soon = prune(&ours(&bucket), &keep, now_ms()).await;
     let soon = soon.expect("looked at");
     assert_eq!((soon.is_put_off, soon.kept.len()), (true, 2));
@@ -312,14 +256,7 @@ async fn retention_deletes_nothing_while_a_restore_may_be_reading() {
     let later = prune(&ours(&bucket), &keep, later).await;
     assert_eq!(later.expect("pruned").deleted.len(), 1);
 
-    let written = write(
-        &ours(&bucket),
-        &cut.handle,
-        &order("b-3"),
-        &ProgressReporter::default(),
-    )
-    .await;
-    written.expect("written");
+    backed_up(&bucket, &cut, "b-3").await;
     has_read(&bucket, CLUSTER, &successor).await.expect("noted");
     // The restored store loses its volume, so its restore begins again.
     let again = reserve(&bucket, CLUSTER, &successor).await;
@@ -347,22 +284,14 @@ async fn lineages_are_independent_and_retention_keeps_the_newest() {
             created_at_ms: START_MS + n,
             ..order(&format!("b-{n}"))
         };
-        let written = write(
-            &ours(&bucket),
-            &cut.handle,
-            &asked,
-            &ProgressReporter::default(),
-        )
-        .await;
-        written.expect("written");
+        back_up(&bucket, &cut, &asked).await.expect("written");
     }
     let found = archives(&bucket).await.expect("listed");
     let found: Vec<_> = found.into_iter().map(|archive| archive.lineage).collect();
     assert_eq!(found, [lineage()]);
     let keep = RetentionPolicy {
-        count: Some(1),
         in_use: [name("b-1")].into(),
-        ..RetentionPolicy::default()
+        ..newest(1)
     };
     let pruned = prune(&ours(&bucket), &keep, START_MS).await;
     let pruned = pruned.expect("pruned");
@@ -383,14 +312,7 @@ async fn lineages_are_independent_and_retention_keeps_the_newest() {
 async fn a_backup_from_a_newer_version_is_rejected_permanently_and_named() {
     let bucket = bucket_over(Arc::new(InMemory::new()));
     let later = cut_at_level(feature_level_known().next());
-    write(
-        &ours(&bucket),
-        &later.handle,
-        &order("b-1"),
-        &ProgressReporter::default(),
-    )
-    .await
-    .expect("written");
+    backed_up(&bucket, &later, "b-1").await;
     let wanted = RestoreSource {
         lineage: lineage(),
         backup: None,

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use object_store::path::Path;
 
 use super::cloud::{ACCOUNT, Cloud, ErrorResponse, REGION, SERVICES, Service, connect};
-use super::rig::{cut, order, ours};
+use super::rig::{PERMISSIONS, back_up, backed_up, cut, destination_at, newest, order, ours};
 use crate::bucket::Created;
 use crate::bucket::credentials::Credentials;
 use crate::bucket::destination::Destination;
@@ -13,9 +13,7 @@ use crate::delete::{delete, prune};
 use crate::error::{Access, Error};
 use crate::list::backups;
 use crate::progress::ProgressReporter;
-use crate::retention::RetentionPolicy;
 use crate::verify::verify;
-use crate::write::write;
 
 /// One request in this many fails because the server is busy, alternately with status 503 and 429.
 const BUSY_EVERY: usize = 5;
@@ -40,15 +38,11 @@ async fn a_bucket_of_each_service_holds_backups() {
         let reporter = ProgressReporter::default();
         for name in ["b-1", "b-2"] {
             let cut = cut(name, 2);
-            let written = write(&ours(&bucket), &cut.handle, &order(name), &reporter).await;
-            let written = written.expect("written");
+            let written = backed_up(&bucket, &cut, name).await;
             let read = verify(&ours(&bucket), &written.name, &reporter).await;
             assert_eq!(read.expect("it is good"), written);
         }
-        let keep = RetentionPolicy {
-            count: Some(1),
-            ..RetentionPolicy::default()
-        };
+        let keep = newest(1);
         let pruned = prune(&ours(&bucket), &keep, u64::MAX).await;
         assert_eq!(pruned.expect("pruned").deleted.len(), 1, "{service:?}");
         let listed = backups(&ours(&bucket)).await.expect("listed");
@@ -78,19 +72,13 @@ async fn writes_to_s3_carry_a_checksum() {
 #[tokio::test]
 async fn the_name_of_a_deleted_backup_cannot_be_reused() {
     let (_, bucket) = Cloud::start(Service::S3, |_, _| None).await;
-    let (before, after, reporter) = (
-        cut("before", 2),
-        cut("after", 2),
-        ProgressReporter::default(),
-    );
+    let (before, after) = (cut("before", 2), cut("after", 2));
     let (chosen, scheduled) = (order("before-upgrade"), order("demo-i1-202611251303"));
     for order in [&chosen, &scheduled] {
-        write(&ours(&bucket), &before.handle, order, &reporter)
-            .await
-            .expect("written");
+        back_up(&bucket, &before, order).await.expect("written");
         delete(&ours(&bucket), &order.name).await.expect("deleted");
     }
-    let rejected = write(&ours(&bucket), &after.handle, &chosen, &reporter).await;
+    let rejected = back_up(&bucket, &after, &chosen).await;
     let words = rejected
         .expect_err("the name stands for another state")
         .to_string();
@@ -98,22 +86,15 @@ async fn the_name_of_a_deleted_backup_cannot_be_reused() {
         words.contains("was deleted") && words.contains("choose another name"),
         "{words}"
     );
-    let again = write(&ours(&bucket), &after.handle, &scheduled, &reporter).await;
+    let again = back_up(&bucket, &after, &scheduled).await;
     again.expect("nobody chose this name");
 }
 
 #[tokio::test]
 async fn a_missing_permission_is_named_on_every_service() {
-    let rights = [
-        Access::Write,
-        Access::Read,
-        Access::Create,
-        Access::List,
-        Access::Delete,
-    ];
     for (service, right) in SERVICES
         .into_iter()
-        .flat_map(|service| rights.map(|right| (service, right)))
+        .flat_map(|service| PERMISSIONS.map(|right| (service, right)))
     {
         let plan = move |asked: Access, _: usize| (asked == right).then(|| service.denied());
         let (cloud, bucket) = Cloud::start(service, plan).await;
@@ -249,10 +230,6 @@ async fn an_object_store_without_conditional_writes_is_rejected_at_once() {
 #[tokio::test]
 async fn standard_variables_in_a_secret_set_the_endpoint() {
     let (cloud, endpoint) = Cloud::listen(Service::S3, |_, _| None).await;
-    let at = |url: &str| Destination {
-        url: url.into(),
-        ..Destination::default()
-    };
     let keys = [("AWS_ACCESS_KEY_ID", "id"), ("AWS_SECRET_ACCESS_KEY", "s")];
     let nobody = |_: Access, _: usize| Some(Service::S3.no_bucket());
     let (_other, elsewhere) = Cloud::listen(Service::S3, nobody).await;
@@ -279,7 +256,7 @@ async fn standard_variables_in_a_secret_set_the_endpoint() {
     ];
     for (variables, region) in rows {
         let secret = [&keys[..], &variables].concat();
-        let bucket = connect(&at("s3://backups/team"), &secret).await;
+        let bucket = connect(&destination_at("s3://backups/team"), &secret).await;
         bucket.dirs(&Path::default()).await.expect("listed");
         let signed = format!("/{region}/s3/aws4_request");
         let authorization = cloud.seen("authorization");
@@ -308,7 +285,7 @@ async fn standard_variables_in_a_secret_set_the_endpoint() {
         ],
     ];
     for variables in rows {
-        let bucket = connect(&at("azure://backups/team"), &variables).await;
+        let bucket = connect(&destination_at("azure://backups/team"), &variables).await;
         bucket.dirs(&Path::default()).await.expect("listed");
     }
     let (_cloud, endpoint) = Cloud::listen(Service::Google, |_, _| None).await;
@@ -351,10 +328,7 @@ async fn errors_contain_no_secrets() {
     }
     let dir = tempfile::tempdir().expect("a directory");
     let credentials = Credentials::Directory(dir.path().to_owned());
-    let google = Destination {
-        url: "gs://bucket".into(),
-        ..Destination::default()
-    };
+    let google = destination_at("gs://bucket");
     let rejected = google.connect(&credentials).await.expect_err("no key");
     assert!(
         rejected.to_string().contains("GOOGLE_SERVICE_ACCOUNT_KEY"),
@@ -381,10 +355,7 @@ async fn errors_contain_no_secrets() {
         .await
         .expect_err("rejected");
     assert!(rejected.to_string().starts_with("ca_pem "), "{rejected}");
-    let nowhere = Destination {
-        url: "azure://box".into(),
-        ..Destination::default()
-    };
+    let nowhere = destination_at("azure://box");
     std::fs::write(dir.path().join("AZURE_STORAGE_KEY"), "a2V5").expect("written");
     let rejected = nowhere.connect(&credentials).await.expect_err("no account");
     assert!(
