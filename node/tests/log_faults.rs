@@ -19,29 +19,34 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use faults::{Fail, FaultDisk, Image, read_image, scratch, write_image};
-use log_model::{Driver, End, Model, Operation, SALT, open_and_compare};
+use log_model::{Driver, End, GEOMETRY, Model, Operation, SALT, open_and_compare};
 use openraft::EntryPayload;
 use openraft::storage::RaftLogStorage;
 use start::start;
 use storage::codec::log_id;
 use storage::identity::{Identity, Volume};
+use storage::log::LogHooks;
 use storage::log::disk::SystemDisk;
 use storage::log::frame::{FrameCheck, check, sectors_at};
 use storage::log::recovery::recover;
 use storage::log::sector::{SECTOR_BYTES, SECTOR_DATA_BYTES, Sector, classify};
-use storage::log::{Geometry, LogHooks};
 use storage::log_store::{LogOptions, LogStore};
 use storage::start::{FoundOnDisk, StartOptions};
 use storage::types::{Entry, EntryBytes, Vote};
 use tally::Tally;
 
-const GEOMETRY: Geometry = Geometry {
-    segment_bytes: 8 << 10,
-    segments: 8,
-};
 /// The test purges above this, so that a log of this size never fills up.
 const USED_BYTES_MAX: u64 = 4 * (8 << 10);
 const NEVER: Duration = Duration::from_secs(3600);
+
+/// The log writes an empty frame after this quiet time, and never its mark.
+fn options(quiet: Duration) -> LogOptions {
+    LogOptions {
+        quiet,
+        mark_every: NEVER,
+        ..LogOptions::default()
+    }
+}
 
 fn seed() -> u64 {
     trials::seed("--test log_faults")
@@ -62,6 +67,11 @@ impl Ends {
         let wrong = || format!("{name}: {end:?}, expected {expected:?}");
         let wrong = (!expected.contains(&row)).then(wrong);
         self.0.note(row, row == "silent", wrong);
+    }
+
+    /// Expects that opening this image reports damage.
+    async fn damaged(&mut self, name: &str, image: &Image, state: &Model) {
+        self.note(name, compare(image, state).await, &["damage"]);
     }
 
     fn finish(self, what: &str) {
@@ -102,12 +112,8 @@ async fn random_operations(
 async fn reference(rng: &mut fastrand::Rng, quiet: Duration, is_closed: bool) -> (Image, Model) {
     let directory = scratch();
     let disk = FaultDisk::new(directory.path(), 0, 0);
-    let options = LogOptions {
-        quiet,
-        mark_every: NEVER,
-        ..LogOptions::default()
-    };
-    let mut driver = Driver::new(directory.path(), GEOMETRY, disk, options);
+    let options = options(quiet);
+    let mut driver = Driver::new(directory.path(), disk, options);
     random_operations(&mut driver, rng, 40).await.unwrap();
     let entries = driver.state().random_entries(rng, driver.term);
     driver.run(Operation::Append(entries)).await.unwrap();
@@ -173,9 +179,19 @@ fn sector_mut(image: &mut Image, slot: usize, sector: usize) -> &mut [u8] {
     &mut image[slot][sector * SECTOR_BYTES..(sector + 1) * SECTOR_BYTES]
 }
 
+/// Returns the image with two sectors exchanged.
+fn swapped(image: &Image, one: (usize, usize), other: (usize, usize)) -> Image {
+    let mut swapped = image.clone();
+    for (from, to) in [(one, other), (other, one)] {
+        let bytes = &image[from.0][from.1 * SECTOR_BYTES..][..SECTOR_BYTES];
+        sector_mut(&mut swapped, to.0, to.1).copy_from_slice(bytes);
+    }
+    swapped
+}
+
 async fn compare(image: &Image, state: &Model) -> End {
     let directory = write_image(image);
-    open_and_compare(directory.path(), GEOMETRY, 0, std::slice::from_ref(state)).await
+    ends(directory.path(), state).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -196,101 +212,68 @@ async fn no_fault_at_any_frame_silently_loses_an_acknowledged_entry() {
                 let mut flipped = image.clone();
                 sector_mut(&mut flipped, at.slot, sector)[rng.usize(0..SECTOR_BYTES)] ^=
                     1 << rng.u32(0..8);
-                tally.note(
-                    &name("bit flip"),
-                    compare(&flipped, &state).await,
-                    &["damage"],
-                );
+                tally.damaged(&name("bit flip"), &flipped, &state).await;
 
                 let mut zeroed = image.clone();
                 sector_mut(&mut zeroed, at.slot, sector).fill(0);
-                tally.note(
-                    &name("zeroed sector"),
-                    compare(&zeroed, &state).await,
-                    &["damage"],
-                );
+                tally.damaged(&name("zeroed sector"), &zeroed, &state).await;
 
                 let other = frames[rng.usize(0..frames.len())];
                 let (slot, with) = (other.slot, other.sector + rng.usize(0..other.sectors));
                 if (slot, with) != (at.slot, sector) {
-                    let mut swapped = image.clone();
-                    let mine = sector_mut(&mut swapped, at.slot, sector).to_vec();
-                    let theirs = sector_mut(&mut swapped, slot, with).to_vec();
-                    sector_mut(&mut swapped, at.slot, sector).copy_from_slice(&theirs);
-                    sector_mut(&mut swapped, slot, with).copy_from_slice(&mine);
-                    tally.note(
-                        &name("swapped sectors"),
-                        compare(&swapped, &state).await,
-                        &["damage"],
-                    );
+                    let swapped = swapped(&image, (at.slot, sector), (slot, with));
+                    tally
+                        .damaged(&name("swapped sectors"), &swapped, &state)
+                        .await;
                 }
             }
             let mut zeroed = image.clone();
             (at.sector..at.sector + at.sectors)
                 .for_each(|sector| sector_mut(&mut zeroed, at.slot, sector).fill(0));
-            tally.note(
-                &name("zeroed frame"),
-                compare(&zeroed, &state).await,
-                &["damage"],
-            );
+            tally.damaged(&name("zeroed frame"), &zeroed, &state).await;
 
             let mut zeroed = image.clone();
             (at.sector..GEOMETRY.sectors())
                 .for_each(|sector| sector_mut(&mut zeroed, at.slot, sector).fill(0));
-            tally.note(
-                &name("zeroed from here"),
-                compare(&zeroed, &state).await,
-                &["damage"],
-            );
+            tally
+                .damaged(&name("zeroed from here"), &zeroed, &state)
+                .await;
 
             let mut truncated = image.clone();
             truncated[at.slot].truncate(at.sector * SECTOR_BYTES + rng.usize(0..SECTOR_BYTES));
-            tally.note(
-                &name("truncated file"),
-                compare(&truncated, &state).await,
-                &["damage"],
-            );
+            tally
+                .damaged(&name("truncated file"), &truncated, &state)
+                .await;
             truncated[at.slot].resize(GEOMETRY.segment_bytes as usize, 0);
-            tally.note(
-                &name("truncated file, long again"),
-                compare(&truncated, &state).await,
-                &["damage"],
-            );
+            tally
+                .damaged(&name("truncated file, long again"), &truncated, &state)
+                .await;
 
             for (what, others) in [("zero", &zeros), ("stale", &stale)] {
                 let Some((slot, with)) = rng.choice(others).copied() else {
                     continue;
                 };
                 let sector = at.sector + rng.usize(0..at.sectors);
-                let mut swapped = image.clone();
-                let mine = sector_mut(&mut swapped, at.slot, sector).to_vec();
-                let theirs = sector_mut(&mut swapped, slot, with).to_vec();
-                sector_mut(&mut swapped, at.slot, sector).copy_from_slice(&theirs);
-                sector_mut(&mut swapped, slot, with).copy_from_slice(&mine);
-                tally.note(
-                    &name(&format!("swapped with a {what} sector")),
-                    compare(&swapped, &state).await,
-                    &["damage"],
-                );
+                let swapped = swapped(&image, (at.slot, sector), (slot, with));
+                tally
+                    .damaged(
+                        &name(&format!("swapped with a {what} sector")),
+                        &swapped,
+                        &state,
+                    )
+                    .await;
             }
         }
         for slot in 0..image.len() - 1 {
             let directory = write_image(&image);
             fs::remove_file(directory.path().join(format!("segment-{slot:04}"))).unwrap();
-            tally.note(
-                "missing segment",
-                ends(directory.path(), &state).await,
-                &["damage"],
-            );
+            let end = ends(directory.path(), &state).await;
+            tally.note("missing segment", end, &["damage"]);
             for other in 0..slot {
                 if image[slot] != image[other] {
                     let mut swapped = image.clone();
                     swapped.swap(slot, other);
-                    tally.note(
-                        "swapped segments",
-                        compare(&swapped, &state).await,
-                        &["damage"],
-                    );
+                    tally.damaged("swapped segments", &swapped, &state).await;
                 }
             }
         }
@@ -300,33 +283,25 @@ async fn no_fault_at_any_frame_silently_loses_an_acknowledged_entry() {
             directory.path().join("segment-0008"),
         )
         .unwrap();
-        tally.note(
-            "extra segment",
-            ends(directory.path(), &state).await,
-            &["damage"],
-        );
+        let end = ends(directory.path(), &state).await;
+        tally.note("extra segment", end, &["damage"]);
 
         let mark = image.len() - 1;
         for sector in [0, 8] {
             let mut flipped = image.clone();
             sector_mut(&mut flipped, mark, sector)[rng.usize(0..SECTOR_BYTES)] ^= 1;
             // The flipped bit turns the half that was never written into one with a wrong checksum.
-            tally.note(
-                "bit flip in the mark",
-                compare(&flipped, &state).await,
-                &["damage"],
-            );
+            tally
+                .damaged("bit flip in the mark", &flipped, &state)
+                .await;
             let mut zeroed = image.clone();
             sector_mut(&mut zeroed, mark, sector).fill(0);
             tally.note("zeroed mark", compare(&zeroed, &state).await, &["whole"]);
         }
         let directory = write_image(&image);
         fs::remove_file(directory.path().join("synced")).unwrap();
-        tally.note(
-            "missing mark",
-            ends(directory.path(), &state).await,
-            &["damage"],
-        );
+        let end = ends(directory.path(), &state).await;
+        tally.note("missing mark", end, &["damage"]);
     }
     assert!(stale_seen > 0, "no segment was ever purged");
     tally.finish("files");
@@ -356,7 +331,7 @@ fn unused(image: &Image, frames: &[At]) -> (Places, Places) {
 }
 
 async fn ends(directory: &Path, state: &Model) -> End {
-    open_and_compare(directory, GEOMETRY, 0, std::slice::from_ref(state)).await
+    open_and_compare(directory, 0, std::slice::from_ref(state)).await
 }
 
 /// For up to 20 ms after its fsync the last frame has no successor, which is the window that I5 allows. Flipped
@@ -373,7 +348,7 @@ async fn inside_the_window_of_i5_only_missing_sectors_look_torn() {
             let mut flipped = image.clone();
             sector_mut(&mut flipped, at.slot, sector)[rng.usize(0..SECTOR_BYTES)] ^=
                 1 << rng.u32(0..8);
-            tally.note("bit flip", compare(&flipped, &state).await, &["damage"]);
+            tally.damaged("bit flip", &flipped, &state).await;
             let mut zeroed = image.clone();
             sector_mut(&mut zeroed, at.slot, sector).fill(0);
             let directory = write_image(&zeroed);
@@ -397,22 +372,14 @@ async fn no_power_loss_loses_acknowledged_entries_or_looks_like_damage() {
         } else {
             NEVER
         };
-        let options = LogOptions {
-            quiet,
-            mark_every: NEVER,
-            ..LogOptions::default()
-        };
-        let mut driver = Driver::new(directory.path(), GEOMETRY, disk.clone(), options);
+        let options = options(quiet);
+        let mut driver = Driver::new(directory.path(), disk.clone(), options);
         random_operations(&mut driver, &mut rng, 40).await.unwrap();
         driver.log.close();
         for cut in disk.take_cuts() {
             let after = write_image(&cut.image);
-            let end = open_and_compare(after.path(), GEOMETRY, cut.acked, &driver.states).await;
-            let holds = if let End::Holds { operations, .. } = end {
-                Some(operations)
-            } else {
-                None
-            };
+            let end = open_and_compare(after.path(), cut.acked, &driver.states).await;
+            let holds = end.operations();
             tally.note("power cut", end, &["whole", "torn"]);
             // Some logs continue after the power loss and lose power again, and must still hold what was acknowledged.
             if let Some(operations) = holds
@@ -421,7 +388,6 @@ async fn no_power_loss_loses_acknowledged_entries_or_looks_like_damage() {
                 let again = FaultDisk::new(after.path(), rng.u64(..), 2);
                 let mut driver2 = Driver::open(
                     after.path(),
-                    GEOMETRY,
                     again.clone(),
                     options,
                     driver.states[operations].clone(),
@@ -431,8 +397,7 @@ async fn no_power_loss_loses_acknowledged_entries_or_looks_like_damage() {
                 driver2.log.close();
                 for cut in again.take_cuts() {
                     let after = write_image(&cut.image);
-                    let end =
-                        open_and_compare(after.path(), GEOMETRY, cut.acked, &driver2.states).await;
+                    let end = open_and_compare(after.path(), cut.acked, &driver2.states).await;
                     tally.note("second power cut", end, &["whole", "torn"]);
                 }
             }
@@ -461,7 +426,7 @@ async fn a_failed_write_or_fsync_stops_the_log_and_loses_nothing_acknowledged() 
                 mark_every: quiet,
                 ..LogOptions::default()
             };
-            let mut driver = Driver::new(directory.path(), GEOMETRY, disk.clone(), options);
+            let mut driver = Driver::new(directory.path(), disk.clone(), options);
             disk.fail(fail);
             let failed = random_operations(&mut driver, &mut rng, 200).await;
             assert!(failed.is_err(), "{fail:?} was reached");
@@ -474,10 +439,10 @@ async fn a_failed_write_or_fsync_stops_the_log_and_loses_nothing_acknowledged() 
             let fatal = driver.fatal.lock().unwrap().clone();
             assert_eq!(fatal.len(), 1, "{fatal:?}");
             let cut = disk.cut_now();
-            let end = open_and_compare(directory.path(), GEOMETRY, cut.acked, &driver.states).await;
+            let end = open_and_compare(directory.path(), cut.acked, &driver.states).await;
             tally.note("process ends", end, &["whole", "torn"]);
             let after = write_image(&cut.image);
-            let end = open_and_compare(after.path(), GEOMETRY, cut.acked, &driver.states).await;
+            let end = open_and_compare(after.path(), cut.acked, &driver.states).await;
             tally.note("process ends and power is cut", end, &["whole", "torn"]);
         }
     }
@@ -490,15 +455,11 @@ async fn a_failed_write_or_fsync_stops_the_log_and_loses_nothing_acknowledged() 
 async fn a_restart_after_a_failed_fsync_builds_only_on_what_the_disk_holds() {
     let mut rng = fastrand::Rng::with_seed(seed());
     let mut tally = Ends::default();
-    let options = LogOptions {
-        quiet: NEVER,
-        mark_every: NEVER,
-        ..LogOptions::default()
-    };
+    let options = options(NEVER);
     for at in trials::some(&mut rng, 40, 4).map(|at| at as u64) {
         let directory = scratch();
         let disk = FaultDisk::new(directory.path(), rng.u64(..), 0);
-        let mut driver = Driver::new(directory.path(), GEOMETRY, disk.clone(), options);
+        let mut driver = Driver::new(directory.path(), disk.clone(), options);
         disk.fail(Fail::Sync(at));
         assert!(random_operations(&mut driver, &mut rng, 200).await.is_err());
         driver.log.close();
@@ -506,20 +467,18 @@ async fn a_restart_after_a_failed_fsync_builds_only_on_what_the_disk_holds() {
         drop(recover(directory.path(), GEOMETRY, SALT, disk.clone()).unwrap());
         let found = write_image(&read_image(directory.path()));
         let acked = disk.cut_now().acked;
-        let end = open_and_compare(found.path(), GEOMETRY, acked, &driver.states).await;
-        let End::Holds { operations, .. } = end else {
-            panic!("{end:?}")
-        };
+        let end = open_and_compare(found.path(), acked, &driver.states).await;
+        let operations = end.operations().unwrap_or_else(|| panic!("{end:?}"));
         let state = driver.states[operations].clone();
         let term = driver.term + 1;
-        let mut driver = Driver::open(directory.path(), GEOMETRY, disk.clone(), options, state);
+        let mut driver = Driver::open(directory.path(), disk.clone(), options, state);
         driver.term = term;
         disk.acked(0);
         random_operations(&mut driver, &mut rng, 4).await.unwrap();
         let cut = disk.cut_now();
         driver.log.close();
         let after = write_image(&cut.image);
-        let end = open_and_compare(after.path(), GEOMETRY, cut.acked, &driver.states).await;
+        let end = open_and_compare(after.path(), cut.acked, &driver.states).await;
         tally.note("power cut after a restart", end, &["whole", "torn"]);
     }
     tally.finish("lost by a failed fsync");
@@ -531,12 +490,8 @@ async fn a_frame_is_intact_or_torn_whichever_sectors_a_power_loss_takes() {
     for sectors in 1..=10usize {
         let directory = scratch();
         let disk = FaultDisk::new(directory.path(), 0, 0);
-        let options = LogOptions {
-            quiet: NEVER,
-            mark_every: NEVER,
-            ..LogOptions::default()
-        };
-        let mut driver = Driver::new(directory.path(), GEOMETRY, disk.clone(), options);
+        let options = options(NEVER);
+        let mut driver = Driver::new(directory.path(), disk.clone(), options);
         let entry = |index, bytes| Entry {
             log_id: log_id(1, index),
             payload: EntryPayload::Normal(EntryBytes(Bytes::from(vec![7; bytes]))),
@@ -557,7 +512,7 @@ async fn a_frame_is_intact_or_torn_whichever_sectors_a_power_loss_takes() {
         assert_eq!(cuts.len(), 1 << sectors);
         for (lost, cut) in cuts.iter().enumerate() {
             let after = write_image(&cut.image);
-            let end = open_and_compare(after.path(), GEOMETRY, 1, &driver.states).await;
+            let end = open_and_compare(after.path(), 1, &driver.states).await;
             let expected = match lost == 0 || lost + 1 == 1 << sectors {
                 true => "whole",
                 false => "torn",
@@ -573,7 +528,7 @@ async fn a_writer_panic_is_fatal_and_fails_all_waiters() {
     let directory = scratch();
     let disk = FaultDisk::new(directory.path(), 0, 0);
     let options = LogOptions::default();
-    let mut driver = Driver::new(directory.path(), GEOMETRY, disk.clone(), options);
+    let mut driver = Driver::new(directory.path(), disk.clone(), options);
     disk.fail(Fail::Panic(0));
     let vote = driver.run(Operation::Vote(Vote::new(1, 1)));
     let answered = tokio::time::timeout(Duration::from_secs(30), vote).await;
@@ -647,12 +602,7 @@ async fn a_full_log_still_accepts_a_vote_and_a_purge() {
     let mut rng = fastrand::Rng::with_seed(seed());
     let directory = scratch();
     let disk = FaultDisk::new(directory.path(), 0, 0);
-    let mut driver = Driver::new(
-        directory.path(),
-        GEOMETRY,
-        disk.clone(),
-        LogOptions::default(),
-    );
+    let mut driver = Driver::new(directory.path(), disk.clone(), LogOptions::default());
     let mut highs = 0;
     let mut acked = 0;
     loop {
@@ -667,20 +617,12 @@ async fn a_full_log_still_accepts_a_vote_and_a_purge() {
     assert!(highs > 0, "high water comes before the end");
     assert!(driver.fatal.lock().unwrap()[0].starts_with("log budget"));
     driver.log.close();
-    let end = open_and_compare(directory.path(), GEOMETRY, acked, &driver.states).await;
-    let End::Holds { operations, .. } = end else {
-        panic!("{end:?}")
-    };
+    let end = open_and_compare(directory.path(), acked, &driver.states).await;
+    let operations = end.operations().unwrap_or_else(|| panic!("{end:?}"));
     let state = driver.states[operations].clone();
     drop(driver);
 
-    let mut driver = Driver::open(
-        directory.path(),
-        GEOMETRY,
-        disk,
-        LogOptions::default(),
-        state,
-    );
+    let mut driver = Driver::open(directory.path(), disk, LogOptions::default(), state);
     driver.run(Operation::Vote(Vote::new(2, 1))).await.unwrap();
     let last = driver.state().last.unwrap();
     driver.run(Operation::Purge(last)).await.unwrap();
@@ -693,7 +635,7 @@ async fn a_full_log_still_accepts_a_vote_and_a_purge() {
     }
     driver.log.close();
     let states = driver.states.clone();
-    let end = open_and_compare(directory.path(), GEOMETRY, states.len() - 1, &states).await;
+    let end = open_and_compare(directory.path(), states.len() - 1, &states).await;
     assert_eq!(
         end,
         End::Holds {

@@ -25,7 +25,8 @@ use storage::log::Geometry;
 use storage::log::disk::SystemDisk;
 use storage::log_store::LogOptions;
 use storage::machine::with_meta;
-use storage::types::{Entry, MemberName, Membership};
+use storage::snapshot::SnapshotHandle;
+use storage::types::{Entry, MemberName, Membership, TypeConfig};
 use tempfile::TempDir;
 use tokio::sync::watch;
 use volume::{Opened, TIMEOUT, blanks};
@@ -35,6 +36,8 @@ const GEOMETRY: Geometry = Geometry {
     segments: 8,
 };
 const ALONE: u64 = (1 << 32) + 1;
+
+type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotHandle>;
 
 /// A member that a test closes and opens again.
 struct Member {
@@ -70,6 +73,22 @@ impl Member {
         Member::open(self.directory).await
     }
 
+    async fn install(&self, sent: Snapshot) {
+        let mut machine = self.machine();
+        let install = machine.install_snapshot(&sent.meta, sent.snapshot);
+        soon(install).await.unwrap();
+    }
+
+    /// Appends and commits entries from `next` on, and returns the index of the first that is rejected.
+    async fn fill(&mut self, mut next: u64) -> u64 {
+        while self.append(blanks(1, next..next + 1)).await.is_ok() {
+            let committed = Some(log_id(1, next));
+            self.log.save_committed(committed).await.unwrap();
+            next += 1;
+        }
+        next
+    }
+
     async fn open(directory: TempDir) -> Member {
         let fatal = Arc::new(Mutex::new(Vec::new()));
         let reporter = fatal.clone();
@@ -90,6 +109,21 @@ impl Member {
     }
 }
 
+/// Returns a member with a snapshot of 40 entries, and that snapshot.
+async fn leader() -> (Member, Snapshot) {
+    let mut leader = Member::new().await;
+    leader.append(blanks(2, 0..40)).await.unwrap();
+    leader.apply(blanks(2, 0..40)).await;
+    leader.cut().await.expect("something new");
+    let sent = with_meta(leader.store.snapshots().newest().unwrap()).unwrap();
+    (leader, sent)
+}
+
+async fn soon<T>(future: impl Future<Output = T>) -> T {
+    let result = tokio::time::timeout(TIMEOUT, future).await;
+    result.expect("no deadlock")
+}
+
 fn identity() -> Identity {
     Identity {
         cluster_id: "c".into(),
@@ -101,37 +135,25 @@ fn identity() -> Identity {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_a_restart_snapshots_and_installs_do_not_wait_for_an_append() {
-    let mut leader = Member::new().await;
-    leader.append(blanks(2, 0..40)).await.unwrap();
-    leader.apply(blanks(2, 0..40)).await;
-    leader.cut().await.expect("something new");
-    let sent = with_meta(leader.store.snapshots().newest().unwrap()).unwrap();
-
+    let (_leader, sent) = leader().await;
     let mut member = Member::new().await;
     member.append(blanks(1, 0..20)).await.unwrap();
     let mut member = member.restarted().await;
     let entries = member.log.try_get_log_entries(..).await.unwrap();
     member.apply(entries).await;
     assert_eq!(member.cut().await, Some(log_id(1, 19)));
-    let mut machine = member.machine();
-    let install = machine.install_snapshot(&sent.meta, sent.snapshot);
-    let installed = tokio::time::timeout(TIMEOUT, install).await;
-    installed.expect("no wait").unwrap();
+    member.install(sent).await;
     assert_eq!(member.applied(), Some(log_id(2, 39)));
     member.log.purge(log_id(2, 39)).await.unwrap();
     let flushed = member.log.flushed(log_id(2, 39));
-    let flushed = tokio::time::timeout(TIMEOUT, flushed).await;
-    flushed.expect("what an install covers is durable").unwrap();
+    soon(flushed)
+        .await
+        .expect("what an install covers is durable");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_snapshot_waiting_for_its_flush_does_not_block_an_install() {
-    let mut leader = Member::new().await;
-    leader.append(blanks(2, 0..40)).await.unwrap();
-    leader.apply(blanks(2, 0..40)).await;
-    leader.cut().await.expect("something new");
-    let sent = with_meta(leader.store.snapshots().newest().unwrap()).unwrap();
-
+    let (_leader, sent) = leader().await;
     let mut member = Member::new().await;
     // The entries are applied before they are flushed, as openraft may do.
     member.apply(blanks(1, 0..20)).await;
@@ -146,12 +168,9 @@ async fn a_snapshot_waiting_for_its_flush_does_not_block_an_install() {
             .await
     });
     waits.recv().await.unwrap();
-    let mut machine = member.machine();
-    let install = machine.install_snapshot(&sent.meta, sent.snapshot);
-    let installed = tokio::time::timeout(TIMEOUT, install).await;
-    installed.expect("no wait").unwrap();
+    member.install(sent).await;
     member.append(blanks(1, 0..20)).await.unwrap();
-    let cut = tokio::time::timeout(TIMEOUT, cut).await.expect("no wait");
+    let cut = soon(cut).await;
     assert!(
         cut.unwrap().unwrap().is_none(),
         "what was installed is newer"
@@ -168,12 +187,12 @@ async fn waiting_for_a_flush_fails_if_the_log_closes_and_ignores_truncated_entri
     let (log, waited_for) = (member.log.clone(), log_id(2, 10));
     let waits = tokio::spawn(async move { log.flushed(waited_for).await });
     member.append(blanks(2, 10..11)).await.unwrap();
-    let flushed = tokio::time::timeout(TIMEOUT, waits).await.expect("no wait");
+    let flushed = soon(waits).await;
     flushed.unwrap().unwrap();
     let log = member.log.clone();
     let waits = tokio::spawn(async move { log.flushed(log_id(2, 11)).await });
     member.log.close();
-    let ended = tokio::time::timeout(TIMEOUT, waits).await.expect("no wait");
+    let ended = soon(waits).await;
     assert!(ended.unwrap().is_err(), "the log is closed");
 }
 
@@ -211,12 +230,7 @@ async fn full() -> (Member, u64) {
         payload: EntryPayload::Membership(alone),
     };
     member.append(vec![first]).await.unwrap();
-    let mut next = 1;
-    while member.append(blanks(1, next..next + 1)).await.is_ok() {
-        next += 1;
-        let committed = Some(log_id(1, next - 1));
-        member.log.save_committed(committed).await.unwrap();
-    }
+    let next = member.fill(1).await;
     let fatal = member.fatal.lock().unwrap().clone();
     assert!(fatal[0].starts_with("log budget"), "{fatal:?}");
     (member.restarted().await, next)
@@ -261,8 +275,7 @@ async fn a_store_of_one_member_whose_log_was_full_leads_again() {
         .unwrap();
     let mut role = consensus.watch_role();
     let leads = role.wait_for(|role| matches!(role, Role::Leads { .. }));
-    let leads = tokio::time::timeout(TIMEOUT, leads).await;
-    assert!(leads.is_ok_and(|role| role.is_ok()));
+    assert!(soon(leads).await.is_ok());
     consensus.shutdown().await;
     assert_eq!(*member.fatal.lock().unwrap(), [""; 0]);
 }
@@ -273,12 +286,7 @@ async fn on_a_full_disk_a_full_log_is_still_purged_to_the_newest_snapshot() {
     member.append(blanks(1, 0..50)).await.unwrap();
     member.apply(blanks(1, 0..50)).await;
     member.cut().await.expect("something new");
-    let mut next = 50;
-    while member.append(blanks(1, next..next + 1)).await.is_ok() {
-        next += 1;
-        let committed = Some(log_id(1, next - 1));
-        member.log.save_committed(committed).await.unwrap();
-    }
+    member.fill(50).await;
     let mut member = member.restarted().await;
     // This directory takes the name of the temporary file, so the next snapshot fails.
     std::fs::create_dir(member.store.snapshots().dir().join("cut.tmp")).unwrap();
@@ -319,6 +327,5 @@ async fn log_usage_is_published_by_the_frame_that_changes_it() {
     member.log.purge(log_id(1, next - 1)).await.unwrap();
     let mut used = member.log.watch_used_percent();
     let freed = used.wait_for(|percent| *percent < 80);
-    let freed = tokio::time::timeout(TIMEOUT, freed).await;
-    assert!(freed.expect("notified").is_ok());
+    assert!(soon(freed).await.is_ok());
 }

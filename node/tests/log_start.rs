@@ -4,7 +4,6 @@
 #[path = "support/started.rs"]
 mod start;
 
-use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -14,7 +13,7 @@ use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
 use start::start;
 use storage::codec::log_id;
-use storage::identity::{Content, Identity, StoreDir, Volume};
+use storage::identity::{Identity, StoreDir, Volume};
 use storage::log::disk::SystemDisk;
 use storage::log::{FatalHook, Geometry, LogHooks};
 use storage::log_store::{LogOptions, LogStore};
@@ -52,12 +51,11 @@ fn options(ring_bytes_max: usize) -> StartOptions<SystemDisk> {
     }
 }
 
-fn home(root: &Path) -> StoreDir {
-    let volume = Volume::open(root).unwrap();
-    match volume.content().unwrap() {
-        Content::Blank => volume.format(identity(), GEOMETRY).unwrap(),
-        Content::Stamped(home) => home,
-    }
+fn formatted() -> (TempDir, StoreDir) {
+    let root = TempDir::new().unwrap();
+    let volume = Volume::open(root.path()).unwrap();
+    let home = volume.format(identity(), GEOMETRY).unwrap();
+    (root, home)
 }
 
 async fn started(home: &StoreDir, found: FoundOnDisk) -> Started<SystemDisk> {
@@ -94,8 +92,7 @@ fn good(term: u64, index: u64) -> Vec<SnapshotFacts> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_stamp_is_durable_before_the_first_acknowledgement() {
-    let root = TempDir::new().unwrap();
-    let home = home(root.path());
+    let (_root, home) = formatted();
     let mut member = started(&home, FoundOnDisk::default()).await;
     assert_eq!(
         (member.base, home.stamp().is_initialized),
@@ -113,8 +110,7 @@ async fn the_stamp_is_durable_before_the_first_acknowledgement() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stamped_volume_with_an_empty_log_or_of_another_member_does_not_start() {
-    let root = TempDir::new().unwrap();
-    let home = home(root.path());
+    let (_root, home) = formatted();
     home.mark_initialized().unwrap();
     let refused = start(&home, &identity(), FoundOnDisk::default(), options(1 << 20)).await;
     assert!(matches!(refused.err(), Some(StartError::Damaged(_))));
@@ -133,8 +129,7 @@ async fn a_stamped_volume_with_an_empty_log_or_of_another_member_does_not_start(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restart_finds_the_saved_committed_id_but_never_beyond_the_entries() {
-    let root = TempDir::new().unwrap();
-    let home = home(root.path());
+    let (_root, home) = formatted();
     let mut member = started(&home, FoundOnDisk::default()).await;
     append(&mut member.log, 1, 0..10).await;
     member.log.save_committed(Some(log_id(1, 7))).await.unwrap();
@@ -159,8 +154,7 @@ async fn a_restart_finds_the_saved_committed_id_but_never_beyond_the_entries() {
 /// gap.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_read_with_a_zero_limit_returns_one_entry_also_after_a_restart() {
-    let root = TempDir::new().unwrap();
-    let home = home(root.path());
+    let (_root, home) = formatted();
     let mut member = started(&home, FoundOnDisk::default()).await;
     append(&mut member.log, 1, 0..10).await;
     for _ in 0..2 {
@@ -173,8 +167,7 @@ async fn a_read_with_a_zero_limit_returns_one_entry_also_after_a_restart() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_interrupted_install_is_finished_and_drops_the_older_log() {
-    let root = TempDir::new().unwrap();
-    let home = home(root.path());
+    let (_root, home) = formatted();
     let mut member = started(&home, FoundOnDisk::default()).await;
     // The entries of term 2 were never committed. The snapshot has term 3 and ends before the last of them.
     append(&mut member.log, 1, 0..20).await;
@@ -219,8 +212,7 @@ async fn an_interrupted_install_is_finished_and_drops_the_older_log() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hooks_report_the_purge_point_and_the_duration_of_each_flush() {
-    let root = TempDir::new().unwrap();
-    let home = home(root.path());
+    let (_root, home) = formatted();
     let reported = Arc::new(Mutex::new(Vec::new()));
     let reporter = reported.clone();
     let purged = Arc::new(move |to| {
@@ -246,8 +238,7 @@ async fn hooks_report_the_purge_point_and_the_duration_of_each_flush() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_mark_of_the_last_frame_keeps_its_golden_bytes() {
-    let root = TempDir::new().unwrap();
-    let home = home(root.path());
+    let (_root, home) = formatted();
     let mut member = started(&home, FoundOnDisk::default()).await;
     member.log.save_vote(&Vote::new(1, 3)).await.unwrap();
     member.log.close();
@@ -265,8 +256,7 @@ async fn the_mark_of_the_last_frame_keeps_its_golden_bytes() {
 /// is appended to, truncated and purged, and reuses its segments.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn readers_see_every_entry_once_and_intact_while_segments_are_recycled() {
-    let root = TempDir::new().unwrap();
-    let home = home(root.path());
+    let (_root, home) = formatted();
     let mut member = start(&home, &identity(), FoundOnDisk::default(), options(8 << 10))
         .await
         .unwrap();

@@ -11,7 +11,7 @@ use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::{EntryPayload, OptionalSend, StorageError};
 use storage::log_store::LogStore;
 use storage::types::{LogId, StoredMembership, TypeConfig};
-use support::Reopening;
+use support::{Reopening, formatted};
 use tempfile::TempDir;
 
 type Meta = openraft::alias::SnapshotMetaOf<TypeConfig>;
@@ -81,17 +81,11 @@ impl RaftStateMachine<TypeConfig> for Machine {
     }
 }
 
-fn fresh() -> TempDir {
-    let directory = TempDir::new().unwrap();
-    support::format(&directory.path().join("log"));
-    directory
-}
-
 struct Plain;
 
 impl StoreBuilder<TypeConfig, LogStore, Machine, TempDir> for Plain {
     async fn build(&self) -> Result<(TempDir, LogStore, Machine), StorageError<TypeConfig>> {
-        let directory = fresh();
+        let directory = formatted();
         let log = support::open(&directory.path().join("log"));
         Ok((directory, log, Machine::default()))
     }
@@ -101,7 +95,7 @@ struct Reopened;
 
 impl StoreBuilder<TypeConfig, Reopening, Machine, TempDir> for Reopened {
     async fn build(&self) -> Result<(TempDir, Reopening, Machine), StorageError<TypeConfig>> {
-        let directory = fresh();
+        let directory = formatted();
         let log = Reopening::new(&directory.path().join("log"));
         Ok((directory, log, Machine::default()))
     }

@@ -19,7 +19,7 @@ use storage::machine::{Builder, Machine};
 use storage::shared_state::SharedState;
 use storage::snapshot::{SnapshotHandle, list};
 use storage::types::{LogId, StoredMembership, TypeConfig};
-use support::Reopening;
+use support::{Reopening, formatted};
 use tempfile::TempDir;
 
 fn store(directory: &Path, from: Option<&Path>) -> Arc<SharedState> {
@@ -99,17 +99,11 @@ impl RaftStateMachine<TypeConfig> for ReopeningMachine {
     }
 }
 
-fn fresh() -> TempDir {
-    let directory = TempDir::new().expect("a directory");
-    support::format(&directory.path().join("log"));
-    directory
-}
-
 struct Plain;
 
 impl StoreBuilder<TypeConfig, LogStore, Machine, TempDir> for Plain {
     async fn build(&self) -> Result<(TempDir, LogStore, Machine), StorageError<TypeConfig>> {
-        let directory = fresh();
+        let directory = formatted();
         let log = support::open(&directory.path().join("log"));
         let store = store(directory.path(), None);
         Ok((directory, log, Machine::new(store)))
@@ -122,7 +116,7 @@ impl StoreBuilder<TypeConfig, Reopening, ReopeningMachine, TempDir> for Reopened
     async fn build(
         &self,
     ) -> Result<(TempDir, Reopening, ReopeningMachine), StorageError<TypeConfig>> {
-        let directory = fresh();
+        let directory = formatted();
         let log = Reopening::new(&directory.path().join("log"));
         let machine = ReopeningMachine::new(directory.path(), None);
         Ok((directory, log, machine))

@@ -44,11 +44,11 @@ async fn restored(rig: &Rig, order: &RestoreRequest, index: u64) -> RestoreSumma
 }
 
 /// Checks that the restore fails with this message and leaves the volume blank.
-async fn refused(rig: &Rig, order: &RestoreRequest, words: &str) {
+async fn rejected(rig: &Rig, order: &RestoreRequest, words: &str) {
     let volume = scratch();
-    let refused = rig.restore(volume.path(), order).await.unwrap_err();
-    assert!(refused.is_final(), "{refused}");
-    assert!(refused.to_string().contains(words), "{refused}");
+    let rejected = rig.restore(volume.path(), order).await.unwrap_err();
+    assert!(rejected.is_final(), "{rejected}");
+    assert!(rejected.to_string().contains(words), "{rejected}");
     let opened = Volume::open(volume.path()).unwrap();
     assert!(matches!(opened.content(), Ok(Content::Blank)));
 }
@@ -69,10 +69,7 @@ async fn a_store_can_be_restored_to_any_index_and_any_time() {
     let rig = Rig::new();
     let written = Written::new(&rig.history, &[20, 70], 100).await;
     assert_eq!(
-        restored(&rig, &written.order(RecoveryTarget::Latest), 100)
-            .await
-            .backup
-            .as_str(),
+        restored(&rig, &written.latest(), 100).await.backup.as_str(),
         "b-2"
     );
     for (index, backup) in [
@@ -83,19 +80,14 @@ async fn a_store_can_be_restored_to_any_index_and_any_time() {
         (70, "b-2"),
         (99, "b-2"),
     ] {
-        let facts = restored(&rig, &written.order(RecoveryTarget::Index(index)), index).await;
+        let facts = restored(&rig, &written.at_index(index), index).await;
         assert_eq!(facts.backup.as_str(), backup);
         let moment_ms = wall_time_ms(&rig, index);
         let order = written.order(RecoveryTarget::WallTimeMs(moment_ms));
         assert_eq!(restored(&rig, &order, index).await.wall_time_ms, moment_ms);
     }
     // An older backup leads to the same end.
-    restored(
-        &rig,
-        &named(written.order(RecoveryTarget::Latest), "b-1"),
-        100,
-    )
-    .await;
+    restored(&rig, &named(written.latest(), "b-1"), 100).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -104,7 +96,7 @@ async fn a_restored_store_that_expects_access_rules_denies_everyone() {
     let written = Written::new(&rig.history, &[20], 41).await;
     for is_closed in [false, true] {
         let volume = scratch();
-        let mut order = written.order(RecoveryTarget::Latest);
+        let mut order = written.latest();
         order.is_closed = is_closed;
         rig.restore(volume.path(), &order).await.unwrap();
         let member = rig.start_as(volume.path(), NEW_MEMBER).await.unwrap();
@@ -121,67 +113,44 @@ async fn a_restored_store_that_expects_access_rules_denies_everyone() {
 async fn an_impossible_restore_names_the_cause_and_changes_nothing() {
     let rig = Rig::new();
     let written = Written::new(&rig.history, &[20, 70], 100).await;
-    let latest = || written.order(RecoveryTarget::Latest);
-    let mut other = latest();
+    let mut other = written.latest();
     other.wanted.lineage = layout::lineage("c", 2).unwrap();
-    refused(&rig, &other, "a backup in ").await;
-    refused(
-        &rig,
-        &named(latest(), "b-3"),
-        "/b-3/manifest.json does not exist",
-    )
-    .await;
-    refused(
-        &rig,
-        &written.order(RecoveryTarget::Index(19)),
-        "index must not be before the end of the backup",
-    )
-    .await;
-    refused(
-        &rig,
-        &written.order(RecoveryTarget::Index(101)),
-        "101.segment does not exist",
-    )
-    .await;
+    rejected(&rig, &other, "a backup in ").await;
+    let missing = named(written.latest(), "b-3");
+    rejected(&rig, &missing, "/b-3/manifest.json does not exist").await;
+    let words = "index must not be before the end of the backup";
+    rejected(&rig, &written.at_index(19), words).await;
+    rejected(&rig, &written.at_index(101), "101.segment does not exist").await;
+    let words = "time must not be before the end of the backup";
     let early = RecoveryTarget::WallTimeMs(wall_time_ms(&rig, 20) - 1);
-    refused(
-        &rig,
-        &written.order(early),
-        "time must not be before the end of the backup",
-    )
-    .await;
+    rejected(&rig, &written.order(early), words).await;
     let beyond = RecoveryTarget::WallTimeMs(wall_time_ms(&rig, 69));
-    refused(
-        &rig,
-        &named(written.order(beyond), "b-2"),
-        "time must not be before the end of the backup",
-    )
-    .await;
+    rejected(&rig, &named(written.order(beyond), "b-2"), words).await;
 
     let log = written.path().join("c/1/log");
     let hole = log.join("00000000000000000077.segment");
     let kept = fs::read(&hole).expect("a segment starts there");
     fs::remove_file(&hole).unwrap();
-    refused(&rig, &latest(), "77.segment does not exist").await;
+    rejected(&rig, &written.latest(), "77.segment does not exist").await;
     let mut bad = kept.clone();
     bad[40] ^= 1;
     fs::write(&hole, bad).unwrap();
-    refused(&rig, &latest(), "77.segment is damaged").await;
-    restored(&rig, &written.order(RecoveryTarget::Index(76)), 76).await;
+    rejected(&rig, &written.latest(), "77.segment is damaged").await;
+    restored(&rig, &written.at_index(76), 76).await;
     fs::write(&hole, kept).unwrap();
 
     // The newest backup may have what no other one has, so it is not skipped silently.
     let manifest = written.path().join("c/1/backups/b-2/manifest.json");
     let kept = fs::read(&manifest).unwrap();
     fs::write(&manifest, b"{}").unwrap();
-    refused(&rig, &latest(), "/b-2/manifest.json").await;
-    restored(&rig, &named(latest(), "b-1"), 100).await;
+    rejected(&rig, &written.latest(), "/b-2/manifest.json").await;
+    restored(&rig, &named(written.latest(), "b-1"), 100).await;
     fs::write(&manifest, kept).unwrap();
     let part = parts(&written).pop().unwrap();
     let mut bytes = fs::read(&part).unwrap();
     bytes[100] ^= 1;
     fs::write(&part, bytes).unwrap();
-    refused(&rig, &latest(), ".part is damaged").await;
+    rejected(&rig, &written.latest(), ".part is damaged").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -190,7 +159,7 @@ async fn a_time_in_a_gap_of_the_log_is_rejected_and_not_rounded_down() {
     let written = Written::new(&rig.history, &[20, 70], 60).await;
     let at = |index| written.order(RecoveryTarget::WallTimeMs(wall_time_ms(&rig, index)));
     assert!(!restored(&rig, &at(59), 59).await.is_end);
-    refused(&rig, &at(65), "time must not be between").await;
+    rejected(&rig, &at(65), "time must not be between").await;
     assert!(!restored(&rig, &at(70), 70).await.is_end);
     // Nobody knows what came between this entry and a later moment.
     let far = written.order(RecoveryTarget::WallTimeMs(u64::MAX));
@@ -202,24 +171,19 @@ async fn a_restore_never_skips_a_gap_before_a_new_chain() {
     let rig = Rig::new();
     let written = Written::new(&rig.history, &[20, 70], 40).await;
     written.ship_behind(&rig.history, 1, 100).await;
-    restored(&rig, &written.order(RecoveryTarget::Latest), 100).await;
+    restored(&rig, &written.latest(), 100).await;
     let at = |index| written.order(RecoveryTarget::WallTimeMs(wall_time_ms(&rig, index)));
     restored(&rig, &at(39), 39).await;
-    refused(&rig, &at(55), "time must not be between").await;
+    rejected(&rig, &at(55), "time must not be between").await;
     // If the older backup is asked for by name, its own log is replayed to its end.
-    restored(
-        &rig,
-        &named(written.order(RecoveryTarget::Latest), "b-1"),
-        40,
-    )
-    .await;
-    let drilled = drilled(&written).await.unwrap();
-    assert!(drilled.gap.unwrap().ends_with("41.segment"));
+    restored(&rig, &named(written.latest(), "b-1"), 40).await;
+    let report = restore_test(&written).await.unwrap();
+    assert!(report.gap.unwrap().ends_with("41.segment"));
 
     fs::remove_file(written.path().join("c/1/backups/b-2/manifest.json")).unwrap();
     let words = "the backup that";
-    refused(&rig, &written.order(RecoveryTarget::Latest), words).await;
-    refused(&rig, &at(80), words).await;
+    rejected(&rig, &written.latest(), words).await;
+    rejected(&rig, &at(80), words).await;
 }
 
 /// Tries every kind of failure except outdated listings, which no supported destination gives.
@@ -239,15 +203,15 @@ async fn a_restore_from_a_failing_object_store_is_complete_or_retried() {
     let hash = format!("{:032x}", rig.history.hash(Some(last)));
     let mut failed = 0;
     for seed in first..first + trials::count(8, 40) {
-        let fate = Mutex::new(random_faults(seed, 40));
+        let fault = Mutex::new(random_faults(seed, 40));
         let bucket = bucket_over(FaultyStore::new(
             memory.clone(),
-            move |access, _| match fate.lock().unwrap()(access) {
+            move |access, _| match fault.lock().unwrap()(access) {
                 Fault::Stale => Fault::Refused,
-                fate => fate,
+                fault => fault,
             },
         ));
-        let wanted = written.order(RecoveryTarget::Latest).wanted;
+        let wanted = written.latest().wanted;
         let facts = loop {
             let directory = scratch();
             match restore(
@@ -280,22 +244,21 @@ async fn an_encrypted_store_is_restored_only_with_its_keys() {
     fs::write(keys.path().join("a"), key("A")).unwrap();
     let directory = Some(keys.path().to_owned());
     let written = Written::encrypted(&rig.history, &[20, 70], 100, directory).await;
-    let latest = || written.order(RecoveryTarget::Latest);
-    restored(&rig, &latest(), 100).await;
-    restored(&rig, &written.order(RecoveryTarget::Index(33)), 33).await;
-    let came_of_it = drilled(&written).await.unwrap();
-    assert_eq!(came_of_it.compared, BackupName::parse("b-1").ok());
+    restored(&rig, &written.latest(), 100).await;
+    restored(&rig, &written.at_index(33), 33).await;
+    let report = restore_test(&written).await.unwrap();
+    assert_eq!(report.compared, BackupName::parse("b-1").ok());
 
-    let mut without = latest();
+    let mut without = written.latest();
     without.from.encryption_keys = None;
     let words = ".part is encrypted with the key a, and no encryption keys were given";
-    refused(&rig, &without, words).await;
+    rejected(&rig, &without, words).await;
     fs::write(keys.path().join("a"), key("B")).unwrap();
     let words = "with the key a, but the local key with that id is different";
-    refused(&rig, &latest(), words).await;
+    rejected(&rig, &written.latest(), words).await;
     fs::rename(keys.path().join("a"), keys.path().join("b")).unwrap();
     let words = "with the key a, which is not among the encryption keys";
-    refused(&rig, &latest(), words).await;
+    rejected(&rig, &written.latest(), words).await;
 }
 
 /// Returns the files with the parts of the second backup.
@@ -311,34 +274,34 @@ fn parts(written: &Written) -> Vec<PathBuf> {
 }
 
 /// Runs a restore test, and checks that it leaves nothing behind.
-async fn drilled(written: &Written) -> Result<RestoreTestReport, Error> {
+async fn restore_test(written: &Written) -> Result<RestoreTestReport, Error> {
     let (archive, directory) = (written.archive().await, scratch());
-    let drilled = test_restore(&archive, directory.path(), &ProgressReporter::default()).await;
+    let restore_test = test_restore(&archive, directory.path(), &ProgressReporter::default()).await;
     assert!(fs::read_dir(directory.path()).unwrap().next().is_none());
-    drilled
+    restore_test
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_test_reports_the_restorable_state_and_the_compared_backup() {
     let rig = Rig::new();
     let written = Written::new(&rig.history, &[20, 70], 100).await;
-    let came_of_it = drilled(&written).await.unwrap();
-    let compared = came_of_it.compared.map(|name| name.to_string());
-    assert_eq!((compared.as_deref(), came_of_it.gap), (Some("b-1"), None));
+    let report = restore_test(&written).await.unwrap();
+    let compared = report.compared.map(|name| name.to_string());
+    assert_eq!((compared.as_deref(), report.gap), (Some("b-1"), None));
     let last = rig.history.id(100);
     let hash = format!("{:032x}", rig.history.hash(Some(last)));
-    assert_eq!(came_of_it.restorable.state_hash, hash);
+    assert_eq!(report.restorable.state_hash, hash);
 
     let only = Written::new(&rig.history, &[20], 41).await;
-    let came_of_it = drilled(&only).await.unwrap();
-    assert_eq!((came_of_it.compared, came_of_it.gap), (None, None));
+    let report = restore_test(&only).await.unwrap();
+    assert_eq!((report.compared, report.gap), (None, None));
 
     // Without a log the two backups cannot be compared.
     let other = Written::new(&rig.history, &[20, 69], 100).await;
     let place = "c/1/backups/b-2";
     fs::remove_dir_all(other.path().join("c/1/log")).unwrap();
-    let came_of_it = drilled(&other).await.unwrap();
-    let gap = came_of_it.gap.expect("there is no log");
+    let report = restore_test(&other).await.unwrap();
+    let gap = report.gap.expect("there is no log");
     assert!(gap.ends_with("21.segment"), "{gap}");
     let manifest = fs::read(written.path().join(place).join("manifest.json")).unwrap();
     let mut lying: serde_json::Value = serde_json::from_slice(&manifest).unwrap();
@@ -348,10 +311,10 @@ async fn a_restore_test_reports_the_restorable_state_and_the_compared_backup() {
         serde_json::to_vec_pretty(&lying).unwrap(),
     )
     .unwrap();
-    let refused = drilled(&written).await.unwrap_err().to_string();
+    let rejected = restore_test(&written).await.unwrap_err().to_string();
     assert!(
-        refused.contains("b-2/manifest.json is damaged"),
-        "{refused}"
+        rejected.contains("b-2/manifest.json is damaged"),
+        "{rejected}"
     );
 }
 
@@ -361,11 +324,11 @@ async fn a_wrong_payload_fails_a_restore_test_and_a_restore_and_is_named() {
     let mut rig = Rig::new();
     rig.history.exchange_payload(97);
     let written = Written::new(&rig.history, &[20, 70], 100).await;
-    let failed = drilled(&written).await.unwrap_err();
+    let failed = restore_test(&written).await.unwrap_err();
     assert!(failed.is_final(), "{failed}");
     let words = failed.to_string();
     assert!(words.contains("b-2/manifest.json is damaged"), "{words}");
-    refused(&rig, &written.order(RecoveryTarget::Latest), "payload").await;
+    rejected(&rig, &written.latest(), "payload").await;
 }
 
 #[test]
@@ -373,7 +336,7 @@ fn a_log_that_gives_a_different_state_is_detected() {
     let rig = Rig::new();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let written = runtime.block_on(Written::new(&rig.history, &[20, 70], 100));
-    let order = written.order(RecoveryTarget::Index(70));
+    let order = written.at_index(70);
     let named = named(order, "b-1");
     let volume = scratch();
     let facts = runtime
@@ -406,7 +369,7 @@ async fn a_restore_that_fails_at_its_last_step_leaves_a_blank_volume() {
         let mut test = CrashTest::blank(&rig, "failing");
         let recorder = test.watch();
         recorder.fail_once(step, io::ErrorKind::StorageFull);
-        let order = written.order(RecoveryTarget::Latest);
+        let order = written.latest();
         let failed = rig.restore(test.root(), &order).await.unwrap_err();
         assert!(!failed.is_final(), "{failed}");
         test.recorded();
@@ -425,7 +388,7 @@ async fn a_member_reports_its_restore_also_after_a_restart() {
     let volume = scratch();
     let mut config = rig.config_of(volume.path(), NEW_MEMBER);
     config.log_budget_bytes = limits::LOG_BUDGET_BYTES_MIN;
-    config.restore = Some(written.order(RecoveryTarget::Index(99)));
+    config.restore = Some(written.at_index(99));
     let run = async |config: &member::config::Config| {
         config.validate().unwrap();
         let member = rig.member(config.clone());
@@ -441,7 +404,7 @@ async fn a_member_reports_its_restore_also_after_a_restart() {
         "{}",
         reported.problem
     );
-    config.restore = Some(written.order(RecoveryTarget::Latest));
+    config.restore = Some(written.latest());
     for _ in 0..2 {
         let (phase, status) = run(&config).await;
         assert_eq!((phase, status.initialized), (Phase::Recovering, true));
@@ -466,9 +429,9 @@ async fn a_restore_is_rejected_if_the_store_already_has_that_incarnation() {
     fs::write(written.path().join("c/6/backups/any"), "").unwrap();
     let volume = scratch();
     let mut config = rig.config_of(volume.path(), NEW_MEMBER);
-    config.restore = Some(written.order(RecoveryTarget::Latest));
+    config.restore = Some(written.latest());
     let member = rig.member(config.clone());
-    taskstore::app::restore::run(&member, &written.order(RecoveryTarget::Latest))
+    taskstore::app::restore::run(&member, &written.latest())
         .await
         .unwrap();
     let reported = member.status().restore.unwrap();

@@ -102,7 +102,7 @@ impl Written {
     }
 
     pub async fn archive(&self) -> Archive {
-        let order = self.order(RecoveryTarget::Latest);
+        let order = self.latest();
         Archive {
             bucket: order.from.connect(&order.credentials).await.unwrap(),
             lineage: order.wanted.lineage,
@@ -111,6 +111,14 @@ impl Written {
 
     pub fn path(&self) -> &Path {
         self.directory.path()
+    }
+
+    pub fn latest(&self) -> RestoreRequest {
+        self.order(RecoveryTarget::Latest)
+    }
+
+    pub fn at_index(&self, index: u64) -> RestoreRequest {
+        self.order(RecoveryTarget::Index(index))
     }
 
     pub fn order(&self, upto: RecoveryTarget) -> RestoreRequest {
@@ -159,7 +167,7 @@ pub async fn restore(rig: &Rig, report: &mut Report) {
     let written = Written::new(&rig.history, &[20], 41).await;
     let mut test = CrashTest::blank(rig, "restore");
     test.watch();
-    let order = written.order(RecoveryTarget::Latest);
+    let order = written.latest();
     rig.restore(test.root(), &order).await.unwrap();
     let recorded = test.recorded();
     report.scenarios += 1;

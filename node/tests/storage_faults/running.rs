@@ -221,14 +221,8 @@ async fn arriving(
     send(&sent, &mut begin(&sent, &member), rng.u64(1..sent.bytes)).unwrap();
     let mut files = ended(&root, member);
     let half = PathBuf::from(format!("store-1/snapshots/receive-{}.tmp", sent.id));
-    let damages = [
-        Damage::Flip,
-        Damage::ZeroedPage,
-        Damage::Truncated,
-        Damage::Appended,
-        Damage::Gone,
-    ];
-    let damage = damages[rng.usize(0..damages.len())];
+    let damages = DAMAGES.into_iter().filter(|it| *it != Damage::Foreign);
+    let damage = rng.choice(Vec::from_iter(damages)).unwrap();
     damage.hit(&half, &mut files, fixture, rng);
     let what = name(&[&"arriving", &damage]);
     case::run(tally, fixture, &files, unmoved(), &what).await;

@@ -19,6 +19,10 @@ use storage::types::{Entry, EntryBytes, LogId, TypeConfig, Vote};
 use crate::faults::FaultDisk;
 
 pub const SALT: u32 = 7;
+pub const GEOMETRY: Geometry = Geometry {
+    segment_bytes: 8 << 10,
+    segments: 8,
+};
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum Operation {
@@ -122,24 +126,13 @@ pub struct Driver {
 }
 
 impl Driver {
-    pub fn new(
-        directory: &Path,
-        geometry: Geometry,
-        disk: FaultDisk,
-        options: LogOptions,
-    ) -> Driver {
-        segment::format(directory, geometry, segment::Space::All).unwrap();
-        Driver::open(directory, geometry, disk, options, Model::default())
+    pub fn new(directory: &Path, disk: FaultDisk, options: LogOptions) -> Driver {
+        segment::format(directory, GEOMETRY, segment::Space::All).unwrap();
+        Driver::open(directory, disk, options, Model::default())
     }
 
-    pub fn open(
-        directory: &Path,
-        geometry: Geometry,
-        disk: FaultDisk,
-        options: LogOptions,
-        state: Model,
-    ) -> Driver {
-        let recovered = recover(directory, geometry, SALT, disk.clone()).unwrap();
+    pub fn open(directory: &Path, disk: FaultDisk, options: LogOptions, state: Model) -> Driver {
+        let recovered = recover(directory, GEOMETRY, SALT, disk.clone()).unwrap();
         let fatal = Arc::new(Mutex::new(Vec::new()));
         let reporter = fatal.clone();
         let hooks = LogHooks::only_fatal(Arc::new(move |what, error| {
@@ -212,14 +205,19 @@ pub enum End {
     Silent(String),
 }
 
+impl End {
+    /// Returns how many operations the log holds, unless it is damaged.
+    pub fn operations(&self) -> Option<usize> {
+        match self {
+            End::Holds { operations, .. } => Some(*operations),
+            End::Damage(_) | End::Silent(_) => None,
+        }
+    }
+}
+
 /// Opens a log and compares it with every state that it may be in.
-pub async fn open_and_compare(
-    directory: &Path,
-    geometry: Geometry,
-    acked: usize,
-    states: &[Model],
-) -> End {
-    let recovered = match recover(directory, geometry, SALT, SystemDisk) {
+pub async fn open_and_compare(directory: &Path, acked: usize, states: &[Model]) -> End {
+    let recovered = match recover(directory, GEOMETRY, SALT, SystemDisk) {
         Ok(recovered) => recovered,
         Err(LogError::Damage(reason)) => return End::Damage(reason),
         Err(LogError::Io(error)) => panic!("{error}"),

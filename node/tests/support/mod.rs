@@ -12,6 +12,7 @@ use storage::log::recovery::recover;
 use storage::log::{FatalHook, Geometry, LogHooks, disk::SystemDisk, segment};
 use storage::log_store::{LogOptions, LogStore};
 use storage::types::{Entry, LogId, TypeConfig, Vote};
+use tempfile::TempDir;
 use tokio::sync::Mutex;
 
 pub const SMALL: Geometry = Geometry {
@@ -23,8 +24,11 @@ pub fn panics() -> FatalHook {
     Arc::new(|what, error| panic!("{what}: {error}"))
 }
 
-pub fn format(directory: &Path) {
-    segment::format(directory, SMALL, segment::Space::All).unwrap();
+/// Returns a directory with an empty log in `log`.
+pub fn formatted() -> TempDir {
+    let directory = TempDir::new().unwrap();
+    segment::format(&directory.path().join("log"), SMALL, segment::Space::All).unwrap();
+    directory
 }
 
 pub fn open(directory: &Path) -> LogStore {
