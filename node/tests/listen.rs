@@ -61,6 +61,18 @@ struct Port {
     served: JoinHandle<()>,
 }
 
+impl Port {
+    async fn close(self) {
+        self.stop.cancel();
+        self.served.await.unwrap();
+    }
+
+    /// Creates a task through a new client.
+    async fn create(&self, trust: Trust) {
+        client(&self.address, trust).create(create()).await.unwrap();
+    }
+}
+
 async fn port(security: Security, connections_max: usize) -> Port {
     let (sender, arrived) = mpsc::unbounded_channel();
     let gate = Arc::new(Gate {
@@ -240,8 +252,7 @@ async fn mutual_tls_accepts_a_client_only_while_its_ca_is_trusted() {
     let message = rejection(&known).await;
     assert!(is_rejected(&message), "{message}");
     newcomer.create(create()).await.unwrap();
-    port.stop.cancel();
-    port.served.await.unwrap();
+    port.close().await;
 }
 
 #[tokio::test]
@@ -269,8 +280,7 @@ async fn a_client_certificate_is_optional_while_the_store_has_access_rules() {
     tls.close_optional_auth_connections();
     rejection(&unknown).await;
     known.create(create()).await.unwrap();
-    port.stop.cancel();
-    port.served.await.unwrap();
+    port.close().await;
 }
 
 #[tokio::test]
@@ -286,10 +296,7 @@ async fn a_renewed_certificate_is_used_from_the_next_handshake() {
     )
     .await;
     port.gate.through.add_permits(3);
-    client(&port.address, old.trust())
-        .create(create())
-        .await
-        .unwrap();
+    port.create(old.trust()).await;
 
     let mut garbage = TcpStream::connect(&port.address).await.unwrap();
     garbage
@@ -299,10 +306,7 @@ async fn a_renewed_certificate_is_used_from_the_next_handshake() {
     let _ = garbage.read_to_end(&mut Vec::new()).await;
 
     *current.lock().unwrap() = new.server();
-    client(&port.address, new.trust())
-        .create(create())
-        .await
-        .unwrap();
+    port.create(new.trust()).await;
     let message = rejection(&client(&port.address, old.trust())).await;
     assert!(message.contains("invalid peer certificate"), "{message}");
 
@@ -323,8 +327,7 @@ async fn a_renewed_certificate_is_used_from_the_next_handshake() {
         .expect("a mounted CA is read with every dial");
 
     assert!(port.metrics.connections_refused.get() >= 1);
-    port.stop.cancel();
-    port.served.await.unwrap();
+    port.close().await;
 }
 
 /// Sends a raw HTTP/1.1 request and reads until the connection closes.
@@ -377,37 +380,26 @@ async fn connections_over_the_limit_wait() {
     port.gate.through.add_permits(2);
     first.await.unwrap().unwrap();
     assert!(second.await.unwrap().starts_with("HTTP/1.1 201"));
-    port.stop.cancel();
-    port.served.await.unwrap();
+    port.close().await;
 }
 
 #[tokio::test]
 async fn the_payload_limit_holds_on_a_real_socket() {
     let port = port(Security::Plain, 16).await;
     port.gate.through.add_permits(1);
-    let mut large = create();
-    large.task = Some(v1::NewTask {
-        payload: vec![7; 1 << 20].into(),
-        ..Default::default()
-    });
-    client(&port.address, Trust::Plain)
-        .create(large.clone())
-        .await
-        .unwrap();
-    large.task = Some(v1::NewTask {
-        payload: vec![7; (1 << 20) + 1].into(),
-        ..Default::default()
-    });
-    let error = client(&port.address, Trust::Plain)
-        .create(large)
-        .await
-        .unwrap_err();
+    let client = client(&port.address, Trust::Plain);
+    let of_size = |bytes| {
+        let mut request = create();
+        request.task.get_or_insert_default().payload = vec![7; bytes].into();
+        request
+    };
+    client.create(of_size(1 << 20)).await.unwrap();
+    let error = client.create(of_size((1 << 20) + 1)).await.unwrap_err();
     assert_eq!(error.reason(), "TOO_LARGE");
     let head = "POST /v1/namespaces/n/queues/q/tasks HTTP/1.1\r\nhost: x\r\ncontent-length: 99999999\r\n\r\n";
     let response = http1(&port.address, head).await;
     assert!(response.starts_with("HTTP/1.1 413"), "{response}");
-    port.stop.cancel();
-    port.served.await.unwrap();
+    port.close().await;
 }
 
 #[tokio::test]
@@ -434,16 +426,19 @@ async fn the_health_port_reports_why_a_member_is_not_ready() {
     };
     let stop = CancellationToken::new();
     let served = tokio::spawn(serve(listener, router, settings, stop.clone()));
-    let get = |path: &str| format!("GET {path} HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
-    assert!(
-        http1(&address, &get("/live"))
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    // Each request has a client, and so a connection, of its own.
+    let get = async |path: &str| {
+        let response = reqwest::get(format!("http://{address}{path}"))
             .await
-            .starts_with("HTTP/1.1 200")
-    );
-    let response = http1(&address, &get("/ready")).await;
+            .unwrap();
+        (response.status().as_u16(), response.text().await.unwrap())
+    };
+    assert_eq!(get("/live").await.0, 200);
+    let (status, body) = get("/ready").await;
     assert!(
-        response.starts_with("HTTP/1.1 503") && response.contains("reads its log"),
-        "{response}"
+        status == 503 && body.contains("reads its log"),
+        "{status} {body}"
     );
     readiness.send_replace(Readiness::Ready);
     // Idle connections are closed to make room for new ones.
@@ -451,16 +446,8 @@ async fn the_health_port_reports_why_a_member_is_not_ready() {
     for _ in 0..9 {
         idle.push(TcpStream::connect(&address).await.unwrap());
     }
-    assert!(
-        http1(&address, &get("/ready"))
-            .await
-            .starts_with("HTTP/1.1 200")
-    );
-    assert!(
-        http1(&address, &get("/metrics"))
-            .await
-            .contains("taskstore_raft_term 7")
-    );
+    assert_eq!(get("/ready").await.0, 200);
+    assert!(get("/metrics").await.1.contains("taskstore_raft_term 7"));
     stop.cancel();
     served.await.unwrap();
 }
@@ -471,27 +458,20 @@ async fn the_command_line_creates_a_task() {
     use taskstore::cli::{Cli, Command as Subcommand, task};
     let port = port(Security::Plain, 16).await;
     port.gate.through.add_permits(1);
-    let line = format!(
-        "taskstore task create mail --id=a1 --payload=hello --endpoint={}",
-        port.address
-    );
-    let Subcommand::Task(args) = Cli::try_parse_from(line.split(' ')).unwrap().command else {
-        panic!()
-    };
-    assert_eq!(
-        args.run(task::execute).await.unwrap(),
-        std::process::ExitCode::SUCCESS
-    );
-    let line = format!("taskstore task get a1 --endpoint={}", port.address);
-    let Subcommand::Task(args) = Cli::try_parse_from(line.split(' ')).unwrap().command else {
-        panic!()
-    };
-    assert_eq!(
-        args.run(task::execute).await.unwrap(),
-        std::process::ExitCode::FAILURE
-    );
-    port.stop.cancel();
-    port.served.await.unwrap();
+    for (words, code) in [
+        (
+            "create mail --id=a1 --payload=hello",
+            process::ExitCode::SUCCESS,
+        ),
+        ("get a1", process::ExitCode::FAILURE),
+    ] {
+        let line = format!("taskstore task {words} --endpoint={}", port.address);
+        let Subcommand::Task(args) = Cli::try_parse_from(line.split(' ')).unwrap().command else {
+            panic!()
+        };
+        assert_eq!(args.run(task::execute).await.unwrap(), code);
+    }
+    port.close().await;
 }
 
 #[tokio::test]

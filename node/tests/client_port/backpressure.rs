@@ -1,14 +1,9 @@
 //! Tests a client that does not read its responses.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use limits::{PAYLOAD_BYTES_MAX, UNREAD_CONNECTION_BYTES_MAX};
 use reqwest::StatusCode;
-use server::net::listen::{Security, Settings, serve};
 use service::request::{Request, Response};
-use tokio::net::TcpListener;
-use tokio_util::sync::CancellationToken;
 
 use crate::fixture::*;
 
@@ -24,23 +19,11 @@ async fn a_connection_is_throttled_until_it_reads_its_responses() {
         }
         change => Ok(success(change)),
     });
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
-    let settings = Settings {
-        security: Security::Plain,
-        connections_max: 16,
-        evict_oldest: false,
-        connections: Default::default(),
-        connections_refused: Default::default(),
-        grace: Duration::ZERO,
-    };
-    let stop = CancellationToken::new();
-    let served = tokio::spawn(serve(listener, port.router(), settings, stop.clone()));
-
+    let address = listen(port.router()).await;
     let client = reqwest::Client::builder().http2_prior_knowledge();
     let client = client.http2_initial_stream_window_size(1 << 10).build();
     let client = client.unwrap();
-    let url = format!("http://{address}/v1/namespaces/n/tasks/a?view=FULL");
+    let url = format!("{address}/v1/namespaces/n/tasks/a?view=FULL");
     let send = || async { client.get(&url).send().await.unwrap() };
     let fit = UNREAD_CONNECTION_BYTES_MAX / PAYLOAD_BYTES_MAX;
     let mut unread = Vec::new();
@@ -56,7 +39,7 @@ async fn a_connection_is_throttled_until_it_reads_its_responses() {
     assert!(rejected.headers().contains_key("retry-after"));
     assert!(unread.len() > fit / 2, "{} responses", unread.len());
     // Small responses are exempt from the limit, so that a client learns that its write was applied.
-    let complete = client.post(format!("http://{address}/v1/namespaces/n/tasks/a:complete"));
+    let complete = client.post(format!("{address}/v1/namespaces/n/tasks/a:complete"));
     let complete = complete
         .body(r#"{"lease_token": "5"}"#)
         .send()
@@ -67,6 +50,4 @@ async fn a_connection_is_throttled_until_it_reads_its_responses() {
         assert!(response.bytes().await.unwrap().len() > PAYLOAD_BYTES_MAX);
     }
     assert_eq!(send().await.status(), StatusCode::OK);
-    stop.cancel();
-    served.await.unwrap();
 }

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -14,6 +14,7 @@ use serde_json::Value;
 use server::auth::Authenticator;
 use server::auth::origin_check::OriginCheck;
 use server::handlers::dispatch::Dispatcher;
+use server::net::listen::{Security, Settings, serve};
 use service::AccessRules;
 use service::metrics::Metrics;
 use service::request::{Error, LocalRequest, MemberView, Records, Request, Response, Schedules};
@@ -129,6 +130,22 @@ impl Port {
     pub async fn post(&self, path: &str, body: Value) -> (u16, Value) {
         self.http(Method::POST, path, body.to_string()).await
     }
+}
+
+/// Serves on a socket until the test's runtime ends, and returns its URL.
+pub async fn listen(router: axum::Router) -> String {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let settings = Settings {
+        security: Security::Plain,
+        connections_max: 1,
+        evict_oldest: false,
+        connections: Default::default(),
+        connections_refused: Default::default(),
+        grace: Duration::ZERO,
+    };
+    tokio::spawn(serve(listener, router, settings, Default::default()));
+    url
 }
 
 pub fn name(text: &str) -> Name {

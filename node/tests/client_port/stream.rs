@@ -9,14 +9,12 @@ use futures::future::BoxFuture;
 use prost::Message;
 use server::auth::origin_check::OriginCheck;
 use server::handlers::dispatch::Dispatcher;
-use server::net::listen::{self, Security, Settings};
 use service::metrics::Metrics;
 use service::request::{Error, Request, Response};
 use service::testing::FakeBackend;
 use taskstore_api::frames::{CALLS_MAX, REQUEST_BYTES_MAX};
 use taskstore_api::v1::calls_client::CallsClient;
 use taskstore_api::v1::{self, CallAnswer, CallRequest};
-use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc};
 use tonic::transport::Channel;
 use tonic::{Code, Streaming};
@@ -31,24 +29,9 @@ pub struct CallStream {
     responses: Streaming<CallAnswer>,
 }
 
-/// A stream needs a real HTTP/2 connection. The port closes with the test's runtime.
+/// A stream needs a real HTTP/2 connection.
 async fn connect(router: axum::Router) -> Channel {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = format!("http://{}", listener.local_addr().unwrap());
-    let settings = Settings {
-        security: Security::Plain,
-        connections_max: 1,
-        evict_oldest: false,
-        connections: Default::default(),
-        connections_refused: Default::default(),
-        grace: Duration::ZERO,
-    };
-    tokio::spawn(listen::serve(
-        listener,
-        router,
-        settings,
-        Default::default(),
-    ));
+    let address = listen(router).await;
     // A small window, so that backpressure sets in early.
     let endpoint = Channel::from_shared(address)
         .unwrap()

@@ -20,124 +20,67 @@ async fn invalid_json_is_rejected_with_its_field() {
     let batch = format!("{TASKS}:batch");
     let claim = format!("{TASKS}:claim");
     let long = "q".repeat(64);
-    let table: Vec<(&str, Vec<u8>, u16, &str)> = vec![
-        (TASKS, b"{".to_vec(), 400, "body"),
-        (TASKS, b"[]".to_vec(), 400, "body"),
-        (TASKS, b"{} {}".to_vec(), 400, "body"),
-        (TASKS, br#"{"priority": "high"}"#.to_vec(), 400, "priority"),
-        (TASKS, br#"{"priority": -1}"#.to_vec(), 400, "priority"),
-        (TASKS, br#"{"priority": 10}"#.to_vec(), 400, "priority"),
-        (TASKS, br#"{"priority": 1.5}"#.to_vec(), 400, "priority"),
-        (TASKS, br#"{"lease_ms": 99}"#.to_vec(), 400, "lease_ms"),
+    let any_queue = "/v1/namespaces/n/tasks:claim";
+    let complete = "/v1/namespaces/n/tasks/a:complete";
+    let settle = "/v1/namespaces/n/tasks:settle";
+    let invalid: Vec<(&str, &[u8], &str)> = vec![
+        (TASKS, b"{", "body"),
+        (TASKS, b"[]", "body"),
+        (TASKS, b"{} {}", "body"),
+        (TASKS, br#"{"priority": "high"}"#, "priority"),
+        (TASKS, br#"{"priority": -1}"#, "priority"),
+        (TASKS, br#"{"priority": 10}"#, "priority"),
+        (TASKS, br#"{"priority": 1.5}"#, "priority"),
+        (TASKS, br#"{"lease_ms": 99}"#, "lease_ms"),
+        (TASKS, br#"{"attempts_max": 1001}"#, "attempts_max"),
         (
             TASKS,
-            br#"{"attempts_max": 1001}"#.to_vec(),
-            400,
-            "attempts_max",
-        ),
-        (
-            TASKS,
-            br#"{"not_before_ms": 99999999999999999}"#.to_vec(),
-            400,
+            br#"{"not_before_ms": 99999999999999999}"#,
             "not_before_ms",
         ),
-        (
-            TASKS,
-            br#"{"not_before_ms": 1700000000}"#.to_vec(),
-            400,
-            "not_before_ms",
-        ),
-        (TASKS, br#"{"payload": "???"}"#.to_vec(), 400, "payload"),
-        (TASKS, br#"{"id": "a\tb"}"#.to_vec(), 400, "id"),
-        (TASKS, br#"{"id": ".."}"#.to_vec(), 400, "id"),
-        (TASKS, b"{\"kind\": \"\xff\"}".to_vec(), 400, "kind"),
-        (TASKS, br#"{"kind": "a\nb"}"#.to_vec(), 400, "kind"),
-        (TASKS, br#"{"prio": 1}"#.to_vec(), 400, "prio"),
-        (&batch, br#"{"tasks": [["id"]]}"#.to_vec(), 400, "tasks[0]"),
-        (&batch, br#"{"tasks": []}"#.to_vec(), 400, "tasks"),
+        (TASKS, br#"{"not_before_ms": 1700000000}"#, "not_before_ms"),
+        (TASKS, br#"{"payload": "???"}"#, "payload"),
+        (TASKS, br#"{"id": "a\tb"}"#, "id"),
+        (TASKS, br#"{"id": ".."}"#, "id"),
+        (TASKS, b"{\"kind\": \"\xff\"}", "kind"),
+        (TASKS, br#"{"kind": "a\nb"}"#, "kind"),
+        (TASKS, br#"{"prio": 1}"#, "prio"),
+        (&batch, br#"{"tasks": [["id"]]}"#, "tasks[0]"),
+        (&batch, br#"{"tasks": []}"#, "tasks"),
         (
             &batch,
-            br#"{"tasks": [{}, {"priority": 11}]}"#.to_vec(),
-            400,
+            br#"{"tasks": [{}, {"priority": 11}]}"#,
             "tasks[1].priority",
         ),
         (
             &batch,
-            br#"{"tasks": [{}, {"priority": []}]}"#.to_vec(),
-            400,
+            br#"{"tasks": [{}, {"priority": []}]}"#,
             "tasks[1].priority",
         ),
+        (&claim, br#"{"wait_ms": 60001}"#, "wait_ms"),
+        (&claim, br#"{"wait_ms": -1}"#, "wait_ms"),
+        (&claim, br#"{"tasks_max": 1001}"#, "tasks_max"),
+        (&claim, br#"{"queues": ["x"]}"#, "queues"),
+        (any_queue, b"{}", "queues"),
+        (any_queue, br#"{"queues": ["two words"]}"#, "queues[0]"),
+        (complete, br#"{"lease_token": 5}"#, "lease_token"),
+        (complete, br#"{"lease_token": "-5"}"#, "lease_token"),
+        (complete, br#"{"lease_token": "0"}"#, "lease_token"),
+        (complete, br#"{"id": "b", "lease_token": "5"}"#, "id"),
+        (complete, b"{}", "body"),
+        (settle, br#"{"settles": [{"explode": {}}]}"#, "settles[0]"),
         (
-            &batch,
-            format!("{{\"tasks\": [{}{{}}]}}", "{},".repeat(BATCH_ITEMS_MAX)).into(),
-            413,
-            "tasks",
-        ),
-        (&claim, br#"{"wait_ms": 60001}"#.to_vec(), 400, "wait_ms"),
-        (&claim, br#"{"wait_ms": -1}"#.to_vec(), 400, "wait_ms"),
-        (&claim, br#"{"tasks_max": 1001}"#.to_vec(), 400, "tasks_max"),
-        (&claim, br#"{"queues": ["x"]}"#.to_vec(), 400, "queues"),
-        (
-            "/v1/namespaces/n/tasks:claim",
-            b"{}".to_vec(),
-            400,
-            "queues",
-        ),
-        (
-            "/v1/namespaces/n/tasks:claim",
-            br#"{"queues": ["two words"]}"#.to_vec(),
-            400,
-            "queues[0]",
-        ),
-        (
-            "/v1/namespaces/n/tasks/a:complete",
-            br#"{"lease_token": 5}"#.to_vec(),
-            400,
-            "lease_token",
-        ),
-        (
-            "/v1/namespaces/n/tasks/a:complete",
-            br#"{"lease_token": "-5"}"#.to_vec(),
-            400,
-            "lease_token",
-        ),
-        (
-            "/v1/namespaces/n/tasks/a:complete",
-            br#"{"lease_token": "0"}"#.to_vec(),
-            400,
-            "lease_token",
-        ),
-        (
-            "/v1/namespaces/n/tasks/a:complete",
-            br#"{"id": "b", "lease_token": "5"}"#.to_vec(),
-            400,
-            "id",
-        ),
-        (
-            "/v1/namespaces/n/tasks/a:complete",
-            b"{}".to_vec(),
-            400,
-            "body",
-        ),
-        (
-            "/v1/namespaces/n/tasks:settle",
-            br#"{"settles": [{"explode": {}}]}"#.to_vec(),
-            400,
-            "settles[0]",
-        ),
-        (
-            "/v1/namespaces/n/tasks:settle",
-            br#"{"settles": [{"release": {"lease_token": "5"}}]}"#.to_vec(),
-            400,
+            settle,
+            br#"{"settles": [{"release": {"lease_token": "5"}}]}"#,
             "settles[0].id",
         ),
     ];
-    for (path, body, status, field) in table {
-        let excerpt = String::from_utf8_lossy(&body)
-            .chars()
-            .take(60)
-            .collect::<String>();
-        let (got, problem) = port.http(Method::POST, path, body).await;
+    let too_many = format!("{{\"tasks\": [{}{{}}]}}", "{},".repeat(BATCH_ITEMS_MAX));
+    let too_large = (&*batch, too_many.as_bytes(), "tasks");
+    let table = invalid.into_iter().map(|row| (400, row));
+    for (status, (path, body, field)) in table.chain([(413, too_large)]) {
+        let excerpt = String::from_utf8_lossy(&body[..body.len().min(60)]);
+        let (got, problem) = port.http(Method::POST, path, body.to_vec()).await;
         assert_eq!(got, status, "{path} {excerpt}: {problem}");
         assert_eq!(problem["field"], field, "{path} {excerpt}: {problem}");
         assert!(
