@@ -22,6 +22,7 @@ mod proxy;
 mod site;
 mod stage;
 #[path = "../../tests/model/world/mod.rs"]
+#[allow(dead_code, reason = "the model tests use the rest")]
 mod world;
 
 use std::path::PathBuf;

@@ -9,11 +9,11 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use crate::world::{self, World};
-use axum::Json;
+use crate::world::server::{CLUSTER, Response, found};
+use crate::world::{self, World, m};
 use axum::body::Bytes;
 use axum::extract::State;
-use axum::http::{Method, StatusCode, Uri};
+use axum::http::{Method, Uri};
 use crds::names::label;
 use crds::{MemberId, TaskStoreCluster};
 use operator::apply::{Scope, apply};
@@ -22,11 +22,11 @@ use operator::error::Error;
 use operator::resources;
 use serde_json::{Value, json};
 
-const CLUSTER: &str = "/apis/taskstore.dev/v1alpha1/namespaces/shop/taskstoreclusters/demo";
 const BUDGET: &str = "/apis/policy/v1/namespaces/shop/poddisruptionbudgets/demo";
 const PODS: &str = "/api/v1/namespaces/shop/pods";
 const VOLUMES: &str = "/api/v1/namespaces/shop/persistentvolumeclaims";
 const SECRETS: &str = "/api/v1/namespaces/shop/secrets";
+const ENSURE_CA: [Action; 1] = [Action::Certificate(CertificateAction::EnsureAuthority)];
 
 #[derive(Clone, Default)]
 struct Server {
@@ -52,12 +52,7 @@ impl Server {
     }
 }
 
-async fn respond(
-    State(server): State<Server>,
-    method: Method,
-    uri: Uri,
-    body: Bytes,
-) -> (StatusCode, Json<Value>) {
+async fn respond(State(server): State<Server>, method: Method, uri: Uri, body: Bytes) -> Response {
     let mut objects = server.objects.lock().unwrap();
     let mut path = uri.path().to_owned();
     let sent: Value = serde_json::from_slice(&body).unwrap_or_default();
@@ -73,22 +68,14 @@ async fn respond(
     if method == Method::POST {
         path = format!("{path}/{}", sent["metadata"]["name"].as_str().unwrap());
     }
-    let found = match method {
+    found(match method {
         Method::POST | Method::PUT => {
             objects.insert(path, sent.clone());
             Some(sent)
         }
         Method::DELETE => objects.remove(&path),
         _ => objects.get(&path).cloned(),
-    };
-    let absent = json!({
-        "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
-        "reason": "NotFound", "code": 404, "message": "not found",
-    });
-    match found {
-        Some(found) => (StatusCode::OK, Json(found)),
-        None => (StatusCode::NOT_FOUND, Json(absent)),
-    }
+    })
 }
 
 async fn serve() -> (Server, Context) {
@@ -106,6 +93,35 @@ async fn operator_at(server: &Server) -> Context {
 
 fn running() -> (TaskStoreCluster, Observed) {
     World::settled_with(3).look().expect("there is a cluster")
+}
+
+/// Like `serve`, with a running cluster that the server holds.
+async fn serve_running() -> (Server, Context, TaskStoreCluster, Observed) {
+    let ((server, ctx), (cluster, observed)) = (serve().await, running());
+    server.put(CLUSTER, json!(cluster));
+    (server, ctx, cluster, observed)
+}
+
+fn guard() -> Guard {
+    Guard {
+        leader: m(1),
+        term: 1,
+        log_id: Default::default(),
+    }
+}
+
+pub fn seen_m1(uid: &str, version: &str) -> VersionedRef {
+    VersionedRef {
+        member: m(1),
+        uid: uid.into(),
+        version: version.into(),
+    }
+}
+
+#[track_caller]
+fn assert_stale(outcome: &Result<(), Error>, check: &str) {
+    let is_stale = matches!(outcome, Err(Error::Stale { context }) if *context == check);
+    assert!(is_stale, "{outcome:?}");
 }
 
 fn budget(cluster: &TaskStoreCluster, min_available: u32) -> Value {
@@ -127,11 +143,10 @@ fn pods(cluster: &TaskStoreCluster, is_m2_counted: bool) -> Value {
     let pod = |number: u32| {
         let identity = resources::pod::Identity {
             cluster_id: "c",
-            member: MemberId::new(1, number),
+            member: m(number),
             volume: "demo-1-1",
             volume_uid: "v",
-            restore: None,
-            placement: Default::default(),
+            ..resources::pod::Identity::PLACEHOLDER
         };
         let is_voter = number != 2 || is_m2_counted;
         let mut pod = json!(resources::pod::build(
@@ -152,17 +167,11 @@ fn pods(cluster: &TaskStoreCluster, is_m2_counted: bool) -> Value {
 
 #[tokio::test]
 async fn voters_change_only_under_a_pdb_that_is_currently_closed() {
-    let (server, ctx) = serve().await;
-    let (cluster, observed) = running();
-    server.put(CLUSTER, json!(cluster));
+    let (server, ctx, cluster, observed) = serve_running().await;
     server.put(PODS, pods(&cluster, true));
     let change = [Action::Member(MemberAction::SetVoters(
-        Guard {
-            leader: MemberId::new(1, 1),
-            term: 1,
-            log_id: Default::default(),
-        },
-        [MemberId::new(1, 1), MemberId::new(1, 2)].into(),
+        guard(),
+        [m(1), m(2)].into(),
     ))];
     let scope = Scope::new(&ctx, &cluster, &observed);
     for open in [None, Some(budget(&cluster, 2))] {
@@ -170,15 +179,7 @@ async fn voters_change_only_under_a_pdb_that_is_currently_closed() {
             server.put(BUDGET, open);
         }
         let rejected = apply(&scope, &change).await;
-        assert!(
-            matches!(
-                rejected,
-                Err(Error::Stale {
-                    context: "recheck PodDisruptionBudget"
-                })
-            ),
-            "{rejected:?}"
-        );
+        assert_stale(&rejected, "recheck PodDisruptionBudget");
     }
     server.put(BUDGET, budget(&cluster, 3));
     server.put(PODS, pods(&cluster, false));
@@ -198,28 +199,15 @@ async fn voters_change_only_under_a_pdb_that_is_currently_closed() {
 /// If another operator was faster or the cluster was paused, the reconcile drops all of its remaining actions.
 #[tokio::test]
 async fn apply_stops_once_the_cluster_object_has_changed() {
-    let (server, ctx) = serve().await;
-    let (cluster, observed) = running();
-    server.put(CLUSTER, json!(cluster));
+    let (server, ctx, cluster, observed) = serve_running().await;
     server.is_overtaken.store(true, Ordering::Relaxed);
     let actions = [
         Action::Object(ObjectAction::Create(Singleton::ServiceAccount)),
-        Action::Member(MemberAction::TransferLeader(
-            Guard {
-                leader: MemberId::new(1, 1),
-                term: 1,
-                log_id: Default::default(),
-            },
-            MemberId::new(1, 2),
-        )),
+        Action::Member(MemberAction::TransferLeader(guard(), m(2))),
     ];
     let scope = Scope::new(&ctx, &cluster, &observed);
     let rejected = apply(&scope, &actions).await;
-    let context = "recheck cluster";
-    assert!(
-        matches!(&rejected, Err(Error::Stale { context: what }) if *what == context),
-        "{rejected:?}"
-    );
+    assert_stale(&rejected, "recheck cluster");
     let accounts = "POST /api/v1/namespaces/shop/serviceaccounts";
     assert_eq!(server.writes_to(accounts).len(), 1, "before that");
 }
@@ -240,11 +228,7 @@ async fn a_leftover_ca_config_map_is_adopted_but_a_foreign_one_is_not() {
         );
         server.put(CLUSTER, json!(cluster));
         let scope = Scope::new(&ctx, &cluster, &observed);
-        let done = apply(
-            &scope,
-            &[Action::Certificate(CertificateAction::EnsureAuthority)],
-        )
-        .await;
+        let done = apply(&scope, &ENSURE_CA).await;
         let found = server.objects.lock().unwrap()[path].clone();
         match done {
             Ok(()) => assert!(is_ours && found["metadata"]["annotations"].is_object()),
@@ -264,12 +248,7 @@ async fn an_uninitialized_store_gets_a_new_ca_without_a_rotation() {
     server.put(&format!("{SECRETS}/demo-1-2-tls"), secret);
     server.put(CLUSTER, json!(cluster));
     let scope = Scope::new(&ctx, &cluster, &observed);
-    apply(
-        &scope,
-        &[Action::Certificate(CertificateAction::EnsureAuthority)],
-    )
-    .await
-    .unwrap();
+    apply(&scope, &ENSURE_CA).await.unwrap();
     assert_eq!(server.writes_to(&format!("POST {SECRETS}")).len(), 1);
 }
 
@@ -296,7 +275,7 @@ async fn a_stale_operator_neither_repeats_a_rotation_nor_signs_with_the_old_ca()
         Scope::new(&one, &cluster, &observed),
         Scope::new(&other, &cluster, &observed),
     );
-    let member = MemberId::new(1, 1);
+    let member = m(1);
     let issue = [Action::Certificate(CertificateAction::Ensure(member))];
     let next = |bundle: &[String]| {
         let bundle = bundle.to_vec();
@@ -305,18 +284,8 @@ async fn a_stale_operator_neither_repeats_a_rotation_nor_signs_with_the_old_ca()
             to: None,
         })]
     };
-    apply(
-        &ours,
-        &[Action::Certificate(CertificateAction::EnsureAuthority)],
-    )
-    .await
-    .unwrap();
-    apply(
-        &theirs,
-        &[Action::Certificate(CertificateAction::EnsureAuthority)],
-    )
-    .await
-    .unwrap();
+    apply(&ours, &ENSURE_CA).await.unwrap();
+    apply(&theirs, &ENSURE_CA).await.unwrap();
     let (first, _) = trusted(&server, &one);
     assert_eq!(trusted(&server, &other).0, first, "there is only one");
 
@@ -340,12 +309,7 @@ async fn a_stale_operator_neither_repeats_a_rotation_nor_signs_with_the_old_ca()
     assert_eq!(last, both[1..], "the first is trusted no more");
 
     apply(&ours, &issue).await.unwrap_err();
-    apply(
-        &ours,
-        &[Action::Certificate(CertificateAction::EnsureAuthority)],
-    )
-    .await
-    .unwrap();
+    apply(&ours, &ENSURE_CA).await.unwrap();
     apply(&ours, &issue).await.unwrap();
     assert_eq!(trusted(&server, &one), (last, stored), "it is as good");
     let path = "/api/v1/namespaces/shop/configmaps/demo-ca";
@@ -355,14 +319,10 @@ async fn a_stale_operator_neither_repeats_a_rotation_nor_signs_with_the_old_ca()
 
 #[tokio::test]
 async fn a_certificate_is_deleted_by_uid_and_only_when_it_is_ours() {
-    let (server, ctx) = serve().await;
-    let (cluster, observed) = running();
-    server.put(CLUSTER, json!(cluster));
+    let (server, ctx, cluster, observed) = serve_running().await;
     let scope = Scope::new(&ctx, &cluster, &observed);
     let path = format!("{SECRETS}/demo-1-2-tls");
-    let action = [Action::Certificate(CertificateAction::Delete(
-        MemberId::new(1, 2),
-    ))];
+    let action = [Action::Certificate(CertificateAction::Delete(m(2)))];
     server.put(
         &path,
         json!({"metadata": {"name": "demo-1-2-tls", "uid": "s-1"}}),
@@ -381,11 +341,7 @@ async fn a_certificate_is_deleted_by_uid_and_only_when_it_is_ours() {
 
 fn image_of_m1(impact: Impact) -> Action {
     Action::Pod(PodAction::SetImage {
-        pod: VersionedRef {
-            member: MemberId::new(1, 1),
-            uid: String::new(),
-            version: "1".into(),
-        },
+        pod: seen_m1("", "1"),
         image: "taskstore:2".into(),
         replaces: Some("container-1".into()),
         impact,
@@ -394,7 +350,7 @@ fn image_of_m1(impact: Impact) -> Action {
 
 fn one_vote() -> Impact {
     Impact::Vote {
-        of: (1..=3).map(|number| MemberId::new(1, number)).collect(),
+        of: (1..=3).map(m).collect(),
     }
 }
 
@@ -476,11 +432,7 @@ async fn an_outdated_pod_is_deleted_only_if_pod_and_spec_are_unchanged() {
     server.put(&format!("{PODS}/demo-1-1"), json!({"metadata": {}}));
     let scope = Scope::new(&ctx, &cluster, &observed);
     let change = [Action::Pod(PodAction::Renew(
-        VersionedRef {
-            member: MemberId::new(1, 1),
-            uid: "u".into(),
-            version: "7".into(),
-        },
+        seen_m1("u", "7"),
         Impact::Nothing,
     ))];
     let outcome = apply(&scope, &change).await;
@@ -498,17 +450,13 @@ async fn an_outdated_pod_is_deleted_only_if_pod_and_spec_are_unchanged() {
 async fn a_survivors_pvc_is_reassigned_only_after_all_old_pods_are_gone() {
     let (server, ctx) = serve().await;
     let (mut cluster, observed) = running();
-    cluster.spec.recovery.accept_unconfirmed = vec![MemberId::new(1, 1), MemberId::new(1, 2)];
+    cluster.spec.recovery.accept_unconfirmed = vec![m(1), m(2)];
     server.put(CLUSTER, json!(cluster));
     let claim = "/api/v1/namespaces/shop/persistentvolumeclaims/demo-1-1";
     server.put(claim, json!({"metadata": {}}));
     let scope = Scope::new(&ctx, &cluster, &observed);
     let change = [Action::Volume(VolumeAction::Reassign(
-        VersionedRef {
-            member: MemberId::new(1, 1),
-            uid: String::new(),
-            version: "7".into(),
-        },
+        seen_m1("", "7"),
         MemberId::new(2, 4),
     ))];
     let left = |numbers: &[usize]| {
@@ -552,26 +500,20 @@ async fn a_stale_operator_creates_no_pod() {
     server.put(CLUSTER, later);
     let scope = Scope::new(&ctx, &cluster, &observed);
     let create = [Action::Pod(PodAction::Create {
-        member: MemberId::new(1, 1),
+        member: m(1),
         volume_uid: "u".into(),
         start: StartMode::Serve,
         is_voter: true,
     })];
     let outcome = apply(&scope, &create).await;
-    let context = "recheck cluster";
-    assert!(
-        matches!(outcome, Err(Error::Stale { context: why }) if why == context),
-        "{outcome:?}"
-    );
+    assert_stale(&outcome, "recheck cluster");
 }
 
 #[tokio::test]
 async fn a_pod_is_created_only_for_its_members_original_pvc() {
-    let (server, ctx) = serve().await;
-    let (cluster, observed) = running();
-    server.put(CLUSTER, json!(cluster));
+    let (server, ctx, cluster, observed) = serve_running().await;
     let scope = Scope::new(&ctx, &cluster, &observed);
-    let member = MemberId::new(1, 1);
+    let member = m(1);
     let create = [Action::Pod(PodAction::Create {
         member,
         volume_uid: "u".into(),
@@ -590,7 +532,7 @@ async fn a_pod_is_created_only_for_its_members_original_pvc() {
     retired["metadata"]["labels"][label::RETIRED] = json!("true");
     let mut ending = volume.clone();
     ending["metadata"]["deletionTimestamp"] = json!("2026-11-25T12:00:00Z");
-    let another = resources::pvc::build(&cluster, "c", MemberId::new(1, 2));
+    let another = resources::pvc::build(&cluster, "c", m(2));
     let of_another = changed("/metadata/labels", json!(another.metadata.labels));
     let made_again = changed("/metadata/uid", json!("v"));
     for wrong in [
@@ -667,9 +609,7 @@ async fn a_backup_without_a_cluster_fails_once_after_the_grace_period() {
 
 #[tokio::test]
 async fn a_backup_status_update_is_conditional_on_the_observed_version() {
-    let (server, ctx) = serve().await;
-    let (cluster, observed) = running();
-    server.put(CLUSTER, json!(cluster));
+    let (server, ctx, cluster, observed) = serve_running().await;
     let status = crds::TaskStoreBackupStatus {
         phase: crds::backup::BackupPhase::Completed,
         ..Default::default()

@@ -8,7 +8,7 @@ use crds::conditions::get;
 use crds::destination::{Destination, Lineage};
 use crds::restore::RestorePhase;
 use crds::status::{Drill, DrillOutcome, LogId, whole_seconds};
-use crds::{ConditionType, MemberId, TaskStoreClusterStatus};
+use crds::{ConditionType, MemberId};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -28,27 +28,16 @@ fn backed_up() -> World {
 }
 
 fn actions(world: &World) -> Vec<String> {
-    let seen = world.look().expect("there is a cluster");
-    let plan = world.plan_for(&seen);
+    let plan = world.plan();
     plan.actions
         .iter()
         .map(|action| action.to_string())
         .collect()
 }
 
-fn status(world: &World) -> TaskStoreClusterStatus {
-    let cluster = world.cluster.as_ref().expect("there is a cluster");
-    cluster.status.clone().expect("it was reported")
-}
-
 fn ready(world: &World) -> (String, String, String) {
-    let conditions = status(world).conditions;
-    let ready = get(&conditions, ConditionType::BackupReady).expect("it is in status");
-    (
-        ready.status.clone(),
-        ready.reason.clone(),
-        ready.message.clone(),
-    )
+    let ready = world.condition(ConditionType::BackupReady);
+    (ready.status, ready.reason, ready.message)
 }
 
 #[test]
@@ -91,7 +80,7 @@ fn missed_runs_produce_one_backup() {
 #[test]
 fn the_operator_requeues_for_the_next_run() {
     let mut world = backed_up();
-    let wake = |world: &World| world.plan_for(&world.look().expect("one")).wake_at;
+    let wake = |world: &World| world.plan().wake_at;
     assert_eq!(wake(&world), Some(at("2026-11-18T12:00:00Z")));
     world.back_up(|policy| {
         policy.schedule = "0 13 * * *".into();
@@ -108,7 +97,7 @@ fn the_operator_requeues_for_the_next_run() {
 #[test]
 fn a_backup_object_is_deleted_only_after_its_data_was_pruned() {
     let lineage = |world: &World| Lineage {
-        cluster_id: status(world).identity.expect("it began").cluster_id,
+        cluster_id: world.status().identity.expect("it began").cluster_id,
         incarnation: 1,
     };
     // The columns are: what is special about the backup, and whether its object is deleted.
@@ -147,8 +136,7 @@ fn a_backup_object_is_deleted_only_after_its_data_was_pruned() {
             objects.get_mut(name).expect("created").status = status;
             world.bucket.backups.insert(name.into(), (index, world.now));
         }
-        let seen = world.look().expect("there is a cluster");
-        world.reconcile_once(&seen, usize::MAX);
+        world.reconcile();
         let order = world.objects.backups.requests.prune.as_mut();
         let names = |names: &[&str]| -> BTreeSet<String> {
             names.iter().map(|name| (*name).to_owned()).collect()
@@ -174,8 +162,7 @@ fn a_backup_that_completes_during_pruning_is_kept() {
     let mut world = backed_up();
     world.now += SignedDuration::from_millis(500);
     world.back_up(|policy| policy.keep.count = 1);
-    let seen = world.look().expect("there is a cluster");
-    world.reconcile_once(&seen, usize::MAX);
+    world.reconcile();
     let order = world.objects.backups.requests.prune.as_mut();
     let order = order.expect("it was given");
     order.reply = Reply::Received(PruneResult {
@@ -230,9 +217,8 @@ fn retention_spares_verified_and_possibly_needed_backups() {
 fn a_failed_restore_test_is_reported_until_one_passes() {
     let mut world = backed_up();
     world.bucket.rot = Some("a part is torn".into());
-    world.tick(24 * 3_600);
-    world.run();
-    let last = |world: &World| status(world).backup.and_then(|backup| backup.last_drill);
+    world.run_after(24 * 3_600);
+    let last = |world: &World| world.status().backup.and_then(|backup| backup.last_drill);
     let failed = last(&world).expect("it is drilled");
     assert_eq!(failed.outcome, DrillOutcome::Failed);
     let ended_at = Time(world.now + SignedDuration::from_mins(1));
@@ -260,14 +246,8 @@ fn a_failed_restore_test_is_reported_until_one_passes() {
 fn a_hibernated_store_has_no_overdue_restore_test() {
     let mut world = backed_up();
     let reasons = |world: &World| {
-        let conditions = status(world).conditions;
         let all = [ConditionType::BackupReady, ConditionType::BackupVerified];
-        all.map(|kind| {
-            get(&conditions, kind)
-                .expect("it is in status")
-                .reason
-                .clone()
-        })
+        all.map(|kind| world.condition(kind).reason)
     };
     let awake = reasons(&world);
     world.edit(|cluster| cluster.spec.hibernated = true);
@@ -304,9 +284,7 @@ fn a_new_destination_gets_its_first_backup_at_once() {
         let mut world = backed_up();
         if is_moved_in_the_middle {
             world.create_backup("one");
-            world.turn();
-            let seen = world.look().expect("there is a cluster");
-            world.reconcile_once(&seen, usize::MAX);
+            world.step();
         }
         world.back_up(|policy| policy.destination.url = "s3://other".into());
         world.run();
@@ -379,10 +357,7 @@ fn shipping_errors_are_reported_but_short_interruptions_are_not() {
         ..Shipping::default()
     });
     let (state, reason, words) = hear(&mut world, shipped);
-    assert_eq!(
-        (state.as_str(), reason.as_str()),
-        ("True", "DestinationAccepted")
-    );
+    assert_eq!([state, reason], ["True", "DestinationAccepted"]);
     assert_eq!(words, "backups and the log are written to s3://bucket");
     let gap = Reply::Received(Shipping {
         gap: Some((at("2026-11-18T11:31:00Z"), at("2026-11-18T11:45:00Z"))),
@@ -391,7 +366,8 @@ fn shipping_errors_are_reported_but_short_interruptions_are_not() {
     let (state, _, words) = hear(&mut world, gap);
     let between = "unavailable between 2026-11-18T11:31:00Z and 2026-11-18T11:45:00Z";
     assert!(state == "True" && words.contains(between), "{words}");
-    let to = status(&world)
+    let to = world
+        .status()
         .backup
         .expect("it is in status")
         .recoverable_to;
@@ -406,13 +382,9 @@ fn shipping_errors_are_reported_but_short_interruptions_are_not() {
     assert_eq!(state, "True", "it is ordered again in a moment");
 
     world.bucket.rejects_members.insert(MemberId::new(1, 2));
-    world.tick(5);
-    world.run();
+    world.run_after(5);
     let (state, reason, words) = ready(&world);
-    assert_eq!(
-        (state.as_str(), reason.as_str()),
-        ("False", "LogNotShipped")
-    );
+    assert_eq!([state, reason], ["False", "LogNotShipped"]);
     assert_eq!(words, "log shipping from m2 is failing: no right to write");
 }
 
@@ -432,13 +404,9 @@ fn an_in_place_restore_waits_for_the_base_backup() {
     let waits = waits.expect("it says why it waits");
     assert!(waits.contains("for log shipping to catch up"), "{waits}");
     assert_eq!(ready(&world).0, "True", "it takes seconds as a rule");
-    world.tick(300);
-    world.run();
+    world.run_after(300);
     let (state, reason, words) = ready(&world);
-    assert_eq!(
-        (state.as_str(), reason.as_str()),
-        ("False", "LogNotShipped")
-    );
+    assert_eq!([state, reason], ["False", "LogNotShipped"]);
     assert!(words.contains("writing the base backup"), "{words}");
 }
 
@@ -448,10 +416,8 @@ fn shippers(world: &mut World, minutes: i64) -> Vec<(String, MemberId)> {
     for _ in 0..minutes * 6 {
         world.tick(10);
         for _ in 0..5 {
-            world.turn();
-            let look = world.look().expect("there is a cluster");
-            world.reconcile_once(&look, usize::MAX);
-            let backup = status(world).backup.expect("it is in status");
+            world.step();
+            let backup = world.status().backup.expect("it is in status");
             let now = (ready(world).0, backup.shipper.expect("one ships"));
             if seen.last() != Some(&now) {
                 seen.push(now);
@@ -482,8 +448,7 @@ fn a_lagging_shipper_is_replaced_by_another_follower() {
     let shippers = |world: &mut World, slow: &[MemberId], seconds: i64| {
         world.raft.slow = slow.iter().copied().collect();
         world.run();
-        world.tick(seconds);
-        world.run();
+        world.run_after(seconds);
         world.bucket.shippers.clone()
     };
     let slow_for_a_moment = shippers(&mut world, &[second], 50);
@@ -530,11 +495,9 @@ fn an_operator_crash_during_a_shipper_change_leaves_one_shipper() {
     let mut world = backed_up();
     let [second, third] = [2, 3].map(|number| MemberId::new(1, number));
     world.bucket.rejects_members.insert(second);
-    while status(&world).backup.and_then(|backup| backup.shipper) == Some(second) {
+    while world.status().backup.and_then(|backup| backup.shipper) == Some(second) {
         world.tick(10);
-        world.turn();
-        let seen = world.look().expect("there is a cluster");
-        world.reconcile_once(&seen, usize::MAX);
+        world.step();
     }
     assert_eq!(world.bucket.shippers, BTreeSet::from([second]));
     world.replace_operator();
@@ -549,8 +512,7 @@ fn a_duplicate_shipper_is_stopped_within_a_day() {
     let [second, third] = [2, 3].map(|number| MemberId::new(1, number));
     world.bucket.shippers.insert(third);
     for (hours, expected) in [(23, vec![second, third]), (1, vec![second])] {
-        world.tick(hours * 3_600);
-        world.run();
+        world.run_after(hours * 3_600);
         assert!(world.bucket.shippers.iter().eq(&expected), "{hours}");
     }
 }
@@ -564,8 +526,7 @@ fn an_in_place_restore_waits_until_a_new_shipper_works() {
     let mut waited = 0;
     while world.restores[0].status.phase == RestorePhase::Pending {
         assert!(waited < 60, "{:?}", world.restores[0].status.message);
-        world.tick(10);
-        world.run();
+        world.run_after(10);
         waited += 1;
     }
     assert!(waited >= 12, "a minute for each of them: {waited}");
@@ -629,7 +590,7 @@ fn a_log_gap_is_reported_until_it_leaves_the_recovery_window() {
     world.run();
     world.replace_operator();
     world.run();
-    let backup = status(&world).backup.expect("it is in status");
+    let backup = world.status().backup.expect("it is in status");
     assert_ne!(backup.shipper, Some(shipper));
     assert_eq!((words(&world), backup.gaps.len()), (reported, 1));
 
@@ -638,14 +599,13 @@ fn a_log_gap_is_reported_until_it_leaves_the_recovery_window() {
         world.tick(60);
         world.create_backup(name);
         world.run();
-        world.tick(24 * 3_600);
-        world.run();
+        world.run_after(24 * 3_600);
     }
     assert_eq!(
         words(&world),
         "backups and the log are written to s3://bucket"
     );
-    assert_eq!(status(&world).backup.expect("it is in status").gaps, []);
+    assert_eq!(world.status().backup.expect("it is in status").gaps, []);
 }
 
 /// O7: status records the progress of a backup in steps, and is not written in between.
@@ -654,8 +614,7 @@ fn progress_within_a_step_writes_nothing() {
     let mut world = backed_up();
     world.create_backup("by-hand");
     world.until_under_way();
-    let seen = world.look().expect("there is a cluster");
-    world.reconcile_once(&seen, usize::MAX);
+    world.reconcile();
     let order = world.objects.backups.requests.backup.clone();
     assert!(matches!(
         order.expect("it was given").reported(),
@@ -714,10 +673,9 @@ fn an_invalid_schedule_does_not_stop_reconciliation() {
         });
         world.pod_mut(MemberId::new(1, 3)).phase = PodPhase::Ended;
         world.create_backup("by-hand");
-        world.tick(7 * 24 * 3_600);
-        world.run();
+        world.run_after(7 * 24 * 3_600);
         let (state, reason, words) = ready(&world);
-        assert_eq!((state.as_str(), reason.as_str()), ("False", "InvalidSpec"));
+        assert_eq!([state, reason], ["False", "InvalidSpec"]);
         assert!(words.contains(field), "{words}");
         let pods = world.objects.pods.values();
         assert_eq!(pods.filter(|pod| pod.ready).count(), 3, "{schedule}");
@@ -758,9 +716,8 @@ fn a_missing_newest_backup_fails_the_restore_test() {
     world.run();
     world.bucket.backups.remove("newest").expect("it is there");
     world.back_up(|policy| policy.suspend = true);
-    world.tick(8 * 24 * 3_600);
-    world.run();
-    let restore_test = status(&world).backup.and_then(|backup| backup.last_drill);
+    world.run_after(8 * 24 * 3_600);
+    let restore_test = world.status().backup.and_then(|backup| backup.last_drill);
     let restore_test = restore_test.expect("it was drilled");
     let message = restore_test.message.unwrap_or_default();
     assert_eq!(restore_test.outcome, DrillOutcome::Failed, "{message}");
@@ -779,14 +736,12 @@ fn a_truncated_log_fails_the_restore_test() {
         if world.objects.restore_test.is_some() {
             break;
         }
-        world.turn();
-        let seen = world.look().expect("there is a cluster");
-        world.reconcile_once(&seen, usize::MAX);
+        world.step();
     }
     let restore_test = world.objects.restore_test.as_mut().expect("it runs");
     restore_test.shipped_to = Some(world.now + SignedDuration::from_hours(1));
     world.run();
-    let restore_test = status(&world).backup.and_then(|backup| backup.last_drill);
+    let restore_test = world.status().backup.and_then(|backup| backup.last_drill);
     let message = restore_test
         .expect("it was drilled")
         .message
@@ -804,14 +759,12 @@ fn a_rejected_restore_test_pod_is_retried_after_an_hour() {
     world.bucket.has_no_room_for_drills = true;
     world.schedule_backups("0 12 * * *");
     world.run();
-    world.tick(60);
-    world.run();
-    let restore_test = |world: &World| status(world).backup.and_then(|backup| backup.last_drill);
+    world.run_after(60);
+    let restore_test = |world: &World| world.status().backup.and_then(|backup| backup.last_drill);
     let rejected = restore_test(&world).expect("it is noted");
     assert_eq!(rejected.message.as_deref(), Some("exceeded quota"));
     world.bucket.has_no_room_for_drills = false;
-    world.tick(3_600);
-    world.run();
+    world.run_after(3_600);
     let next = restore_test(&world).expect("it was drilled");
     assert_eq!(next.outcome, DrillOutcome::Passed);
 }

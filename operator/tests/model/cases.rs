@@ -20,7 +20,7 @@ pub struct Case {
     happens: fn(&mut World),
 }
 
-fn resize<const TO: i32>(world: &mut World) {
+pub fn resize<const TO: i32>(world: &mut World) {
     world.edit(|cluster| cluster.spec.replicas = TO);
 }
 
@@ -169,7 +169,7 @@ fn hibernate_and_wake(world: &mut World) {
 }
 
 /// The volume was lost long enough ago for its member to be replaced at once.
-fn lose_volume(world: &mut World) {
+pub fn lose_volume(world: &mut World) {
     world.lose_volume(MemberId::new(1, 2));
     world.run();
     world.tick(600);
@@ -251,12 +251,11 @@ fn lose_quorum_of_nodes(world: &mut World) {
 
 fn acknowledge(world: &mut World) {
     world.run();
-    world.tick(60);
-    world.run();
+    world.run_after(60);
     world.acknowledge();
 }
 
-fn change_image(world: &mut World) {
+pub fn change_image(world: &mut World) {
     world.edit(|cluster| cluster.spec.image = Some("taskstore:2".into()));
 }
 
@@ -273,7 +272,7 @@ fn correct_older_version(world: &mut World) {
     change_version(world);
 }
 
-fn change_resources(world: &mut World) {
+pub fn change_resources(world: &mut World) {
     world.edit(|cluster| {
         let cpu = ("cpu".to_owned(), Quantity("1".into()));
         cluster.spec.resources.requests.extend([cpu]);
@@ -430,9 +429,7 @@ fn pause_and_go_on(world: &mut World) {
 fn resize_and_back(world: &mut World) {
     resize::<5>(world);
     for _ in 0..6 {
-        world.turn();
-        let seen = world.look().expect("there is a cluster");
-        world.reconcile_once(&seen, usize::MAX);
+        world.step();
     }
     resize::<3>(world);
 }

@@ -55,8 +55,7 @@ fn killed_at(case: fn(&mut World), pass: usize, effects: usize) -> (Vec<String>,
     }
     world.run();
     // A new operator measures from zero how long a member has been lost.
-    world.tick(300);
-    world.run();
+    world.run_after(300);
     (world.summary(), is_hit)
 }
 
@@ -207,9 +206,7 @@ fn a_scale_out_in_the_middle_of_a_rollout_killed_at_every_effect_ends_the_same()
     survives_every_kill(|world| {
         world.edit(|cluster| set_cpu(cluster, "2"));
         for _ in 0..5 {
-            world.turn();
-            let seen = world.look().expect("there is a cluster");
-            world.reconcile_once(&seen, usize::MAX);
+            world.step();
         }
         world.edit(|cluster| cluster.spec.replicas = 5);
     });
@@ -535,14 +532,11 @@ fn random_run(seed: u64) -> (usize, usize) {
             .node_selector
             .retain(|_, pool| pool != "typo");
     });
-    world.tick(60);
-    world.run();
-    world.tick(60);
-    world.run();
+    world.run_after(60);
+    world.run_after(60);
     // The hourly limit delays some of the replacements.
     for _ in 0..10 {
-        world.tick(660);
-        world.run();
+        world.run_after(660);
         // Members that cannot return to their volumes have no leader to copy from, so the user reverts the selector.
         let mut pods = world.objects.pods.values();
         let is_stranded = pods.any(|pod| pod.node.is_none() && world.is_misplaced(pod.member));

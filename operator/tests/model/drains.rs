@@ -1,10 +1,10 @@
 //! Drains every node in turn, starting at each moment of a change. No drain may cost the quorum, and the change
 //! must end as it would without drains.
 
+use crate::cases::{change_image, change_resources, lose_volume, resize};
 use crate::world::{NODES, World, m, runs};
 use crds::MemberId;
 use crds::cluster::{OnDrain, VolumePolicy};
-use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::world::Lifecycle;
 
 const DRAIN_STEPS_MAX: usize = 120;
@@ -14,28 +14,6 @@ struct Change {
     from: i32,
     to: i32,
     begins: fn(&mut World),
-}
-
-fn resize<const TO: i32>(world: &mut World) {
-    world.edit(|cluster| cluster.spec.replicas = TO);
-}
-
-fn change_image(world: &mut World) {
-    world.edit(|cluster| cluster.spec.image = Some("taskstore:2".into()));
-}
-
-fn change_resources(world: &mut World) {
-    world.edit(|cluster| {
-        let cpu = ("cpu".to_owned(), Quantity("1".into()));
-        cluster.spec.resources.requests.extend([cpu]);
-    });
-}
-
-/// Deletes a volume, and waits until the member may be replaced at once.
-fn lose_volume(world: &mut World) {
-    world.lose_volume(m(2));
-    world.run();
-    world.tick(600);
 }
 
 #[rustfmt::skip]
@@ -51,9 +29,7 @@ const CHANGES: [Change; 6] = [
 /// Runs a turn and a reconcile. Returns whether anything changed.
 fn step(world: &mut World) -> bool {
     let before = world.look();
-    world.turn();
-    let seen = world.look().expect("there is a cluster");
-    world.reconcile_once(&seen, usize::MAX);
+    world.step();
     world.look() != before
 }
 

@@ -18,8 +18,9 @@ use operator::observe::{Cache, Caches, observe};
 use operator::reconcile::reconcile;
 use operator::resources::{pod, secret};
 use operator::world::{Credentials, StartMode, key};
-use serde_json::{Value, json, to_value};
+use serde_json::{Value, to_value};
 
+use crate::world::server::{Response, found};
 use crate::world::{self, World, m};
 
 /// A loopback address where nothing listens on a member's port.
@@ -32,12 +33,7 @@ struct Server {
     writes: Arc<Mutex<Vec<String>>>,
 }
 
-async fn respond(
-    State(server): State<Server>,
-    method: Method,
-    uri: Uri,
-    body: String,
-) -> (StatusCode, Json<Value>) {
+async fn respond(State(server): State<Server>, method: Method, uri: Uri, body: String) -> Response {
     if method != Method::GET {
         let what = format!("{method} {}", uri.path());
         server.writes.lock().unwrap().push(what);
@@ -45,12 +41,9 @@ async fn respond(
         return (StatusCode::OK, Json(sent));
     }
     let path = uri.path();
-    let absent = json!({"kind": "Status", "status": "Failure", "code": 404, "reason": "NotFound"});
     let mut objects = server.objects.iter();
-    match objects.find(|(end, _)| path.ends_with(end.as_str())) {
-        Some((_, found)) => (StatusCode::OK, Json(found.clone())),
-        None => (StatusCode::NOT_FOUND, Json(absent)),
-    }
+    let object = objects.find(|(end, _)| path.ends_with(end.as_str()));
+    found(object.map(|(_, object)| object.clone()))
 }
 
 fn running(cluster: &TaskStoreCluster, cluster_id: &str, member: MemberId) -> Pod {
@@ -59,8 +52,7 @@ fn running(cluster: &TaskStoreCluster, cluster_id: &str, member: MemberId) -> Po
         member,
         volume: "volume",
         volume_uid: "uid",
-        restore: None,
-        placement: Default::default(),
+        ..pod::Identity::PLACEHOLDER
     };
     let mut pod = pod::build(cluster, &identity, "taskstore:1", StartMode::Serve, true);
     pod.metadata.uid = Some(member.to_string());

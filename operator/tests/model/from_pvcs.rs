@@ -1,7 +1,6 @@
 //! Tests recovery from restored PVCs (`spec.recovery.fromClaims`).
 
 use crds::cluster::VolumePolicy;
-use crds::conditions::get;
 use crds::status::Identity;
 use crds::{ConditionType, MemberId};
 use operator::world::VolumeState;
@@ -18,16 +17,11 @@ fn identity(world: &World) -> Option<Identity> {
     world.cluster.clone()?.status?.identity
 }
 
-fn voters(world: &World) -> Vec<MemberId> {
-    let config = world.raft.config.as_ref().expect("it serves");
-    config.voters.iter().copied().collect()
-}
-
 /// Checks that three members serve under a new identity, and that the named PVCs are there.
 fn has_begun(world: &World, claims: &[String]) {
     let identity = identity(world).expect("it has begun");
     assert_eq!(identity.cluster_id, world.uid());
-    let voters = voters(world);
+    let voters = world.voters();
     assert_eq!(voters.len(), 3, "{:#?}", world.waits());
     let is_new = |voter: &MemberId| voter.incarnation() == identity.incarnation;
     assert!(
@@ -99,9 +93,7 @@ fn status_reports_a_listed_pvc_that_was_not_used() {
     let mut world = World::settled_with(3);
     world.edit(|cluster| cluster.spec.recovery.from_claims = vec!["late".into()]);
     world.run();
-    let status = world.cluster.clone().and_then(|known| known.status);
-    let conditions = status.expect("it serves").conditions;
-    let progress = get(&conditions, ConditionType::Progressing).expect("it is in status");
+    let progress = world.condition(ConditionType::Progressing);
     let words = "fromClaims lists late, which is not a PVC of this store";
     assert!(progress.message.contains(words), "{}", progress.message);
 }
@@ -113,7 +105,7 @@ fn a_cluster_recreated_with_the_same_from_claims_adopts_its_store() {
     let claims = world.come_back(false);
     create(&mut world, &claims);
     world.run();
-    let before = (identity(&world), voters(&world));
+    let before = (identity(&world), world.voters());
     for _ in 0..2 {
         world.delete_cluster();
         world.run();
@@ -124,7 +116,7 @@ fn a_cluster_recreated_with_the_same_from_claims_adopts_its_store() {
             Some(after.cluster_id),
             before.0.clone().map(|known| known.cluster_id)
         );
-        assert_eq!(voters(&world), before.1);
+        assert_eq!(world.voters(), before.1);
         assert!(before.1.iter().all(|voter| world.serves(*voter)));
     }
 }

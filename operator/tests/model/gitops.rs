@@ -57,9 +57,7 @@ fn a_cluster_is_healthy_once_it_matches_its_spec() {
 
     world.edit(|cluster| cluster.spec.replicas = 5);
     assert_eq!(of_cluster(&world), Health::InProgress, "nobody has seen it");
-    world.turn();
-    let seen = world.look().expect("there is a cluster");
-    world.reconcile_once(&seen, usize::MAX);
+    world.step();
     assert_eq!(of_cluster(&world), Health::InProgress, "it scales out");
     world.run();
     assert_eq!(of_cluster(&world), Health::Current);
@@ -101,8 +99,7 @@ fn a_backup_is_healthy_once_it_can_be_restored() {
         (status.phase, health(Some(1), status))
     };
     world.until_under_way();
-    let seen = world.look().expect("there is a cluster");
-    world.reconcile_once(&seen, usize::MAX);
+    world.reconcile();
     assert_eq!(of(&world), (BackupPhase::Running, Health::InProgress));
     world.run();
     assert_eq!(of(&world), (BackupPhase::Completed, Health::Current));
@@ -112,7 +109,6 @@ fn a_backup_is_healthy_once_it_can_be_restored() {
     world.back_up(|policy| policy.log_shipping = false);
     world.create_backup("one");
     world.run();
-    world.tick(1);
-    world.run();
+    world.run_after(1);
     assert_eq!(of(&world), (BackupPhase::Failed, Health::Failed));
 }

@@ -2,7 +2,7 @@
 
 use crds::cluster::VolumePolicy;
 use crds::conditions::{get, is_true};
-use crds::{ConditionType, MemberId, TaskStoreClusterStatus};
+use crds::{ConditionType, MemberId};
 use jiff::Timestamp;
 use operator::plan::plan;
 use operator::status::{self, Debounce, transitions};
@@ -12,13 +12,9 @@ use crate::world::{World, m};
 
 const CLAIMS: &str = "[demo-1-1, demo-1-2, demo-1-3]";
 
-fn status(world: &World) -> TaskStoreClusterStatus {
-    recorded(world.cluster.as_ref().expect("there is a cluster")).clone()
-}
-
 /// Returns `STATUS REASON: MESSAGE`, or nothing if the condition is absent.
 fn says(world: &World, kind: ConditionType) -> String {
-    let status = status(world);
+    let status = world.status();
     let known = get(&status.conditions, kind);
     known.map_or(String::new(), |it| {
         format!("{} {}: {}", it.status, it.reason, it.message)
@@ -75,7 +71,7 @@ fn recreate(world: &mut World) {
 #[track_caller]
 fn assert_recovers(world: &mut World, replicas: i32) {
     world.run();
-    let status = status(world);
+    let status = world.status();
     assert_says(world, ConditionType::Progressing, "False Settled", "");
     assert_eq!(status.ready_replicas, replicas);
     assert_eq!(status.identity.map(|it| it.incarnation), Some(2));
@@ -87,8 +83,7 @@ fn restored_pods_keep_running_until_the_user_sets_from_claims() {
         let mut world = restored(replicas);
         let before = pods(&world);
         let how = format!("set spec.recovery.fromClaims to {claims}");
-        let seen = world.look().expect("there is a cluster");
-        world.reconcile_once(&seen, usize::MAX);
+        world.reconcile();
         for kind in [ConditionType::Stalled, ConditionType::Degraded] {
             assert_says(&world, kind, "True VolumesRecreated", &how);
         }
@@ -122,7 +117,7 @@ fn a_restored_cluster_can_also_be_recreated_with_from_claims() {
 fn restored_pods_with_a_status_are_not_restarted() {
     for is_rebuilt in [false, true] {
         let mut world = World::settled_with(3);
-        let mut known = status(&world);
+        let mut known = world.status();
         for member in &mut known.members {
             recreate_pvc(&mut world, member.id);
             if is_rebuilt {
@@ -161,8 +156,7 @@ fn a_single_restored_member_is_replaced() {
     world.edit(|cluster| cluster.status = None);
     world.run();
     assert_says(&world, ConditionType::Degraded, "True VolumeLost", "m2");
-    world.tick(600);
-    world.run();
+    world.run_after(600);
     assert_says(&world, ConditionType::MembershipStable, "True", "m1,m3,m4");
 }
 
@@ -202,11 +196,10 @@ fn a_store_that_is_down_names_the_action_that_brings_it_back() {
         let mut world = World::settled_with(3);
         fault(&mut world);
         world.run();
-        world.tick(60);
-        world.run();
+        world.run_after(60);
         assert_says(&world, ConditionType::Ready, "False NoLeader", action);
         assert_says(&world, ConditionType::Degraded, "True", "");
-        let stalled = is_true(&status(&world).conditions, ConditionType::Stalled);
+        let stalled = is_true(&world.status().conditions, ConditionType::Stalled);
         assert_eq!(stalled, is_stalled, "{action}");
     }
 }
@@ -246,13 +239,13 @@ fn ready_outlasts_a_change_of_leader_or_voters_but_not_an_outage() {
     for change in changes {
         let (mut world, debounce) = (World::settled_with(3), &mut Debounce::default());
         glimpse(&mut world, debounce, |_| {});
-        let before = status(&world);
+        let before = world.status();
         // Each change gets its own grace period.
         for _ in 0..2 {
             let end = glimpse(&mut world, debounce, change);
             world.tick(9);
             assert_eq!(glimpse(&mut world, debounce, change), end);
-            let now = status(&world);
+            let now = world.status();
             for kind in [ConditionType::Ready, ConditionType::Quorate] {
                 assert_eq!(get(&now.conditions, kind), get(&before.conditions, kind));
             }
@@ -286,18 +279,17 @@ fn stopped_pods_and_new_operators_get_no_grace_period() {
 fn events(world: &mut World) -> String {
     let mut reasons = Vec::new();
     for _ in 0..60 {
-        let before = status(world);
+        let before = world.status();
         world.turn();
         world.done.clear();
-        let seen = world.look().expect("there is a cluster");
-        world.reconcile_once(&seen, usize::MAX);
+        world.reconcile();
         let actions = world.done.iter().map(|action| action.info());
         reasons.extend(
             actions
                 .filter(|it| it.emits_event)
                 .map(|it| it.kind.to_owned()),
         );
-        let changes = transitions::between(&before, &status(world)).into_iter();
+        let changes = transitions::between(&before, &world.status()).into_iter();
         reasons.extend(changes.map(|it| it.reason + if it.warns { "!" } else { "" }));
     }
     reasons.dedup();

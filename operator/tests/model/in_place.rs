@@ -1,7 +1,6 @@
 //! Tests in-place restores, deleting the restore, losing the status or recreating the cluster at every step.
 
 use crate::world::{World, m};
-use crds::MemberId;
 use crds::cluster::VolumePolicy;
 use crds::restore::RestorePhase;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -18,9 +17,7 @@ fn restoring_in_place(reconciles: usize) -> World {
     world.run();
     world.restore_in_place("noon", |_| {});
     for _ in 0..reconciles {
-        world.turn();
-        let seen = world.look().expect("there is a cluster");
-        world.reconcile_once(&seen, usize::MAX);
+        world.step();
     }
     world
 }
@@ -29,32 +26,23 @@ fn phase(world: &World) -> RestorePhase {
     world.restores[0].status.phase
 }
 
-fn voters(world: &World) -> Vec<MemberId> {
-    let config = world.raft.config.as_ref().expect("it serves");
-    config.voters.iter().copied().collect()
-}
-
 /// Returns the names of all volumes that belong to no voter.
 fn others(world: &World) -> Vec<String> {
-    let voters = voters(world);
+    let voters = world.voters();
     let volumes = world.objects.volumes.values();
     let others = volumes.filter(|volume| !voters.contains(&volume.member));
     others.map(|volume| volume.name.clone()).collect()
 }
 
 fn is_whole(world: &World, at: &str) {
-    let voters = voters(world);
+    let voters = world.voters();
     assert_eq!(voters.len(), 3, "{at}: {:#?}", world.waits());
     assert!(voters.iter().all(|voter| world.serves(*voter)), "{at}");
-    let status = world
-        .cluster
-        .as_ref()
-        .and_then(|known| known.status.clone());
-    assert_eq!(status.and_then(|status| status.operation), None, "{at}");
+    assert_eq!(world.status().operation, None, "{at}");
 }
 
 fn is_restored(world: &World) -> bool {
-    voters(world).iter().all(|voter| voter.incarnation() == 5)
+    world.voters().iter().all(|voter| voter.incarnation() == 5)
 }
 
 #[test]
@@ -73,7 +61,7 @@ fn a_restore_deleted_before_the_cutover_leaves_the_store_unchanged() {
             seen_through += 1;
         } else {
             assert!(phase <= RestorePhase::Stopping, "{at}: {phase:?}");
-            assert_eq!(voters(&world), [1, 2, 3].map(m), "{at}");
+            assert_eq!(world.voters(), [1, 2, 3].map(m), "{at}");
             assert_eq!(others(&world), [""; 0], "{at}");
             taken_back += 1;
         }
@@ -109,7 +97,7 @@ fn losing_the_status_during_a_restore_loses_no_data() {
         world.edit(|cluster| cluster.status = None);
         asked += u32::from(run_asking(&mut world));
         is_whole(&world, &at);
-        assert!(voters(&world)[0].incarnation() >= 5, "{at}");
+        assert!(world.voters()[0].incarnation() >= 5, "{at}");
         assert_eq!(phase(&world), RestorePhase::Completed, "{at}");
     }
     assert!(asked <= 2, "{asked} times");
@@ -129,9 +117,9 @@ fn a_cluster_deleted_during_a_restore_leaves_a_complete_store() {
         world.create(3, VolumePolicy::Retain, VolumePolicy::Retain);
         asked += u32::from(run_asking(&mut world));
         is_whole(&world, &at);
-        as_it_was += u32::from(voters(&world) == [1, 2, 3].map(m));
+        as_it_was += u32::from(world.voters() == [1, 2, 3].map(m));
         assert!(
-            is_restored(&world) || voters(&world) == [1, 2, 3].map(m),
+            is_restored(&world) || world.voters() == [1, 2, 3].map(m),
             "{at}"
         );
     }
@@ -158,7 +146,7 @@ fn a_restore_reapplied_at_any_step_runs_once() {
 fn only_an_identical_reapplied_restore_is_reported_as_done() {
     let mut world = restoring_in_place(0);
     world.run();
-    let was = voters(&world);
+    let was = world.voters();
     type Change = fn(&mut InPlaceRestore);
     let changes: [(Change, RestorePhase); 4] = [
         // The backup of the request has been deleted since.
@@ -182,7 +170,7 @@ fn only_an_identical_reapplied_restore_is_reported_as_done() {
         change(&mut world.restores[0]);
         world.run();
         assert_eq!(phase(&world), expected, "{:?}", world.restores[0]);
-        assert_eq!(voters(&world), was);
+        assert_eq!(world.voters(), was);
         world.restores = vec![before];
     }
 }
@@ -205,7 +193,7 @@ fn a_target_time_past_the_end_of_the_bucket_is_rejected_while_serving() {
     assert_eq!(phase(&world), RestorePhase::Failed);
     let words = world.restores[0].status.message.clone().unwrap_or_default();
     assert!(words.contains("the bucket ends at"), "{words}");
-    assert_eq!(voters(&world), [1, 2, 3].map(m));
+    assert_eq!(world.voters(), [1, 2, 3].map(m));
 }
 
 #[test]
@@ -225,6 +213,6 @@ fn an_operation_records_its_restore_and_an_older_operators_continues() {
         world.write_status(serde_json::from_value(status).expect("a status"));
         world.run();
         assert_eq!(phase(&world), RestorePhase::Completed);
-        assert!(voters(&world).contains(&new), "it was not begun anew");
+        assert!(world.voters().contains(&new), "it was not begun anew");
     }
 }

@@ -1,7 +1,6 @@
 //! Tests migrations to another storage class and to other nodes, and what status says while a change waits.
 
 use crds::cluster::{Spread, VolumePolicy};
-use crds::conditions::get;
 use crds::{ConditionType, MemberId};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::actions::{Action, MemberAction, PodAction, VolumeAction};
@@ -26,16 +25,16 @@ fn store(size: i32) -> World {
     world
 }
 
-fn voters(world: &World) -> Vec<MemberId> {
-    Vec::from_iter(world.raft.config.clone().expect("it serves").voters)
+#[track_caller]
+fn assert_says(world: &World, kind: ConditionType, words: &str) {
+    let found = world.condition(kind);
+    let said = format!("{}: {}", found.reason, found.message);
+    assert!(said.contains(words), "{said}");
 }
 
 #[track_caller]
-fn assert_says(world: &World, kind: ConditionType, words: &str) {
-    let status = world.cluster.as_ref().and_then(|it| it.status.as_ref());
-    let found = get(&status.expect("a status").conditions, kind).expect("it is in status");
-    let said = format!("{}: {}", found.reason, found.message);
-    assert!(said.contains(words), "{said}");
+fn assert_progress(world: &World, words: &str) {
+    assert_says(world, ConditionType::Progressing, words);
 }
 
 fn count(world: &World, is_counted: fn(&Action) -> bool) -> usize {
@@ -62,7 +61,7 @@ fn run_without_downtime(world: &mut World, size: i32) {
             return;
         }
         let is_up = |voter: &MemberId| world.serves(*voter) && world.objects.is_ready(*voter);
-        let up = voters(world).into_iter().filter(is_up).count();
+        let up = world.voters().into_iter().filter(is_up).count();
         assert!(up >= size as usize, "{:#?}", world.summary());
     }
     panic!("nothing settles: {:#?}", world.waits());
@@ -70,12 +69,12 @@ fn run_without_downtime(world: &mut World, size: i32) {
 
 #[track_caller]
 fn assert_migrated(world: &World, size: i32) {
-    assert_says(world, ConditionType::Progressing, "Settled");
+    assert_progress(world, "Settled");
     assert_eq!(
-        [voters(world).len(), world.objects.pods.len()],
+        [world.voters().len(), world.objects.pods.len()],
         [size as usize; 2]
     );
-    assert!(voters(world).iter().all(|it| !world.is_misplaced(*it)));
+    assert!(world.voters().iter().all(|it| !world.is_misplaced(*it)));
 }
 
 #[test]
@@ -124,20 +123,20 @@ fn a_typo_keeps_the_store_serving_and_can_be_reverted_or_corrected() {
     for size in [1, 3] {
         for ((set, target), (before, cause)) in MIGRATIONS.into_iter().zip(typos) {
             let mut world = store(size);
-            let founders = voters(&world);
+            let founders = world.voters();
             set(&mut world, Some("typo"));
             world.run();
-            assert_says(&world, ConditionType::Progressing, cause);
+            assert_progress(&world, cause);
             world.tick(86_400);
             run_without_downtime(&mut world, size);
-            assert_says(&world, ConditionType::Progressing, cause);
+            assert_progress(&world, cause);
             assert_says(&world, ConditionType::Ready, "Serving");
 
             let mut reverted = world.clone();
             set(&mut reverted, before);
             run_without_downtime(&mut reverted, size);
             assert_migrated(&reverted, size);
-            assert_eq!(voters(&reverted), founders);
+            assert_eq!(reverted.voters(), founders);
             assert_eq!(reverted.objects.volumes.len(), size as usize);
             let status = reverted.cluster.and_then(|it| it.status).expect("a status");
             assert_eq!(status.spread_failed_at, None, "rebalancing is not paused");
@@ -156,7 +155,7 @@ fn a_migration_can_be_reverted_at_any_point() {
         (3, World::set_pool, "blue", "green"),
     ] {
         let mut migrating = store(size);
-        let founders = voters(&migrating);
+        let founders = migrating.voters();
         set(&mut migrating, Some(target));
         while founders
             .iter()
@@ -189,14 +188,14 @@ fn members_that_already_match_are_not_replaced() {
     for class in [Some(DEFAULT_CLASS), None] {
         world.set_class(class);
         world.run();
-        assert_eq!(voters(&world), [1, 2, 3].map(m));
+        assert_eq!(world.voters(), [1, 2, 3].map(m));
     }
     // Only m3 is in the green pool, and gets the selector by a restart.
     world.set_pool(Some("green"));
     world.run();
     assert_migrated(&world, 3);
     assert_eq!(
-        (voters(&world), restarts(&world)),
+        (world.voters(), restarts(&world)),
         ([3, 4, 5].map(m).into(), 1)
     );
 }
@@ -206,12 +205,12 @@ fn a_class_that_admission_rewrites_is_not_migrated_again() {
     let mut world = store(3);
     world.set_class(Some("fast"));
     world.run();
-    let migrated = voters(&world);
+    let migrated = world.voters();
     for volume in world.objects.volumes.values_mut() {
         volume.class = Some("mandated".into());
     }
     world.run();
-    assert_eq!(voters(&world), migrated);
+    assert_eq!(world.voters(), migrated);
 }
 
 #[test]
@@ -224,7 +223,7 @@ fn without_node_labels_only_a_stricter_selector_migrates() {
     world.set_pool(None);
     world.run();
     assert_eq!(
-        (voters(&world), restarts(&world)),
+        (world.voters(), restarts(&world)),
         ([4, 5, 6].map(m).into(), 3)
     );
 }
@@ -294,14 +293,9 @@ fn a_migration_waits_for_lost_and_fenced_voters() {
     for mut world in [lost, fenced] {
         world.set_class(Some("fast"));
         world.run();
-        assert_says(
-            &world,
-            ConditionType::Progressing,
-            "once no voter is lost or fenced",
-        );
+        assert_progress(&world, "once no voter is lost or fenced");
         world.edit(|cluster| cluster.spec.fenced.clear());
-        world.tick(300);
-        world.run();
+        world.run_after(300);
         assert_migrated(&world, 3);
     }
 }
@@ -312,11 +306,7 @@ fn a_scale_out_recovers_from_a_mistyped_class() {
     world.set_class(Some(MISSING_CLASS));
     world.edit(|cluster| cluster.spec.replicas = 5);
     world.run();
-    assert_says(
-        &world,
-        ConditionType::Progressing,
-        "queued behind this scale-out: migrating",
-    );
+    assert_progress(&world, "queued behind this scale-out: migrating");
     world.set_class(None);
     world.run();
     assert_migrated(&world, 5);
@@ -329,9 +319,8 @@ fn changes_behind_a_stuck_operation_are_reported() {
     world.run();
     world.edit(|cluster| (cluster.spec.replicas, cluster.spec.hibernated) = (5, true));
     world.run();
-    assert_says(
+    assert_progress(
         &world,
-        ConditionType::Progressing,
         "queued behind this rolling update: scaling to 5, hibernation",
     );
 
@@ -339,11 +328,7 @@ fn changes_behind_a_stuck_operation_are_reported() {
     world.set_class(Some(MISSING_CLASS));
     world.edit(|cluster| cluster.spec.image = Some("taskstore:2".into()));
     world.run();
-    assert_says(
-        &world,
-        ConditionType::Progressing,
-        "queued behind this migration: updating",
-    );
+    assert_progress(&world, "queued behind this migration: updating");
 }
 
 #[test]
@@ -352,10 +337,9 @@ fn a_rolling_update_replaces_a_member_that_cannot_return_to_its_volume() {
     world.cordoned.push("n2".into());
     world.edit(|cluster| cluster.spec.scheduling.priority_class_name = Some("high".into()));
     world.run();
-    world.tick(300);
-    world.run();
+    world.run_after(300);
     assert_migrated(&world, 3);
-    assert_eq!(voters(&world), [1, 3, 4].map(m));
+    assert_eq!(world.voters(), [1, 3, 4].map(m));
 }
 
 #[test]

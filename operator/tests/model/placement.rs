@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 
 use crate::world::{World, m};
 use crds::cluster::{AccessMode, Spread, VolumePolicy};
-use crds::conditions::get;
 use crds::{ConditionType, MemberId};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use operator::resources::{revisions, spec_hash};
@@ -29,19 +28,7 @@ fn damage(world: &mut World, member: MemberId) {
     let disk = world.disks.get_mut(&volume.uid).expect("it has a disk");
     disk.damage = Some("a frame is bad".into());
     world.run();
-    world.tick(600);
-    world.run();
-}
-
-fn voters(world: &World) -> BTreeSet<MemberId> {
-    world.raft.config.clone().expect("it serves").voters
-}
-
-fn reason_and_message(world: &World, kind: ConditionType) -> (String, String) {
-    let cluster = world.cluster.as_ref().expect("there is a cluster");
-    let conditions = &cluster.status.as_ref().expect("it has a status").conditions;
-    let known = get(conditions, kind).expect("it is in status").clone();
-    (known.reason, known.message)
+    world.run_after(600);
 }
 
 #[test]
@@ -55,12 +42,12 @@ fn a_successor_takes_the_node_of_the_member_that_it_replaces() {
     };
     let left = node(&world, m(2));
     damage(&mut world, m(2));
-    assert_eq!(voters(&world), [1, 3, 4].map(m).into());
+    assert_eq!(world.voters(), [1, 3, 4].map(m));
     assert_eq!(node(&world, m(4)), left);
     // The next one goes where the successor was.
     world.tick(3_600);
     damage(&mut world, m(4));
-    assert_eq!(voters(&world), [1, 3, 5].map(m).into());
+    assert_eq!(world.voters(), [1, 3, 5].map(m));
     assert_eq!(node(&world, m(5)), left);
 }
 
@@ -77,7 +64,7 @@ fn status_says_that_a_node_is_missing() {
         }
     }
     damage(&mut world, m(2));
-    assert_eq!(voters(&world), [1, 2, 3].map(m).into());
+    assert_eq!(world.voters(), [1, 2, 3].map(m));
     let waits = world.waits().join("; ");
     assert!(
         waits.contains("m4") && waits.contains("needs its own node: add a node"),
@@ -85,7 +72,7 @@ fn status_says_that_a_node_is_missing() {
     );
     world.cordoned.clear();
     world.run();
-    assert_eq!(voters(&world), [1, 3, 4].map(m).into());
+    assert_eq!(world.voters(), [1, 3, 4].map(m));
 }
 
 #[test]
@@ -94,8 +81,9 @@ fn before_kubernetes_1_32_a_sidecar_image_change_recreates_the_pod() {
     world.set_template("app:1", "work");
     world.objects.old_nodes = ["n1", "n2", "n3", "n4"].map(String::from).into();
     world.run();
-    let (reason, words) = reason_and_message(&world, ConditionType::Progressing);
-    assert_eq!(reason, "KubernetesTooOld");
+    let condition = world.condition(ConditionType::Progressing);
+    let words = condition.message;
+    assert_eq!(condition.reason, "KubernetesTooOld");
     assert!(
         words.contains("n1, n2, n3, n4") && words.contains("1.32"),
         "{words}"

@@ -47,6 +47,10 @@ fn until(world: &mut World, is_last: impl Fn(&Action) -> bool) -> Action {
     panic!("it never came to it: {:#?}", world.waits());
 }
 
+fn sets_voters(action: &Action) -> bool {
+    matches!(action, Action::Member(MemberAction::SetVoters(..)))
+}
+
 #[test]
 fn a_settled_cluster_has_nothing_to_do() {
     assert_eq!(decided(&World::settled_with(3)), (vec![], vec![]));
@@ -94,9 +98,7 @@ fn a_learner_is_promoted_only_after_it_has_caught_up() {
 
     world.raft.slow.clear();
     let config = world.raft.config.clone().unwrap();
-    let promotion = until(&mut world, |action| {
-        matches!(action, Action::Member(MemberAction::SetVoters(..)))
-    });
+    let promotion = until(&mut world, sets_voters);
     assert_eq!(
         promotion,
         Action::Member(MemberAction::SetVoters(
@@ -147,9 +149,7 @@ fn a_failed_pod_is_deleted_by_uid_and_the_budget_closed_before_it() {
 
 /// Runs until the first half of a voter change is done, whose caller then disappears.
 fn change_half(world: &mut World) {
-    let change = until(world, |action| {
-        matches!(action, Action::Member(MemberAction::SetVoters(..)))
-    });
+    let change = until(world, sets_voters);
     let seen = world.look().expect("there is a cluster");
     world.raft.is_caller_gone = true;
     assert_eq!(world.effect(&seen, &change), Ok(()));
@@ -232,8 +232,7 @@ fn an_unreachable_voter_is_replaced_but_an_unknown_one_is_not() {
 }
 
 fn is_any_lost(world: &World) -> bool {
-    let cluster = world.cluster.as_ref().expect("there is one");
-    let members = &cluster.status.as_ref().expect("it has one").members;
+    let members = world.status().members;
     members.iter().any(|member| member.lost_since.is_some())
 }
 
@@ -252,8 +251,7 @@ fn the_loss_timer_restarts_after_a_pause() {
     world.edit(|cluster| cluster.spec.paused = false);
     world.run();
     assert!(is_any_lost(&world));
-    let seen = world.look().expect("there is a cluster");
-    assert_eq!(world.plan_for(&seen).progress.operation, None);
+    assert_eq!(world.plan().progress.operation, None);
 }
 
 #[test]
@@ -264,20 +262,17 @@ fn the_loss_timer_runs_only_while_there_is_a_leader() {
     world.tick(200);
     world.kill_node("n3");
     world.run();
-    world.tick(3600);
-    world.run();
+    world.run_after(3600);
     assert!(!is_any_lost(&world));
 
     world.revive_node("n3");
     world.run();
     assert!(is_any_lost(&world));
-    let seen = world.look().expect("there is a cluster");
-    let plan = world.plan_for(&seen);
+    let plan = world.plan();
     assert_eq!(plan.progress.operation, None);
     assert_eq!(plan.wake_at, Some(world.now + SignedDuration::from_mins(5)));
     world.tick(300);
-    let seen = world.look().expect("there is a cluster");
-    let operation = world.plan_for(&seen).progress.operation;
+    let operation = world.plan().progress.operation;
     let operation = operation.expect("its time is up");
     assert_eq!(operation.job, Job::Replace(m(2), JoinStep::Reserve));
 }
@@ -311,8 +306,7 @@ fn the_unhealthy_leave_first_in_a_scale_in() {
     }
     world.run();
     world.edit(|cluster| cluster.spec.replicas = 3);
-    let seen = world.look().unwrap();
-    let operation = world.plan_for(&seen).progress.operation.expect("it begins");
+    let operation = world.plan().progress.operation.expect("it begins");
     assert_eq!(
         operation.job.fields().members,
         vec![m(1), m(2)],
@@ -329,10 +323,9 @@ fn the_youngest_of_the_most_crowded_zone_goes_first() {
         .collect();
     assert_eq!(zones, ["a", "b", "c", "a", "a"]);
     world.edit(|cluster| cluster.spec.replicas = 3);
-    let seen = world.look().unwrap();
     assert_eq!(
         world
-            .plan_for(&seen)
+            .plan()
             .progress
             .operation
             .expect("it begins")
@@ -355,8 +348,7 @@ fn the_youngest_is_the_one_with_the_highest_number() {
         pod.zone = Some("a".into());
     }
     world.edit(|cluster| cluster.spec.replicas = 5);
-    let seen = world.look().unwrap();
-    let operation = world.plan_for(&seen).progress.operation.expect("it begins");
+    let operation = world.plan().progress.operation.expect("it begins");
     assert_eq!(operation.job.fields().members, vec![m(10), m(11)]);
 }
 
@@ -364,9 +356,7 @@ fn the_youngest_is_the_one_with_the_highest_number() {
 fn voters_do_not_change_during_an_admitted_eviction() {
     let mut world = World::settled_with(5);
     world.edit(|cluster| cluster.spec.replicas = 3);
-    until(&mut world, |action| {
-        matches!(action, Action::Member(MemberAction::SetVoters(..)))
-    });
+    until(&mut world, sets_voters);
     world.objects.budget.as_mut().unwrap().disrupted = 1;
     let (actions, waiting) = decided_step(&world);
     assert_eq!((actions, waiting), (vec![], vec![Waiting::Evictions]));
@@ -374,8 +364,7 @@ fn voters_do_not_change_during_an_admitted_eviction() {
 
 /// Returns actions and waits like `decided`, but the recorded step of the operation may change.
 fn decided_step(world: &World) -> (Vec<Action>, Vec<Waiting>) {
-    let seen = world.look().expect("there is a cluster");
-    let plan = world.plan_for(&seen);
+    let plan = world.plan();
     (plan.actions, plan.waiting)
 }
 
@@ -443,9 +432,7 @@ fn an_empty_status_without_a_leader_does_not_start_a_new_cluster() {
 fn a_pdb_reopened_behind_the_cache_stops_a_voter_change() {
     let mut world = World::settled_with(3);
     world.edit(|cluster| cluster.spec.replicas = 5);
-    let promotion = until(&mut world, |action| {
-        matches!(action, Action::Member(MemberAction::SetVoters(..)))
-    });
+    let promotion = until(&mut world, sets_voters);
     let seen = world.look().expect("there is a cluster");
     world.objects.budget.as_mut().unwrap().min_available = 2;
     world.turn();
@@ -493,8 +480,7 @@ fn an_operation_wakes_the_operator_when_it_becomes_overdue() {
 
     world.now = deadline;
     world.run();
-    let status = world.look().expect("still").0.status.unwrap();
-    let progressing = get(&status.conditions, ConditionType::Progressing).unwrap();
+    let progressing = world.condition(ConditionType::Progressing);
     assert_eq!(progressing.reason, "OperationOverdue");
 }
 
@@ -594,10 +580,7 @@ fn fencing_an_unknown_id_is_reported_and_blocks_nothing() {
     });
     let progressing = |world: &mut World| {
         world.run();
-        let status = world.look().unwrap().0.status.unwrap();
-        get(&status.conditions, ConditionType::Progressing)
-            .unwrap()
-            .clone()
+        world.condition(ConditionType::Progressing)
     };
     let reported = progressing(&mut world);
     assert_eq!(

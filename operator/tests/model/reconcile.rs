@@ -24,9 +24,9 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::world::fields::merge;
+use crate::world::server::{CLUSTER, Response, failed, found};
 use crate::world::{self, World};
 
-const CLUSTER: &str = "/apis/taskstore.dev/v1alpha1/namespaces/shop/taskstoreclusters/demo";
 const CORE: &str = "/api/v1/namespaces/shop";
 /// A loopback address where nothing listens on a member's port.
 const UNREACHABLE: &str = "127.74.9.9";
@@ -54,20 +54,7 @@ fn memory(pod: &Value) -> u64 {
     asked.sum()
 }
 
-fn failed(code: u16, reason: &str, message: &str) -> (StatusCode, Json<Value>) {
-    let status = json!({
-        "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
-        "reason": reason, "code": code, "message": message,
-    });
-    (StatusCode::from_u16(code).unwrap(), Json(status))
-}
-
-async fn respond(
-    State(server): State<Server>,
-    method: Method,
-    uri: Uri,
-    body: Bytes,
-) -> (StatusCode, Json<Value>) {
+async fn respond(State(server): State<Server>, method: Method, uri: Uri, body: Bytes) -> Response {
     let mut sent: Value = serde_json::from_slice(&body).unwrap_or_default();
     let path = uri.path();
     let (path, is_status) = match path.strip_suffix("/status") {
@@ -100,10 +87,7 @@ async fn respond(
             if path.contains("/secrets/") {
                 server.secrets_read.lock().unwrap().push(path);
             }
-            known.map_or_else(
-                || failed(404, "NotFound", "not found"),
-                |found| (StatusCode::OK, Json(found)),
-            )
+            found(known)
         }
         (&Method::POST, _) => {
             if sent["spec"]["priorityClassName"] == WRONG_CLASS {
@@ -130,7 +114,7 @@ async fn respond(
             }
             server.put(&mut objects, path, sent)
         }
-        (_, None) => failed(404, "NotFound", "not found"),
+        (_, None) => found(None),
         (&Method::DELETE, Some(known)) => {
             objects.remove(&path);
             (StatusCode::OK, Json(known))
@@ -160,7 +144,7 @@ impl Server {
         objects: &mut BTreeMap<String, Value>,
         path: String,
         mut object: Value,
-    ) -> (StatusCode, Json<Value>) {
+    ) -> Response {
         let meta = &mut object["metadata"];
         let version = meta["resourceVersion"]
             .as_str()
@@ -196,8 +180,7 @@ impl Server {
                 member: member.id,
                 volume: &member.pod,
                 volume_uid: uid,
-                restore: None,
-                placement: Default::default(),
+                ..pod::Identity::PLACEHOLDER
             };
             let mut pod = json!(pod::build(
                 &cluster,

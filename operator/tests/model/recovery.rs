@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use crate::world::{World, m};
 use crds::MemberId;
 use crds::cluster::VolumePolicy;
-use crds::status::{Health, LogId, OperationKind, RecoveryOffer, Step};
+use crds::status::{Health, LogId, OperationKind, Step};
 use operator::plan::plan;
 use operator::world::{Lifecycle, VolumeState};
 
@@ -27,28 +27,12 @@ fn cut(world: &mut World, left: &[MemberId]) {
 
 fn wait_for_offer(world: &mut World) {
     world.run();
-    world.tick(60);
-    world.run();
-}
-
-fn offer(world: &World) -> Option<RecoveryOffer> {
-    let cluster = world.cluster.as_ref().expect("there is a cluster");
-    cluster.status.clone().unwrap_or_default().recovery
+    world.run_after(60);
 }
 
 fn operation(world: &World) -> Option<(OperationKind, Step)> {
-    let cluster = world.cluster.as_ref().expect("there is a cluster");
-    let operation = cluster.status.clone().unwrap_or_default().operation;
-    operation
-        .map(|known| known.job.fields())
-        .map(|job| (job.kind, job.step))
-}
-
-/// Runs a turn and one reconcile.
-fn reconcile_once(world: &mut World) -> Vec<String> {
-    world.turn();
-    let seen = world.look().expect("there is a cluster");
-    world.reconcile_once(&seen, usize::MAX)
+    let job = world.status().operation?.job.fields();
+    Some((job.kind, job.step))
 }
 
 /// Returns a cluster whose recovery is acknowledged and recorded, while every pod still exists.
@@ -56,12 +40,17 @@ fn about_to_stop(size: i32, left: &[MemberId]) -> World {
     let mut world = without_quorum(size, left);
     wait_for_offer(&mut world);
     world.acknowledge();
-    reconcile_once(&mut world);
+    world.step();
     assert_eq!(
         operation(&world),
         Some((OperationKind::Recover, Step::StopMembers))
     );
     world
+}
+
+fn run_without_recovering(world: &mut World) {
+    let done = world.run();
+    assert!(!done.concat().contains("QuorumLost"), "{done:#?}");
 }
 
 fn set_log(world: &mut World, member: MemberId, term: u64, index: u64) {
@@ -76,7 +65,7 @@ fn set_log(world: &mut World, member: MemberId, term: u64, index: u64) {
 #[test]
 fn no_recovery_is_offered_while_members_may_be_restarting() {
     let mut world = without_quorum(3, &[m(1)]);
-    let first = offer(&world).expect("the loss is noted");
+    let first = world.status().recovery.expect("the loss is noted");
     assert_eq!((first.nonce, first.source), (None, None));
     let seen = world.look().expect("there is a cluster");
     let wake_at = plan(&seen.0, &seen.1, world.now).wake_at;
@@ -84,9 +73,8 @@ fn no_recovery_is_offered_while_members_may_be_restarting() {
         wake_at.map(|at| at.duration_since(world.now).as_secs()),
         Some(30)
     );
-    world.tick(30);
-    world.run();
-    let then = offer(&world).expect("it is offered");
+    world.run_after(30);
+    let then = world.status().recovery.expect("it is offered");
     assert_eq!(then.since, first.since);
     assert_eq!((then.source, then.missing), (Some(m(1)), vec![m(2), m(3)]));
 }
@@ -106,7 +94,7 @@ fn the_best_survivor_is_chosen_by_term_first() {
     set_log(&mut world, m(2), 1, 900);
     set_log(&mut world, m(4), 2, 40);
     wait_for_offer(&mut world);
-    let by_term = offer(&world).expect("it is offered");
+    let by_term = world.status().recovery.expect("it is offered");
     assert_eq!(by_term.source, Some(m(4)));
     let bound = by_term.loss_bound.expect("it says what is lost");
     let missing = "ends at 2.40; only demo-1-1, demo-1-3, demo-1-5";
@@ -114,7 +102,7 @@ fn the_best_survivor_is_chosen_by_term_first() {
 
     set_log(&mut world, m(2), 2, 41);
     world.run();
-    let by_index = offer(&world).expect("it is offered");
+    let by_index = world.status().recovery.expect("it is offered");
     assert_eq!(by_index.source, Some(m(2)));
     assert_ne!(
         by_index.nonce, by_term.nonce,
@@ -126,7 +114,7 @@ fn the_best_survivor_is_chosen_by_term_first() {
 fn a_partitioned_leader_is_a_normal_survivor() {
     let mut world = without_quorum(3, &[m(1)]);
     wait_for_offer(&mut world);
-    let nonce = offer(&world).and_then(|offer| offer.nonce);
+    let nonce = world.status().recovery.and_then(|offer| offer.nonce);
     let (cluster, mut observed) = world.look().expect("there is a cluster");
     let report = observed.members.get_mut(&m(1)).expect("a report");
     let raft = report
@@ -151,7 +139,7 @@ fn a_damaged_member_is_no_survivor() {
     let disk = disks.find(|disk| disk.member == Some(m(1)));
     disk.expect("it has a disk").damage = Some("a frame is bad".into());
     wait_for_offer(&mut world);
-    let offer = offer(&world).expect("it is offered");
+    let offer = world.status().recovery.expect("it is offered");
     assert_eq!(offer.source, Some(m(2)));
     assert_eq!(offer.missing, [1, 3, 4, 5].map(m).to_vec());
 }
@@ -160,12 +148,8 @@ fn a_damaged_member_is_no_survivor() {
 fn a_quorum_that_returns_before_the_first_pod_deletion_cancels_the_recovery() {
     let mut world = about_to_stop(3, &[m(1)]);
     cut(&mut world, &[m(1), m(2), m(3)]);
-    let done = world.run();
-    assert!(
-        !done.iter().any(|line| line.contains("QuorumLost")),
-        "{done:#?}"
-    );
-    assert_eq!((operation(&world), offer(&world)), (None, None));
+    run_without_recovering(&mut world);
+    assert_eq!((operation(&world), world.status().recovery), (None, None));
     assert_eq!(world.raft.config.map(|config| config.voters.len()), Some(3));
 }
 
@@ -175,22 +159,14 @@ fn a_member_that_returns_before_the_first_pod_deletion_invalidates_the_nonce() {
     let mut world = about_to_stop(5, &[m(1), m(2)]);
     world.pod_mut(m(2)).lifecycle = Lifecycle::Deleting;
     cut(&mut world, &[m(1), m(3)]);
-    let done = world.run();
-    assert!(
-        !done.iter().any(|line| line.contains("QuorumLost")),
-        "{done:#?}"
-    );
+    run_without_recovering(&mut world);
 }
 
 #[test]
 fn a_changed_survivor_log_invalidates_the_nonce() {
     let mut world = about_to_stop(5, &[m(1), m(2)]);
     set_log(&mut world, m(2), 3, 77);
-    let done = world.run();
-    assert!(
-        !done.iter().any(|line| line.contains("QuorumLost")),
-        "{done:#?}"
-    );
+    run_without_recovering(&mut world);
     assert_eq!(operation(&world), None);
     assert!(
         world.waits()[0].contains("does not match"),
@@ -265,7 +241,7 @@ fn the_new_incarnation_is_above_those_that_only_the_bucket_knows_of() {
         let all = (1..=3).map(m).collect();
         world.edit(|cluster| cluster.spec.recovery.accept_unconfirmed = all);
         world.run();
-        let voters = &world.raft.config.as_ref().expect("it serves").voters;
+        let voters = world.voters();
         let incarnations: Vec<u16> = voters.iter().map(|voter| voter.incarnation()).collect();
         assert_eq!(incarnations, [expected; 3], "{in_bucket}, down: {is_down}");
     }
@@ -288,7 +264,7 @@ fn a_volume_of_another_cluster_of_this_name_is_left_alone() {
     world.run();
     let state = |world: &World, name: &str| world.objects.volumes[name].state;
     assert_eq!(state(&world, "demo-1-9"), VolumeState::Formatted);
-    let voters = &world.raft.config.as_ref().expect("it serves").voters;
+    let voters = world.voters();
     assert_eq!(voters.len(), 3);
     assert!(voters.iter().all(|voter| voter.number() > 9), "{voters:?}");
 }
@@ -338,7 +314,7 @@ fn other_survivors_keep_their_volumes_until_the_first_is_rewritten() {
     let all = (1..=5).map(m).collect();
     world.edit(|cluster| cluster.spec.recovery.accept_unconfirmed = all);
     for _ in 0..40 {
-        reconcile_once(&mut world);
+        world.step();
         let is_rewritten = world
             .disks
             .values()
@@ -374,7 +350,7 @@ fn quorum_loss_during_any_change_ends_in_a_complete_store() {
             let mut world = World::settled_with(3);
             change(&mut world);
             for _ in 0..reconciles {
-                reconcile_once(&mut world);
+                world.step();
             }
             let size = world.cluster.as_ref().map(|cluster| cluster.spec.replicas);
             let config = world.raft.config.clone().expect("it is there");
@@ -388,8 +364,7 @@ fn quorum_loss_during_any_change_ends_in_a_complete_store() {
             world.acknowledge();
             world.run();
             for _ in 0..3 {
-                world.tick(3_700);
-                world.run();
+                world.run_after(3_700);
             }
             let at = format!("change {number} after {reconciles} passes");
             let voters = world.raft.config.clone().expect("it is there").voters;

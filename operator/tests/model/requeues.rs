@@ -63,9 +63,7 @@ fn backed_up() -> World {
 /// Runs turns and reconciles until the condition holds.
 fn until(world: &mut World, is_there: impl Fn(&World) -> bool) {
     for _ in 0..50 {
-        world.turn();
-        let seen = world.look().expect("there is a cluster");
-        world.reconcile_once(&seen, usize::MAX);
+        world.step();
         if is_there(world) {
             return;
         }
@@ -126,8 +124,7 @@ fn majority_lost_beside_silent_bucket() -> World {
         world.lose_volume(m(number));
     }
     world.run();
-    world.tick(60);
-    world.run();
+    world.run_after(60);
     world.acknowledge();
     world
 }

@@ -68,6 +68,14 @@ fn says(cluster: &mut TaskStoreCluster, kind: ConditionType, state: State, reaso
     );
 }
 
+fn serving(cluster: &mut TaskStoreCluster) {
+    says(cluster, ConditionType::Ready, State::True, Reason::Serving);
+}
+
+fn progressing(cluster: &mut TaskStoreCluster, reason: Reason) {
+    says(cluster, ConditionType::Progressing, State::True, reason);
+}
+
 fn fill(cluster: &mut TaskStoreCluster) {
     cluster.status.get_or_insert_default().restored = Some(Restored {
         parent: Lineage::default(),
@@ -201,23 +209,13 @@ fn a_restore_tracks_its_cluster_to_completion() {
         RestorePhase::Failed
     );
 
-    says(
-        &mut cluster,
-        ConditionType::Progressing,
-        State::True,
-        Reason::Restoring,
-    );
+    progressing(&mut cluster, Reason::Restoring);
     assert_eq!(
         words(&decide(&restore, Some(cluster.clone()), None)),
         "Restoring words"
     );
     let mut rejected = cluster.clone();
-    says(
-        &mut rejected,
-        ConditionType::Progressing,
-        State::True,
-        Reason::RestoreRefused,
-    );
+    progressing(&mut rejected, Reason::RestoreRefused);
     assert_eq!(
         words(&decide(&restore, Some(rejected), None)),
         "Failed words"
@@ -228,12 +226,7 @@ fn a_restore_tracks_its_cluster_to_completion() {
         words(&decide(&restore, Some(cluster.clone()), None)),
         "Starting words"
     );
-    says(
-        &mut cluster,
-        ConditionType::Ready,
-        State::True,
-        Reason::Serving,
-    );
+    serving(&mut cluster);
     let done = decide(&restore, Some(cluster.clone()), None);
     assert_eq!(words(&done), "Completed ");
     assert!(done.status.completed_at.is_some() && done.status.restored.is_some());
@@ -324,17 +317,12 @@ fn run(dies_at: Option<(usize, bool)>) -> (TaskStoreRestore, Option<TaskStoreClu
         }
         // Meanwhile the cluster makes progress.
         if let Some(cluster) = &mut cluster {
-            says(
-                cluster,
-                ConditionType::Progressing,
-                State::True,
-                Reason::Restoring,
-            );
+            progressing(cluster, Reason::Restoring);
             if pass > 5 {
                 fill(cluster);
             }
             if pass > 8 {
-                says(cluster, ConditionType::Ready, State::True, Reason::Serving);
+                serving(cluster);
             }
         }
     }
@@ -401,12 +389,7 @@ fn a_recreated_split_with_other_namespaces_is_not_reported_as_completed() {
     };
     let mut cluster = made_before();
     fill(&mut cluster);
-    says(
-        &mut cluster,
-        ConditionType::Ready,
-        State::True,
-        Reason::Serving,
-    );
+    serving(&mut cluster);
     let restored = cluster.status.as_mut().unwrap().restored.as_mut().unwrap();
     restored.parent.cluster_id = "old".into();
     restored.namespaces = Some(vec!["a".into()]);
@@ -431,12 +414,7 @@ fn made_before() -> TaskStoreCluster {
 fn a_reapplied_restore_shows_what_was_restored() {
     let mut cluster = made_before();
     fill(&mut cluster);
-    says(
-        &mut cluster,
-        ConditionType::Ready,
-        State::True,
-        Reason::Serving,
-    );
+    serving(&mut cluster);
     // The backup itself may have been pruned meanwhile.
     let shown = decide(&from_backup(), Some(cluster.clone()), None);
     assert_eq!(words(&shown), "Completed ");
@@ -451,12 +429,7 @@ fn a_reapplied_restore_shows_what_was_restored() {
     );
     let starting = decide(&from_backup(), Some(cluster.clone()), None);
     assert_eq!(starting.status.phase, RestorePhase::Starting);
-    says(
-        &mut cluster,
-        ConditionType::Ready,
-        State::True,
-        Reason::Serving,
-    );
+    serving(&mut cluster);
     let again = then(from_backup(), starting);
     assert_eq!(
         words(&decide(&again, Some(cluster.clone()), None)),

@@ -205,8 +205,7 @@ fn command(world: &mut World, line: &str) -> Vec<String> {
         ["volumes", "may", "grow"] => world.has_fixed_volumes = false,
         // Returns when the operator wants its timer to wake it.
         ["wake"] => {
-            let seen = world.look().expect("there is a cluster");
-            let at = world.plan_for(&seen).wake_at.expect("it wants to be woken");
+            let at = world.plan().wake_at.expect("it wants to be woken");
             return vec![format!("in {} s", at.duration_since(world.now).as_secs())];
         }
         ["uncordon", node] => world.cordoned.retain(|known| known != node),

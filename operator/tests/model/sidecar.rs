@@ -11,15 +11,18 @@ use operator::world::StartMode;
 use serde_json::{Value, json};
 
 fn pod(cluster: &TaskStoreCluster) -> Pod {
+    pod_in_mode(cluster, StartMode::Serve)
+}
+
+fn pod_in_mode(cluster: &TaskStoreCluster, start: StartMode) -> Pod {
     let identity = resources::pod::Identity {
         cluster_id: "c",
         member: MemberId::new(1, 1),
         volume: "demo-1-1",
         volume_uid: "v",
-        restore: None,
-        placement: Default::default(),
+        ..resources::pod::Identity::PLACEHOLDER
     };
-    resources::pod::build(cluster, &identity, "taskstore:1", StartMode::Serve, true)
+    resources::pod::build(cluster, &identity, "taskstore:1", start, true)
 }
 
 fn spec(template: Value) -> PodSpec {
@@ -75,15 +78,7 @@ fn the_template_does_not_change_the_members_container() {
 #[test]
 fn a_non_serving_member_has_no_app_containers() {
     let cluster = cluster(mailer());
-    let identity = resources::pod::Identity {
-        cluster_id: "c",
-        member: MemberId::new(1, 1),
-        volume: "demo-1-1",
-        volume_uid: "v",
-        restore: None,
-        placement: Default::default(),
-    };
-    let pod = resources::pod::build(&cluster, &identity, "taskstore:1", StartMode::Inspect, true);
+    let pod = pod_in_mode(&cluster, StartMode::Inspect);
     let spec = pod.spec.unwrap();
     assert_eq!(spec.init_containers, None);
     let names: Vec<&str> = spec

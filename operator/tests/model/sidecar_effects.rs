@@ -2,10 +2,11 @@
 //! patches of images.
 
 use operator::actions::{Action, Impact, PodAction};
-use operator::world::VersionedRef;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use crate::apply::seen_m1;
+use crate::world::server::{CLUSTER, Response, failed, found};
 use crate::world::sidecar::{cluster, mailer};
 use crate::world::{self, World};
 use axum::Json;
@@ -14,7 +15,7 @@ use axum::extract::State;
 use axum::http::{Method, StatusCode, Uri};
 use crds::cluster::{TaskStoreClusterSpec, VolumePolicy};
 use crds::conditions::get;
-use crds::{ConditionType, MemberId, TaskStoreCluster};
+use crds::{ConditionType, TaskStoreCluster};
 use operator::apply::{Scope, apply};
 use operator::context::Context;
 use operator::error::{Error, reason};
@@ -22,7 +23,6 @@ use operator::observe::Caches;
 use operator::reconcile::reconcile;
 use serde_json::{Value, json};
 
-const CLUSTER: &str = "/apis/taskstore.dev/v1alpha1/namespaces/shop/taskstoreclusters/demo";
 const PODS: &str = "/api/v1/namespaces/shop/pods";
 
 #[derive(Clone, Default)]
@@ -42,12 +42,7 @@ impl Server {
     }
 }
 
-async fn respond(
-    State(server): State<Server>,
-    method: Method,
-    uri: Uri,
-    body: Bytes,
-) -> (StatusCode, Json<Value>) {
+async fn respond(State(server): State<Server>, method: Method, uri: Uri, body: Bytes) -> Response {
     let mut sent: Value = serde_json::from_slice(&body).unwrap_or_default();
     let path = uri.path();
     // Events are sent in the background, so they may arrive during any later reconcile.
@@ -60,26 +55,18 @@ async fn respond(
     {
         member.as_object_mut().unwrap().remove("restartPolicy");
     }
-    let failed = |code: u16, message: &str| {
-        let status = json!({
-            "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
-            "reason": if code == 404 { "NotFound" } else { "" }, "code": code, "message": message,
-        });
-        (StatusCode::from_u16(code).unwrap(), Json(status))
-    };
     let is_dry_run = uri.query().is_some_and(|query| query.contains("dryRun"));
     if let Some((code, message)) = *server.rejection.lock().unwrap()
         && is_dry_run
     {
-        return failed(code, message);
+        return failed(code, "", message);
     }
     let known = server.objects.lock().unwrap().get(path).cloned();
     let empty = json!({"kind": "List", "apiVersion": "v1", "metadata": {}, "items": []});
     match (method, known) {
         (Method::POST | Method::PUT, _) => (StatusCode::OK, Json(sent)),
-        (_, Some(known)) => (StatusCode::OK, Json(known)),
         (Method::GET, None) if path.ends_with('s') => (StatusCode::OK, Json(empty)),
-        _ => failed(404, "not found"),
+        (_, known) => found(known),
     }
 }
 
@@ -111,6 +98,15 @@ async fn reconcile_once(
         }
     }
     writes.into_iter().map(|(what, _)| what).collect()
+}
+
+async fn dry_runs(
+    server: &Server,
+    context: &Arc<Context>,
+    cluster: &mut TaskStoreCluster,
+) -> usize {
+    let writes = reconcile_once(server, context, cluster).await;
+    writes.iter().filter(|what| what.contains("dryRun")).count()
 }
 
 #[tokio::test]
@@ -171,7 +167,6 @@ async fn missing_sidecar_support_is_detected_from_the_dry_run() {
 async fn a_template_is_dry_run_once_per_generation() {
     let (server, context) = serve().await;
     let mut cluster = cluster(mailer());
-    let dry_runs = |writes: &[String]| writes.iter().filter(|what| what.contains("dryRun")).count();
     let _ = reconcile(
         Arc::new(cluster.clone()),
         context.clone(),
@@ -187,35 +182,17 @@ async fn a_template_is_dry_run_once_per_generation() {
         Value::Null,
         "ours may not be there yet"
     );
-    assert_eq!(
-        dry_runs(&reconcile_once(&server, &context, &mut cluster).await),
-        1
-    );
-    assert_eq!(
-        dry_runs(&reconcile_once(&server, &context, &mut cluster).await),
-        0
-    );
+    assert_eq!(dry_runs(&server, &context, &mut cluster).await, 1);
+    assert_eq!(dry_runs(&server, &context, &mut cluster).await, 0);
     // Another process reads from status which generation was accepted.
     let (_, later) = serve().await;
-    assert_eq!(
-        dry_runs(&reconcile_once(&server, &later, &mut cluster).await),
-        0
-    );
+    assert_eq!(dry_runs(&server, &later, &mut cluster).await, 0);
     cluster.metadata.generation = Some(2);
-    assert_eq!(
-        dry_runs(&reconcile_once(&server, &context, &mut cluster).await),
-        1
-    );
-    assert_eq!(
-        dry_runs(&reconcile_once(&server, &context, &mut cluster).await),
-        0
-    );
+    assert_eq!(dry_runs(&server, &context, &mut cluster).await, 1);
+    assert_eq!(dry_runs(&server, &context, &mut cluster).await, 0);
     cluster.metadata.generation = Some(3);
     cluster.spec.paused = true;
-    assert_eq!(
-        dry_runs(&reconcile_once(&server, &context, &mut cluster).await),
-        0
-    );
+    assert_eq!(dry_runs(&server, &context, &mut cluster).await, 0);
 }
 
 #[tokio::test]
@@ -226,10 +203,8 @@ async fn a_spec_without_a_template_is_dry_run_too() {
     let mut wishful = plain.clone();
     wishful.spec.scheduling.priority_class_name = Some("hgih".into());
     wishful.metadata.generation = Some(2);
-    for (mut cluster, proofs) in [(plain, 0), (wishful, 1)] {
-        let writes = reconcile_once(&server, &context, &mut cluster).await;
-        let dry_runs = writes.iter().filter(|what| what.contains("dryRun"));
-        assert_eq!(dry_runs.count(), proofs);
+    for (mut cluster, expected) in [(plain, 0), (wishful, 1)] {
+        assert_eq!(dry_runs(&server, &context, &mut cluster).await, expected);
     }
 }
 
@@ -251,22 +226,14 @@ async fn images_are_patched_in_the_right_list_and_only_for_the_current_spec() {
     later["metadata"]["resourceVersion"] = json!("later");
     put(CLUSTER, later);
     let app = Action::Pod(PodAction::SetAppImages {
-        pod: VersionedRef {
-            member: MemberId::new(1, 1),
-            uid: String::new(),
-            version: "7".into(),
-        },
+        pod: seen_m1("", "7"),
         images: [("app", "mailer:1"), ("logs", "logs:1")]
             .map(|(name, image)| (name.to_owned(), image.to_owned()))
             .into(),
         replaces: vec!["c1".into(), "c2".into()],
     });
     let member = Action::Pod(PodAction::SetImage {
-        pod: VersionedRef {
-            member: MemberId::new(1, 1),
-            uid: String::new(),
-            version: "7".into(),
-        },
+        pod: seen_m1("", "7"),
         image: "taskstore:2".into(),
         replaces: None,
         impact: Impact::Nothing,

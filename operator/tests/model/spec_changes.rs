@@ -11,7 +11,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use crate::world::fields::{self, Field, VALUES_MIN};
 use crate::world::{World, runs};
 use crds::cluster::{TaskStoreClusterSpec, VolumePolicy};
-use crds::conditions::get;
 use crds::validate::cases::{Verdict, cases};
 use crds::validate::{RULES, blocking_violations};
 use crds::{ConditionType, Reason, TaskStoreCluster};
@@ -51,8 +50,7 @@ fn settle(world: &mut World) {
     world.run();
     // Time must pass for some changes, and for each step of a CA replacement.
     loop {
-        world.tick(700);
-        world.run();
+        world.run_after(700);
         let status = world
             .cluster
             .as_ref()
@@ -361,9 +359,7 @@ fn change_randomly(seed: u64) {
             world.edit(|cluster| cluster.spec = known);
         }
         for _ in 0..random.usize(..8) {
-            world.turn();
-            let seen = world.look().expect("there is a cluster");
-            world.reconcile_once(&seen, usize::MAX);
+            world.step();
         }
     }
     // These fields are cleared before the comparison: nothing changes in a paused cluster, a hibernated one shows
@@ -445,9 +441,7 @@ fn an_invalid_spec_changes_nothing_until_it_is_fixed() {
                 (&before.0, &before.1),
                 "{field}"
             );
-            let cluster = world.cluster.as_ref().expect("there is a cluster");
-            let conditions = &cluster.status.as_ref().expect("it is in status").conditions;
-            let reported = get(conditions, ConditionType::Progressing).expect("it is in status");
+            let reported = world.condition(ConditionType::Progressing);
             assert_eq!(reported.reason, Reason::InvalidSpec.as_str(), "{field}");
             assert!(
                 reported.message.contains(&field),
@@ -484,9 +478,7 @@ fn a_pod_with_a_terminating_pvc_is_never_deleted() {
         });
         world.run();
         assert_eq!(world.objects.pods.len(), 3, "{change}");
-        let cluster = world.cluster.as_ref().expect("there is a cluster");
-        let conditions = &cluster.status.as_ref().expect("it is in status").conditions;
-        let reported = |kind| get(conditions, kind).expect("it is in status").clone();
+        let reported = |kind| world.condition(kind);
         let degraded = reported(ConditionType::Degraded).message;
         assert!(degraded.contains("the PVCs of m"), "{change}: {degraded}");
         let ready = reported(ConditionType::Ready).reason;

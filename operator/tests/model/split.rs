@@ -9,12 +9,10 @@ use operator::status::transitions;
 use operator::world::standby::Blocker;
 use operator::world::{InPlaceRestore, Restore, RestoreProgress};
 
-use crate::standby::{assert_promoted, condition, only_member, primary, restore_status, status};
+use crate::standby::{
+    assert_promoted, condition, only_member, primary, restore_status, takeover_ready,
+};
 use crate::world::World;
-
-fn takeover_ready(world: &World) -> String {
-    condition(world, ConditionType::TakeoverReady)
-}
 
 fn conditions(world: &World) -> Vec<String> {
     let all = ConditionType::ALL.iter();
@@ -24,9 +22,9 @@ fn conditions(world: &World) -> Vec<String> {
 
 /// Runs the operator, and returns the Events about the status.
 fn events(world: &mut World) -> Vec<String> {
-    let before = status(world);
+    let before = world.status();
     world.run();
-    let all = transitions::between(&before, &status(world)).into_iter();
+    let all = transitions::between(&before, &world.status()).into_iter();
     all.map(|it| format!("{}: {}", it.reason, it.message))
         .collect()
 }
@@ -53,7 +51,7 @@ fn the_new_store_takes_over_the_requested_namespaces() {
     let namespaces = r#""namespaces":["billing","eu-*"]"#;
     assert!(arguments.contains(namespaces), "{arguments}");
     assert_eq!(takeover_ready(&world), "True Following");
-    assert_eq!(status(&world).namespaces, None);
+    assert_eq!(world.status().namespaces, None);
 
     // The namespaces come from the copy in status if the TaskStoreRestore is gone.
     world.objects.restore = None;
@@ -65,7 +63,7 @@ fn the_new_store_takes_over_the_requested_namespaces() {
     world.promote(Promote::Switchover);
     world.run();
     assert_promoted(&world);
-    let status = status(&world);
+    let status = world.status();
     let owned = status.namespaces.unwrap().owned;
     assert_eq!(owned, ["billing", "eu-*"]);
     assert_eq!(status.restored.unwrap().namespaces, Some(owned));
@@ -136,7 +134,7 @@ fn the_old_store_reports_a_split_and_stays_healthy() {
     );
     assert_eq!(conditions(&world), healthy);
     assert_eq!(world.objects.pods, pods);
-    let status = status(&world);
+    let status = world.status();
     assert_eq!(status.namespaces, world.takeover.ownership);
     assert_eq!((status.successor, status.ready_replicas), (None, 3));
 
@@ -144,7 +142,7 @@ fn the_old_store_reports_a_split_and_stays_healthy() {
         .undeleted
         .clear();
     assert_eq!(events(&mut world), [""; 0]);
-    assert_eq!(self::status(&world).namespaces, world.takeover.ownership);
+    assert_eq!(world.status().namespaces, world.takeover.ownership);
 }
 
 #[test]
@@ -153,7 +151,7 @@ fn a_restored_store_does_not_announce_the_splits_of_its_source() {
     world.split(Moved);
     world.create_restored(1);
     world.run();
-    let restored = status(&world);
+    let restored = world.status();
     assert!(restored.namespaces.is_some());
     let events = transitions::between(&TaskStoreClusterStatus::default(), &restored);
     assert!(events.iter().all(|it| it.reason != "NamespacesMoved"));
@@ -170,7 +168,7 @@ fn the_permission_is_withdrawn_only_after_the_drain() {
     world.run();
     assert_eq!(world.takeover.row, None);
     assert_eq!(takeover_ready(&world), "absent");
-    assert_eq!(status(&world).namespaces, world.takeover.ownership);
+    assert_eq!(world.status().namespaces, world.takeover.ownership);
 }
 
 #[test]
@@ -182,7 +180,7 @@ fn a_leader_that_lacks_a_seal_keeps_checking_the_bucket() {
         world.run();
         assert_eq!(takeover_ready(&world), "False TakeoverPending");
         assert!(world.takeover.row.is_some());
-        assert_eq!(status(&world).namespaces, moved);
+        assert_eq!(world.status().namespaces, moved);
         world.split(Draining);
     }
     world.split(Moved);
@@ -211,7 +209,7 @@ fn a_split_store_restores_in_place_only_from_its_own_backups() {
     world.restore_response = None;
     world.run();
     assert_eq!(world.restores[0].status.phase, RestorePhase::Completed);
-    assert_eq!(status(&world).namespaces, world.takeover.ownership);
+    assert_eq!(world.status().namespaces, world.takeover.ownership);
 }
 
 #[test]
@@ -225,7 +223,7 @@ fn a_split_during_an_in_place_restore_of_another_store_fails_the_restore() {
     world.restore_response = None;
     world.run();
     assert_eq!(world.restores[0].status.phase, RestorePhase::Failed);
-    assert_eq!(status(&world).identity.unwrap().incarnation, 1);
+    assert_eq!(world.status().identity.unwrap().incarnation, 1);
 }
 
 #[test]

@@ -14,12 +14,8 @@ use serde_json::json;
 
 use crate::world::{World, m};
 
-pub fn status(world: &World) -> TaskStoreClusterStatus {
-    world.cluster.clone().unwrap().status.unwrap()
-}
-
 pub fn condition(world: &World, kind: ConditionType) -> String {
-    let status = status(world);
+    let status = world.status();
     let known = get(&status.conditions, kind);
     known.map_or("absent".into(), |it| format!("{} {}", it.status, it.reason))
 }
@@ -38,6 +34,10 @@ pub fn primary() -> World {
     world
 }
 
+pub fn takeover_ready(world: &World) -> String {
+    condition(world, ConditionType::TakeoverReady)
+}
+
 pub fn only_member(world: &World) -> MemberId {
     let pods = Vec::from_iter(world.objects.pods.values());
     assert_eq!(pods.len(), 1, "{pods:?}");
@@ -51,7 +51,7 @@ pub fn assert_promoted(world: &World) {
         "{:?}",
         world.waits()
     );
-    let status = status(world);
+    let status = world.status();
     assert_eq!(
         (status.replicas, status.standby, status.operation),
         (3, None, None)
@@ -93,7 +93,7 @@ fn a_standby_follows_indefinitely_and_is_no_outage() {
     );
     assert_eq!(condition(&world, ConditionType::Ready), "False Standby");
     assert_eq!(condition(&world, ConditionType::Quorate), "False Standby");
-    assert_eq!(status(&world).standby.unwrap().applied.unwrap().index, 90);
+    assert_eq!(world.status().standby.unwrap().applied.unwrap().index, 90);
     let conditions = vec!["TakeoverReady True Following".to_owned()];
     assert_eq!(
         restore_status(&world),
@@ -112,10 +112,7 @@ fn a_switchover_from_a_lost_primary_waits_until_the_user_fails_over() {
     world.takeover.is_primary_lost = true;
     world.promote(Promote::Switchover);
     world.run();
-    assert_eq!(
-        condition(&world, ConditionType::TakeoverReady),
-        "False PrimarySilent"
-    );
+    assert_eq!(takeover_ready(&world), "False PrimarySilent");
     assert!(world.waits()[0].contains("promote to Failover"));
     assert_eq!(restore_status(&world).0, RestorePhase::Promoting);
     world.promote(Promote::Failover);
@@ -129,10 +126,7 @@ fn a_promotion_survives_the_loss_of_its_restore_pod_and_operator() {
     world.takeover.blocker = Some(Blocker::TakeoverNotAllowed);
     world.promote(Promote::Switchover);
     world.run();
-    assert_eq!(
-        condition(&world, ConditionType::TakeoverReady),
-        "False TakeoverNotAllowed"
-    );
+    assert_eq!(takeover_ready(&world), "False TakeoverNotAllowed");
 
     world.objects.restore = None;
     world.pod_mut(only_member(&world)).lifecycle = Lifecycle::Deleting;
@@ -149,10 +143,7 @@ fn a_second_standby_fails() {
     world.takeover.blocker = Some(Blocker::AnotherSuccessor);
     world.promote(Promote::Failover);
     world.run();
-    assert_eq!(
-        condition(&world, ConditionType::TakeoverReady),
-        "False AnotherSuccessor"
-    );
+    assert_eq!(takeover_ready(&world), "False AnotherSuccessor");
     assert_eq!(restore_status(&world).0, RestorePhase::Failed);
     assert!(world.raft.config.is_none());
 }
@@ -167,10 +158,7 @@ fn a_standby_gets_a_new_volume_and_follows_its_spec() {
     world.edit(|cluster| cluster.spec.image = Some("next:1".into()));
     world.run();
     assert_eq!(world.pod_mut(only_member(&world)).image, "next:1");
-    assert_eq!(
-        condition(&world, ConditionType::TakeoverReady),
-        "True Following"
-    );
+    assert_eq!(takeover_ready(&world), "True Following");
     world.promote(Promote::Switchover);
     world.run();
     assert_promoted(&world);
@@ -182,17 +170,11 @@ fn the_takeover_permission_follows_the_spec() {
     world.back_up(|policy| policy.allow_takeover = true);
     world.create_backup("first");
     world.run();
-    assert_eq!(
-        condition(&world, ConditionType::TakeoverReady),
-        "False TakeoverPending"
-    );
+    assert_eq!(takeover_ready(&world), "False TakeoverPending");
     world.allow_takeover();
     world.back_up(|policy| policy.destination.region = Some("west".into()));
     world.run();
-    assert_eq!(
-        condition(&world, ConditionType::TakeoverReady),
-        "True TakeoverAllowed"
-    );
+    assert_eq!(takeover_ready(&world), "True TakeoverAllowed");
     assert_eq!(world.takeover.row.clone().unwrap().bucket.region, "west");
 
     world.takeover.row.as_mut().unwrap().failed_check = Some("timeout".into());
@@ -203,7 +185,7 @@ fn the_takeover_permission_follows_the_spec() {
     );
     // No pod is Ready, but the check may need a rolling update to succeed.
     assert!(world.objects.pods.values().all(|pod| !pod.ready));
-    assert_eq!(status(&world).ready_replicas, 0);
+    assert_eq!(world.status().ready_replicas, 0);
     let pods = |world: &World| Vec::from_iter(world.objects.pods.values().map(|it| it.member));
     let before = pods(&world);
     world.tick(3_600);
@@ -219,7 +201,7 @@ fn the_takeover_permission_follows_the_spec() {
     world.run();
     assert_eq!(world.takeover.row, None);
     assert_eq!(condition(&world, ConditionType::Ready), "True Serving");
-    assert_eq!(condition(&world, ConditionType::TakeoverReady), "absent");
+    assert_eq!(takeover_ready(&world), "absent");
 }
 
 #[test]
@@ -236,12 +218,8 @@ fn a_sealed_store_is_healed_but_never_restored_in_place() {
 
     world.lose_volume(m(2));
     world.run();
-    world.tick(3_600);
-    world.run();
-    assert_eq!(
-        world.raft.config.clone().unwrap().voters,
-        [1, 3, 4].map(m).into()
-    );
+    world.run_after(3_600);
+    assert_eq!(world.voters(), [1, 3, 4].map(m));
 
     world.restore_in_place("back", |_| {});
     world.run();
@@ -271,7 +249,7 @@ fn a_restore_that_drops_access_rules_or_backups_says_so() {
         condition(&world, ConditionType::Unprotected),
         "True AccessRulesDropped"
     );
-    let events = transitions::between(&TaskStoreClusterStatus::default(), &status(&world));
+    let events = transitions::between(&TaskStoreClusterStatus::default(), &world.status());
     let warning = events
         .iter()
         .find(|event| event.reason == "AccessRulesDropped");

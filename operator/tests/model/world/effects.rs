@@ -177,8 +177,7 @@ impl World {
             )) => {
                 self.assert_left(*member, "its volume is retired");
                 self.mark_volume(*member, version, VolumeState::Retired)?;
-                let mut volumes = self.objects.volumes.values_mut();
-                let volume = volumes.find(|volume| volume.member == *member);
+                let volume = self.volume_entry(*member);
                 volume.expect("it was marked").is_kept = kept_for.is_some();
             }
             Action::Volume(VolumeAction::DeleteUnused(VersionedRef {
@@ -650,12 +649,7 @@ impl World {
 
     fn label_pod(&mut self, member: MemberId, version: &str) -> Outcome {
         let fresh = self.fresh("v");
-        let pod = self
-            .objects
-            .pods
-            .values_mut()
-            .find(|pod| pod.member == member)
-            .ok_or(Rejected("no pod"))?;
+        let pod = self.pod_entry(member).ok_or(Rejected("no pod"))?;
         guarded(&pod.version, version)?;
         pod.version = fresh;
         pod.is_voter = true;

@@ -5,9 +5,6 @@
 //! Raft covers membership and liveness. A leader exists while a quorum of every half of the configuration is up. A
 //! change commits at once, and a change of voters in two steps. Every running member of a configuration knows it.
 
-// Each test module uses only a part of the world.
-#![allow(dead_code)]
-
 mod access;
 pub mod backups;
 mod bucket;
@@ -21,6 +18,7 @@ mod membership;
 pub mod nodes;
 pub mod placement;
 mod pvcs;
+mod queries;
 mod raft;
 pub mod runs;
 pub mod server;
@@ -529,12 +527,7 @@ impl World {
 
     pub fn label_volume(&mut self, member: MemberId, state: VolumeState) {
         let version = self.fresh("v");
-        let volume = self
-            .objects
-            .volumes
-            .values_mut()
-            .find(|volume| volume.member == member)
-            .expect("the member has a volume");
+        let volume = self.volume_entry(member).expect("the member has a volume");
         (volume.state, volume.version) = (state, version);
     }
 
@@ -556,18 +549,40 @@ impl World {
         self.edit(|cluster| cluster.spec.recovery.acknowledge = nonce);
     }
 
+    /// Runs a turn and one reconcile, whether or not it is triggered. Returns what the operator did.
+    pub fn step(&mut self) -> Vec<String> {
+        self.turn();
+        self.reconcile()
+    }
+
+    pub fn reconcile(&mut self) -> Vec<String> {
+        let seen = self.look().expect("there is a cluster");
+        self.reconcile_once(&seen, usize::MAX)
+    }
+
+    /// Lets this many seconds pass, and then runs until nothing changes.
+    pub fn run_after(&mut self, seconds: i64) {
+        self.tick(seconds);
+        self.run();
+    }
+
     pub fn tick(&mut self, seconds: i64) {
         self.now += SignedDuration::from_secs(seconds);
     }
 
+    fn pod_entry(&mut self, member: MemberId) -> Option<&mut Pod> {
+        let mut pods = self.objects.pods.values_mut();
+        pods.find(|pod| pod.member == member)
+    }
+
+    fn volume_entry(&mut self, member: MemberId) -> Option<&mut Volume> {
+        let mut volumes = self.objects.volumes.values_mut();
+        volumes.find(|volume| volume.member == member)
+    }
+
     pub fn pod_mut(&mut self, member: MemberId) -> &mut Pod {
         let version = self.fresh("v");
-        let pod = self
-            .objects
-            .pods
-            .values_mut()
-            .find(|pod| pod.member == member)
-            .expect("the member has a pod");
+        let pod = self.pod_entry(member).expect("the member has a pod");
         pod.version = version;
         pod
     }

@@ -39,12 +39,7 @@ impl World {
         state: VolumeState,
     ) -> Outcome {
         let fresh = self.fresh("v");
-        let volume = self
-            .objects
-            .volumes
-            .values_mut()
-            .find(|volume| volume.member == member)
-            .ok_or(Rejected("no volume"))?;
+        let volume = self.volume_entry(member).ok_or(Rejected("no volume"))?;
         guarded(&volume.version, version)?;
         volume.version = fresh;
         volume.state = state;
@@ -58,14 +53,12 @@ impl World {
             message: "the class does not expand volumes".into(),
             at: self.now,
         };
-        let fresh = self.fresh("v");
-        let mut volumes = self.objects.volumes.values_mut();
-        let volume = volumes.find(|volume| volume.member == member);
-        let volume = volume.ok_or(Rejected("no volume"))?;
+        let (fresh, is_fixed) = (self.fresh("v"), self.has_fixed_volumes);
+        let volume = self.volume_entry(member).ok_or(Rejected("no volume"))?;
         guarded(&volume.version, version)?;
         assert!(bytes > volume.requested_bytes, "a volume only grows");
         assert!(volume.capacity_bytes.is_some(), "only a bound claim grows");
-        if self.has_fixed_volumes {
+        if is_fixed {
             self.objects
                 .responses
                 .rejected_expansion
@@ -80,9 +73,7 @@ impl World {
         let fresh = self.fresh("v");
         let has_pod = self.objects.pod_of(from).is_some();
         let has_volume = self.objects.volume_of(to).is_some();
-        let mut volumes = self.objects.volumes.values_mut();
-        let volume = volumes.find(|volume| volume.member == from);
-        let volume = volume.ok_or(Rejected("no volume"))?;
+        let volume = self.volume_entry(from).ok_or(Rejected("no volume"))?;
         guarded(&volume.version, version)?;
         assert!(!has_pod, "{from} still has a pod");
         assert!(!has_volume, "{to} has a volume");
