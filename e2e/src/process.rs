@@ -68,6 +68,19 @@ pub async fn output(command: &mut Command) -> Result<String> {
     finished(&shown, done)
 }
 
+/// Runs a command that shows its own progress on the inherited stdout and stderr.
+pub async fn succeeded(command: &mut Command) -> Result<()> {
+    let shown = show(command);
+    let status = command
+        .status()
+        .await
+        .with_context(|| format!("start {shown}"))?;
+    if !status.success() {
+        bail!("{shown} failed ({status}): see above");
+    }
+    Ok(())
+}
+
 /// Does the same as `output`, with `input` on standard input.
 pub async fn feed(command: &mut Command, input: &str) -> Result<String> {
     let shown = show(command);

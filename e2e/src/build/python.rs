@@ -27,14 +27,6 @@ impl Tools {
             .env("PYTHONDONTWRITEBYTECODE", "1");
     }
 
-    /// Returns a PATH on which these directories and the tools come first.
-    pub fn path(&self, first: &[PathBuf]) -> OsString {
-        let known = search_path();
-        let tools = [self.libraries().join("bin")];
-        let dirs = first.iter().cloned().chain(tools);
-        joined(dirs.chain(std::env::split_paths(&known)))
-    }
-
     pub fn libraries(&self) -> PathBuf {
         self.dir.join("libraries")
     }
@@ -43,8 +35,10 @@ impl Tools {
     pub fn run(&self, name: &str, arguments: &[&str]) -> Command {
         let mut command = program(name, arguments);
         self.add_python_path(&mut command);
+        let known = search_path();
+        let tools = std::iter::once(self.libraries().join("bin"));
         command
-            .env("PATH", self.path(&[]))
+            .env("PATH", joined(tools.chain(std::env::split_paths(&known))))
             .current_dir(workspace().join(PACKAGE));
         command
     }

@@ -5,9 +5,9 @@
 use crate::build::cache::{self, Key};
 use crate::build::cargo::workspace;
 use crate::build::conda;
-use crate::process::{find, program};
+use crate::process::{find, program, succeeded};
 use crate::progress::step;
-use anyhow::{Context, Result, ensure};
+use anyhow::Result;
 use std::fs;
 use std::path::PathBuf;
 
@@ -25,9 +25,7 @@ pub struct Options {
 pub async fn check(options: &Options) -> Result<()> {
     let mut audit = program(cargo_audit().await?, ["audit"]);
     audit.args(&options.arguments).current_dir(workspace());
-    let status = audit.status().await.context("start cargo-audit")?;
-    ensure!(status.success(), "the advisory check failed: see above");
-    Ok(())
+    succeeded(&mut audit).await
 }
 
 async fn cargo_audit() -> Result<PathBuf> {

@@ -4,21 +4,19 @@
 use crate::build::cargo::{NODE, compile, target_dir, workspace};
 use crate::build::go::{go, go_version};
 use crate::build::tools;
-use crate::docs::{Target, rewritten, script};
+use crate::checks::examples;
+use crate::docs::Target;
 use crate::host;
-use crate::process::{output, program, search_path};
+use crate::process::{output, program};
 use crate::release::charts;
 use anyhow::{Context, Result, ensure};
 use std::fs;
-use std::net::TcpListener;
 use std::path::Path;
 use tokio::process::Command;
 
 const MODULE: &str = "node/clients/go";
 const PAGE: &str = "docs/go.md";
 const STATICCHECK: &str = "v0.8.2";
-/// Timeout of the docs script, which may have to compile the standard library.
-const SECONDS_MAX: &str = "600";
 
 pub async fn check() -> Result<()> {
     let package = "honnef.co/go/tools/cmd/staticcheck";
@@ -66,33 +64,12 @@ async fn check_format(dir: &Path) -> Result<()> {
 
 /// Runs the examples of the docs in a temporary directory.
 async fn docs(built: &Path) -> Result<()> {
-    let text = fs::read_to_string(workspace().join(PAGE))?;
-    let commands = script(&text, Target::Go)?.context("nothing to run")?;
-    let (client, health) = free_ports()?;
-    let serve = format!("taskstore dev --client-port {client} --health-port {health}");
     let module = format!("'{}'", workspace().join(MODULE).display());
-    let words = [
-        ("taskstore dev", serve),
-        (&*format!("../taskstore/{MODULE}"), module),
-    ];
+    let commands = examples::read(PAGE, Target::Go)?;
+    let commands = commands.replace(&format!("../taskstore/{MODULE}"), &module);
     let dir = tempfile::tempdir()?;
-    fs::write(dir.path().join("page.sh"), rewritten(&commands, &words))?;
-    let known = search_path();
-    let path = std::iter::once(built.to_owned()).chain(std::env::split_paths(&known));
-    let mut bash = program("timeout", ["--kill-after=5", SECONDS_MAX, "bash", "-x"]);
-    bash.arg("page.sh")
-        .current_dir(&dir)
-        .env("PATH", std::env::join_paths(path)?)
-        .env("CGO_ENABLED", "0")
-        .env("TASKSTORE_ENDPOINTS", format!("127.0.0.1:{client}"));
-    output(&mut bash).await?;
+    let mut bash = examples::bash(&commands, dir.path(), &[built.to_owned()])?;
+    output(bash.env("CGO_ENABLED", "0")).await?;
     check_format(dir.path()).await?;
     charts::read(&fs::read_to_string(dir.path().join("worker.yaml"))?)
-}
-
-/// Both listeners are open at once, so that the ports differ.
-fn free_ports() -> Result<(u16, u16)> {
-    let listen = || TcpListener::bind("127.0.0.1:0");
-    let (first, second) = (listen()?, listen()?);
-    Ok((first.local_addr()?.port(), second.local_addr()?.port()))
 }

@@ -2,6 +2,7 @@
 
 pub mod advisories;
 mod conformance;
+mod examples;
 mod go;
 pub mod operator;
 mod outbox;

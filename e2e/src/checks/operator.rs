@@ -2,7 +2,8 @@
 
 use crate::build::cargo::{self, OPERATOR};
 use crate::build::kubernetes;
-use anyhow::{Context, Result, ensure};
+use crate::process::succeeded;
+use anyhow::Result;
 use std::path::Path;
 
 #[derive(clap::Args, Debug, Default)]
@@ -21,7 +22,5 @@ pub async fn main(selection: &Selection) -> Result<()> {
     run.arg(path("kubernetes", &kubernetes))
         .arg(path("operator", &operator))
         .args(&selection.arguments);
-    let ended = run.status().await.context("start the operator tests")?;
-    ensure!(ended.success(), "the operator tests failed");
-    Ok(())
+    succeeded(&mut run).await
 }

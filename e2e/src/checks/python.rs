@@ -5,7 +5,8 @@ use crate::build::cache::{self, Key};
 use crate::build::cargo::{NODE, compile, workspace};
 use crate::build::conda;
 use crate::build::python::{self, PACKAGE, Tools};
-use crate::docs::{Target, rewritten, script};
+use crate::checks::examples;
+use crate::docs::Target;
 use crate::process::{output, program};
 use crate::progress::step;
 use crate::release::charts;
@@ -17,8 +18,6 @@ use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
 const PAGE: &str = "docs/python.md";
-/// Timeout of the docs script and its background jobs.
-const SECONDS_MAX: &str = "120";
 const TESTS_AT_A_TIME: &str = "-n8";
 const PYTEST_OPTIONS: [&str; 2] = ["-q", "-pno:cacheprovider"];
 const DJANGO_TESTS: &str = "tests/test_django.py";
@@ -130,24 +129,11 @@ fn pin<'a>(project: &'a str, name: &str) -> Result<&'a str> {
 
 /// Runs the examples of the Python docs in a temporary directory.
 async fn docs(tools: &Tools, built: PathBuf) -> Result<String> {
-    let text = fs::read_to_string(workspace().join(PAGE)).context(PAGE)?;
-    let commands = script(&text, Target::Python).context(PAGE)?;
-    let commands = commands.with_context(|| format!("{PAGE} has nothing to run"))?;
-    let (client, health) = (host::free_port()?, host::free_port()?);
-    let serve = format!("taskstore dev --client-port {client} --health-port {health}");
     let package = workspace().join(PACKAGE).display().to_string();
-    let words = [
-        ("taskstore dev", serve),
-        (&*format!("./{PACKAGE}"), package),
-    ];
+    let commands = examples::read(PAGE, Target::Python)?.replace(&format!("./{PACKAGE}"), &package);
     let dir = tempfile::tempdir()?;
     let at = dir.path();
-    fs::write(at.join("page.sh"), rewritten(&commands, &words))?;
-    let mut bash = program("timeout", ["--kill-after=5", SECONDS_MAX, "bash", "-x"]);
-    bash.arg("page.sh")
-        .current_dir(at)
-        .env("PATH", tools.path(&[built]))
-        .env("TASKSTORE_ENDPOINTS", format!("127.0.0.1:{client}"));
+    let mut bash = examples::bash(&commands, at, &[built, tools.libraries().join("bin")])?;
     // The docs install the package, which must not touch this machine's Python.
     bash.env("PYTHONUSERBASE", at.join("installed"))
         .env("PIP_USER", "1")

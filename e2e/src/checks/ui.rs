@@ -3,8 +3,8 @@
 use crate::build::cargo::{self, NODE, harness};
 use crate::build::tools;
 use crate::host;
-use crate::process::{find, program};
-use anyhow::{Context, Result, ensure};
+use crate::process::{find, program, succeeded};
+use anyhow::{Context, Result};
 use tokio::process::Command;
 
 const SCREENSHOT: &str = "docs/images/web-ui.png";
@@ -12,9 +12,7 @@ const SCREENSHOT: &str = "docs/images/web-ui.png";
 pub async fn check() -> Result<()> {
     let mut test = node(&["--test"]).await?;
     test.arg(harness().join("ui/ui.test.js"));
-    let status = test.status().await.context("start node")?;
-    ensure!(status.success(), "the web UI tests failed: see above");
-    Ok(())
+    succeeded(&mut test).await
 }
 
 /// Takes four minutes, because the charts show real traffic. The web UI uses the Inter font if it is installed.
@@ -24,9 +22,7 @@ pub async fn screenshot() -> Result<()> {
         .arg(harness().join("ui/screenshot.js"))
         .arg(cargo::workspace().join(SCREENSHOT));
     println!("Simulating four minutes of traffic for {SCREENSHOT}");
-    let status = script.status().await.context("start node")?;
-    ensure!(status.success(), "the screenshot failed: see above");
-    Ok(())
+    succeeded(&mut script).await
 }
 
 /// Returns a Node.js command with the environment that `e2e/ui/support.js` expects.

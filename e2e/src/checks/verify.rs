@@ -5,7 +5,7 @@ use crate::build::{baseline, tools};
 use crate::checks::{conformance, go, operator, outbox, python, soak, typescript, ui};
 use crate::cluster::local::{self, Startup};
 use crate::cluster::{Cluster, Kind};
-use crate::process::{output, program};
+use crate::process::{output, program, succeeded};
 use crate::progress::say;
 use crate::release::{charts, dry_run, images, manifest};
 use crate::skips::{self, Outcome, Policy, Skipped, Verdict};
@@ -362,13 +362,4 @@ async fn e2e(coverage: Coverage) -> Result<()> {
 
 fn external_kubeconfig() -> Option<std::path::PathBuf> {
     std::env::var_os("TASKSTORE_KUBECONFIG").map(Into::into)
-}
-
-/// Inherits stdout and stderr, because cargo shows its own progress.
-async fn succeeded(command: &mut Command) -> Result<()> {
-    let status = command.status().await.context("start cargo")?;
-    if !status.success() {
-        bail!("{:?} failed ({status})", command.as_std());
-    }
-    Ok(())
 }

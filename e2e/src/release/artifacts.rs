@@ -5,7 +5,7 @@ use crate::build::architecture::Architecture;
 use crate::build::cargo::{self, Build, NODE, OPERATOR, PLUGIN, RELAY, workspace};
 use crate::build::{python, typescript};
 use crate::host;
-use crate::process::{find, output, program};
+use crate::process::{find, output, program, succeeded};
 use crate::progress::step;
 use crate::release::images;
 use crate::release::licenses::{self, LICENSE, NOTICES};
@@ -220,8 +220,7 @@ async fn sign(pushed: &[String], dir: &Path) -> Result<()> {
     let bundle = format!("--bundle={CHECKSUMS}.bundle");
     let files = program("cosign", ["sign-blob", "--yes", &bundle, CHECKSUMS]);
     for mut cosign in [in_registry, files] {
-        let status = cosign.current_dir(dir).status().await?;
-        ensure!(status.success(), "cosign failed: see above");
+        succeeded(cosign.current_dir(dir)).await?;
     }
     Ok(())
 }

@@ -23,7 +23,8 @@ const APACHE: &str = "Apache License";
 
 pub async fn check() -> Result<()> {
     let work = tempfile::tempdir()?;
-    let address = format!("127.0.0.1:{}", host::free_port()?);
+    let [port] = host::free_ports()?;
+    let address = format!("127.0.0.1:{port}");
     let _server = registry::serve(&work.path().join("registry"), &address).await?;
 
     let registry = format!("{address}/images");

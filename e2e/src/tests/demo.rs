@@ -10,7 +10,7 @@ const TASKS: usize = 6_000;
 pub async fn short(test: TestContext) -> Result<()> {
     let report = demo::run_demo(&test.cluster, &test.namespace, Some(TASKS)).await?;
     for (name, value) in report.measurements() {
-        test.measurements.add(name, value);
+        test.measure(name, value);
     }
     ensure!(
         report.is_good(),

@@ -13,7 +13,6 @@ use crate::process::{output, program, search_path};
 use anyhow::{Context, Result, ensure};
 use std::ffi::OsString;
 use std::fs;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
 const STORE: &str = "demo";
@@ -95,7 +94,7 @@ async fn run_page(test: &TestContext, page: &str) -> Result<()> {
     std::os::unix::fs::symlink(workspace().join("crds"), at.join("crds"))?;
     let kubeconfig = at.join("kubeconfig");
     write_kubeconfig(test, &kubeconfig).await?;
-    let port = free_port()?;
+    let [port] = host::free_ports()?;
     fs::write(at.join("page.sh"), on_this_machine(test, &commands, port)?)?;
 
     let path = path(test).await?;
@@ -166,11 +165,6 @@ async fn path(test: &TestContext) -> Result<OsString> {
     dirs.extend(kubectl.parent().map(Path::to_path_buf));
     dirs.extend(std::env::split_paths(&search_path()));
     Ok(std::env::join_paths(dirs)?)
-}
-
-/// Returns a port that is free now.
-fn free_port() -> Result<u16> {
-    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.port())
 }
 
 #[cfg(test)]

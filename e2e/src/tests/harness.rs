@@ -56,8 +56,7 @@ pub async fn volumes(test: TestContext) -> Result<()> {
     test.apply(&pod("sized", "worker-2", "local-sized")).await?;
     ready(&test, "directory").await?;
     ready(&test, "sized").await?;
-    test.measurements
-        .add("two_pods_ready_seconds", start.elapsed().as_secs_f64());
+    test.measure("two_pods_ready_seconds", start.elapsed().as_secs_f64());
     if !local::may_grow_volumes()? {
         crate::skips::record(
             "expansion in harness-volumes",
@@ -103,7 +102,7 @@ pub async fn node_restart(test: TestContext) -> Result<()> {
     let start = Instant::now();
     test.start_node(node).await?;
     ready(&test, "survivor").await?;
-    test.measurements.add(
+    test.measure(
         "node_return_to_pod_ready_seconds",
         start.elapsed().as_secs_f64(),
     );
@@ -254,7 +253,6 @@ pub async fn interrupted_up(test: TestContext) -> Result<()> {
         local::up().await? == local::Startup::Created,
         "a cluster was there after down"
     );
-    test.measurements
-        .add("cluster_up_seconds", start.elapsed().as_secs_f64());
+    test.measure("cluster_up_seconds", start.elapsed().as_secs_f64());
     Ok(())
 }

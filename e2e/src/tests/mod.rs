@@ -24,7 +24,7 @@ use crate::cluster::store::KUBECTL_TIMEOUT;
 use crate::cluster::{Cluster, Kind};
 use futures::future::BoxFuture;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 pub use measurements::Measurements;
 pub use registry::all;
@@ -85,6 +85,15 @@ pub struct TestContext {
 }
 
 impl TestContext {
+    pub fn measure(&self, name: &str, value: f64) {
+        self.measurements.add(name, value);
+    }
+
+    /// Records the seconds since `start`.
+    pub fn measure_since(&self, name: &str, start: Instant) {
+        self.measure(name, start.elapsed().as_secs_f64());
+    }
+
     /// kubectl in the test's namespace.
     pub async fn kubectl(&self, arguments: &[&str]) -> anyhow::Result<String> {
         let mut all = vec!["--namespace", &self.namespace];

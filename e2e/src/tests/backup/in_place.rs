@@ -65,11 +65,9 @@ pub async fn point_in_time(test: TestContext) -> Result<()> {
     let restored = expect_completed(&status)?;
     load.await_creates(20).await?;
     let gap_seconds = load.take_gap_ms() / 1e3;
-    test.measurements
-        .add("in_place_write_gap_seconds", gap_seconds);
+    test.measure("in_place_write_gap_seconds", gap_seconds);
     let whole = store.ready(3, READY_TIMEOUT).await?;
-    let seconds = start.elapsed().as_secs_f64();
-    test.measurements.add("in_place_whole_seconds", seconds);
+    test.measure_since("in_place_whole_seconds", start);
     let meanwhile = load.stop().await;
 
     let is = whole.status.and_then(|status| status.identity);
@@ -129,8 +127,7 @@ pub async fn volumes_lost(test: TestContext) -> Result<()> {
     let status = apply_restore(&test, "back", &yaml).await?;
     let restored = expect_completed(&status)?;
     store.ready(3, READY_TIMEOUT).await?;
-    let seconds = start.elapsed().as_secs_f64();
-    test.measurements.add("volumes_lost_whole_seconds", seconds);
+    test.measure_since("volumes_lost_whole_seconds", start);
 
     let client = store.client().await?.with_deadline(READY_TIMEOUT);
     check_until(&test, "volumes_lost", &ledger, &client, &restored).await?;

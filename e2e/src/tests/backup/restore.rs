@@ -110,7 +110,7 @@ pub async fn with_backups(test: &TestContext) -> Result<(Store, Load)> {
     );
     store.patch(&policy).await?;
     let (seconds, _) = take_backup(&store, "first").await?;
-    test.measurements.add("backup_seconds", seconds);
+    test.measure("backup_seconds", seconds);
     kubectl_wait_completed(test, "taskstorebackup/first").await?;
     Ok((store, load))
 }
@@ -148,14 +148,10 @@ async fn restore_and_check(
         restored.restored_to.0.as_millisecond() >= created_ms as i64,
         "{restored:?} ends before {held:?}, which was shipped"
     );
-    let seconds = start.elapsed().as_secs_f64();
-    let measurement = format!("{name}_restored_to_serving_seconds");
-    test.measurements.add(&measurement, seconds);
+    test.measure_since(&format!("{name}_restored_to_serving_seconds"), start);
     let store = Store::open(&test.cluster, &test.namespace, "store").await?;
     let found = store.ready(3, READY_TIMEOUT).await?;
-    let seconds = start.elapsed().as_secs_f64();
-    let measurement = format!("{name}_restored_to_whole_seconds");
-    test.measurements.add(&measurement, seconds);
+    test.measure_since(&format!("{name}_restored_to_whole_seconds"), start);
     let status = found.status.context("no status")?;
     let is = status.identity.context("no identity")?;
     ensure!(
@@ -187,8 +183,7 @@ pub async fn check_until(
     let end = restored.restored_to.0;
     let last = ledger.last_created().context("nothing was created")?;
     let seconds = last.duration_since(end).as_secs_f64().max(0.0);
-    test.measurements
-        .add(&format!("{name}_loses_seconds"), seconds);
+    test.measure(&format!("{name}_loses_seconds"), seconds);
     let checked = ledger.check_until(client, end).await;
     checked.context("after the restore")
 }

@@ -53,12 +53,11 @@ pub async fn under_load(test: TestContext) -> Result<()> {
             )
         })
         .await?;
-    let seconds = start.elapsed().as_secs_f64();
-    test.measurements.add("backup_accepted_seconds", seconds);
+    test.measure_since("backup_accepted_seconds", start);
     store.healed(3, READY_TIMEOUT).await?;
 
     let (seconds, made) = take_backup(&store, "by-hand").await?;
-    test.measurements.add("backup_by_hand_seconds", seconds);
+    test.measure("backup_by_hand_seconds", seconds);
     applied_again(&store, "by-hand", &made).await?;
     await_event(&store, "CompleteBackup", "by-hand").await?;
     member_dies(&store).await?;

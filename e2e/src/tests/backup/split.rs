@@ -57,11 +57,10 @@ pub async fn under_load(test: TestContext) -> Result<()> {
 
     wait(&test, &new, "--for=jsonpath={.status.phase}=Completed").await?;
     await_creates(&moving, &staying).await?;
-    test.measurements
-        .add("split_write_gap_ms", moving.take_gap_ms());
+    test.measure("split_write_gap_ms", moving.take_gap_ms());
     for load in staying {
         let gap = load.take_gap_ms();
-        test.measurements.add("split_staying_write_gap_ms", gap);
+        test.measure("split_staying_write_gap_ms", gap);
         ensure!(
             gap < GAP_MS_MAX,
             "a namespace that stays paused for {gap} ms"

@@ -76,8 +76,7 @@ async fn run(test: &TestContext, west: &TestContext) -> Result<()> {
         load.take_gap_ms();
         let restored = new.promote("Switchover").await?;
         load.await_creates(100).await?;
-        let gap = load.take_gap_ms();
-        test.measurements.add("switchover_write_gap_ms", gap);
+        test.measure("switchover_write_gap_ms", load.take_gap_ms());
         ensure!(restored.lossless, "{restored:?}");
         old.await_sealed().await?;
         old.delete().await?;

@@ -61,8 +61,7 @@ pub async fn full_on_one_member(test: TestContext) -> Result<()> {
     })
     .await;
     refused.context("creates were never rejected")?;
-    let seconds = start.elapsed().as_secs_f64();
-    test.measurements.add("full_disk_noticed_seconds", seconds);
+    test.measure_since("full_disk_noticed_seconds", start);
     for claimed in claimed {
         let id = claimed.task.context("a claim without its task")?.id;
         let complete = v1::CompleteRequest {
@@ -93,8 +92,7 @@ pub async fn full_on_one_member(test: TestContext) -> Result<()> {
     })
     .await;
     taken.context("creates are still rejected")?;
-    let seconds = start.elapsed().as_secs_f64();
-    test.measurements.add("free_disk_noticed_seconds", seconds);
+    test.measure_since("free_disk_noticed_seconds", start);
     let request = v1::QueueStatsRequest {
         namespace: NAMESPACE.to_owned(),
         queue: QUEUE.to_owned(),

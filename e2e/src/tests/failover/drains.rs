@@ -28,9 +28,8 @@ pub async fn all_nodes(test: TestContext) -> Result<()> {
         load.take_gap_ms();
         let seconds = drain(&test, node, &selector).await?;
         store.healed(3, READY_TIMEOUT).await?;
-        test.measurements.add("node_drain_seconds", seconds);
-        test.measurements
-            .add("node_drain_write_gap_ms", load.take_gap_ms());
+        test.measure("node_drain_seconds", seconds);
+        test.measure("node_drain_write_gap_ms", load.take_gap_ms());
     }
     always_quorate(&history)?;
     load.finish().await.map(drop)
@@ -57,8 +56,7 @@ async fn leader_leaves(test: &TestContext, store: &Store, load: &Load) -> Result
     test.cluster.kubectl(&["uncordon", &node]).await?;
     left?;
     load.await_creates(50).await?;
-    let gap = load.take_gap_ms();
-    test.measurements.add("cordoned_leader_write_gap_ms", gap);
+    test.measure("cordoned_leader_write_gap_ms", load.take_gap_ms());
     Ok(())
 }
 
@@ -125,7 +123,7 @@ async fn drained_in(
     always_quorate(&history)?;
     load.await_creates(50).await?;
     let measurement = format!("drains_in_{kind:?}_write_gap_ms").to_lowercase();
-    test.measurements.add(&measurement, load.take_gap_ms());
+    test.measure(&measurement, load.take_gap_ms());
     Ok(())
 }
 
@@ -174,15 +172,13 @@ pub async fn replaced(test: TestContext) -> Result<()> {
         store
             .until("another voter", READY_TIMEOUT, is_replaced)
             .await?;
-        let seconds = start.elapsed().as_secs_f64();
-        test.measurements.add("drain_to_new_voter_seconds", seconds);
+        test.measure_since("drain_to_new_voter_seconds", start);
         store.healed(3, READY_TIMEOUT).await.map(drop)
     };
     let gone = gone.await;
     test.cluster.kubectl(&["uncordon", node]).await?;
     gone?;
-    test.measurements
-        .add("drain_replaced_write_gap_ms", load.take_gap_ms());
+    test.measure("drain_replaced_write_gap_ms", load.take_gap_ms());
     load.finish().await.map(drop)
 }
 
@@ -241,8 +237,7 @@ async fn node_of_two(test: &TestContext) -> Result<()> {
     test.cluster.kubectl(&["uncordon", node]).await?;
     waited?;
     store.healed(5, READY_TIMEOUT).await?;
-    test.measurements
-        .add("two_voters_drain_write_gap_ms", load.take_gap_ms());
+    test.measure("two_voters_drain_write_gap_ms", load.take_gap_ms());
     load.finish().await.map(drop)
 }
 

@@ -32,11 +32,9 @@ pub async fn leader_fenced(test: TestContext) -> Result<()> {
     let found = store
         .until("another leader", READY_TIMEOUT, another)
         .await?;
-    let seconds = start.elapsed().as_secs_f64();
-    test.measurements.add("fence_seconds", seconds);
+    test.measure_since("fence_seconds", start);
     load.await_creates(50).await?;
-    test.measurements
-        .add("fence_leader_write_gap_ms", load.take_gap_ms());
+    test.measure("fence_leader_write_gap_ms", load.take_gap_ms());
     let voters = |cluster: TaskStoreCluster| {
         let known = cluster.status.and_then(|status| status.membership);
         known.map(|known| known.voters)

@@ -33,8 +33,7 @@ pub async fn leader_partitioned(test: TestContext) -> Result<()> {
     let another = another.await;
     local::heal(node).await?;
     let before = another?;
-    let gap = load.take_gap_ms();
-    test.measurements.add("leader_cut_off_write_gap_ms", gap);
+    test.measure("leader_cut_off_write_gap_ms", load.take_gap_ms());
     stays_out(&store, &load, &lost, &before).await?;
     load.finish().await.map(drop)
 }

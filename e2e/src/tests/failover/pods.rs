@@ -25,10 +25,8 @@ pub async fn pod_killed(test: TestContext) -> Result<()> {
     let start = Instant::now();
     store.kill(&pod).await?;
     let after = store.healed(3, READY_TIMEOUT).await?;
-    let seconds = start.elapsed().as_secs_f64();
-    test.measurements.add("pod_kill_to_healed_seconds", seconds);
-    let gap = load.take_gap_ms();
-    test.measurements.add("pod_kill_write_gap_ms", gap);
+    test.measure_since("pod_kill_to_healed_seconds", start);
+    test.measure("pod_kill_write_gap_ms", load.take_gap_ms());
     ensure!(
         identities(&after) == before,
         "members changed from {before:?} to {:?}",
@@ -46,12 +44,9 @@ pub async fn all_killed(test: TestContext) -> Result<()> {
     let killed = before.iter().map(|(_, pod, _)| store.kill(pod));
     try_join_all(killed).await?;
     load.await_creates(50).await?;
-    let gap = load.take_gap_ms();
-    test.measurements.add("all_pods_killed_write_gap_ms", gap);
+    test.measure("all_pods_killed_write_gap_ms", load.take_gap_ms());
     let after = store.healed(3, READY_TIMEOUT).await?;
-    let seconds = start.elapsed().as_secs_f64();
-    let measurement = "all_pods_killed_to_healed_seconds";
-    test.measurements.add(measurement, seconds);
+    test.measure_since("all_pods_killed_to_healed_seconds", start);
     ensure!(
         identities(&after) == before,
         "members changed from {before:?} to {:?}",
@@ -67,9 +62,7 @@ pub async fn leader_pod_deleted(test: TestContext) -> Result<()> {
     load.take_gap_ms();
     store.delete_pod(&leader).await?;
     store.healed(3, READY_TIMEOUT).await?;
-    let gap = load.take_gap_ms();
-    test.measurements
-        .add("leader_pod_deleted_write_gap_ms", gap);
+    test.measure("leader_pod_deleted_write_gap_ms", load.take_gap_ms());
     load.finish().await.map(drop)
 }
 
@@ -82,12 +75,9 @@ pub async fn leader_killed(test: TestContext) -> Result<()> {
     local::kill_pod(&leader.metadata.uid.context("a pod has a UID")?).await?;
     // The killed member may lead again, because its process is started again at once in the same pod.
     load.await_creates(50).await?;
-    let gap = load.take_gap_ms();
-    test.measurements.add("leader_kill_write_gap_ms", gap);
+    test.measure("leader_kill_write_gap_ms", load.take_gap_ms());
     store.healed(3, READY_TIMEOUT).await?;
-    let seconds = start.elapsed().as_secs_f64();
-    test.measurements
-        .add("leader_kill_to_healed_seconds", seconds);
+    test.measure_since("leader_kill_to_healed_seconds", start);
     load.finish().await.map(drop)
 }
 
@@ -99,9 +89,7 @@ pub async fn leader_killed_without_dns(test: TestContext) -> Result<()> {
     load.take_gap_ms();
     store.kill(&leader).await?;
     load.await_creates(50).await?;
-    let gap = load.take_gap_ms();
-    test.measurements
-        .add("leader_kill_without_dns_write_gap_ms", gap);
+    test.measure("leader_kill_without_dns_write_gap_ms", load.take_gap_ms());
     drop(silent);
     store.healed(3, READY_TIMEOUT).await?;
     load.finish().await.map(drop)

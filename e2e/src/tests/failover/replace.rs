@@ -36,8 +36,7 @@ pub async fn node_lost(test: TestContext) -> Result<()> {
     local::kill(node).await?;
     replaced(&test, &store, "node_lost", &lost).await?;
     load.await_creates(50).await?;
-    let gap = load.take_gap_ms();
-    test.measurements.add("node_lost_write_gap_ms", gap);
+    test.measure("node_lost_write_gap_ms", load.take_gap_ms());
     let old = store.pods_api().get(&lost.pod).await?;
     ensure!(
         old.metadata.deletion_timestamp.is_some(),
@@ -78,8 +77,7 @@ pub async fn volume_lost(test: TestContext) -> Result<()> {
     replaced(&test, &store, "volume_lost", &lost).await?;
     store.healed(3, READY_TIMEOUT).await?;
     load.await_creates(50).await?;
-    let gap = load.take_gap_ms();
-    test.measurements.add("volume_lost_write_gap_ms", gap);
+    test.measure("volume_lost_write_gap_ms", load.take_gap_ms());
     let old = store.pods_api().get_opt(&lost.pod).await?;
     ensure!(old.is_none(), "{} was recreated", lost.pod);
     retired(&store, &lost).await?;
@@ -196,8 +194,7 @@ pub async fn replaced(
         .until("the loss is noticed", READY_TIMEOUT, is_missed)
         .await?;
     let noticed = start.elapsed().as_secs_f64();
-    test.measurements
-        .add(&format!("{name}_noticed_seconds"), noticed);
+    test.measure(&format!("{name}_noticed_seconds"), noticed);
     let is_exchanged = |cluster: &TaskStoreCluster| {
         let voters = voters(cluster);
         voters.len() == 3 && !voters.contains(&lost.id)
@@ -212,7 +209,7 @@ pub async fn replaced(
         "replaced after only {seconds} s"
     );
     let measurement = format!("{name}_after_to_voter_seconds");
-    test.measurements.add(&measurement, seconds - AFTER_SECONDS);
+    test.measure(&measurement, seconds - AFTER_SECONDS);
     store.ready(3, READY_TIMEOUT).await?;
     for voter in voters(&exchanged) {
         let pod = store

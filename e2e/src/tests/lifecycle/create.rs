@@ -18,8 +18,7 @@ pub async fn create(test: TestContext) -> Result<()> {
     let start = Instant::now();
     test.apply(&small("store", 3)).await?;
     store.ready(3, READY_TIMEOUT).await?;
-    let seconds = start.elapsed().as_secs_f64();
-    test.measurements.add("apply_to_ready_seconds", seconds);
+    test.measure_since("apply_to_ready_seconds", start);
     let load = Load::start(&store, "load").await?;
     load.await_creates(300).await?;
     load.finish().await.map(drop)

@@ -21,8 +21,7 @@ pub async fn hibernate_and_wake(test: TestContext) -> Result<()> {
     store.patch(r#"{"hibernated": true}"#).await?;
     let gone = ["wait", "--for=delete", "pods", "--all", KUBECTL_TIMEOUT];
     test.kubectl(&gone).await?;
-    let seconds = start.elapsed().as_secs_f64();
-    test.measurements.add("hibernate_seconds", seconds);
+    test.measure_since("hibernate_seconds", start);
     store
         .until(
             "a condition reports the hibernation",
@@ -38,8 +37,7 @@ pub async fn hibernate_and_wake(test: TestContext) -> Result<()> {
     let start = Instant::now();
     store.patch(r#"{"hibernated": false}"#).await?;
     store.healed(3, READY_TIMEOUT).await?;
-    let seconds = start.elapsed().as_secs_f64();
-    test.measurements.add("wake_seconds", seconds);
+    test.measure_since("wake_seconds", start);
     ensure!(
         test.kubectl(&volumes).await? == kept,
         "the cluster woke up with other volumes"

@@ -28,8 +28,7 @@ pub async fn delete_and_create(test: TestContext) -> Result<()> {
 
     let start = Instant::now();
     deleted(&test, &store.name, kept.collect()).await?;
-    let seconds = start.elapsed().as_secs_f64();
-    test.measurements.add("delete_seconds", seconds);
+    test.measure_since("delete_seconds", start);
 
     let stranger = left_by_another(&test, &store.name).await?;
     test.apply(&small(&store.name, 3)).await?;
@@ -46,8 +45,7 @@ pub async fn delete_and_create(test: TestContext) -> Result<()> {
     let retired = format!("{}=true", label::RETIRED);
     test.kubectl(&["label", &stranger, &retired]).await?;
     let adopted = store.ready(3, READY_TIMEOUT).await?;
-    let seconds = start.elapsed().as_secs_f64();
-    test.measurements.add("adoption_to_ready_seconds", seconds);
+    test.measure_since("adoption_to_ready_seconds", start);
     ensure!(
         identity(adopted).as_ref() == Some(&before),
         "the new cluster is not the old one"

@@ -39,12 +39,9 @@ async fn roll_image(test: &TestContext, replicas: u32) -> Result<()> {
     let seen = roll(&store, replicas, &format!(r#"{{"image": "{image}"}}"#)).await?;
     let (gap, p999) = (load.take_gap_ms(), load.take_p999_ms());
     let measurement = format!("rolling_image_change_of_{replicas}");
-    test.measurements
-        .add(&format!("{measurement}_seconds"), seen.seconds);
-    test.measurements
-        .add(&format!("{measurement}_write_gap_ms"), gap);
-    test.measurements
-        .add(&format!("{measurement}_create_p999_ms"), p999);
+    test.measure(&format!("{measurement}_seconds"), seen.seconds);
+    test.measure(&format!("{measurement}_write_gap_ms"), gap);
+    test.measure(&format!("{measurement}_create_p999_ms"), p999);
     ensure!(
         placements(&store).await? == before,
         "pods or their nodes changed: {before:?} and now {:?}",
@@ -91,10 +88,8 @@ async fn recreates(
     load.take_gap_ms();
     let seen = rolled(store, 3, trigger).await?;
     let gap = load.take_gap_ms();
-    test.measurements
-        .add(&format!("{measurement}_of_3_seconds"), seen.seconds);
-    test.measurements
-        .add(&format!("{measurement}_of_3_write_gap_ms"), gap);
+    test.measure(&format!("{measurement}_of_3_seconds"), seen.seconds);
+    test.measure(&format!("{measurement}_of_3_write_gap_ms"), gap);
     let after = placements(store).await?;
     ensure!(
         before.keys().eq(after.keys())
@@ -132,8 +127,7 @@ pub async fn bad_image_then_fix(test: TestContext) -> Result<()> {
     let start = Instant::now();
     store.patch(r#"{"image": null}"#).await?;
     store.healed(3, READY_TIMEOUT).await?;
-    test.measurements
-        .add("bad_image_fixed_seconds", start.elapsed().as_secs_f64());
+    test.measure("bad_image_fixed_seconds", start.elapsed().as_secs_f64());
     for pod in store.pods().await? {
         ensure!(
             image_in(&pod) == Some(good.as_str()),
@@ -143,8 +137,7 @@ pub async fn bad_image_then_fix(test: TestContext) -> Result<()> {
     }
     let down = most_down(&history, 3);
     ensure!(down == 1, "{down} members were down at once");
-    test.measurements
-        .add("bad_image_then_fix_write_gap_ms", load.take_gap_ms());
+    test.measure("bad_image_then_fix_write_gap_ms", load.take_gap_ms());
     load.finish().await.map(drop)
 }
 

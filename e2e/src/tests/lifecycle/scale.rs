@@ -52,8 +52,7 @@ pub async fn out_and_in(test: TestContext) -> Result<()> {
             status.members
         );
         load.await_creates(50).await?;
-        let gap = load.take_gap_ms();
-        test.measurements.add(&format!("{name}_write_gap_ms"), gap);
+        test.measure(&format!("{name}_write_gap_ms"), load.take_gap_ms());
     }
     load.finish().await.map(drop)
 }
@@ -77,8 +76,7 @@ pub async fn all_sizes(test: TestContext) -> Result<()> {
         pods_left(&store, usize::try_from(replicas)?).await?;
         load.await_creates(50).await?;
     }
-    test.measurements
-        .add("all_sizes_write_gap_ms", load.take_gap_ms());
+    test.measure("all_sizes_write_gap_ms", load.take_gap_ms());
     load.finish().await.map(drop)
 }
 
@@ -130,14 +128,13 @@ async fn scale_and_drain(
             at > begun && operation(cluster).is_none()
         })
         .await?;
-    let seconds = start.elapsed().as_secs_f64();
-    test.measurements.add(&format!("{name}_seconds"), seconds);
+    test.measure_since(&format!("{name}_seconds"), start);
     // The drain may still need some retries of kubectl, and the end of a pod.
     let rejections = tokio::time::timeout(READY_TIMEOUT, drain)
         .await
         .context("the drain does not end by itself")???;
     let measurement = format!("{name}_evictions_refused");
-    test.measurements.add(&measurement, rejections as f64);
+    test.measure(&measurement, rejections as f64);
     let (granted, _) = history
         .pods
         .first("the pod is evicted", READY_TIMEOUT, |_, pod| {

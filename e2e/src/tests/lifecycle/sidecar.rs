@@ -32,8 +32,7 @@ pub async fn app_crashes_and_changes(test: TestContext) -> Result<()> {
     test.apply(&sidecar_cluster(&store.name, &product.node.reference).to_string())
         .await?;
     store.healed(3, READY_TIMEOUT).await?;
-    let seconds = start.elapsed().as_secs_f64();
-    test.measurements.add("sidecar_ready_seconds", seconds);
+    test.measure_since("sidecar_ready_seconds", start);
     let client = store.client().await?;
     let started = started_count(&client).await?;
     ensure!(
@@ -57,9 +56,7 @@ pub async fn app_crashes_and_changes(test: TestContext) -> Result<()> {
         .patch(&json!({ "template": template }).to_string())
         .await?;
     store.healed(3, READY_TIMEOUT).await?;
-    let seconds = start.elapsed().as_secs_f64();
-    test.measurements
-        .add("sidecar_app_image_change_seconds", seconds);
+    test.measure_since("sidecar_app_image_change_seconds", start);
     check_untouched(&store, &members, &voters, "the app's image changed").await?;
     for pod in store.pods().await? {
         let spec = pod.spec.as_ref().context("a pod has a spec")?;
@@ -70,18 +67,17 @@ pub async fn app_crashes_and_changes(test: TestContext) -> Result<()> {
             pod.metadata.name
         );
     }
-    let gap = load.take_gap_ms();
-    test.measurements
-        .add("sidecar_app_trouble_write_gap_ms", gap);
+    test.measure("sidecar_app_trouble_write_gap_ms", load.take_gap_ms());
 
     load.await_creates(50).await?;
     load.take_gap_ms();
     let leader = store.leader().await?;
     store.delete_pod(&leader).await?;
     store.healed(3, READY_TIMEOUT).await?;
-    let gap = load.take_gap_ms();
-    test.measurements
-        .add("sidecar_leader_pod_deleted_write_gap_ms", gap);
+    test.measure(
+        "sidecar_leader_pod_deleted_write_gap_ms",
+        load.take_gap_ms(),
+    );
     ensure!(
         membership(&store).await?.voters == voters.voters,
         "the voters changed from {:?}",

@@ -30,7 +30,7 @@ pub async fn operator_killed(test: TestContext) -> Result<()> {
         store::kill_operator(&test.cluster, &store.kube).await?;
         let before = identity(&store.get().await?).cloned();
         let ready = store.ready(3, READY_TIMEOUT).await?;
-        test.measurements.add(
+        test.measure(
             &format!("operator_killed_when_{name}_ready_seconds"),
             start.elapsed().as_secs_f64(),
         );

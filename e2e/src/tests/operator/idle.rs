@@ -74,10 +74,8 @@ pub async fn api_load(test: TestContext) -> Result<()> {
         "in {minutes} minutes the operator asked {} times for Secrets",
         secret_checks.len()
     );
-    test.measurements
-        .add("lease_requests_a_minute", leases.len() as f64 / minutes);
-    test.measurements
-        .add("other_requests_a_minute", others.len() as f64 / minutes);
+    test.measure("lease_requests_a_minute", leases.len() as f64 / minutes);
+    test.measure("other_requests_a_minute", others.len() as f64 / minutes);
     let unexpected: Vec<String> = others.iter().map(Request::to_string).collect();
     ensure!(
         unexpected.is_empty(),
@@ -121,8 +119,7 @@ async fn check_no_writes_after_failover(
     let begun = Instant::now();
     pods.delete(active.pod(), &DeleteParams::default()).await?;
     active_operator(kube, Some(&active)).await?;
-    let seconds = begun.elapsed().as_secs_f64();
-    test.measurements.add("operator_hand_over_seconds", seconds);
+    test.measure_since("operator_hand_over_seconds", begun);
     tokio::time::sleep(FAILOVER_OBSERVATION).await;
     let audited = audit.of_namespace(install::NAMESPACE)?;
     let of_stores = |request: &&Request| !["leases", "events"].contains(&request.resource());

@@ -37,8 +37,7 @@ pub async fn commands(test: TestContext) -> Result<()> {
     load.take_gap_ms();
     plugin.switchover_to(&store, &to).await?;
     load.await_creates(50).await?;
-    let gap = load.take_gap_ms();
-    test.measurements.add("switchover_write_gap_ms", gap);
+    test.measure("switchover_write_gap_ms", load.take_gap_ms());
 
     // For a paused cluster the plan only names the pause. For the same cluster without the pause it shows what
     // the operator then does.

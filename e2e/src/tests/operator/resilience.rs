@@ -123,8 +123,7 @@ async fn scaled_by_two(test: &TestContext) -> Result<()> {
             i32::try_from(voters)? == replicas,
             "{voters} voters for {replicas} replicas"
         );
-        let gap = load.take_gap_ms();
-        test.measurements.add("two_operators_write_gap_ms", gap);
+        test.measure("two_operators_write_gap_ms", load.take_gap_ms());
         load.await_creates(50).await?;
     }
     always_quorate(&history)?;
@@ -143,8 +142,7 @@ pub async fn upgraded_and_removed(test: TestContext) -> Result<()> {
     load.await_creates(50).await?;
     let after = containers(&store).await?;
     ensure!(after == before, "{before:?} became {after:?}");
-    let gap = load.take_gap_ms();
-    test.measurements.add("operator_upgrade_write_gap_ms", gap);
+    test.measure("operator_upgrade_write_gap_ms", load.take_gap_ms());
 
     let alone = async {
         load.await_creates(50).await?;

@@ -40,8 +40,7 @@ pub async fn rebound_volumes(test: TestContext) -> Result<()> {
     let cluster = small(&store.name, 3) + &format!("  recovery: {{ fromClaims: [{names}] }}\n");
     test.apply(&cluster).await?;
     store.ready(3, READY_TIMEOUT).await?;
-    let seconds = start.elapsed().as_secs_f64();
-    test.measurements.add("claims_to_ready_seconds", seconds);
+    test.measure_since("claims_to_ready_seconds", start);
     ledger
         .check(&store.client().await?)
         .await

@@ -37,9 +37,7 @@ pub async fn recovered(test: TestContext) -> Result<()> {
         local::kill(node).await?;
     }
     let offer = await_recovery_offer(&store).await?;
-    let seconds = start.elapsed().as_secs_f64();
-    test.measurements
-        .add("majority_lost_offer_seconds", seconds);
+    test.measure_since("majority_lost_offer_seconds", start);
     check_offer(&store, &offer, &survivor, &lost).await?;
 
     let nonce = offer.nonce.context("an offer has a nonce")?;
@@ -47,13 +45,9 @@ pub async fn recovered(test: TestContext) -> Result<()> {
     acknowledge(&store, &nonce).await?;
     accept(&store, &lost).await?;
     create(&client, "after").await?;
-    let seconds = start.elapsed().as_secs_f64();
-    test.measurements
-        .add("majority_lost_writable_seconds", seconds);
+    test.measure_since("majority_lost_writable_seconds", start);
     store.ready(3, READY_TIMEOUT).await?;
-    let seconds = start.elapsed().as_secs_f64();
-    test.measurements
-        .add("majority_lost_whole_seconds", seconds);
+    test.measure_since("majority_lost_whole_seconds", start);
 
     ledger.check(&client).await.context("after the recovery")?;
     check_held(&client, &held).await?;

@@ -43,9 +43,7 @@ pub async fn two_of_five(test: TestContext) -> Result<()> {
     store.patch(&word).await?;
     let client = store.client().await?.with_deadline(READY_TIMEOUT);
     create(&client, "after").await?;
-    let seconds = start.elapsed().as_secs_f64();
-    test.measurements
-        .add("two_survive_writable_seconds", seconds);
+    test.measure_since("two_survive_writable_seconds", start);
     ledger.check(&client).await.context("after the recovery")?;
     store.ready(5, READY_TIMEOUT).await?;
     check_retired(&store, &[behind]).await

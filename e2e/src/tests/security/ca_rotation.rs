@@ -60,9 +60,8 @@ async fn replaced(test: &TestContext) -> Result<()> {
     }
     let took = begun.elapsed();
     let gap = load.take_gap_ms();
-    test.measurements
-        .add("ca_replaced_seconds", took.as_secs_f64());
-    test.measurements.add("ca_replaced_write_gap_ms", gap);
+    test.measure("ca_replaced_seconds", took.as_secs_f64());
+    test.measure("ca_replaced_write_gap_ms", gap);
 
     let last = store.ca_pem().await?;
     ensure!(

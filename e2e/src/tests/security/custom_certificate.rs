@@ -55,16 +55,14 @@ pub async fn under_load(test: TestContext) -> Result<()> {
     apply(&test, SECRET, &first).await?;
     await_certificate(&store, &first).await?;
     store.healed(3, READY_TIMEOUT).await?;
-    let gap = load.take_gap_ms();
-    test.measurements.add("own_certificate_write_gap_ms", gap);
+    test.measure("own_certificate_write_gap_ms", load.take_gap_ms());
 
     let before = containers(&store).await?;
     let begun = Instant::now();
     apply(&test, SECRET, &second).await?;
     await_certificate(&store, &second).await?;
     let took = begun.elapsed().as_secs_f64();
-    test.measurements
-        .add("own_certificate_renewed_seconds", took);
+    test.measure("own_certificate_renewed_seconds", took);
     let after = containers(&store).await?;
     ensure!(after == before, "{before:?} became {after:?}");
 

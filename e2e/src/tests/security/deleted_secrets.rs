@@ -31,8 +31,7 @@ pub async fn recreated(test: TestContext) -> Result<()> {
         );
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    let seconds = start.elapsed().as_secs_f64();
-    test.measurements.add("deleted_to_back_seconds", seconds);
+    test.measure_since("deleted_to_back_seconds", start);
     load.await_creates(100).await?;
 
     // The next operator has never seen the key.

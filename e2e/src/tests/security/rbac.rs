@@ -91,8 +91,7 @@ pub async fn service_accounts(test: TestContext) -> Result<()> {
     let response = timeout(READY_TIMEOUT, waiting).await??;
     let rejection = response.err().context("mailer may still work")?;
     ensure!(rejection.reason() == "NOT_ALLOWED", "{rejection}");
-    let seconds = start.elapsed().as_secs_f64();
-    test.measurements.add("access_taken_away_seconds", seconds);
+    test.measure_since("access_taken_away_seconds", start);
 
     store.patch(r#"{"access": null}"#).await?;
     let stranger = store.client().await?;

@@ -66,9 +66,7 @@ pub async fn rotation(test: TestContext) -> Result<()> {
     let web = store.client().await?.with_token_file(web);
     let accepted = async {
         await_claim_result(&web, None).await?;
-        let seconds = start.elapsed().as_secs_f64();
-        test.measurements
-            .add("new_token_key_known_seconds", seconds);
+        test.measure_since("new_token_key_known_seconds", start);
         Ok(())
     };
     let ended = on_call
