@@ -16,7 +16,7 @@ use crate::net::connection::ConnectionState;
 use limits::{CALL_MS_MAX, WAIT_MS_MAX};
 
 /// A backstop for a body that never ends or a stuck service.
-pub const REQUEST_TIMEOUT: Duration = Duration::from_millis(WAIT_MS_MAX + 2 * CALL_MS_MAX);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(WAIT_MS_MAX + 2 * CALL_MS_MAX);
 
 pub struct ClientPort {
     pub dispatcher: Dispatcher,
@@ -24,6 +24,21 @@ pub struct ClientPort {
     pub origin_check: OriginCheck,
     pub requests: RequestBudget,
     pub responses: ResponseBudget,
+    /// The timeout of a call on a stream. Only tests change it.
+    pub call_timeout: Duration,
+}
+
+impl ClientPort {
+    pub fn new(dispatcher: Dispatcher, incarnation: u16, origin_check: OriginCheck) -> ClientPort {
+        ClientPort {
+            dispatcher,
+            incarnation,
+            origin_check,
+            requests: Default::default(),
+            responses: Default::default(),
+            call_timeout: REQUEST_TIMEOUT,
+        }
+    }
 }
 
 pub fn credentials(token: Option<Token>, connection: &ConnectionState) -> Credentials {

@@ -28,14 +28,7 @@ use service::gate::RequestClass;
 
 /// Returns the service of the client port. `incarnation` is this member's.
 pub fn router(dispatcher: Dispatcher, incarnation: u16, origin_check: OriginCheck) -> axum::Router {
-    let port = Arc::new(ClientPort {
-        dispatcher,
-        incarnation,
-        origin_check,
-        requests: Default::default(),
-        responses: Default::default(),
-    });
-    axum::Router::new().fallback(move |request: Request| port.clone().serve(request))
+    ClientPort::new(dispatcher, incarnation, origin_check).into_router()
 }
 
 enum Target {
@@ -45,6 +38,11 @@ enum Target {
 }
 
 impl ClientPort {
+    pub fn into_router(self) -> axum::Router {
+        let port = Arc::new(self);
+        axum::Router::new().fallback(move |request: Request| port.clone().serve(request))
+    }
+
     /// Every response, including an error, carries the incarnation if the member may tell it.
     async fn serve(self: Arc<Self>, request: Request) -> Response {
         let is_head = *request.method() == Method::HEAD;

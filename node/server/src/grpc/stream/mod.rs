@@ -38,7 +38,7 @@ use crate::handlers::operations::Operation;
 use crate::net::body::RequestPermit;
 use crate::net::connection::ConnectionState;
 use crate::net::http2::streaming_response;
-use crate::port::{self, ClientPort, REQUEST_TIMEOUT};
+use crate::port::{self, ClientPort};
 use limits::{STREAM_CALLS_MAX, STREAM_REQUEST_BYTES_MAX, STREAMS_MAX};
 use service::gate::RequestClass;
 
@@ -123,7 +123,7 @@ impl<'a> Session<'a> {
     async fn run(mut self) -> Result<(), h2::Error> {
         let mut stopped = pin!(self.connection.stop.cancelled().fuse());
         // One timer serves all calls. It fires no later than the timeout of the oldest.
-        let mut timeout = pin!(sleep(REQUEST_TIMEOUT));
+        let mut timeout = pin!(sleep(self.port.call_timeout));
         let [mut stops, mut timer]: [Branch; 2] = Default::default();
         poll_fn(|cx| {
             let is_stopped = stops.poll(cx, |cx| stopped.as_mut().poll(cx)).is_ready();
@@ -240,7 +240,7 @@ impl<'a> Session<'a> {
         };
         Ok(Call {
             number: call.number,
-            times_out_at: started + REQUEST_TIMEOUT,
+            times_out_at: started + port.call_timeout,
             is_read: operation.is_read,
             response,
             slot,
@@ -268,7 +268,9 @@ impl<'a> Session<'a> {
         for number in self.calls.remove_expired(now) {
             self.reject(number, port::timed_out());
         }
-        self.calls.next_timeout().unwrap_or(now + REQUEST_TIMEOUT)
+        self.calls
+            .next_timeout()
+            .unwrap_or(now + self.port.call_timeout)
     }
 
     fn respond(&mut self, call: Call, result: ApiResult<Vec<u8>>) {

@@ -58,19 +58,38 @@ impl FakeBackend for Slow {
     }
 }
 
-fn slow_router() -> (Arc<Slow>, axum::Router) {
+fn slow_port() -> (Arc<Slow>, ClientPort) {
     let slow = Arc::new(Slow {
         running: watch::Sender::new(0),
         finished: AtomicUsize::new(0),
         finish: Semaphore::new(0),
     });
     let dispatcher = Dispatcher::new(slow.clone(), Arc::default());
-    (slow, crate::router(dispatcher, 1, OriginCheck::Https))
+    (slow, ClientPort::new(dispatcher, 1, OriginCheck::Https))
 }
 
 fn open_request() -> http::request::Builder {
     http::Request::post(format!("https://store{}", frames::PATH))
         .header(CONTENT_TYPE, crate::grpc::MEDIA_TYPE)
+}
+
+fn encode(numbers: impl IntoIterator<Item = u64>, method: &str) -> Bytes {
+    let create = v1::CreateRequest {
+        namespace: "n".into(),
+        queue: "q".into(),
+        task: Some(v1::NewTask::default()),
+    };
+    let mut out = BytesMut::new();
+    for number in numbers {
+        let call = CallRequest {
+            number,
+            method: method.into(),
+            request: create.encode_to_vec().into(),
+            ..Default::default()
+        };
+        frames::put(&call, &mut out);
+    }
+    out.freeze()
 }
 
 struct Stream {
@@ -83,8 +102,12 @@ struct Stream {
 
 impl Stream {
     async fn open() -> Stream {
-        let (slow, router) = slow_router();
-        let mut client = Client::connect(router).await;
+        let (slow, port) = slow_port();
+        Stream::open_on(slow, port).await
+    }
+
+    async fn open_on(slow: Arc<Slow>, port: ClientPort) -> Stream {
+        let mut client = Client::connect(port.into_router()).await;
         let (response, calls) = client.send(open_request().body(()).unwrap()).await;
         let responses = response.await.unwrap().into_body();
         let frames = Frames::new(1 << 10);
@@ -98,22 +121,9 @@ impl Stream {
     }
 
     fn send(&mut self, numbers: impl IntoIterator<Item = u64>, method: &str) {
-        let create = v1::CreateRequest {
-            namespace: "n".into(),
-            queue: "q".into(),
-            task: Some(v1::NewTask::default()),
-        };
-        let mut out = BytesMut::new();
-        for number in numbers {
-            let call = CallRequest {
-                number,
-                method: method.into(),
-                request: create.encode_to_vec().into(),
-                ..Default::default()
-            };
-            frames::put(&call, &mut out);
-        }
-        self.calls.send_data(out.freeze(), false).unwrap();
+        self.calls
+            .send_data(encode(numbers, method), false)
+            .unwrap();
     }
 
     async fn until_running(&self, calls: usize) {
@@ -244,16 +254,44 @@ async fn a_client_can_cancel_a_call_while_it_receives_a_large_response() {
 #[tokio::test]
 async fn over_http1_the_client_is_told_to_use_unary_calls() {
     let request = open_request().body(Body::empty()).unwrap();
-    let response = slow_router().1.oneshot(request).await.unwrap();
+    let response = slow_port().1.into_router().oneshot(request).await.unwrap();
     let status = Status::from_header_map(response.headers()).unwrap();
     assert_eq!(status.code(), tonic::Code::Unimplemented);
+}
+
+#[tokio::test]
+async fn a_call_that_times_out_is_dropped_and_its_outcome_is_unknown() {
+    let (slow, mut port) = slow_port();
+    port.call_timeout = Duration::from_millis(10);
+    let mut stream = Stream::open_on(slow, port).await;
+    for number in [1, 2] {
+        stream.send([number], CREATE);
+        stream.expect(number, "OUTCOME_UNKNOWN").await;
+        assert_eq!(*stream.slow.running.borrow(), 0);
+    }
+}
+
+#[tokio::test]
+async fn a_request_that_arrives_in_parts_is_charged_once() {
+    let (slow, port) = slow_port();
+    let (budget, mut call) = (port.requests.clone(), encode([1], CREATE));
+    let (available, last_byte) = (call.len(), call.split_off(call.len() - 1));
+    let _others = budget.hold(limits::REQUESTS_BYTES_MAX - available).unwrap();
+    let mut stream = Stream::open_on(slow, port).await;
+    stream.calls.send_data(call, false).unwrap();
+    while budget.hold(available).is_ok() {
+        tokio::task::yield_now().await;
+    }
+    stream.calls.send_data(last_byte, false).unwrap();
+    stream.slow.finish.add_permits(1);
+    stream.expect(1, "DISK_HIGH_WATER").await;
 }
 
 #[test]
 fn only_calls_that_have_timed_out_expire() {
     let (connection, now) = (Arc::<ConnectionState>::default(), Instant::now());
     let mut calls = InFlight::default();
-    for (number, times_out_at) in [(1, now + REQUEST_TIMEOUT), (2, now)] {
+    for (number, times_out_at) in [(1, now + Duration::from_secs(1)), (2, now)] {
         calls.insert(Call {
             number,
             times_out_at,
@@ -265,5 +303,5 @@ fn only_calls_that_have_timed_out_expire() {
     }
     assert_eq!(calls.remove_expired(now), [2]);
     assert!(calls.contains(1) && !calls.contains(2));
-    assert_eq!(calls.next_timeout(), Some(now + REQUEST_TIMEOUT));
+    assert_eq!(calls.next_timeout(), Some(now + Duration::from_secs(1)));
 }

@@ -19,14 +19,11 @@ pub struct Client {
 
 impl Client {
     pub async fn connect(router: axum::Router) -> Client {
-        Client::with_keep_alive(router, KeepAlive::DEFAULT).await
-    }
-
-    pub async fn with_keep_alive(router: axum::Router, keep_alive: KeepAlive) -> Client {
         let (near, far) = tokio::io::duplex(1 << 20);
         let state = Arc::<ConnectionState>::default();
         let (stream, shared) = (Coalescing::new(far, Bytes::new()), state.clone());
-        let server = tokio::spawn(async move { serve(stream, router, &shared, keep_alive).await });
+        let server =
+            tokio::spawn(async move { serve(stream, router, &shared, KeepAlive::DEFAULT).await });
         let (requests, connection) = h2::client::handshake(near).await.unwrap();
         tokio::spawn(connection);
         Client {

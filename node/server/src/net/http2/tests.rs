@@ -10,8 +10,9 @@ use futures::stream;
 use http::{HeaderMap, Request};
 use http_body::Frame;
 use http_body_util::StreamBody;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::sync::{Notify, mpsc};
+use tokio::task::JoinHandle;
 
 use super::testing::{Client, read_to_end};
 use super::*;
@@ -148,24 +149,56 @@ async fn shutdown_waits_for_the_requests_in_flight() {
     client.server.await.unwrap().unwrap();
 }
 
-const IMPATIENT: KeepAlive = KeepAlive {
-    interval: Duration::from_millis(1),
-    timeout: Duration::from_millis(50),
-};
-
+/// Some proxies send an empty frame after each body.
 #[tokio::test]
-async fn a_client_that_ignores_pings_is_disconnected() {
+async fn empty_data_frames_do_not_close_the_connection() {
+    let mut client = Client::connect(route(post(|_: Bytes| async {}))).await;
+    for _ in 0..300 {
+        let (response, mut body) = client.send(request("POST")).await;
+        for (data, is_last) in [("data", false), ("", false), ("", true)] {
+            body.send_data(data.into(), is_last).unwrap();
+        }
+        assert!(response.await.unwrap().status().is_success());
+    }
+}
+
+/// Returns the socket of a client that is pinged as soon as it is silent, and the server's task.
+async fn pinged(timeout: Duration) -> (DuplexStream, JoinHandle<Result<(), h2::Error>>) {
     let (mut client, server) = tokio::io::duplex(1 << 10);
     client.write_all(HTTP2_PREFACE).await.unwrap();
     let (stream, state) = (Coalescing::new(server, Bytes::new()), Arc::default());
-    let ended = serve(stream, axum::Router::new(), &state, IMPATIENT).await;
-    assert_eq!(ended.unwrap_err().reason(), Some(Reason::CANCEL));
+    let interval = Duration::from_millis(1);
+    let keep_alive = KeepAlive { interval, timeout };
+    let server = async move { serve(stream, axum::Router::new(), &state, keep_alive).await };
+    (client, tokio::spawn(server))
 }
 
 #[tokio::test]
+async fn a_client_that_ignores_pings_is_disconnected() {
+    let (_client, server) = pinged(Duration::from_millis(1)).await;
+    let ended = server.await.unwrap();
+    assert_eq!(ended.unwrap_err().reason(), Some(Reason::CANCEL));
+}
+
+/// The server sends the next ping only after it has accepted the response to the previous one.
+#[tokio::test]
 async fn an_idle_client_that_responds_to_pings_stays_connected() {
-    let mut client = Client::with_keep_alive(route(get(|| async {})), IMPATIENT).await;
-    tokio::time::sleep(3 * IMPATIENT.timeout).await;
-    let (response, _open) = client.send(request("GET")).await;
-    assert!(response.await.unwrap().status().is_success());
+    const PING: u8 = 6;
+    const ACK: u8 = 1;
+    let (mut client, server) = pinged(Duration::from_secs(3_600)).await;
+    let mut pings = 0;
+    while pings < 3 {
+        let mut head = [0; 9];
+        client.read_exact(&mut head).await.unwrap();
+        let [_, _, length, kind, flags, ..] = &mut head;
+        let mut payload = vec![0; usize::from(*length)];
+        client.read_exact(&mut payload).await.unwrap();
+        if *kind == PING {
+            *flags = ACK;
+            let pong = [&head[..], &payload].concat();
+            client.write_all(&pong).await.unwrap();
+            pings += 1;
+        }
+    }
+    assert!(!server.is_finished());
 }
