@@ -61,7 +61,7 @@ const CALM: Timings = Timings {
 };
 
 /// The layer above Raft on each member.
-pub trait Above: Send + Sync + Sized + 'static {
+pub trait Application: Send + Sync + Sized + 'static {
     fn start(
         consensus: Consensus,
         store: Arc<SharedState>,
@@ -73,7 +73,7 @@ pub trait Above: Send + Sync + Sized + 'static {
     fn respond(&self, request: Bytes, deadline: Instant) -> impl Future<Output = Bytes> + Send;
 }
 
-impl Above for () {
+impl Application for () {
     fn start(_: Consensus, _: Arc<SharedState>, _: Arc<Peers>, _: watch::Receiver<MemberReport>) {}
 
     async fn respond(&self, request: Bytes, _deadline: Instant) -> Bytes {
@@ -106,7 +106,7 @@ pub struct Member<S> {
     pub store: Arc<SharedState>,
     pub peers: Arc<Peers>,
     pub consensus: Consensus,
-    pub above: Arc<S>,
+    pub application: Arc<S>,
     /// The member's report about itself.
     pub own: watch::Sender<MemberReport>,
     pub log: LogStore,
@@ -116,13 +116,13 @@ pub struct Member<S> {
 
 struct FromPeers<S>(Arc<S>);
 
-impl<S: Above> Forwarded for FromPeers<S> {
+impl<S: Application> Forwarded for FromPeers<S> {
     async fn handle(&self, _from: u64, request: Bytes, deadline: Instant) -> Bytes {
         self.0.respond(request, deadline).await
     }
 }
 
-impl<S: Above> ClusterOf<S> {
+impl<S: Application> ClusterOf<S> {
     pub fn new(timings: Timings) -> ClusterOf<S> {
         ClusterOf {
             timings,
@@ -267,7 +267,7 @@ impl<S: Above> ClusterOf<S> {
             ready: true,
             ..MemberReport::default()
         });
-        let above = Arc::new(S::start(
+        let application = Arc::new(S::start(
             consensus.clone(),
             Arc::clone(&store),
             Arc::clone(&peers),
@@ -282,7 +282,7 @@ impl<S: Above> ClusterOf<S> {
         let server = PeerServer {
             peers: Arc::clone(&peers),
             raft: Arc::new(handler),
-            forwarded: Arc::new(FromPeers(Arc::clone(&above))),
+            forwarded: Arc::new(FromPeers(Arc::clone(&application))),
         };
         let stop = CancellationToken::new();
         let listener = match volume.address.take() {
@@ -297,7 +297,7 @@ impl<S: Above> ClusterOf<S> {
                 store,
                 peers,
                 consensus,
-                above,
+                application,
                 own,
                 log,
                 stop,

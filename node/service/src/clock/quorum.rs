@@ -90,7 +90,7 @@ mod tests {
         let member = cluster.member(cluster.serving_leader().await);
         let all = loop {
             // On a busy machine, a single query can time out.
-            let clocks = query_voters(&member.above.leader.clock, &member.peers).await;
+            let clocks = query_voters(&member.application.leader.clock, &member.peers).await;
             if let Some(all) = clocks.into_iter().collect::<Option<Vec<_>>>() {
                 break all;
             }

@@ -28,9 +28,9 @@ async fn waiting() -> (Cluster, [JoinHandle<CallResult>; 2]) {
     let cluster = Cluster::start(1).await;
     cluster.serving_leader().await;
     let raise = Request::Write(Command::SetLevel(Level::LATEST));
-    cluster.ask(1, raise).await.unwrap();
+    cluster.call(1, raise).await.unwrap();
     let polls = [claim("early", A_WHILE_MS), watch()];
-    let polls = polls.map(|poll| cluster.asking(1, poll, Origin::Client));
+    let polls = polls.map(|poll| cluster.spawn_call(1, poll, Origin::Client));
     cluster.parked(1, 2).await;
     (cluster, polls)
 }
@@ -46,39 +46,39 @@ fn assert_not_ready(result: CallResult, expected: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_shutdown_ends_waiting_claims_at_once_and_other_long_polls_when_the_port_closes() {
     let (cluster, [early, watching]) = waiting().await;
-    let gate = cluster.member(1).above.gate();
+    let gate = cluster.member(1).application.gate();
     gate.stop();
     assert_not_ready(early.await.unwrap(), "stopping");
     cluster.parked(1, 1).await;
-    let late = cluster.asking(1, claim("late", A_WHILE_MS), Origin::Client);
+    let late = cluster.spawn_call(1, claim("late", A_WHILE_MS), Origin::Client);
     cluster.parked(1, 2).await;
     assert!(!watching.is_finished());
 
     gate.close();
     assert_not_ready(late.await.unwrap(), "stopping");
     assert_not_ready(watching.await.unwrap(), "stopping");
-    assert_not_ready(cluster.ask(1, claim("c", A_WHILE_MS)).await, "stopping");
-    assert!(tasks(cluster.ask(1, claim("c", 0)).await).is_empty());
-    cluster.ask(1, create("a")).await.unwrap();
+    assert_not_ready(cluster.call(1, claim("c", A_WHILE_MS)).await, "stopping");
+    assert!(tasks(cluster.call(1, claim("c", 0)).await).is_empty());
+    cluster.call(1, create("a")).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fence_rejects_new_and_waiting_requests_until_it_is_lifted() {
     let (cluster, polls) = waiting().await;
-    let gate = cluster.member(1).above.gate();
+    let gate = cluster.member(1).application.gate();
     gate.set_fenced(true);
     for poll in polls {
         assert_not_ready(poll.await.unwrap(), "fenced");
     }
-    assert_not_ready(cluster.ask(1, create("a")).await, "fenced");
+    assert_not_ready(cluster.call(1, create("a")).await, "fenced");
     gate.set_fenced(false);
-    cluster.ask(1, create("a")).await.unwrap();
+    cluster.call(1, create("a")).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_watch_ends_when_the_clearance_expires() {
     let (cluster, [_claiming, watching]) = waiting().await;
-    let service = &cluster.member(1).above;
+    let service = &cluster.member(1).application;
     // Three seconds remain.
     let asked_at = Instant::now() - Duration::from_secs(12);
     service.gate().clearance().grant(asked_at);
@@ -89,5 +89,5 @@ async fn a_watch_ends_when_the_clearance_expires() {
         .unwrap();
     assert_not_ready(watching.await.unwrap(), "check the bucket");
     assert!(service.gate().awaits_check());
-    assert_not_ready(cluster.ask(1, watch()).await, "check the bucket");
+    assert_not_ready(cluster.call(1, watch()).await, "check the bucket");
 }

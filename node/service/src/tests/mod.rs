@@ -26,7 +26,7 @@ use limits::{
     RESPONSE_BYTES_MAX, WAITERS_MAX,
 };
 use raft::consensus::Consensus;
-use raft::testing::cluster::{Above, ClusterOf, id};
+use raft::testing::cluster::{Application, ClusterOf, id};
 use raft::transport::peers::Peers;
 use raft::transport::wire::MemberReport;
 use state::commands::{
@@ -46,7 +46,7 @@ type CallResult = Result<Response, Error>;
 const SOON: Duration = Duration::from_secs(60);
 const A_WHILE_MS: u64 = 50_000;
 
-impl Above for Service {
+impl Application for Service {
     fn start(
         consensus: Consensus,
         store: Arc<SharedState>,
@@ -124,8 +124,8 @@ fn tasks(outcome: CallResult) -> Vec<Claimed<TaskView>> {
 
 /// Test helpers for a cluster of services.
 pub trait Serving {
-    async fn ask(&self, n: u64, request: Request) -> CallResult;
-    fn asking(&self, n: u64, request: Request, origin: Origin) -> JoinHandle<CallResult>;
+    async fn call(&self, n: u64, request: Request) -> CallResult;
+    fn spawn_call(&self, n: u64, request: Request, origin: Origin) -> JoinHandle<CallResult>;
     fn follower(&self, leader: u64) -> u64;
     /// Returns a leader that serves requests.
     async fn serving_leader(&self) -> u64;
@@ -140,14 +140,14 @@ pub trait Serving {
 }
 
 impl Serving for Cluster {
-    async fn ask(&self, n: u64, request: Request) -> CallResult {
-        let service = &self.member(n).above;
+    async fn call(&self, n: u64, request: Request) -> CallResult {
+        let service = &self.member(n).application;
         let deadline = Instant::now() + SOON;
         service.serve(request, Origin::Client, deadline).await
     }
 
-    fn asking(&self, n: u64, request: Request, origin: Origin) -> JoinHandle<CallResult> {
-        let service = self.member(n).above.clone();
+    fn spawn_call(&self, n: u64, request: Request, origin: Origin) -> JoinHandle<CallResult> {
+        let service = self.member(n).application.clone();
         tokio::spawn(async move { service.serve(request, origin, Instant::now() + SOON).await })
     }
 
@@ -157,7 +157,7 @@ impl Serving for Cluster {
 
     async fn serving_leader(&self) -> u64 {
         let leader = self.leader().await;
-        self.ask(leader, claim("nobody", 0)).await.unwrap();
+        self.call(leader, claim("nobody", 0)).await.unwrap();
         leader
     }
 
@@ -189,13 +189,13 @@ impl Serving for Cluster {
     }
 
     async fn raise_level(&self, leader: u64) {
-        let raised = self.ask(leader, Request::Write(Command::SetLevel(Level(2))));
+        let raised = self.call(leader, Request::Write(Command::SetLevel(Level(2))));
         raised.await.unwrap();
     }
 
     async fn parked(&self, n: u64, count: u64) {
         let parked = async {
-            while self.member(n).above.waiters() != count {
+            while self.member(n).application.waiters() != count {
                 tokio::task::yield_now().await;
             }
         };
@@ -207,9 +207,9 @@ impl Serving for Cluster {
 async fn undelivered_tasks_are_released_without_counting_an_attempt() {
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
-    cluster.ask(leader, create("a")).await.unwrap();
+    cluster.call(leader, create("a")).await.unwrap();
     // The caller disconnects after the response is sent and before it is read.
-    let claims = &cluster.member(leader).above.leader.claims;
+    let claims = &cluster.member(leader).application.leader.claims;
     let Request::Claim { claim, .. } = claim("lost", 0) else {
         unreachable!()
     };
@@ -230,18 +230,18 @@ async fn undelivered_tasks_are_released_without_counting_an_attempt() {
 async fn tasks_delivered_by_a_retry_are_not_released() {
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
-    cluster.ask(leader, create("a")).await.unwrap();
-    let claims = &cluster.member(leader).above.leader.claims;
+    cluster.call(leader, create("a")).await.unwrap();
+    let claims = &cluster.member(leader).application.leader.claims;
     let Request::Claim { claim: first, .. } = claim("again", 0) else {
         unreachable!()
     };
     let lost = claims.enter(first, Instant::now()).unwrap().await.unwrap();
-    let kept = tasks(cluster.ask(leader, claim("again", 0)).await);
+    let kept = tasks(cluster.call(leader, claim("again", 0)).await);
     assert_eq!(kept.len(), 1);
     drop(lost);
     // A release would be in the log before this create.
-    cluster.ask(leader, create("b")).await.unwrap();
-    let done = cluster.ask(leader, complete("a", kept[0].token)).await;
+    cluster.call(leader, create("b")).await.unwrap();
+    let done = cluster.call(leader, complete("a", kept[0].token)).await;
     assert!(
         matches!(&done, Ok(Response::Outcome(Outcome::Settled(each))) if each[0].is_ok()),
         "{done:?}"
@@ -252,7 +252,7 @@ async fn tasks_delivered_by_a_retry_are_not_released() {
 async fn a_retry_during_the_first_response_gets_the_same_tasks() {
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
-    let claims = &cluster.member(leader).above.leader.claims;
+    let claims = &cluster.member(leader).application.leader.claims;
     let enter = |claim_id: &str| {
         let Request::Claim { claim, .. } = claim(claim_id, 0) else {
             unreachable!()
@@ -266,7 +266,7 @@ async fn a_retry_during_the_first_response_gets_the_same_tasks() {
         let ids = claimed.map(|claimed| claimed.task.id.to_string());
         ids.collect::<Vec<String>>()
     };
-    cluster.ask(leader, create("a")).await.unwrap();
+    cluster.call(leader, create("a")).await.unwrap();
     let (gone, again) = (enter("c"), enter("c"));
     drop(gone);
     assert_eq!(ids(again).await, ["a"]);
@@ -274,15 +274,15 @@ async fn a_retry_during_the_first_response_gets_the_same_tasks() {
     // One caller has disconnected, and the service cannot know which, because calls may be reordered.
     let (one, other) = (enter("d"), enter("d"));
     cluster.parked(leader, 2).await;
-    cluster.ask(leader, create("b")).await.unwrap();
+    cluster.call(leader, create("b")).await.unwrap();
     assert_eq!(ids(one).await, ["b"]);
     assert_eq!(ids(other).await, ["b"]);
 
     // A caller that got an empty response is no longer waiting.
     let silent = enter("e");
     cluster.parked(leader, 1).await;
-    assert!(tasks(cluster.ask(leader, claim("e", 0)).await).is_empty());
-    cluster.ask(leader, create("c")).await.unwrap();
+    assert!(tasks(cluster.call(leader, claim("e", 0)).await).is_empty());
+    cluster.call(leader, create("c")).await.unwrap();
     assert_eq!(ids(silent).await, [""; 0]);
 }
 
@@ -290,8 +290,8 @@ async fn a_retry_during_the_first_response_gets_the_same_tasks() {
 async fn a_cancelled_call_that_arrives_late_takes_no_task_from_its_retry() {
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
-    cluster.ask(leader, create("a")).await.unwrap();
-    let claims = &cluster.member(leader).above.leader.claims;
+    cluster.call(leader, create("a")).await.unwrap();
+    let claims = &cluster.member(leader).application.leader.claims;
     let enter = async || {
         let Request::Claim { claim, .. } = claim("c", 0) else {
             unreachable!()
@@ -303,7 +303,7 @@ async fn a_cancelled_call_that_arrives_late_takes_no_task_from_its_retry() {
     let kept = retry.take();
     drop(cancelled);
     // A release would be in the log before this settle.
-    let done = cluster.ask(leader, complete("a", kept[0].token)).await;
+    let done = cluster.call(leader, complete("a", kept[0].token)).await;
     assert!(
         matches!(&done, Ok(Response::Outcome(Outcome::Settled(each))) if each[0].is_ok()),
         "{done:?}"
@@ -314,8 +314,8 @@ async fn a_cancelled_call_that_arrives_late_takes_no_task_from_its_retry() {
 async fn tasks_are_released_when_the_last_call_of_their_claim_ends() {
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
-    cluster.ask(leader, create("a")).await.unwrap();
-    let claims = &cluster.member(leader).above.leader.claims;
+    cluster.call(leader, create("a")).await.unwrap();
+    let claims = &cluster.member(leader).application.leader.claims;
     for is_first_gone_first in [true, false] {
         let enter = async || {
             let Request::Claim { claim, .. } = claim("c", 0) else {
@@ -334,7 +334,7 @@ async fn tasks_are_released_when_the_last_call_of_their_claim_ends() {
         drop(gone);
         // A release would be in the log before this entry.
         let entry = Request::Write(Command::Tick);
-        cluster.ask(leader, entry).await.unwrap();
+        cluster.call(leader, entry).await.unwrap();
         assert_eq!(cluster.view(leader, "a").unwrap().attempts, 1);
         drop(left);
         let back = || cluster.view(leader, "a").unwrap().attempts == 0;
@@ -346,7 +346,7 @@ async fn tasks_are_released_when_the_last_call_of_their_claim_ends() {
 async fn waiters_fail_immediately_when_leadership_is_lost() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.serving_leader().await;
-    let waiting = cluster.asking(leader, claim("w", A_WHILE_MS), Origin::Peer);
+    let waiting = cluster.spawn_call(leader, claim("w", A_WHILE_MS), Origin::Peer);
     cluster.parked(leader, 1).await;
     let to = cluster.follower(leader);
     assert!(
@@ -375,13 +375,13 @@ async fn a_claim_retried_on_the_next_leader_gets_the_same_tasks() {
     let mut cluster = Cluster::start(3).await;
     let first = cluster.serving_leader().await;
     for id in ["a", "b"] {
-        cluster.ask(first, create(id)).await.unwrap();
+        cluster.call(first, create(id)).await.unwrap();
     }
-    let before = tasks(cluster.ask(first, claim("c", 0)).await);
+    let before = tasks(cluster.call(first, claim("c", 0)).await);
     assert_eq!(before.len(), 2);
     cluster.stop(first).await;
     let second = cluster.serving_leader().await;
-    let after = tasks(cluster.ask(cluster.follower(second), claim("c", 0)).await);
+    let after = tasks(cluster.call(cluster.follower(second), claim("c", 0)).await);
     let held = |tasks: &[Claimed<TaskView>]| -> Vec<_> {
         let of = |claimed: &Claimed<TaskView>| (claimed.task.task.id.clone(), claimed.token);
         tasks.iter().map(of).collect()
@@ -394,9 +394,9 @@ async fn a_waiter_gets_a_task_created_through_another_member() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.serving_leader().await;
     let follower = cluster.follower(leader);
-    let waiting = cluster.asking(follower, claim("w", A_WHILE_MS), Origin::Client);
+    let waiting = cluster.spawn_call(follower, claim("w", A_WHILE_MS), Origin::Client);
     cluster.parked(leader, 1).await;
-    cluster.ask(follower, create("a")).await.unwrap();
+    cluster.call(follower, create("a")).await.unwrap();
     let got = tasks(waiting.await.unwrap());
     assert_eq!(got[0].task.task.payload, "work");
     cluster.parked(leader, 0).await;
@@ -407,11 +407,11 @@ async fn an_idle_store_writes_only_one_tick_per_deadline() {
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
     let short = create_with(&["a".to_owned()], 1_500, b"");
-    cluster.ask(leader, Request::Write(short)).await.unwrap();
-    let got = tasks(cluster.ask(leader, claim("c", 0)).await);
+    cluster.call(leader, Request::Write(short)).await.unwrap();
+    let got = tasks(cluster.call(leader, claim("c", 0)).await);
     assert_eq!(got.len(), 1);
     let claimed_at = cluster.last_applied(leader);
-    let idle = cluster.asking(leader, claim("idle", A_WHILE_MS), Origin::Client);
+    let idle = cluster.spawn_call(leader, claim("idle", A_WHILE_MS), Origin::Client);
     cluster.parked(leader, 1).await;
     // Until the lease has expired, only one entry is written: the tick that ends the lease. The idle claim
     // takes the task.
@@ -426,34 +426,34 @@ async fn one_nearly_full_disk_rejects_creates_everywhere_but_not_settles() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.serving_leader().await;
     let follower = cluster.follower(leader);
-    cluster.ask(leader, create("a")).await.unwrap();
-    let token = tasks(cluster.ask(leader, claim("c", 0)).await)[0].token;
+    cluster.call(leader, create("a")).await.unwrap();
+    let token = tasks(cluster.call(leader, claim("c", 0)).await)[0].token;
     let own = &cluster.member(follower).own;
     own.send_modify(|facts| facts.disk_high_water = true);
     let mut tries = 0;
     // The leader learns of it with the next heartbeat.
     loop {
         tries += 1;
-        match cluster.ask(leader, create(&format!("b{tries}"))).await {
+        match cluster.call(leader, create(&format!("b{tries}"))).await {
             Err(Error::DiskHighWater) => break,
             other => assert!(other.is_ok() && tries < 10_000, "{other:?}"),
         }
     }
     for n in 1..=3 {
         assert_eq!(
-            cluster.ask(n, create("c")).await,
+            cluster.call(n, create("c")).await,
             Err(Error::DiskHighWater),
             "through member {n}"
         );
     }
-    cluster.ask(follower, complete("a", token)).await.unwrap();
+    cluster.call(follower, complete("a", token)).await.unwrap();
     assert_eq!(
-        tasks(cluster.ask(leader, claim("d", 0)).await).len(),
+        tasks(cluster.call(leader, claim("d", 0)).await).len(),
         (tries - 1).min(10)
     );
     let own = &cluster.member(follower).own;
     own.send_modify(|facts| facts.disk_high_water = false);
-    while cluster.ask(leader, create("c")).await.is_err() {
+    while cluster.call(leader, create("c")).await.is_err() {
         tokio::task::yield_now().await;
     }
 }
@@ -473,12 +473,12 @@ async fn an_extended_id_is_rejected_until_all_members_support_it() {
             let rejected = Err(Error::Rejected(Rejection::FeatureNotActive {
                 level: Level(2),
             }));
-            assert_eq!(cluster.ask(n, request).await, rejected);
+            assert_eq!(cluster.call(n, request).await, rejected);
         }
     }
     let raised = cluster
         .member(leader)
-        .above
+        .application
         .propose(Command::SetLevel(Level(2)), Instant::now() + SOON);
     raised.await.unwrap();
     for n in members {
@@ -486,8 +486,8 @@ async fn an_extended_id_is_rejected_until_all_members_support_it() {
         cluster
             .until(n, || store.read(|state| state.feature_level()) == Level(2))
             .await;
-        cluster.ask(n, create("user:42")).await.unwrap();
-        cluster.ask(n, get.clone()).await.unwrap();
+        cluster.call(n, create("user:42")).await.unwrap();
+        cluster.call(n, get.clone()).await.unwrap();
     }
 }
 
@@ -498,7 +498,7 @@ async fn a_page_of_many_large_tasks_passes_through_a_follower() {
     let payload = vec![7; 100 << 10];
     for n in 0..90 {
         let create = create_with(&[format!("t{n}")], 60_000, &payload);
-        cluster.ask(leader, Request::Write(create)).await.unwrap();
+        cluster.call(leader, Request::Write(create)).await.unwrap();
     }
     let (mut after_seq, mut seen) = (0, 0);
     loop {
@@ -511,7 +511,7 @@ async fn a_page_of_many_large_tasks_passes_through_a_follower() {
             with_payload: true,
         };
         let follower = cluster.follower(leader);
-        let page: TaskPage = match cluster.ask(follower, Request::List(list)).await {
+        let page: TaskPage = match cluster.call(follower, Request::List(list)).await {
             Ok(Response::Page(page)) => page,
             other => panic!("{:?}", other.err()),
         };
@@ -535,19 +535,19 @@ async fn an_oversized_command_is_rejected_and_the_leader_continues() {
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
     let large = create_with(&["a".to_owned()], 60_000, &vec![7; COMMAND_BYTES_MAX]);
-    let rejected = cluster.ask(leader, Request::Write(large)).await;
+    let rejected = cluster.call(leader, Request::Write(large)).await;
     assert!(
         matches!(rejected, Err(Error::TooLarge { .. })),
         "{rejected:?}"
     );
-    cluster.ask(leader, create("b")).await.unwrap();
+    cluster.call(leader, create("b")).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_without_a_quorum_does_not_report_an_empty_queue() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader_alone().await;
-    let service = &cluster.member(leader).above;
+    let service = &cluster.member(leader).application;
     let deadline = Instant::now() + Duration::from_secs(2);
     let outcome = service.serve(claim("c", 0), Origin::Client, deadline).await;
     assert!(
@@ -570,7 +570,7 @@ async fn a_leader_without_a_quorum_does_not_report_an_empty_queue() {
 async fn queued_commands_fail_without_being_appended_after_quorum_loss() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader_alone().await;
-    let proposer = cluster.member(leader).above.proposer();
+    let proposer = cluster.member(leader).application.proposer();
     let log_end = || cluster.member(leader).consensus.metrics().last_log_index;
     let before = log_end();
     let _on_its_way = proposer.propose(create_with(&["a".to_owned()], 60_000, b""));
@@ -578,7 +578,7 @@ async fn queued_commands_fail_without_being_appended_after_quorum_loss() {
     while log_end() == before {
         tokio::task::yield_now().await;
     }
-    let outcome = cluster.ask(leader, create("b")).await;
+    let outcome = cluster.call(leader, create("b")).await;
     assert!(
         matches!(outcome, Err(Error::Unavailable { .. })),
         "{outcome:?}"
@@ -589,7 +589,7 @@ async fn queued_commands_fail_without_being_appended_after_quorum_loss() {
 async fn pending_proposals_are_limited_in_bytes() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader_alone().await;
-    let proposer = cluster.member(leader).above.proposer();
+    let proposer = cluster.member(leader).application.proposer();
     let log_end = || cluster.member(leader).consensus.metrics().last_log_index;
     // These commands fill the pipeline and never commit: one entry of one command, and two of the minimum batch size.
     // All later commands wait.
@@ -620,7 +620,7 @@ async fn pending_proposals_are_limited_in_bytes() {
 async fn claims_over_the_waiter_limit_are_rejected() {
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
-    let claims = &cluster.member(leader).above.leader.claims;
+    let claims = &cluster.member(leader).application.leader.claims;
     let until = Instant::now() + SOON;
     let mut waiting = Vec::new();
     for n in 0..WAITERS_MAX {
@@ -630,12 +630,12 @@ async fn claims_over_the_waiter_limit_are_rejected() {
         waiting.push(claims.enter(claim, until).unwrap());
     }
     cluster.parked(leader, WAITERS_MAX as u64).await;
-    let rejected = cluster.ask(leader, claim("more", A_WHILE_MS)).await;
+    let rejected = cluster.call(leader, claim("more", A_WHILE_MS)).await;
     assert!(
         matches!(rejected, Err(Error::Overloaded { .. })),
         "{rejected:?}"
     );
-    assert!(tasks(cluster.ask(leader, claim("no wait", 0)).await).is_empty());
+    assert!(tasks(cluster.call(leader, claim("no wait", 0)).await).is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -647,18 +647,18 @@ async fn a_long_poll_fails_when_the_leader_is_lost() {
     let store = cluster.member(left).store.clone();
     let has_risen = || store.read(|state| state.feature_level()) == Level(2);
     cluster.until(left, has_risen).await;
-    let ask = ChangesAfter {
+    let call = ChangesAfter {
         namespace: name("n"),
         prefix: String::new(),
         after_revision: 0,
         after_key: None,
     };
     let changes = Request::Local(LocalRequest::Changes {
-        query: ask,
+        query: call,
         wait_ms: A_WHILE_MS,
         by: None,
     });
-    let waiting = cluster.asking(left, changes, Origin::Client);
+    let waiting = cluster.spawn_call(left, changes, Origin::Client);
     cluster.parked(left, 1).await;
     for other in (1..=3).filter(|n| *n != left) {
         cluster.stop(other).await;
@@ -676,7 +676,7 @@ async fn waiting_for_a_deleted_task_returns_immediately() {
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
     cluster.raise_level(leader).await;
-    cluster.ask(leader, create("a")).await.unwrap();
+    cluster.call(leader, create("a")).await.unwrap();
     let read = |state: &state::State| state.get(&name("n"), &TaskId::parse("a").unwrap());
     let seen = cluster.member(leader).store.read(read).unwrap();
     let delete = Command::Act(TaskAction {
@@ -684,8 +684,8 @@ async fn waiting_for_a_deleted_task_returns_immediately() {
         target: Target::Ids(vec![TaskId::parse("a").unwrap()]),
         action: Action::Delete,
     });
-    cluster.ask(leader, Request::Write(delete)).await.unwrap();
-    let waits = &cluster.member(leader).above.leader.long_polls;
+    cluster.call(leader, Request::Write(delete)).await.unwrap();
+    let waits = &cluster.member(leader).application.leader.long_polls;
     let ended = waits.finished(&seen, Instant::now() + SOON);
     let ended = tokio::time::timeout(SOON / 2, ended).await;
     ended.expect("not only when its time is over").unwrap();
@@ -716,18 +716,18 @@ async fn a_retried_acquire_returns_the_remaining_lease_time() {
             .read(|state| state.feature_level())
     };
     cluster.until(follower, || level() == Level(2)).await;
-    let first = cluster.ask(follower, acquire("a")).await;
+    let first = cluster.call(follower, acquire("a")).await;
     let Ok(Response::Outcome(Outcome::Written(Ok(written)))) = &first else {
         panic!("no member of level 2 can read {first:?}");
     };
     let raise = Request::Write(Command::SetLevel(Level(3)));
-    cluster.ask(leader, raise).await.unwrap();
+    cluster.call(leader, raise).await.unwrap();
     cluster.until(follower, || level() == Level(3)).await;
     let token = written.revision;
     // Each retry's entry advances lease time.
     let again = async |n| {
         tokio::time::sleep(Duration::from_millis(5)).await;
-        let outcome = cluster.ask(n, acquire("a")).await;
+        let outcome = cluster.call(n, acquire("a")).await;
         let Ok(Response::Acquired { written, lease_ms }) = outcome else {
             panic!("{outcome:?}");
         };
@@ -748,7 +748,7 @@ async fn a_retried_acquire_returns_the_remaining_lease_time() {
         write: write("b", Vec::new(), vec![shorten]),
         wait_ms: 0,
     };
-    cluster.ask(leader, shorten).await.unwrap();
+    cluster.call(leader, shorten).await.unwrap();
     assert_eq!(again(leader).await, 0, "the lease has ended");
 }
 
@@ -760,7 +760,7 @@ async fn an_oversized_command_does_not_hide_the_other_outcomes() {
     let small = create_with(&["a".to_owned()], 60_000, b"");
     let large = create_with(&["b".to_owned()], 60_000, &vec![7; COMMAND_BYTES_MAX]);
     let each = Request::WriteEach(vec![small, large.clone()]);
-    let outcome = cluster.ask(leader, each).await;
+    let outcome = cluster.call(leader, each).await;
     let Ok(Response::Outcomes(outcomes)) = &outcome else {
         panic!("{:?}", outcome.err());
     };
@@ -768,7 +768,7 @@ async fn an_oversized_command_does_not_hide_the_other_outcomes() {
     assert!(
         matches!(&outcomes[1], Outcome::Settled(each) if matches!(each[0], Err(Rejection::Quota { .. })))
     );
-    let none = cluster.ask(leader, Request::WriteEach(vec![large])).await;
+    let none = cluster.call(leader, Request::WriteEach(vec![large])).await;
     assert!(
         matches!(none, Err(Error::TooLarge { .. })),
         "nothing was done"
@@ -786,7 +786,7 @@ async fn an_interrupted_bulk_action_reports_its_progress() {
     let ids: Vec<String> = (0..MANY).map(|number| format!("t{number}")).collect();
     for ids in ids.chunks(BATCH_ITEMS_MAX) {
         let create = Request::Write(create_with(ids, 60_000, b""));
-        cluster.ask(leader, create).await.unwrap();
+        cluster.call(leader, create).await.unwrap();
     }
     let filter = TaskFilter {
         queue: name("q"),
@@ -801,7 +801,7 @@ async fn an_interrupted_bulk_action_reports_its_progress() {
         target: Target::Filter(filter),
         action: Action::Cancel,
     });
-    let acting = cluster.asking(leader, Request::Write(cancel), Origin::Client);
+    let acting = cluster.spawn_call(leader, Request::Write(cancel), Origin::Client);
     let is_first_cancelled = || {
         let first = cluster.view(leader, "t0").unwrap();
         first.state() == v1::TaskState::Cancelled
@@ -827,10 +827,10 @@ async fn a_waiting_claim_gets_its_task_with_the_entry_that_creates_it() {
     let mut entries = Vec::new();
     for number in 0..20 {
         let waiting = claim(&format!("c{number}"), A_WHILE_MS);
-        let waiting = cluster.asking(leader, waiting, Origin::Client);
+        let waiting = cluster.spawn_call(leader, waiting, Origin::Client);
         cluster.parked(leader, 1).await;
         let before = cluster.last_applied(leader);
-        let created = cluster.ask(leader, create(&format!("t{number}"))).await;
+        let created = cluster.call(leader, create(&format!("t{number}"))).await;
         created.unwrap();
         assert_eq!(tasks(waiting.await.unwrap()).len(), 1);
         entries.push(cluster.last_applied(leader) - before);
@@ -843,13 +843,13 @@ async fn a_waiting_claim_gets_its_task_with_the_entry_that_creates_it() {
 async fn an_early_claim_keeps_waiting_if_nothing_is_created() {
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
-    cluster.ask(leader, create("a")).await.unwrap();
-    assert_eq!(tasks(cluster.ask(leader, claim("c", 0)).await).len(), 1);
-    let waiting = cluster.asking(leader, claim("w", A_WHILE_MS), Origin::Client);
+    cluster.call(leader, create("a")).await.unwrap();
+    assert_eq!(tasks(cluster.call(leader, claim("c", 0)).await).len(), 1);
+    let waiting = cluster.spawn_call(leader, claim("w", A_WHILE_MS), Origin::Client);
     cluster.parked(leader, 1).await;
     // The task already exists, so nothing is created.
-    cluster.ask(leader, create("a")).await.unwrap();
-    cluster.ask(leader, create("b")).await.unwrap();
+    cluster.call(leader, create("a")).await.unwrap();
+    cluster.call(leader, create("b")).await.unwrap();
     let got = tasks(waiting.await.unwrap());
     assert_eq!(got[0].task.task.id, "b");
 }
@@ -861,7 +861,7 @@ async fn followers_respond_like_the_leader_at_every_level() {
     let follower = cluster.follower(leader);
     for level in (1..=Level::LATEST.0).map(Level) {
         let raise = Request::Write(Command::SetLevel(level));
-        cluster.ask(leader, raise).await.unwrap();
+        cluster.call(leader, raise).await.unwrap();
         let id = format!("t{level}");
         let traced = v1::NewTask {
             traceparent: "00-1".into(),
@@ -873,7 +873,7 @@ async fn followers_respond_like_the_leader_at_every_level() {
             tasks: vec![creation(&id, traced)],
         };
         cluster
-            .ask(leader, Request::Write(create.at_level(level)))
+            .call(leader, Request::Write(create.at_level(level)))
             .await
             .unwrap();
         let get = Request::Get {
@@ -881,12 +881,12 @@ async fn followers_respond_like_the_leader_at_every_level() {
             id: TaskId::parse(&id).unwrap(),
             with_payload: true,
         };
-        let got = cluster.ask(follower, get.clone()).await.unwrap();
+        let got = cluster.call(follower, get.clone()).await.unwrap();
         assert_eq!(got.carried()[0].bytes().is_empty(), level < Level(5));
-        assert_eq!(cluster.ask(leader, get).await, Ok(got), "level {level}");
+        assert_eq!(cluster.call(leader, get).await, Ok(got), "level {level}");
         let mut claimed = Vec::new();
         for n in [follower, leader] {
-            claimed.push(tasks(cluster.ask(n, claim(&id, 0)).await).remove(0).task);
+            claimed.push(tasks(cluster.call(n, claim(&id, 0)).await).remove(0).task);
         }
         assert_eq!(claimed[0], claimed[1], "level {level}");
         assert_eq!(claimed[0].task.payload, id);
@@ -900,8 +900,11 @@ async fn a_member_that_has_not_applied_its_log_never_reports_a_feature_as_inacti
     let member = cluster.member(cluster.serving_leader().await);
     member.own.send_modify(|facts| facts.ready = false);
     let deadline = Instant::now() + SOON;
-    let listed = member.above.call(Request::ListMembers, deadline).await;
-    for error in [member.above.feature_level().err(), listed.err()] {
+    let listed = member
+        .application
+        .call(Request::ListMembers, deadline)
+        .await;
+    for error in [member.application.feature_level().err(), listed.err()] {
         let cause = UnavailableCause::NotReady;
         assert!(
             matches!(error, Some(Error::Unavailable { cause: found, .. }) if found == cause),
@@ -939,7 +942,7 @@ async fn an_interrupted_queue_delete_keeps_the_pause_and_the_limits() {
         set(SettingsChange::Paused(true)),
     ];
     for command in setup.into_iter().chain(creates) {
-        cluster.ask(leader, Request::Write(command)).await.unwrap();
+        cluster.call(leader, Request::Write(command)).await.unwrap();
     }
     let member = cluster.member(leader);
     let delete = Request::DeleteQueue {
@@ -956,7 +959,7 @@ async fn an_interrupted_queue_delete_keeps_the_pause_and_the_limits() {
     // The deadline leaves time for one entry at most, and one entry cannot delete all tasks.
     let deadline = Instant::now() + crate::leader::writes::ACT_MARGIN;
     let response = member
-        .above
+        .application
         .serve(delete.clone(), Origin::Client, deadline)
         .await;
     if let Ok(Response::Outcome(Outcome::Queue(Ok(left)))) = response {
@@ -964,7 +967,7 @@ async fn an_interrupted_queue_delete_keeps_the_pause_and_the_limits() {
     }
     assert_eq!((queue().paused, queue().rules), (true, Some(settings)));
 
-    cluster.ask(leader, delete).await.unwrap();
+    cluster.call(leader, delete).await.unwrap();
     assert_eq!(
         (queue().paused, queue().rules),
         (false, Some(Default::default()))

@@ -18,7 +18,7 @@ const CLIENTS: usize = 4;
 const TASKS: usize = 384;
 const PAYLOAD_BYTES: usize = 32 << 10;
 /// How long a create may find no leader, because a busy machine may trigger an election.
-const PATIENCE: Duration = Duration::from_secs(60);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Starts the snapshot job on every member.
 pub fn with_snapshots<S>(cluster: &ClusterOf<S>) -> Vec<Snapshots> {
@@ -43,7 +43,7 @@ async fn sustained_creates_are_throttled_but_never_rejected() {
     let payload = vec![7; PAYLOAD_BYTES];
     let client = async |client: usize| {
         // Clients call any member.
-        let service = &cluster.member(1 + client as u64 % 3).above;
+        let service = &cluster.member(1 + client as u64 % 3).application;
         for number in 0..TASKS {
             let create = create_with(&[format!("t{client}-{number}")], 60_000, &payload);
             let begun = Instant::now();
@@ -53,7 +53,7 @@ async fn sustained_creates_are_throttled_but_never_rejected() {
                 match service.serve(create, Origin::Client, deadline).await {
                     Ok(_) => break,
                     Err(Error::Unavailable { .. } | Error::OutcomeUnknown { .. })
-                        if begun.elapsed() < PATIENCE => {}
+                        if begun.elapsed() < LEADER_TIMEOUT => {}
                     Err(rejected) => {
                         let disk = cluster.member(leader).log.disk().unwrap();
                         panic!("{rejected:?} after {number}: {disk:?}");
