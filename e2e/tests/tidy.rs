@@ -2,6 +2,8 @@
 
 #[path = "tidy/imports.rs"]
 mod imports;
+#[path = "tidy/paths.rs"]
+mod paths;
 
 use std::ffi::OsStr;
 use std::fs;
