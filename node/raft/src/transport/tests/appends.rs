@@ -10,18 +10,10 @@ use openraft::network::{NetStreamAppend, RPCOption};
 use openraft::raft::{AppendEntriesRequest, StreamAppendError};
 use tokio::time::timeout;
 
-use super::rig::{CLUSTER, Member, SOON, append, id, log_id, options};
+use super::rig::{CLUSTER, Member, SOON, append, id, log_id, options, pair};
 use crate::certs::Authority;
 use crate::transport::Options;
 use storage::types::{MemberName, TypeConfig};
-
-async fn pair() -> (Member, Member) {
-    let authority = Authority::new(CLUSTER).unwrap();
-    (
-        Member::start(&authority, 1).await,
-        Member::start(&authority, 2).await,
-    )
-}
 
 fn option() -> RPCOption {
     RPCOption::new(SOON)

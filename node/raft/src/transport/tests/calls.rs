@@ -13,39 +13,40 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::rig::{CLUSTER, Member, SOON, append, id, log_id, vote};
+use super::rig::{CLUSTER, Member, SOON, append, id, log_id, pair, vote};
 use crate::certs::Authority;
 use crate::leader;
 use crate::transport::peers::{ForwardError, PeerEvent};
 use storage::types::{MemberName, Vote};
 
-async fn pair() -> (Member, Member) {
-    let authority = Authority::new(CLUSTER).unwrap();
-    (
-        Member::start(&authority, 1).await,
-        Member::start(&authority, 2).await,
-    )
-}
-
 fn soon() -> Instant {
     Instant::now() + SOON
+}
+
+/// Forwards a request to member 2 at this address.
+async fn forward(
+    from: &Member,
+    to: &MemberName,
+    request: impl Into<Bytes>,
+) -> Result<Bytes, ForwardError> {
+    from.peers.forward(id(2), to, request.into(), soon()).await
+}
+
+#[track_caller]
+fn assert_unknown(outcome: Result<Bytes, ForwardError>) {
+    let is_unknown = matches!(outcome, Err(ForwardError::Unknown(_)));
+    assert!(is_unknown, "{outcome:?}");
 }
 
 #[tokio::test]
 async fn forwarded_requests_share_a_connection_and_complete_in_any_order() {
     let (follower, leader) = pair().await;
-    let parked = follower
-        .peers
-        .forward(id(2), &leader.name, "park".into(), soon());
+    let parked = forward(&follower, &leader.name, "park");
     let others = async {
         leader.service.parked(1).await;
         for n in 0..100 {
             let request = Bytes::from(format!("request {n}"));
-            let reply = follower
-                .peers
-                .forward(id(2), &leader.name, request, soon())
-                .await
-                .unwrap();
+            let reply = forward(&follower, &leader.name, request).await.unwrap();
             assert_eq!(reply, format!("request {n} from 1"));
         }
         leader.service.gate.add_permits(1);
@@ -72,51 +73,34 @@ async fn a_request_to_an_unreachable_member_is_reported_as_not_sent() {
         "{outcome:?}"
     );
     let too_long = Bytes::from(vec![0; limits::FRAME_BYTES_MAX]);
-    let outcome = follower
-        .peers
-        .forward(id(2), &leader.name, too_long, soon())
-        .await;
+    let outcome = forward(&follower, &leader.name, too_long).await;
     assert!(
         matches!(outcome, Err(ForwardError::NotSent(_))),
         "{outcome:?}"
     );
-    assert!(
-        follower
-            .peers
-            .forward(id(2), &leader.name, "still works".into(), soon())
-            .await
-            .is_ok()
-    );
+    forward(&follower, &leader.name, "still works")
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
 async fn a_lost_connection_makes_the_outcome_unknown_and_cancels_the_request() {
     let (follower, leader) = pair().await;
-    let parked = follower
-        .peers
-        .forward(id(2), &leader.name, "park".into(), soon());
+    let parked = forward(&follower, &leader.name, "park");
     let lose = async {
         leader.service.parked(1).await;
         leader.stop.cancel();
         leader.service.parked(0).await;
     };
     let (outcome, ()) = tokio::join!(parked, lose);
-    assert!(
-        matches!(outcome, Err(ForwardError::Unknown(_))),
-        "{outcome:?}"
-    );
+    assert_unknown(outcome);
 }
 
 #[tokio::test]
 async fn dropping_the_caller_cancels_its_request() {
     let (follower, leader) = pair().await;
     {
-        let mut parked = Box::pin(follower.peers.forward(
-            id(2),
-            &leader.name,
-            "park".into(),
-            soon(),
-        ));
+        let mut parked = Box::pin(forward(&follower, &leader.name, "park"));
         tokio::select! {
             _ = &mut parked => panic!("parked"),
             () = leader.service.parked(1) => {}
@@ -128,20 +112,13 @@ async fn dropping_the_caller_cancels_its_request() {
 #[tokio::test]
 async fn a_deadline_during_the_request_makes_the_outcome_unknown() {
     let (follower, leader) = pair().await;
-    follower
-        .peers
-        .forward(id(2), &leader.name, "connect".into(), soon())
-        .await
-        .unwrap();
+    forward(&follower, &leader.name, "connect").await.unwrap();
     let deadline = Instant::now() + Duration::from_millis(300);
     let outcome = follower
         .peers
         .forward(id(2), &leader.name, "park".into(), deadline)
         .await;
-    assert!(
-        matches!(outcome, Err(ForwardError::Unknown(_))),
-        "{outcome:?}"
-    );
+    assert_unknown(outcome);
     leader.service.parked(0).await;
 }
 
@@ -182,10 +159,7 @@ async fn both_ends_detect_a_dead_connection_during_a_long_poll() {
     let (outcome, ()) = timeout(SOON, async { tokio::join!(parked, pull) })
         .await
         .expect("noticed");
-    assert!(
-        matches!(outcome, Err(ForwardError::Unknown(_))),
-        "{outcome:?}"
-    );
+    assert_unknown(outcome);
 }
 
 #[tokio::test]
@@ -374,11 +348,7 @@ async fn a_member_that_comes_back_is_reached_again_at_once() {
         Member::start(&authority, 2).await,
     );
     let name = server.name.clone();
-    caller
-        .peers
-        .forward(id(2), &name, "first".into(), soon())
-        .await
-        .unwrap();
+    forward(&caller, &name, "first").await.unwrap();
     server.stop.cancel();
     let listener = loop {
         match TcpListener::bind(&name.0).await {
@@ -388,12 +358,7 @@ async fn a_member_that_comes_back_is_reached_again_at_once() {
     };
     server = Member::start_on(listener, &authority, 2, super::rig::options());
     let back = timeout(SOON, async {
-        while caller
-            .peers
-            .forward(id(2), &name, "again".into(), soon())
-            .await
-            .is_err()
-        {}
+        while forward(&caller, &name, "again").await.is_err() {}
     });
     back.await.expect("reached again");
     drop(server);
@@ -403,19 +368,11 @@ async fn a_member_that_comes_back_is_reached_again_at_once() {
 async fn a_partial_frame_from_a_dying_member_is_not_a_reply() {
     let (follower, leader) = pair().await;
     let (name, _pulled) = cable(leader.name.clone()).await;
-    follower
-        .peers
-        .forward(id(2), &name, "through the cable".into(), soon())
+    forward(&follower, &name, "through the cable")
         .await
         .unwrap();
     let mut plain = TcpStream::connect(&leader.name.0).await.unwrap();
     plain.write_all(&[0x16, 3, 1]).await.unwrap();
     drop(plain);
-    assert!(
-        follower
-            .peers
-            .forward(id(2), &name, "undisturbed".into(), soon())
-            .await
-            .is_ok()
-    );
+    forward(&follower, &name, "undisturbed").await.unwrap();
 }

@@ -36,6 +36,18 @@ async fn try_dial(
         .map(drop)
 }
 
+async fn dial_as_two(issued: &Issued, to: u64, server: &Member) -> Result<(), DialError> {
+    let name = MemberName("127.0.0.1:1".into());
+    try_dial(&me(2, &name), issued, to, &server.name).await
+}
+
+/// Starts member 1 of a new cluster.
+async fn start() -> (Authority, Member) {
+    let authority = Authority::new(CLUSTER).unwrap();
+    let server = Member::start(&authority, 1).await;
+    (authority, server)
+}
+
 fn cause(outcome: Result<(), DialError>) -> RejectCause {
     match outcome {
         Err(DialError::Handshake {
@@ -80,80 +92,68 @@ fn hello(from: u64) -> Hello {
     }
 }
 
-/// Returns the cause for which the server rejects a hand-made `Hello`.
-async fn rejected(server: &Member, issued: &Issued, hello: &Hello) -> RejectCause {
+/// Sends a `Hello`, and returns the reply.
+async fn greet(server: &Member, issued: &Issued, hello: &Hello) -> crate::transport::frame::Frame {
     let (read, write) = tokio::io::split(raw(server, issued).await.unwrap());
     let mut writer = FrameWriter::new(write, 4096);
     writer.push(Tag::Hello, hello).unwrap();
     writer.drive().await.unwrap();
-    let frame = FrameReader::new(read, 4096).expect().await.unwrap();
+    FrameReader::new(read, 4096).expect().await.unwrap()
+}
+
+/// Returns the cause for which the server rejects a hand-made `Hello`.
+async fn rejected(server: &Member, issued: &Issued, hello: &Hello) -> RejectCause {
+    let frame = greet(server, issued, hello).await;
     assert_eq!(frame.tag, Tag::Reject);
     decode_whole::<Reject>(frame.tag, frame.body).unwrap().cause
 }
 
 #[tokio::test]
 async fn a_member_of_the_same_cluster_is_accepted() {
-    let authority = Authority::new(CLUSTER).unwrap();
-    let server = Member::start(&authority, 1).await;
-    let name = MemberName("127.0.0.1:1".into());
-    try_dial(
-        &me(2, &name),
-        &authority.member(id(2)).unwrap(),
-        id(1),
-        &server.name,
-    )
-    .await
-    .unwrap();
+    let (authority, server) = start().await;
+    dial_as_two(&authority.member(id(2)).unwrap(), id(1), &server)
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
 async fn unexpected_peers_are_rejected_with_the_reason() {
-    let authority = Authority::new(CLUSTER).unwrap();
-    let server = Member::start(&authority, 1).await;
+    let (authority, server) = start().await;
     let two = authority.member(id(2)).unwrap();
 
     let foreign = Hello {
         cluster_id: "another".into(),
         ..hello(id(2))
     };
-    assert_eq!(
-        rejected(&server, &two, &foreign).await,
-        RejectCause::ClusterId
-    );
     let old = Hello {
         incarnation: 0,
         ..hello(2)
     };
-    assert_eq!(
-        rejected(&server, &two, &old).await,
-        RejectCause::Incarnation
-    );
     let not_here = Hello {
         to: id(5),
         ..hello(id(2))
     };
-    assert_eq!(
-        rejected(&server, &two, &not_here).await,
-        RejectCause::MemberId
-    );
     let myself = hello(id(1));
-    assert_eq!(
-        rejected(&server, &two, &myself).await,
-        RejectCause::MemberId
-    );
     let future = Hello {
         version_min: VERSION_MAX + 1,
         version_max: VERSION_MAX + 2,
         ..hello(id(2))
     };
-    assert_eq!(rejected(&server, &two, &future).await, RejectCause::Version);
+    for (hello, cause) in [
+        (foreign, RejectCause::ClusterId),
+        (old, RejectCause::Incarnation),
+        (not_here, RejectCause::MemberId),
+        (myself, RejectCause::MemberId),
+        (future, RejectCause::Version),
+    ] {
+        assert_eq!(rejected(&server, &two, &hello).await, cause);
+    }
     still_serves(&server, &authority).await;
 }
 
 #[tokio::test]
 async fn a_certificate_is_valid_only_for_its_own_member() {
-    let authority = Authority::new(CLUSTER).unwrap();
-    let server = Member::start(&authority, 1).await;
+    let (authority, server) = start().await;
     for issued in [
         authority.member(id(3)).unwrap(),
         authority.operator().unwrap(),
@@ -169,8 +169,7 @@ async fn a_certificate_is_valid_only_for_its_own_member() {
 
 #[tokio::test]
 async fn an_old_incarnation_is_rejected_by_certificate_and_by_handshake() {
-    let authority = Authority::new(CLUSTER).unwrap();
-    let server = Member::start(&authority, 1).await;
+    let (authority, server) = start().await;
     let name = MemberName("127.0.0.1:1".into());
     // The old member asks for the member id that it knew, but the server's certificate has another name.
     let old = LocalMember {
@@ -191,8 +190,7 @@ async fn an_old_incarnation_is_rejected_by_certificate_and_by_handshake() {
 
 #[tokio::test]
 async fn a_member_of_an_old_incarnation_rejects_one_of_a_later_incarnation() {
-    let authority = Authority::new(CLUSTER).unwrap();
-    let left_behind = Member::start(&authority, 1).await;
+    let (authority, left_behind) = start().await;
     let name = MemberName("127.0.0.1:1".into());
     let (new, new_first) = ((2 << 32) + 2, (2 << 32) + 1);
     let rewritten = LocalMember {
@@ -217,35 +215,20 @@ async fn the_ca_of_another_cluster_is_rejected_in_both_directions() {
         Authority::new(CLUSTER).unwrap(),
     );
     let server = Member::start(&ours, 1).await;
-    let name = MemberName("127.0.0.1:1".into());
-    let outcome = try_dial(
-        &me(2, &name),
-        &theirs.member(id(2)).unwrap(),
-        id(1),
-        &server.name,
-    )
-    .await;
+    let outcome = dial_as_two(&theirs.member(id(2)).unwrap(), id(1), &server).await;
     assert!(matches!(outcome, Err(DialError::Io { .. })), "{outcome:?}");
     // A client that trusts the server but holds a foreign certificate.
     let mut issued = theirs.member(id(2)).unwrap();
     issued.ca_pem = format!("{}{}", ours.ca_pem(), theirs.ca_pem());
-    let outcome = try_dial(&me(2, &name), &issued, id(1), &server.name).await;
+    let outcome = dial_as_two(&issued, id(1), &server).await;
     assert!(outcome.is_err());
     still_serves(&server, &ours).await;
 }
 
 #[tokio::test]
 async fn the_dialer_verifies_the_peer_identity_at_any_address() {
-    let authority = Authority::new(CLUSTER).unwrap();
-    let server = Member::start(&authority, 1).await;
-    let name = MemberName("127.0.0.1:1".into());
-    let outcome = try_dial(
-        &me(2, &name),
-        &authority.member(id(2)).unwrap(),
-        id(3),
-        &server.name,
-    )
-    .await;
+    let (authority, server) = start().await;
+    let outcome = dial_as_two(&authority.member(id(2)).unwrap(), id(3), &server).await;
     assert!(matches!(outcome, Err(DialError::Io { .. })), "{outcome:?}");
 }
 
@@ -296,8 +279,7 @@ async fn garbage_partial_and_oversized_frames_close_only_their_connection() {
 
 #[tokio::test]
 async fn garbage_after_a_valid_handshake_closes_only_its_connection() {
-    let authority = Authority::new(CLUSTER).unwrap();
-    let server = Member::start(&authority, 1).await;
+    let (authority, server) = start().await;
     let two = authority.member(id(2)).unwrap();
     let garbage: [&[u8]; 4] = [
         b"\xff\xff\xff\xff\x0a",
@@ -344,18 +326,13 @@ fn a_name_without_a_port_means_the_peer_port() {
 
 #[tokio::test]
 async fn an_older_member_negotiates_its_own_version() {
-    let authority = Authority::new(CLUSTER).unwrap();
-    let server = Member::start(&authority, 1).await;
+    let (authority, server) = start().await;
     let older = Hello {
         version_max: VERSION_MIN,
         ..hello(id(2))
     };
     let two = authority.member(id(2)).unwrap();
-    let (read, write) = tokio::io::split(raw(&server, &two).await.unwrap());
-    let mut writer = FrameWriter::new(write, 4096);
-    writer.push(Tag::Hello, &older).unwrap();
-    writer.drive().await.unwrap();
-    let frame = FrameReader::new(read, 4096).expect().await.unwrap();
+    let frame = greet(&server, &two, &older).await;
     assert_eq!(frame.tag, Tag::Welcome);
     let welcome = decode_whole::<Welcome>(frame.tag, frame.body).unwrap();
     assert_eq!(welcome.version, VERSION_MIN);

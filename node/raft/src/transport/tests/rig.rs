@@ -413,3 +413,11 @@ pub fn snapshot_of(data: &Bytes) -> SnapshotOf<TypeConfig, Bytes> {
         snapshot: data.clone(),
     }
 }
+
+pub async fn pair() -> (Member, Member) {
+    let authority = Authority::new(CLUSTER).unwrap();
+    (
+        Member::start(&authority, 1).await,
+        Member::start(&authority, 2).await,
+    )
+}
