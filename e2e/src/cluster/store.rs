@@ -356,6 +356,13 @@ fn settled(cluster: &TaskStoreCluster, replicas: i32) -> bool {
         && (status.replicas, status.ready_replicas) == (replicas, replicas)
 }
 
+pub fn restarts(pod: &Pod) -> i32 {
+    let status = pod.status.as_ref();
+    let containers = status.and_then(|status| status.container_statuses.as_ref());
+    let containers = containers.into_iter().flatten();
+    containers.map(|container| container.restart_count).sum()
+}
+
 pub fn is_ready(pod: &Pod) -> bool {
     let conditions = pod
         .status

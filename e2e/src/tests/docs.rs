@@ -6,7 +6,7 @@ use super::support::fixtures::small;
 use crate::build::cargo::{self, NODE, PLUGIN, workspace};
 use crate::build::python;
 use crate::cluster::bucket;
-use crate::cluster::store::{READY_TIMEOUT, Store};
+use crate::cluster::store::READY_TIMEOUT;
 use crate::docs::{Target, rewritten, script};
 use crate::host;
 use crate::process::{output, program, search_path};
@@ -43,7 +43,7 @@ pub async fn operating(test: TestContext) -> Result<()> {
 pub async fn backups(test: TestContext) -> Result<()> {
     bucket::make().await?;
     run_page(&test, "docs/backups.md").await?;
-    let store = Store::open(&test.cluster, &test.namespace, STORE).await?;
+    let store = test.store(STORE).await?;
     let restored = store.get().await?.spec;
     let original: crds::TaskStoreCluster = serde_norway::from_str(&small(STORE, 3))?;
     ensure!(
@@ -85,7 +85,7 @@ async fn run_page(test: &TestContext, page: &str) -> Result<()> {
     let commands = commands.with_context(|| format!("{page} has nothing to run"))?;
     if !makes_store(&commands) {
         test.apply(&small(STORE, 3)).await?;
-        let store = Store::open(&test.cluster, &test.namespace, STORE).await?;
+        let store = test.store(STORE).await?;
         store.ready(3, READY_TIMEOUT).await?;
     }
     let dir = tempfile::tempdir()?;

@@ -20,7 +20,7 @@ mod security;
 mod support;
 
 use crate::cluster::local::{self, Startup};
-use crate::cluster::store::KUBECTL_TIMEOUT;
+use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store};
 use crate::cluster::{Cluster, Kind};
 use futures::future::BoxFuture;
 use std::sync::Arc;
@@ -99,6 +99,19 @@ impl TestContext {
         let mut all = vec!["--namespace", &self.namespace];
         all.extend(arguments);
         self.cluster.kubectl(&all).await
+    }
+
+    pub async fn store(&self, name: &str) -> anyhow::Result<Store> {
+        Store::open(&self.cluster, &self.namespace, name).await
+    }
+
+    /// Creates a small cluster, and waits until it is Ready.
+    pub async fn ready_store(&self, name: &str, replicas: u32) -> anyhow::Result<Store> {
+        let store = self.store(name).await?;
+        self.apply(&support::fixtures::small(name, replicas))
+            .await?;
+        store.ready(i32::try_from(replicas)?, READY_TIMEOUT).await?;
+        Ok(store)
     }
 
     /// Powers a local node on, and waits until it is Ready.

@@ -10,7 +10,6 @@ use crate::cluster::bucket;
 use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store};
 use crate::tests::TestContext;
 use crate::tests::recovery::quorum_loss::{HELD_NAMESPACE, check_held, create, hold};
-use crate::tests::support::fixtures::small;
 use crate::tests::support::load::Load;
 use crate::tests::support::offline;
 use anyhow::{Context, Result, ensure};
@@ -26,9 +25,7 @@ use taskstore_api::{TaskStoreClient, v1};
 pub async fn point_in_time(test: TestContext) -> Result<()> {
     bucket::make().await?;
     bucket::secret(&test.cluster, &test.namespace).await?;
-    let store = Store::open(&test.cluster, &test.namespace, "store").await?;
-    test.apply(&small(&store.name, 3)).await?;
-    store.ready(3, READY_TIMEOUT).await?;
+    let store = test.ready_store("store", 3).await?;
     let policy = format!(
         "{{\"backup\": {{\"destination\": {}}}}}",
         destination(&test)?
@@ -134,9 +131,7 @@ pub async fn volumes_lost(test: TestContext) -> Result<()> {
     check_held(&client, &held).await?;
     offline::check_same_state(&test, &was, &restored).await?;
     offline::check_log_replay(&test, &was).await?;
-    let after = Load::start(&store, "after").await?;
-    after.await_creates(50).await?;
-    after.finish().await.map(drop)
+    Load::check_serves(&store, "after", 50).await
 }
 
 /// Settles the early task, by mistake.

@@ -7,4 +7,5 @@ pub mod restore;
 pub mod s3;
 pub mod split;
 pub mod standby;
+mod takeover;
 pub mod volume;

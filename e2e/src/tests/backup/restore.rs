@@ -73,7 +73,7 @@ async fn check_replay_matches_backup(
             && (&restored.log_id, &restored.state_hash) == (&alone.log_id, &alone.state_hash),
         "the log leads to {restored:?}, and the backup to {alone:?}"
     );
-    let earlier = Store::open(&test.cluster, &test.namespace, "before").await?;
+    let earlier = test.store("before").await?;
     earlier.ready(1, READY_TIMEOUT).await?;
     let client = earlier.client().await?.with_deadline(READY_TIMEOUT);
     ledger.check_until(&client, restored.restored_to.0).await?;
@@ -149,7 +149,7 @@ async fn restore_and_check(
         "{restored:?} ends before {held:?}, which was shipped"
     );
     test.measure_since(&format!("{name}_restored_to_serving_seconds"), start);
-    let store = Store::open(&test.cluster, &test.namespace, "store").await?;
+    let store = test.store("store").await?;
     let found = store.ready(3, READY_TIMEOUT).await?;
     test.measure_since(&format!("{name}_restored_to_whole_seconds"), start);
     let status = found.status.context("no status")?;
@@ -397,7 +397,7 @@ async fn check_missing_source_fails(test: &TestContext, of: &Identity) -> Result
         status.phase == RestorePhase::Failed && message.contains("a backup in s3://"),
         "the restore ended as {status:?}"
     );
-    let wrong = Store::open(&test.cluster, &test.namespace, "wrong").await?;
+    let wrong = test.store("wrong").await?;
     let status = wrong.get().await?.status.context("no status")?;
     ensure!(
         !is_true(&status.conditions, ConditionType::Ready),

@@ -1,23 +1,21 @@
 //! A split under load: one of three namespaces moves to a new store, and the other two notice nothing.
 
-use super::restore::destination;
+use super::takeover::{HOST, apply, promote, spec, wait};
 use crate::cluster::bucket;
-use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store, has_reason};
+use crate::cluster::store::{READY_TIMEOUT, Store, has_reason};
 use crate::tests::TestContext;
 use crate::tests::support::load::Load;
 use anyhow::{Context, Result, bail, ensure};
 use crds::split::{Ownership, SplitPhase};
 use crds::{ConditionType, Reason, TaskStoreCluster};
 use load::queue::Queue;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::time::{Duration, Instant};
 use taskstore_api::{CallError, Endpoints, Pem, TaskStoreClient, Trust, v1};
 
 const MOVING: &str = "eu-orders";
 const PATTERN: &str = "eu-*";
 const STAYING: [&str; 2] = ["billing", "mail"];
-/// A name in the certificates of both stores.
-const HOST: &str = "tasks.example.com";
 /// Only an outage is this long, even on a slow machine. The held drain catches shorter pauses.
 const GAP_MS_MAX: f64 = 60_000.0;
 
@@ -40,16 +38,7 @@ pub async fn under_load(test: TestContext) -> Result<()> {
         load.take_gap_ms();
     }
 
-    let promote = json!({"spec": {"source": {"follow": {"promote": "Switchover"}}}}).to_string();
-    let patch = [
-        "patch",
-        "taskstorerestore",
-        &new.name,
-        "--type=merge",
-        "--patch",
-        &promote,
-    ];
-    test.kubectl(&patch).await?;
+    promote(&test, &new, "Switchover").await?;
     await_phase(&old, SplitPhase::Draining).await?;
     await_creates(&moving, &staying).await?;
     check_only_moving_claims_pause(&old).await?;
@@ -74,25 +63,6 @@ pub async fn under_load(test: TestContext) -> Result<()> {
     check_invalid_splits_change_nothing(&test, &old, &ownership).await?;
     delete_old_copy(&old).await?;
     ledger.check(&new.client().await?).await
-}
-
-fn spec(test: &TestContext) -> Result<Value> {
-    Ok(json!({
-        "replicas": 3,
-        "storage": {"size": "1Gi", "logBudget": "256Mi", "whenDeleted": "Delete"},
-        "resources": {"requests": {"cpu": "20m", "memory": "64Mi"}},
-        "tls": {"hostNames": [HOST]},
-        "backup": {"destination": serde_json::from_str::<Value>(&destination(test)?)?, "allowTakeover": true},
-    }))
-}
-
-/// Applies an object, and returns the store of the same name.
-async fn apply(test: &TestContext, kind: &str, name: &str, spec: Value) -> Result<Store> {
-    let object = json!({
-        "apiVersion": "taskstore.dev/v1alpha1", "kind": kind, "metadata": {"name": name}, "spec": spec,
-    });
-    test.apply(&object.to_string()).await?;
-    Store::open(&test.cluster, &test.namespace, name).await
 }
 
 async fn create_primary(test: &TestContext) -> Result<Store> {
@@ -139,17 +109,6 @@ async fn both(old: &Store, new: &Store) -> Result<Endpoints> {
         identity: None,
     };
     Ok(Endpoints { addresses, trust })
-}
-
-async fn wait(test: &TestContext, store: &Store, until: &str) -> Result<()> {
-    let wait = [
-        "wait",
-        "taskstorerestore",
-        &store.name,
-        until,
-        KUBECTL_TIMEOUT,
-    ];
-    test.kubectl(&wait).await.map(drop)
 }
 
 async fn await_takeover_ready(store: &Store, reason: Reason) -> Result<()> {

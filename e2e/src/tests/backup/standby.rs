@@ -1,6 +1,7 @@
 //! A standby in a second namespace, which shares only the bucket with its primary. Clients know both addresses.
 
-use super::restore::{check_until, destination};
+use super::restore::check_until;
+use super::takeover::{HOST, apply, promote, spec, wait};
 use crate::cluster::bucket;
 use crate::cluster::local::Frozen;
 use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store, has_reason};
@@ -17,8 +18,6 @@ use std::time::{Duration, Instant};
 use taskstore_api::{Endpoints, Pem, TaskStoreClient, Trust};
 
 const STORE: &str = "store";
-/// A name in the certificates of both sites.
-const HOST: &str = "tasks.example.com";
 
 pub async fn switchover_and_failover(test: TestContext) -> Result<()> {
     let west = TestContext {
@@ -46,18 +45,12 @@ pub async fn switchover_and_failover(test: TestContext) -> Result<()> {
 
 async fn run(test: &TestContext, west: &TestContext) -> Result<()> {
     bucket::make().await?;
-    let spec = json!({
-        "replicas": 3,
-        "storage": {"size": "1Gi", "logBudget": "256Mi", "whenDeleted": "Delete"},
-        "resources": {"requests": {"cpu": "20m", "memory": "64Mi"}},
-        "tls": {"hostNames": [HOST]},
-        "backup": {"destination": serde_json::from_str::<Value>(&destination(test)?)?, "allowTakeover": true},
-    });
+    let spec = spec(test)?;
     let (east, west) = (
         Site::open(test, &spec).await?,
         Site::open(west, &spec).await?,
     );
-    east.apply("TaskStoreCluster", &spec).await?;
+    apply(test, "TaskStoreCluster", STORE, spec).await?;
     west.follow(&east).await?;
 
     let ca_file = tempfile::NamedTempFile::new()?;
@@ -102,10 +95,7 @@ async fn fail_over(old: &Site, new: &Site, endpoints: &Endpoints) -> Result<()> 
 
     let start = Instant::now();
     let restored = new.promote("Failover").await?;
-    let seconds = start.elapsed().as_secs_f64();
-    new.test
-        .measurements
-        .add("failover_to_serving_seconds", seconds);
+    new.test.measure_since("failover_to_serving_seconds", start);
     let client = TaskStoreClient::connect(endpoints)?.with_deadline(READY_TIMEOUT);
     check_until(&new.test, "failover", &ledger, &client, &restored).await?;
 
@@ -150,17 +140,10 @@ impl Site {
         let ip = ["get", "service/site", "--output=jsonpath={.spec.clusterIP}"];
         Ok(Self {
             test: test.clone(),
-            store: Store::open(&test.cluster, &test.namespace, STORE).await?,
+            store: test.store(STORE).await?,
             spec: spec.clone(),
             address: format!("{}:{CLIENT_PORT}", test.kubectl(&ip).await?.trim()),
         })
-    }
-
-    async fn apply(&self, kind: &str, spec: &Value) -> Result<()> {
-        let object = json!({
-            "apiVersion": "taskstore.dev/v1alpha1", "kind": kind, "metadata": {"name": STORE}, "spec": spec,
-        });
-        self.test.apply(&object.to_string()).await.map(drop)
     }
 
     async fn await_reason(&self, kind: ConditionType, reason: Reason) -> Result<TaskStoreCluster> {
@@ -185,32 +168,22 @@ impl Site {
         });
         let spec =
             json!({"source": {"follow": follow}, "cluster": {"name": STORE, "spec": self.spec}});
-        self.apply("TaskStoreRestore", &spec).await?;
-        self.wait("--for=condition=TakeoverReady").await
+        apply(&self.test, "TaskStoreRestore", STORE, spec).await?;
+        wait(&self.test, &self.store, "--for=condition=TakeoverReady").await
     }
 
     async fn promote(&self, how: &str) -> Result<Restored> {
-        let patch = json!({"spec": {"source": {"follow": {"promote": how}}}}).to_string();
-        let patch = [
-            "patch",
-            "taskstorerestore",
-            STORE,
-            "--type=merge",
-            "--patch",
-            &patch,
-        ];
-        self.test.kubectl(&patch).await?;
-        self.wait("--for=jsonpath={.status.phase}=Completed")
-            .await?;
+        promote(&self.test, &self.store, how).await?;
+        wait(
+            &self.test,
+            &self.store,
+            "--for=jsonpath={.status.phase}=Completed",
+        )
+        .await?;
         let status = self.store.get().await?.status;
         status
             .and_then(|status| status.restored)
             .context("nothing was restored")
-    }
-
-    async fn wait(&self, until: &str) -> Result<()> {
-        let wait = ["wait", "taskstorerestore", STORE, until, KUBECTL_TIMEOUT];
-        self.test.kubectl(&wait).await.map(drop)
     }
 
     async fn delete(&self) -> Result<()> {

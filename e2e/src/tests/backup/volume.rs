@@ -3,7 +3,7 @@
 
 use super::restore::{apply_restore, await_restore_test, await_shipped, expect_completed};
 use crate::cluster::local::layout::volumes;
-use crate::cluster::store::{READY_TIMEOUT, Store};
+use crate::cluster::store::READY_TIMEOUT;
 use crate::tests::TestContext;
 use crate::tests::support::fixtures::loaded;
 use anyhow::{Context, Result, ensure};
@@ -61,7 +61,7 @@ spec:
 "
     );
     expect_completed(&apply_restore(test, "copy", &yaml).await?)?;
-    let copy = Store::open(&test.cluster, &test.namespace, "copy").await?;
+    let copy = test.store("copy").await?;
     copy.ready(1, READY_TIMEOUT).await?;
     let client = copy.client().await?.with_deadline(READY_TIMEOUT);
     ledger.check(&client).await.context("in the copy")

@@ -23,7 +23,7 @@ const REASON: &str = "DISK_HIGH_WATER";
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub async fn full_on_one_member(test: TestContext) -> Result<()> {
-    let store = Store::open(&test.cluster, &test.namespace, "store").await?;
+    let store = test.store("store").await?;
     test.apply(&on_class(&store.name, 3, "local-sized")).await?;
     store.ready(3, READY_TIMEOUT).await?;
     let client = store.client().await?;
@@ -106,9 +106,7 @@ pub async fn full_on_one_member(test: TestContext) -> Result<()> {
         "{done} of {TASKS} tasks are completed, {waiting} of {taken} wait"
     );
     store.healed(3, READY_TIMEOUT).await?;
-    let load = Load::start(&store, "load").await?;
-    load.await_creates(50).await?;
-    load.finish().await.map(drop)
+    Load::check_serves(&store, "load", 50).await
 }
 
 async fn create(client: &TaskStoreClient, id: &str) -> Result<v1::CreateResponse, CallError> {

@@ -158,7 +158,7 @@ async fn make_again(store: &Store, copy: PersistentVolumeClaim) -> Result<()> {
 
 /// Creates three members under load, with the minimum replacement delay.
 pub async fn loaded_with_fast_replacement(test: &TestContext) -> Result<(Store, Load)> {
-    let store = Store::open(&test.cluster, &test.namespace, "store").await?;
+    let store = test.store("store").await?;
     let after = format!("  replacement: {{ after: {AFTER_SECONDS}s }}\n");
     test.apply(&(small(&store.name, 3) + &after)).await?;
     store.ready(3, READY_TIMEOUT).await?;

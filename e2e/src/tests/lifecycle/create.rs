@@ -1,7 +1,7 @@
 //! Creates a cluster, and checks the API server's validation of the CRDs.
 
 use crate::build::cargo::workspace;
-use crate::cluster::store::{READY_TIMEOUT, Store};
+use crate::cluster::store::READY_TIMEOUT;
 use crate::tests::TestContext;
 use crate::tests::support::fixtures::small;
 use crate::tests::support::load::Load;
@@ -14,14 +14,12 @@ use std::time::Instant;
 
 /// Measures the time from `kubectl apply` to Ready, and checks that the store serves.
 pub async fn create(test: TestContext) -> Result<()> {
-    let store = Store::open(&test.cluster, &test.namespace, "store").await?;
+    let store = test.store("store").await?;
     let start = Instant::now();
     test.apply(&small("store", 3)).await?;
     store.ready(3, READY_TIMEOUT).await?;
     test.measure_since("apply_to_ready_seconds", start);
-    let load = Load::start(&store, "load").await?;
-    load.await_creates(300).await?;
-    load.finish().await.map(drop)
+    Load::check_serves(&store, "load", 300).await
 }
 
 /// Runs the validation cases against the API server, and checks that it accepts the examples.

@@ -1,7 +1,7 @@
 //! A new cluster's PVC binds to another store's volume. The volume is retired untouched, and the cluster bootstraps on
 //! a different one.
 
-use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store};
+use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT};
 use crate::tests::TestContext;
 use crate::tests::recovery::from_claims::{RETAIN, reclaim, reserve};
 use crate::tests::support::fixtures::small;
@@ -13,9 +13,7 @@ use k8s_openapi::api::core::v1::PersistentVolume;
 use kube::api::{Api, ListParams};
 
 pub async fn volume(test: TestContext) -> Result<()> {
-    let before = Store::open(&test.cluster, &test.namespace, "before").await?;
-    test.apply(&small(&before.name, 1)).await?;
-    before.ready(1, READY_TIMEOUT).await?;
+    let before = test.ready_store("before", 1).await?;
     let claims = before.claims().list(&ListParams::default()).await?.items;
     let claim = claims.into_iter().next().context("it has a volume")?;
     let volumes: Api<PersistentVolume> = Api::all(before.kube.clone());
@@ -29,7 +27,7 @@ pub async fn volume(test: TestContext) -> Result<()> {
 
     let claim = names::volume_claim("store", MemberId::new(1, 2));
     reserve(&test, &volumes, &left, &claim).await?;
-    let store = Store::open(&test.cluster, &test.namespace, "store").await?;
+    let store = test.store("store").await?;
     test.apply(&small(&store.name, 3)).await?;
     let settled = store.healed(3, READY_TIMEOUT).await?;
     let got = store.claims().get(&claim).await?;
@@ -41,9 +39,7 @@ pub async fn volume(test: TestContext) -> Result<()> {
     let conditions = settled.status.context("it has a status")?.conditions;
     let reported = get(&conditions, ConditionType::Progressing).context("it says so")?;
     ensure!(reported.message.contains(&claim), "{}", reported.message);
-    let load = Load::start(&store, "load").await?;
-    load.await_creates(100).await?;
-    load.finish().await?;
+    Load::check_serves(&store, "load", 100).await?;
     // The volume goes with the namespace of this test.
     let policy = left.spec.as_ref();
     let policy = policy.and_then(|spec| spec.persistent_volume_reclaim_policy.as_deref());

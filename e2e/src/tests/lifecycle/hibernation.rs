@@ -44,7 +44,5 @@ pub async fn hibernate_and_wake(test: TestContext) -> Result<()> {
     );
     let woken = plugin.state(&store).await?;
     ensure!(woken == state, "the state was {state} and is {woken}");
-    let load = Load::start(&store, "after").await?;
-    load.await_creates(50).await?;
-    load.finish().await.map(drop)
+    Load::check_serves(&store, "after", 50).await
 }

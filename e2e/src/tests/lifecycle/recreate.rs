@@ -1,7 +1,7 @@
 //! A cluster is deleted and recreated. Its volumes and CA are retained, and the new cluster adopts them once the user
 //! resolves which volumes are its own. With `whenDeleted: Delete`, nothing is retained.
 
-use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store, has_reason};
+use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, has_reason};
 use crate::tests::TestContext;
 use crate::tests::support::fixtures::{loaded, small};
 use crate::tests::support::load::Load;
@@ -55,9 +55,7 @@ pub async fn delete_and_create(test: TestContext) -> Result<()> {
         .await
         .with_context(|| format!("{} tasks of before the deletion", ledger.tasks()))?;
     test.kubectl(&["delete", &stranger]).await?;
-    let load = Load::start(&store, "later").await?;
-    load.await_creates(100).await?;
-    load.finish().await?;
+    Load::check_serves(&store, "later", 100).await?;
     store
         .patch(r#"{"storage": {"whenDeleted": "Delete"}}"#)
         .await?;
@@ -67,9 +65,7 @@ pub async fn delete_and_create(test: TestContext) -> Result<()> {
 
 /// Creates a volume that belongs to another store but has this cluster's name.
 async fn left_by_another(test: &TestContext, name: &str) -> Result<String> {
-    let other = Store::open(&test.cluster, &test.namespace, "other").await?;
-    test.apply(&small(&other.name, 1)).await?;
-    other.ready(1, READY_TIMEOUT).await?;
+    let other = test.ready_store("other", 1).await?;
     let selector = format!("--selector={}={}", label::CLUSTER, other.name);
     let volume = ["get", "persistentvolumeclaims", &selector, "-o=name"];
     let volume = test.kubectl(&volume).await?.trim().to_owned();

@@ -1,6 +1,6 @@
 //! Rolling updates under load: one member at a time, the leader last.
 
-use crate::cluster::store::{READY_TIMEOUT, Store, is_ready};
+use crate::cluster::store::{READY_TIMEOUT, Store, is_ready, restarts};
 use crate::release::images;
 use crate::tests::TestContext;
 use crate::tests::operator::plugin::Plugin;
@@ -261,16 +261,6 @@ pub fn volumes(cluster: &TaskStoreCluster) -> Vec<(String, Option<String>)> {
     members
         .map(|member| (member.pod.clone(), member.pvc_uid.clone()))
         .collect()
-}
-
-fn restarts(pod: &Pod) -> i32 {
-    let status = pod.status.as_ref();
-    let containers = status.and_then(|status| status.container_statuses.as_ref());
-    containers
-        .into_iter()
-        .flatten()
-        .map(|container| container.restart_count)
-        .sum()
 }
 
 pub fn image_in(pod: &Pod) -> Option<&str> {

@@ -21,7 +21,7 @@ pub async fn external_clients(test: TestContext) -> Result<()> {
   podMetadata: {{ labels: {{ team: blue }} }}
 "
     );
-    let store = Store::open(&test.cluster, &test.namespace, "store").await?;
+    let store = test.store("store").await?;
     test.apply(&(small(&store.name, 1) + &asked)).await?;
     store.ready(1, READY_TIMEOUT).await?;
     for pod in store.pods().await? {

@@ -27,7 +27,7 @@ pub async fn app_crashes_and_changes(test: TestContext) -> Result<()> {
     let product = images::product().await?;
     let other = images::again(&product.node).await?;
     test.cluster.load(&other.archive).await?;
-    let store = Store::open(&test.cluster, &test.namespace, "store").await?;
+    let store = test.store("store").await?;
     let start = Instant::now();
     test.apply(&sidecar_cluster(&store.name, &product.node.reference).to_string())
         .await?;

@@ -1,6 +1,6 @@
 //! Volumes are expanded online if their storage class allows it. Otherwise a condition reports that.
 
-use crate::cluster::store::{READY_TIMEOUT, Store, has_reason};
+use crate::cluster::store::{READY_TIMEOUT, has_reason};
 use crate::tests::TestContext;
 use crate::tests::support::fixtures::{loaded, on_class};
 use anyhow::{Context, Result, ensure};
@@ -31,7 +31,7 @@ pub async fn online(test: TestContext) -> Result<()> {
     load.await_creates(50).await?;
     load.finish().await?;
 
-    let fixed = Store::open(&test.cluster, &test.namespace, "fixed").await?;
+    let fixed = test.store("fixed").await?;
     test.apply(&on_class(&fixed.name, 1, "local-fixed")).await?;
     fixed.ready(1, READY_TIMEOUT).await?;
     fixed.patch(GROW).await?;

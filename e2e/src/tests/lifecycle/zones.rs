@@ -1,6 +1,6 @@
 //! Members are spread over nodes without zone labels, as on most local clusters and bare metal.
 
-use crate::cluster::store::{READY_TIMEOUT, Store};
+use crate::cluster::store::READY_TIMEOUT;
 use crate::tests::TestContext;
 use crate::tests::support::fixtures::small;
 use anyhow::{Result, ensure};
@@ -43,7 +43,7 @@ async fn one_on_each_node(test: &TestContext) -> Result<()> {
     test.apply(&small("soft", 3)).await?;
     test.apply(&required).await?;
     for name in ["soft", "required"] {
-        let store = Store::open(&test.cluster, &test.namespace, name).await?;
+        let store = test.store(name).await?;
         store.ready(3, READY_TIMEOUT).await?;
         let pods = store.pods().await?.into_iter();
         let nodes: BTreeSet<String> = pods.filter_map(|pod| pod.spec?.node_name).collect();

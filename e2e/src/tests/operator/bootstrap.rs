@@ -1,6 +1,6 @@
 //! Kills the active operator at several points of a bootstrap. The next operator must finish it.
 
-use crate::cluster::store::{self, KUBECTL_TIMEOUT, READY_TIMEOUT, Store};
+use crate::cluster::store::{self, KUBECTL_TIMEOUT, READY_TIMEOUT};
 use crate::tests::TestContext;
 use crate::tests::support::fixtures::small;
 use crate::tests::support::load::Load;
@@ -23,7 +23,7 @@ const MOMENTS: [Moment; 4] = [
 
 pub async fn operator_killed(test: TestContext) -> Result<()> {
     for (name, moment) in MOMENTS {
-        let store = Store::open(&test.cluster, &test.namespace, name).await?;
+        let store = test.store(name).await?;
         let start = Instant::now();
         test.apply(&small(name, 3)).await?;
         store.until(name, READY_TIMEOUT, moment).await?;
@@ -39,9 +39,7 @@ pub async fn operator_killed(test: TestContext) -> Result<()> {
             before.is_none() || before.as_ref().map(founding) == after.map(founding),
             "{name}: the identity changed from {before:?} to {after:?}"
         );
-        let load = Load::start(&store, "load").await?;
-        load.await_creates(100).await?;
-        load.finish().await?;
+        Load::check_serves(&store, "load", 100).await?;
         test.kubectl(&["delete", "taskstorecluster", name, KUBECTL_TIMEOUT])
             .await?;
     }

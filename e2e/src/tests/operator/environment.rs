@@ -1,9 +1,8 @@
 //! A store in a restricted Kubernetes cluster: required labels, a proxy for the bucket, and a dual-stack Service.
 
 use crate::cluster::bucket;
-use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store, has_reason};
+use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, has_reason};
 use crate::tests::TestContext;
-use crate::tests::support::fixtures::small;
 use anyhow::{Context, Result, ensure};
 use crds::{ConditionType, Reason};
 use serde_json::json;
@@ -13,9 +12,7 @@ const LABELLED: [&str; 2] = ["pvc/store-1-1", "serviceaccount/store-members"];
 pub async fn labels_and_proxy(test: TestContext) -> Result<()> {
     bucket::make().await?;
     bucket::secret(&test.cluster, &test.namespace).await?;
-    let store = Store::open(&test.cluster, &test.namespace, "store").await?;
-    test.apply(&small(&store.name, 1)).await?;
-    store.ready(1, READY_TIMEOUT).await?;
+    let store = test.ready_store("store", 1).await?;
 
     // Nothing listens on this port of the member's own pod, so the bucket is unreachable while the proxy is used.
     let proxy = json!({"name": "HTTPS_PROXY", "value": "http://127.0.0.1:1"});

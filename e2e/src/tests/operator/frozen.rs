@@ -4,7 +4,7 @@
 use crate::cluster::audit::{Audit, Request};
 use crate::cluster::install;
 use crate::cluster::local::Frozen;
-use crate::cluster::store::{READY_TIMEOUT, active_operator};
+use crate::cluster::store::{READY_TIMEOUT, active_operator, restarts};
 use crate::tests::TestContext;
 use crate::tests::support::fixtures::loaded;
 use anyhow::{Context, Result, ensure};
@@ -65,11 +65,4 @@ pub async fn operator(test: TestContext) -> Result<()> {
         "the frozen operator was restarted instead of resuming"
     );
     load.finish().await.map(drop)
-}
-
-fn restarts(pod: &Pod) -> i32 {
-    let status = pod.status.as_ref();
-    let containers = status.and_then(|status| status.container_statuses.as_ref());
-    let containers = containers.into_iter().flatten();
-    containers.map(|container| container.restart_count).sum()
 }

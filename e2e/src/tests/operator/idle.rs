@@ -28,7 +28,7 @@ pub async fn api_load(test: TestContext) -> Result<()> {
     let mut stores = Vec::new();
     for name in CLUSTERS {
         test.apply(&small(name, 3)).await?;
-        stores.push(Store::open(&test.cluster, &test.namespace, name).await?);
+        stores.push(test.store(name).await?);
     }
     let mut loads = Vec::new();
     for store in &stores {

@@ -10,7 +10,7 @@ use crate::tests::TestContext;
 use crate::tests::lifecycle::rollout::image_in;
 use crate::tests::security::ca_rotation::containers;
 use crate::tests::support::availability::always_quorate;
-use crate::tests::support::fixtures::{loaded, small};
+use crate::tests::support::fixtures::loaded;
 use crate::tests::support::history::History;
 use anyhow::{Context, Result, ensure};
 use crds::TaskStoreCluster;
@@ -154,9 +154,7 @@ pub async fn upgraded_and_removed(test: TestContext) -> Result<()> {
 }
 
 async fn new_store(test: &TestContext, image: &Image) -> Result<()> {
-    let store = Store::open(&test.cluster, &test.namespace, "new").await?;
-    test.apply(&small(&store.name, 1)).await?;
-    store.ready(1, READY_TIMEOUT).await?;
+    let store = test.ready_store("new", 1).await?;
     let pods = store.pods().await?;
     let runs = pods.first().and_then(image_in);
     ensure!(

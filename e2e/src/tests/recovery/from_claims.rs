@@ -50,9 +50,7 @@ pub async fn rebound_volumes(test: TestContext) -> Result<()> {
         unused += u32::from(store.is_retired(claim).await?);
     }
     ensure!(unused == 2, "{unused} of the listed PVCs are retired");
-    let load = Load::start(&store, "later").await?;
-    load.await_creates(100).await?;
-    load.finish().await.map(drop)
+    Load::check_serves(&store, "later", 100).await
 }
 
 pub async fn reclaim(

@@ -2,9 +2,8 @@
 //! fails.
 
 use crate::cluster::install;
-use crate::cluster::store::{READY_TIMEOUT, Store};
+use crate::cluster::store::Store;
 use crate::tests::TestContext;
-use crate::tests::support::fixtures::small;
 use crate::tests::support::load::Load;
 use anyhow::{Context, Result, ensure};
 use crds::{TaskStoreCluster, names};
@@ -38,9 +37,7 @@ pub async fn rotate_under_load(test: TestContext) -> Result<()> {
 }
 
 async fn replaced(test: &TestContext) -> Result<()> {
-    let mut store = Store::open(&test.cluster, &test.namespace, "store").await?;
-    test.apply(&small(&store.name, 3)).await?;
-    store.ready(3, READY_TIMEOUT).await?;
+    let mut store = test.ready_store("store", 3).await?;
     let mount = tempfile::tempdir()?;
     let ca_file = mount.path().join("ca.crt");
     let first = store.ca_pem().await?;

@@ -4,7 +4,6 @@
 use super::ca_rotation::containers;
 use crate::cluster::store::{READY_TIMEOUT, Store, has_reason};
 use crate::tests::TestContext;
-use crate::tests::support::fixtures::small;
 use crate::tests::support::load::Load;
 use anyhow::{Context, Result, ensure};
 use crds::names::client_host;
@@ -25,9 +24,7 @@ struct Certificate {
 }
 
 pub async fn under_load(test: TestContext) -> Result<()> {
-    let mut store = Store::open(&test.cluster, &test.namespace, "store").await?;
-    test.apply(&small(&store.name, 3)).await?;
-    store.ready(3, READY_TIMEOUT).await?;
+    let mut store = test.ready_store("store", 3).await?;
     let (first, second) = (certificate(&store)?, certificate(&store)?);
     let app = certificate(&store)?;
     store.identity = Some(Identity {

@@ -27,7 +27,7 @@ pub async fn service_accounts(test: TestContext) -> Result<()> {
     for account in ["web", "mailer", "other"] {
         test.kubectl(&["create", "serviceaccount", account]).await?;
     }
-    let store = Store::open(&test.cluster, &test.namespace, "store").await?;
+    let store = test.store("store").await?;
     let (web, mailer) = (rule("web", "Create"), rule("mailer", "Work"));
     let access = json!({"rules": [web, mailer, rule("default", "Work")]});
     let yaml = format!("{}  access: {access}\n", small(&store.name, 3));

@@ -28,7 +28,7 @@ pub async fn rotation(test: TestContext) -> Result<()> {
     let create = ["create", "secret", "generic", SECRET, &secret];
     test.kubectl(&create).await?;
     test.kubectl(&["create", "serviceaccount", "web"]).await?;
-    let mut store = Store::open(&test.cluster, &test.namespace, "store").await?;
+    let mut store = test.store("store").await?;
     let loads = json!({
         "to": [{"serviceAccount": "web"}], "may": ["Create", "Work", "Read"], "namespaces": ["load"],
     });

@@ -1,7 +1,7 @@
 //! Fixtures for most tests: a small cluster, optionally under load.
 
 use super::load::Load;
-use crate::cluster::store::{READY_TIMEOUT, Store};
+use crate::cluster::store::Store;
 use crate::tests::TestContext;
 use anyhow::Result;
 
@@ -30,9 +30,7 @@ spec:
 
 /// Creates a cluster of this size, waits until it is Ready, and puts load on it.
 pub async fn loaded(test: &TestContext, replicas: u32) -> Result<(Store, Load)> {
-    let store = Store::open(&test.cluster, &test.namespace, "store").await?;
-    test.apply(&small(&store.name, replicas)).await?;
-    store.ready(i32::try_from(replicas)?, READY_TIMEOUT).await?;
+    let store = test.ready_store("store", replicas).await?;
     let load = Load::start(&store, "load").await?;
     load.await_creates(100).await?;
     Ok((store, load))

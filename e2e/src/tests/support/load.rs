@@ -57,6 +57,13 @@ impl Load {
         Self::run(clients, namespace).await
     }
 
+    /// Runs a load until this many tasks are acknowledged, and checks its results.
+    pub async fn check_serves(store: &Store, namespace: &str, tasks: usize) -> Result<()> {
+        let load = Self::start(store, namespace).await?;
+        load.await_creates(tasks).await?;
+        load.finish().await.map(drop)
+    }
+
     /// Like `start`, for addresses that may belong to several stores.
     pub async fn start_at(endpoints: &Endpoints, namespace: &str) -> Result<Self> {
         let clients = (0..CLIENTS).map(|_| TaskStoreClient::connect(endpoints));
