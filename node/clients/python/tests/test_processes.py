@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 from conftest import LEASE, until
-from test_worker import HEAD, TAIL
+from test_worker import HEAD, TAIL, assert_ends_cleanly
 
 from taskstore import Store, TaskFailedError
 
@@ -22,21 +22,7 @@ if TYPE_CHECKING:
 def test_signal_to_all_processes_respects_the_grace_period(
     store: Store, program: Callable[[str], WorkerProcess], number: signal.Signals
 ) -> None:
-    worker = program(f"""{HEAD}
-worker = Worker(processes=True, concurrency=2)
-
-@worker.handler("mail")
-def work(task: Task) -> str:
-    print("working", flush=True)
-    time.sleep(1)
-    return "done"
-{TAIL}""")
-    task_id = store.create("mail").id
-    until(worker.output.read_text)
-    worker.signal_all(number)
-    assert worker.wait() == 0
-    assert worker.output.read_text() == "working\nended cleanly\n"
-    assert store.get(task_id).result == "done"
+    assert_ends_cleanly(store, program, "True", lambda worker: worker.signal_all(number))
 
 
 def test_starting_handler_process_ignores_signals(

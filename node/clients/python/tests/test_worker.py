@@ -258,6 +258,15 @@ def test_embedded_worker_stops_with_its_asyncio_task(store: Store) -> None:
 def test_signal_ends_a_worker_cleanly(
     store: Store, program: Callable[[str], WorkerProcess], processes: str, number: signal.Signals
 ) -> None:
+    assert_ends_cleanly(store, program, processes, lambda worker: worker.signal(number))
+
+
+def assert_ends_cleanly(
+    store: Store,
+    program: Callable[[str], WorkerProcess],
+    processes: str,
+    stop: Callable[[WorkerProcess], None],
+) -> None:
     worker = program(f"""{HEAD}
 worker = Worker(processes={processes}, concurrency=2)
 
@@ -269,7 +278,7 @@ def work(task: Task) -> str:
 {TAIL}""")
     task_id = store.create("mail").id
     until(worker.output.read_text)
-    worker.signal(number)
+    stop(worker)
     assert worker.wait() == 0
     assert worker.output.read_text() == "working\nended cleanly\n"
     assert store.get(task_id).result == "done"
