@@ -32,7 +32,7 @@ use storage::log::recovery::recover;
 use storage::log::sector::{SECTOR_BYTES, SECTOR_DATA_BYTES, Sector, classify};
 use storage::log_store::{LogOptions, LogStore};
 use storage::start::{FoundOnDisk, StartOptions};
-use storage::types::{Entry, EntryBytes, Vote};
+use storage::types::{Entry, EntryBytes, MemberId, Vote};
 use tally::Tally;
 
 /// The test purges above this, so that a log of this size never fills up.
@@ -530,10 +530,10 @@ async fn a_writer_panic_is_fatal_and_fails_all_waiters() {
     let options = LogOptions::default();
     let mut driver = Driver::new(directory.path(), disk.clone(), options);
     disk.fail(Fail::Panic(0));
-    let vote = driver.run(Operation::Vote(Vote::new(1, 1)));
+    let vote = driver.run(Operation::Vote(Vote::new(1, MemberId(1))));
     let answered = tokio::time::timeout(Duration::from_secs(30), vote).await;
     assert!(answered.expect("it is answered").is_err());
-    let vote = Vote::new(2, 1);
+    let vote = Vote::new(2, MemberId(1));
     let next = driver.log.save_vote(&vote);
     let answered = tokio::time::timeout(Duration::from_secs(30), next).await;
     assert!(answered.expect("it is answered").is_err());
@@ -549,7 +549,7 @@ async fn the_stamp_follows_the_first_frame_and_a_frame_without_it_is_stamped_at_
     let identity = Identity {
         cluster_id: "c".into(),
         incarnation: 1,
-        member_id: 3,
+        member_id: MemberId(3),
         volume_uid: "v".into(),
     };
     let root = scratch();
@@ -567,7 +567,8 @@ async fn the_stamp_follows_the_first_frame_and_a_frame_without_it_is_stamped_at_
         .await
         .unwrap();
     disk.fail(Fail::Sync(0));
-    assert!(started.log.save_vote(&Vote::new(1, 3)).await.is_err());
+    let vote = Vote::new(1, MemberId(3));
+    assert!(started.log.save_vote(&vote).await.is_err());
     assert!(
         !home.stamp().is_initialized,
         "the frame may not be on the disk"
@@ -581,7 +582,7 @@ async fn the_stamp_follows_the_first_frame_and_a_frame_without_it_is_stamped_at_
     };
     let recovered = recover(&home.log_directory(), GEOMETRY, identity.salt(), SystemDisk).unwrap();
     let mut log = LogStore::start(recovered, LogOptions::default(), panics()).unwrap();
-    log.save_vote(&Vote::new(2, 3)).await.unwrap();
+    log.save_vote(&Vote::new(2, MemberId(3))).await.unwrap();
     drop(log);
     assert!(!home.stamp().is_initialized, "only the frame was written");
     let options = StartOptions {
@@ -623,7 +624,8 @@ async fn a_full_log_still_accepts_a_vote_and_a_purge() {
     drop(driver);
 
     let mut driver = Driver::open(directory.path(), disk, LogOptions::default(), state);
-    driver.run(Operation::Vote(Vote::new(2, 1))).await.unwrap();
+    let vote = Vote::new(2, MemberId(1));
+    driver.run(Operation::Vote(vote)).await.unwrap();
     let last = driver.state().last.unwrap();
     driver.run(Operation::Purge(last)).await.unwrap();
     driver.term = 2;

@@ -26,7 +26,7 @@ use storage::log::disk::SystemDisk;
 use storage::log_store::LogOptions;
 use storage::machine::with_meta;
 use storage::snapshot::SnapshotHandle;
-use storage::types::{Entry, MemberName, Membership, TypeConfig};
+use storage::types::{Entry, MemberId, MemberName, Membership, TypeConfig};
 use tempfile::TempDir;
 use tokio::sync::watch;
 use volume::{Opened, TIMEOUT, blanks};
@@ -35,7 +35,7 @@ const GEOMETRY: Geometry = Geometry {
     segment_bytes: 8 << 10,
     segments: 8,
 };
-const ALONE: u64 = (1 << 32) + 1;
+const ALONE: MemberId = MemberId::new(1, 1);
 
 type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotHandle>;
 

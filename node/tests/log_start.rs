@@ -18,7 +18,7 @@ use storage::log::disk::SystemDisk;
 use storage::log::{FatalHook, Geometry, LogHooks};
 use storage::log_store::{LogOptions, LogStore};
 use storage::start::{Base, FoundOnDisk, SnapshotFacts, StartError, StartOptions, Started};
-use storage::types::{Entry, EntryBytes, TypeConfig, Vote};
+use storage::types::{Entry, EntryBytes, MemberId, TypeConfig, Vote};
 use tempfile::TempDir;
 
 const GEOMETRY: Geometry = Geometry {
@@ -30,7 +30,7 @@ fn identity() -> Identity {
     Identity {
         cluster_id: "c".into(),
         incarnation: 1,
-        member_id: 3,
+        member_id: MemberId(3),
         volume_uid: "v".into(),
     }
 }
@@ -98,7 +98,8 @@ async fn the_stamp_is_durable_before_the_first_acknowledgement() {
         (member.base, home.stamp().is_initialized),
         (Base::Empty, false)
     );
-    member.log.save_vote(&Vote::new(1, 3)).await.unwrap();
+    let vote = Vote::new(1, MemberId(3));
+    member.log.save_vote(&vote).await.unwrap();
     assert!(
         home.stamp().is_initialized,
         "a frame that holds only a vote is a frame"
@@ -240,7 +241,8 @@ async fn hooks_report_the_purge_point_and_the_duration_of_each_flush() {
 async fn the_mark_of_the_last_frame_keeps_its_golden_bytes() {
     let (_root, home) = formatted();
     let mut member = started(&home, FoundOnDisk::default()).await;
-    member.log.save_vote(&Vote::new(1, 3)).await.unwrap();
+    let vote = Vote::new(1, MemberId(3));
+    member.log.save_vote(&vote).await.unwrap();
     member.log.close();
     let file = std::fs::read(home.log_directory().join("synced")).unwrap();
     // The mark of frame 2, which is the empty one after the vote, in generation 1.

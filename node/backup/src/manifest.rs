@@ -19,6 +19,7 @@ use storage::codec::{CodecError, get_stored_membership};
 use storage::identity::Lineage;
 use storage::snapshot::format::FORMAT as SNAPSHOT_FORMAT;
 use storage::snapshot::{Checked, Header, Position};
+use storage::types::MemberId;
 
 /// The newest format, used for manifests with `asked_by`.
 pub const FORMAT: u32 = 3;
@@ -61,7 +62,7 @@ pub struct Manifest {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Creator {
-    pub member_id: u64,
+    pub member_id: MemberId,
     pub version: String,
 }
 

@@ -23,7 +23,7 @@ use limits::LOG_BUDGET_BYTES_MIN;
 use storage::identity::{Identity, Lineage, Volume};
 use storage::log::Geometry;
 use storage::rewrite::Successor;
-use storage::types::MemberName;
+use storage::types::{MemberId, MemberName};
 
 const VOLUME: &str = "volume";
 
@@ -91,7 +91,7 @@ fn scratch_member(lineage: &Lineage) -> Successor {
         identity: Identity {
             cluster_id: lineage.cluster_id.clone(),
             incarnation,
-            member_id: u64::from(incarnation) << 32,
+            member_id: MemberId::new(incarnation, 0),
             volume_uid: "restore-test".into(),
         },
         name: MemberName("restore-test".into()),

@@ -163,7 +163,7 @@ fn last_report(manifest: Manifest) -> v1::BackupProgress {
         log_id: Some(log_id(manifest.log_id)),
         // Under load the snapshot is taken a little after the backup is requested.
         created_at_ms: manifest.created_at_ms.max(manifest.wall_time_ms),
-        member_id: manifest.created_by.member_id,
+        member_id: manifest.created_by.member_id.0,
         bytes,
         parts: manifest.parts.len() as u32,
         state_hash: manifest.snapshot.state_hash,

@@ -8,6 +8,7 @@ use tokio::sync::watch;
 use super::{Member, Phase};
 use raft::consensus::MetricsWatch;
 use raft::transport::wire::MemberReport;
+use storage::types::MemberId;
 
 /// One watcher's subscription. Keep it for the watcher's lifetime, so that no change is missed or reported twice.
 pub struct Changes {
@@ -19,7 +20,7 @@ pub struct Changes {
     takeover: watch::Receiver<String>,
     /// `None` until Raft runs. The start of Raft is a change of phase, so it is noticed.
     metrics: Option<MetricsWatch>,
-    leader: Option<watch::Receiver<Option<u64>>>,
+    leader: Option<watch::Receiver<Option<MemberId>>>,
 }
 
 impl Changes {

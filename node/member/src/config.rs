@@ -13,7 +13,7 @@ use limits::{LOG_BUDGET_BYTES_MIN, SHUTDOWN_DELAY_MS_MAX};
 use raft::config::Timings;
 use state::model::{AccessRow, Namespaces};
 use storage::identity::Identity;
-use storage::types::MemberName;
+use storage::types::{MemberId, MemberName};
 
 /// The ports of a member (`taskstore.dev` reserves 7400 to 7403).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -91,7 +91,7 @@ pub struct Config {
     pub inspect: bool,
     /// The id of the member that the volume belongs to. The volume is rewritten for this member, which has a
     /// later incarnation, and then reported on as with `inspect`.
-    pub rewrite_from: Option<u64>,
+    pub rewrite_from: Option<MemberId>,
     /// Like `rewrite_from`, whichever member, cluster and PVC the volume belonged to.
     pub rewrite_any: bool,
     /// Where the rewritten store looks for a successor, if it allows takeover from its start.
@@ -140,12 +140,11 @@ impl Config {
 
     /// The error names the first invalid argument and its limit.
     pub fn validate(&self) -> Result<(), ConfigError> {
-        let incarnation = self.member.member_id >> 32;
+        let incarnation = self.member.member_id.incarnation();
         if self.member.incarnation == 0 {
             return Err(ConfigError::Incarnation);
         }
-        if incarnation != u64::from(self.member.incarnation)
-            || self.member.member_id & 0xffff_ffff == 0
+        if incarnation != u32::from(self.member.incarnation) || self.member.member_id.number() == 0
         {
             return Err(ConfigError::MemberId);
         }
@@ -164,7 +163,7 @@ impl Config {
             return Err(ConfigError::RestoreIncarnation(self.member.incarnation));
         }
         if let Some(before) = self.rewrite_from
-            && (!(1..incarnation).contains(&(before >> 32)) || before & 0xffff_ffff == 0)
+            && (!(1..incarnation).contains(&before.incarnation()) || before.number() == 0)
         {
             return Err(ConfigError::RewriteFrom(incarnation));
         }
@@ -201,7 +200,7 @@ pub enum ConfigError {
         "rewrite-from must be incarnation * 2^32 + n with an incarnation of at least 1 and below {0}, the \
          incarnation of member-id, and n of at least 1"
     )]
-    RewriteFrom(u64),
+    RewriteFrom(u32),
     #[error("election-ms-min must be at least twice heartbeat-ms")]
     ElectionMin,
     #[error("election-ms-max must be greater than election-ms-min")]

@@ -11,6 +11,7 @@ use super::running::{AdminError, Running, SILENT_FOR};
 use service::request::Error;
 use state::commands::Command;
 use state::model::{AccessRow, Level, Rejection};
+use storage::types::MemberId;
 use storage::version::feature_level_known;
 
 /// How long a new store waits to reach the level that its members support. An unreachable member prevents it.
@@ -102,7 +103,7 @@ impl Running {
     }
 
     /// The highest feature level that each voter and learner supports, or `None` if it is unreachable.
-    fn levels_known(&self) -> Vec<(u64, Option<Level>)> {
+    fn levels_known(&self) -> Vec<(MemberId, Option<Level>)> {
         let metrics = self.consensus.metrics();
         let heard = self.peers.heard(SILENT_FOR);
         let members = metrics.membership_config.nodes().map(|(id, _)| {
@@ -117,12 +118,13 @@ impl Running {
 }
 
 /// Returns the member that supports the lowest level, and that level. Fails if a member is unreachable.
-fn lowest(members: Vec<(u64, Option<Level>)>) -> Result<(u64, Level), AdminError> {
+fn lowest(members: Vec<(MemberId, Option<Level>)>) -> Result<(MemberId, Level), AdminError> {
     let unreachable = |id| AdminError::Rejected(format!("member {id} has not responded recently"));
-    let level = |(id, known): (u64, Option<Level>)| Ok((id, known.ok_or_else(|| unreachable(id))?));
+    let level =
+        |(id, known): (MemberId, Option<Level>)| Ok((id, known.ok_or_else(|| unreachable(id))?));
     let levels: Result<Vec<_>, AdminError> = members.into_iter().map(level).collect();
     let lowest = levels?.into_iter().min_by_key(|(_, level)| *level);
-    Ok(lowest.unwrap_or((0, Level::FIRST)))
+    Ok(lowest.unwrap_or((MemberId(0), Level::FIRST)))
 }
 
 #[cfg(test)]
@@ -131,8 +133,10 @@ mod tests {
 
     #[test]
     fn the_oldest_member_limits_the_level_and_an_unreachable_one_blocks_it() {
-        let found =
-            |known: [Option<u32>; 3]| lowest((1..).zip(known.map(|it| it.map(Level))).collect());
+        let found = |known: [Option<u32>; 3]| {
+            let members = (1..).map(MemberId).zip(known.map(|it| it.map(Level)));
+            lowest(members.collect()).map(|(id, level)| (id.0, level))
+        };
         assert_eq!(found([Some(2), Some(3), Some(2)]).unwrap(), (1, Level(2)));
         assert_eq!(found([Some(2), Some(2), Some(1)]).unwrap(), (3, Level(1)));
         let silent = found([Some(2), None, Some(2)]).unwrap_err().to_string();

@@ -371,7 +371,7 @@ fn identity_message(identity: &Identity) -> v1::Identity {
     v1::Identity {
         cluster_id: identity.cluster_id.clone(),
         incarnation: identity.incarnation.into(),
-        member_id: identity.member_id,
+        member_id: identity.member_id.0,
         volume_uid: identity.volume_uid.clone(),
     }
 }
@@ -383,10 +383,11 @@ mod tests {
     use super::*;
     use raft::certs::Authority;
     use service::request::{Error, Request};
+    use storage::types::MemberId;
 
     fn member() -> Member {
         let dir = tempfile::tempdir().expect("a directory");
-        let id = (1 << 32) + 1;
+        let id = MemberId::new(1, 1);
         let issued = Authority::new("c").and_then(|authority| authority.member(id));
         issued
             .expect("a certificate")

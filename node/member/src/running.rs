@@ -20,7 +20,7 @@ use state::commands::{Command, Outcome, ReserveMembers};
 use storage::identity::StoreDir;
 use storage::log_store::LogStore;
 use storage::shared_state::SharedState;
-use storage::types::LogId;
+use storage::types::{LogId, MemberId};
 
 /// A follower that is further behind than this is reported as lagging.
 const LAG_ENTRIES_MAX: u64 = 1_000;
@@ -42,7 +42,7 @@ pub enum AdminError {
     #[error(transparent)]
     NotCommitted(#[from] Error),
     #[error("leadership transfer to member {0} timed out")]
-    TransferTimeout(u64),
+    TransferTimeout(MemberId),
 }
 
 /// The parts of a member that run once its volume is accepted.
@@ -55,7 +55,7 @@ pub struct Running {
     pub peers: Arc<Peers>,
     pub snapshots: Snapshots,
     /// The leader, while this member follows it and hears from it.
-    pub heard_leader: watch::Receiver<Option<u64>>,
+    pub heard_leader: watch::Receiver<Option<MemberId>>,
 }
 
 impl Running {
@@ -86,16 +86,16 @@ impl Running {
         &self,
         operation_id: String,
         count: u32,
-    ) -> Result<Vec<u64>, Error> {
+    ) -> Result<Vec<MemberId>, Error> {
         let metrics = self.consensus.metrics();
-        let known = metrics.membership_config.nodes().map(|(id, _)| *id);
+        let known = metrics.membership_config.nodes().map(|(id, _)| id.0);
         let command = Command::ReserveMembers(ReserveMembers {
             operation_id,
             count,
             above: known.max().unwrap_or(0),
         });
         match self.propose(command).await? {
-            Outcome::Reserved(Ok(ids)) => Ok(ids),
+            Outcome::Reserved(Ok(ids)) => Ok(ids.into_iter().map(MemberId).collect()),
             Outcome::Reserved(Err(rejection)) => Err(Error::Rejected(rejection)),
             other => Err(Error::OutcomeUnknown {
                 reason: format!("unexpected outcome {other:?}"),
@@ -108,9 +108,9 @@ impl Running {
     /// transfer.
     pub async fn transfer_leadership(
         &self,
-        to: Option<u64>,
+        to: Option<MemberId>,
         timeout: Duration,
-    ) -> Result<u64, AdminError> {
+    ) -> Result<MemberId, AdminError> {
         let deadline = Instant::now() + SUCCESSOR_TIMEOUT;
         let at_least = self.consensus.metrics().last_log_index.unwrap_or(0);
         let successor = loop {
@@ -205,7 +205,7 @@ impl Running {
             .filter(|leader| *leader == metrics.id || Some(*leader) == heard);
         v1::RaftStatus {
             term: metrics.current_term,
-            leader_id: leader.unwrap_or(0),
+            leader_id: leader.map_or(0, |id| id.0),
             leads,
             membership: Some(view::effective(&metrics)),
             last_log_index: index(&last),
@@ -241,7 +241,7 @@ impl Running {
                     (Some(_), false) => v1::PeerHealth::CaughtUp,
                 };
                 v1::PeerStatus {
-                    member_id: *id,
+                    member_id: id.0,
                     health: health.into(),
                     lag_entries: rounded_lag(behind),
                     ready: last_report.is_some_and(|heard| heard.report.ready),

@@ -11,6 +11,7 @@ use rcgen::{
 };
 
 use super::transport::tls::{self, CA_FILE, CERTIFICATE_FILE, KEY_FILE};
+use storage::types::MemberId;
 
 pub struct Authority {
     cluster_id: String,
@@ -44,7 +45,7 @@ impl Authority {
         self.issuer.pem()
     }
 
-    pub fn member(&self, member_id: u64) -> Result<Issued, rcgen::Error> {
+    pub fn member(&self, member_id: impl Into<MemberId>) -> Result<Issued, rcgen::Error> {
         self.issue(vec![tls::member_name(&self.cluster_id, member_id)])
     }
 

@@ -19,7 +19,7 @@ use super::read;
 use super::view;
 use storage::log::budget::Budget;
 use storage::machine::Machine;
-use storage::types::{EntryBytes, LogId, MemberName, Outcomes, TypeConfig};
+use storage::types::{EntryBytes, LogId, MemberId, MemberName, Outcomes, TypeConfig};
 
 /// The openraft engine over our log and state machine.
 pub type Raft = openraft::Raft<TypeConfig, Machine>;
@@ -39,7 +39,7 @@ pub enum Role {
     /// This member is the leader and has applied the first entry of its term, so its state is current.
     Leads { term: u64 },
     /// Another member is the leader, or none is known.
-    Follows { leader: Option<u64> },
+    Follows { leader: Option<MemberId> },
 }
 
 impl Role {
@@ -257,7 +257,7 @@ impl Consensus {
 
     /// Transfers leadership to `to`, a result of `successor`, and waits until this member has stepped down. The engine
     /// stops accepting proposals and sending heartbeats at once. If `to` fails, the other voters elect a leader.
-    pub async fn transfer_leadership(&self, to: u64, limit: Duration) -> bool {
+    pub async fn transfer_leadership(&self, to: MemberId, limit: Duration) -> bool {
         if self.raft.trigger().transfer_leader(to).await.is_err() {
             return false;
         }
@@ -267,8 +267,8 @@ impl Consensus {
     }
 
     /// Sets the first configuration. Idempotent for the same voters, here or on another founder.
-    pub async fn initialize(&self, voters: BTreeMap<u64, String>) -> Result<(), ChangeError> {
-        let members: BTreeMap<u64, MemberName> = voters
+    pub async fn initialize(&self, voters: BTreeMap<MemberId, String>) -> Result<(), ChangeError> {
+        let members: BTreeMap<MemberId, MemberName> = voters
             .into_iter()
             .map(|(id, name)| (id, MemberName(name)))
             .collect();
@@ -305,14 +305,14 @@ impl Consensus {
     }
 
     /// The other members of the newest known configuration.
-    pub fn others(&self) -> Vec<u64> {
+    pub fn others(&self) -> Vec<MemberId> {
         let metrics = self.metrics();
         let members = metrics.membership_config.nodes().map(|(id, _)| *id);
         members.filter(|id| *id != metrics.id).collect()
     }
 
     /// Looks up a member in the newest known configuration.
-    pub fn name_of(&self, member_id: u64) -> Option<MemberName> {
+    pub fn name_of(&self, member_id: MemberId) -> Option<MemberName> {
         self.raft
             .metrics()
             .borrow_watched()
@@ -325,10 +325,10 @@ impl Consensus {
     /// in `reachable` and have the log up to `at_least`.
     pub fn successor(
         &self,
-        to: Option<u64>,
-        reachable: &BTreeSet<u64>,
+        to: Option<MemberId>,
+        reachable: &BTreeSet<MemberId>,
         at_least: u64,
-    ) -> Result<u64, NoSuccessor> {
+    ) -> Result<MemberId, NoSuccessor> {
         let metrics = self.metrics();
         let (true, Some(replication)) = (metrics.state.is_leader(), &metrics.replication) else {
             return Err(NoSuccessor::Never("this member is not the leader".into()));
@@ -337,7 +337,7 @@ impl Consensus {
             .iter()
             .map(|(id, matched)| (*id, matched.as_ref().map_or(0, |log_id| log_id.index())))
             .collect();
-        let mut voters: BTreeSet<u64> =
+        let mut voters: BTreeSet<MemberId> =
             metrics.membership_config.membership().voter_ids().collect();
         voters.remove(&metrics.id);
         successor_of(&voters, &matched, to, reachable, at_least)
@@ -346,13 +346,13 @@ impl Consensus {
 
 /// `voters` excludes this member. `matched` holds the last replicated index of each.
 fn successor_of(
-    voters: &BTreeSet<u64>,
-    matched: &BTreeMap<u64, u64>,
-    to: Option<u64>,
-    reachable: &BTreeSet<u64>,
+    voters: &BTreeSet<MemberId>,
+    matched: &BTreeMap<MemberId, u64>,
+    to: Option<MemberId>,
+    reachable: &BTreeSet<MemberId>,
     at_least: u64,
-) -> Result<u64, NoSuccessor> {
-    let matched = |voter: u64| matched.get(&voter).copied().unwrap_or(0);
+) -> Result<MemberId, NoSuccessor> {
+    let matched = |voter: MemberId| matched.get(&voter).copied().unwrap_or(0);
     let candidate = match to {
         Some(to) if !voters.contains(&to) => {
             let reason = format!("member {to} is not one of the other voters");
@@ -430,10 +430,11 @@ mod tests {
 
     #[test]
     fn a_successor_is_another_reachable_voter_with_the_whole_log() {
-        let set = |ids: &[u64]| ids.iter().copied().collect::<BTreeSet<_>>();
-        let matched = BTreeMap::from([(1, 50), (2, 48), (3, 50), (4, 50)]);
+        let set = |ids: &[u64]| ids.iter().copied().map(MemberId).collect::<BTreeSet<_>>();
+        let matched = BTreeMap::from_iter((1..).map(MemberId).zip([50, 48, 50, 50]));
         let choose = |to: Option<u64>, reachable: &[u64], at_least| {
-            successor_of(&set(&[2, 3]), &matched, to, &set(reachable), at_least)
+            let to = to.map(MemberId);
+            successor_of(&set(&[2, 3]), &matched, to, &set(reachable), at_least).map(|id| id.0)
         };
         assert_eq!(choose(None, &[2, 3, 4], 50), Ok(3));
         assert_eq!(choose(Some(2), &[2, 3], 48), Ok(2));

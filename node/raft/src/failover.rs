@@ -16,6 +16,7 @@ use tokio::sync::watch;
 
 use super::consensus::{Raft, RaftMetrics};
 use super::transport::peers::PeerEvent;
+use storage::types::MemberId;
 
 /// Voters campaign in turn, this far apart, to avoid a split vote.
 const RANK_DELAY: Duration = Duration::from_millis(50);
@@ -35,7 +36,7 @@ pub async fn watch(raft: Raft, mut events: Receiver<PeerEvent>, fenced: watch::R
 }
 
 /// Campaigns a few times to replace `dead`. Returns after the last attempt, successful or not.
-pub async fn replace_leader(raft: &Raft, dead: u64) {
+pub async fn replace_leader(raft: &Raft, dead: MemberId) {
     let seen = raft.metrics().borrow_watched().clone();
     let Some(rank) = rank(&seen, dead) else {
         return;
@@ -45,7 +46,7 @@ pub async fn replace_leader(raft: &Raft, dead: u64) {
     if raft.handle_transfer_leader(end_of_lease).await.is_err() {
         return;
     }
-    tracing::info!(leader = dead, "the leader is down; starting an election");
+    tracing::info!(leader = dead.0, "the leader is down; starting an election");
     tokio::time::sleep(RANK_DELAY * rank).await;
     for _ in 0..ROUNDS {
         let followed = raft.metrics().borrow_watched().vote != seen.vote;
@@ -57,7 +58,7 @@ pub async fn replace_leader(raft: &Raft, dead: u64) {
 }
 
 /// This member's rank among the remaining voters. `None` if `dead` was not the leader or this member is not a voter.
-fn rank(metrics: &RaftMetrics, dead: u64) -> Option<u32> {
+fn rank(metrics: &RaftMetrics, dead: MemberId) -> Option<u32> {
     if metrics.current_leader != Some(dead) || metrics.id == dead {
         return None;
     }

@@ -8,9 +8,10 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::transport::peers::Peers;
+use storage::types::MemberId;
 
 /// Watches the leader whose heartbeat was accepted within `silence`. The watch ends when `peers` is dropped.
-pub fn heard(peers: &Arc<Peers>, silence: Duration) -> watch::Receiver<Option<u64>> {
+pub fn heard(peers: &Arc<Peers>, silence: Duration) -> watch::Receiver<Option<MemberId>> {
     let mut led_by = peers.led_by();
     let (sender, heard) = watch::channel(None);
     tokio::spawn(async move {

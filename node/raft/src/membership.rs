@@ -13,17 +13,17 @@ use openraft::{ChangeMembers, Precondition};
 
 use super::consensus::Raft;
 use super::read;
-use storage::types::{LogId, MemberName, Membership, StoredMembership, TypeConfig};
+use storage::types::{LogId, MemberId, MemberName, Membership, StoredMembership, TypeConfig};
 
 type C = TypeConfig;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
-    AddLearners(BTreeMap<u64, MemberName>),
+    AddLearners(BTreeMap<MemberId, MemberName>),
     /// The complete new voter set, applied in one joint change. Voters that are not in it are removed as
     /// members, too.
-    SetVoters(BTreeSet<u64>),
-    RemoveLearners(BTreeSet<u64>),
+    SetVoters(BTreeSet<MemberId>),
+    RemoveLearners(BTreeSet<MemberId>),
 }
 
 /// The configuration and the term that a change was planned on.
@@ -37,7 +37,7 @@ pub struct Guard {
 pub enum ChangeError {
     /// Nothing was appended.
     #[error("this member is not the leader; the leader is {leader:?}")]
-    NotLeader { leader: Option<u64> },
+    NotLeader { leader: Option<MemberId> },
     /// Nothing was appended.
     #[error("the membership or the term has changed since this change was planned: {0}")]
     Outdated(String),

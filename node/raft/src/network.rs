@@ -34,7 +34,7 @@ use super::transport::wire::{
     Heartbeat, HeartbeatReply, TransferArgs, TransferReply, VoteArgs, VoteReply,
 };
 use super::transport::{backoff_delays, snapshot};
-use storage::types::{MemberName, TypeConfig, Vote};
+use storage::types::{MemberId, MemberName, TypeConfig, Vote};
 
 type C = TypeConfig;
 
@@ -52,7 +52,7 @@ impl<S: SnapshotSource> NetworkFactory<S> {
         }
     }
 
-    fn client(&self, target: u64, name: &MemberName, is_heartbeat: bool) -> Network<S> {
+    fn client(&self, target: MemberId, name: &MemberName, is_heartbeat: bool) -> Network<S> {
         Network {
             peer: self.peers.peer(target, name),
             peers: Arc::clone(&self.peers),
@@ -76,11 +76,11 @@ pub struct Network<S> {
 impl<S: SnapshotSource> RaftNetworkFactory<C> for NetworkFactory<S> {
     type Network = Network<S>;
 
-    async fn new_client(&mut self, target: u64, node: &MemberName) -> Network<S> {
+    async fn new_client(&mut self, target: MemberId, node: &MemberName) -> Network<S> {
         self.client(target, node, false)
     }
 
-    async fn new_heartbeat_client(&mut self, target: u64, node: &MemberName) -> Network<S> {
+    async fn new_heartbeat_client(&mut self, target: MemberId, node: &MemberName) -> Network<S> {
         self.client(target, node, true)
     }
 }

@@ -15,8 +15,9 @@ pub fn effective(metrics: &RaftMetrics) -> v1::Membership {
 /// Converts a configuration. All its lists are sorted by id.
 pub fn of(stored: &StoredMembership, committed: bool) -> v1::Membership {
     let configs = stored.membership().get_joint_config();
+    let voters = configs.last().into_iter().flatten();
     let members = stored.nodes().map(|(id, name)| v1::Member {
-        id: *id,
+        id: id.0,
         name: name.0.clone(),
     });
     v1::Membership {
@@ -25,12 +26,12 @@ pub fn of(stored: &StoredMembership, committed: bool) -> v1::Membership {
             index: id.index(),
         }),
         members: members.collect(),
-        voters: configs.last().into_iter().flatten().copied().collect(),
+        voters: voters.map(|id| id.0).collect(),
         voters_outgoing: match configs.as_slice() {
-            [outgoing, _] => outgoing.iter().copied().collect(),
+            [outgoing, _] => outgoing.iter().map(|id| id.0).collect(),
             _ => Vec::new(),
         },
-        learners: stored.membership().learner_ids().collect(),
+        learners: stored.membership().learner_ids().map(|id| id.0).collect(),
         committed,
     }
 }

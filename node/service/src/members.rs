@@ -13,6 +13,7 @@ use raft::consensus::Consensus;
 use raft::transport::peers::Peers;
 use raft::transport::wire::MemberReport;
 use storage::shared_state::SharedState;
+use storage::types::MemberId;
 
 /// A member that takes longer is listed as unreachable.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -32,14 +33,17 @@ impl Members {
         let metrics = self.consensus.metrics();
         let membership = raft::view::effective(&metrics);
         let until = deadline.min(Instant::now() + STATUS_TIMEOUT);
-        let members = membership.members.into_iter().map(|it| (it.id, it.name));
+        let members = membership
+            .members
+            .into_iter()
+            .map(|it| (MemberId(it.id), it.name));
         let queried = members.filter(|(id, _)| origin == Origin::Client || *id == metrics.id);
         let views = queried.map(async |(id, name)| MemberView {
             status: match id == metrics.id {
                 true => Some(self.own_status()),
                 false => self.query_status(id, until).await,
             },
-            is_voter: membership.voters.contains(&id),
+            is_voter: membership.voters.contains(&id.0),
             id,
             name,
         });
@@ -60,7 +64,7 @@ impl Members {
     }
 
     /// Returns `None` if the member does not respond in time.
-    async fn query_status(&self, id: u64, until: Instant) -> Option<MemberStatus> {
+    async fn query_status(&self, id: MemberId, until: Instant) -> Option<MemberStatus> {
         let request = Request::ListMembers;
         match query_member(&self.consensus, &self.peers, id, request, until).await? {
             Response::Members(members) => members.into_iter().next()?.status,

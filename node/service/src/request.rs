@@ -7,6 +7,7 @@ use taskstore_proto::v1;
 use state::commands::{Claim, Claimed, Command, Outcome, Write, WriteResult};
 use state::model::{Caller, Carried, Encoded, Key, Name, Rejection, ScheduleRow, TaskId, TaskView};
 use state::query::{QueueCursor, QueueFilter, Record, RecordChanges, Selection, TaskPage};
+use storage::types::MemberId;
 
 /// Where a request comes from. A request from a peer is never forwarded again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -269,7 +270,7 @@ pub struct Schedules {
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct MemberView {
-    pub id: u64,
+    pub id: MemberId,
     pub name: String,
     pub is_voter: bool,
     /// `None` if the member did not respond.

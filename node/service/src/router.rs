@@ -13,6 +13,7 @@ use crate::peer;
 use crate::request::{Error, Request, Response, UnavailableCause};
 use raft::consensus::{Consensus, Role};
 use raft::transport::peers::{ForwardError, Peers};
+use storage::types::MemberId;
 
 /// How long a request waits for a leader before it fails with `NoLeader`.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -123,7 +124,7 @@ impl Router {
     /// closing its connection.
     async fn forward_until_change(
         &self,
-        to: Option<u64>,
+        to: Option<MemberId>,
         request: &Request,
         deadline: Instant,
         (role, seen): (&mut watch::Receiver<Role>, Role),
@@ -138,7 +139,7 @@ impl Router {
 
     async fn forward(
         &self,
-        to: Option<u64>,
+        to: Option<MemberId>,
         request: &Request,
         deadline: Instant,
     ) -> Result<Response, AttemptError> {
@@ -154,7 +155,7 @@ impl Router {
 
     /// Picks the member to forward to. A stopping member tries each other member in turn, because it learns of no new
     /// leader once it was removed from the cluster.
-    fn target(&self, known: Option<u64>, rejections: usize) -> Option<u64> {
+    fn target(&self, known: Option<MemberId>, rejections: usize) -> Option<MemberId> {
         if rejections == 0 || !self.gate.facts().is_stopping {
             return known;
         }

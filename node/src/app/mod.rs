@@ -45,6 +45,7 @@ use server::net::tls::ClientTls;
 use service::Service;
 use service::metrics::Metrics;
 use service::snapshots::Snapshots;
+use storage::types::MemberId;
 
 /// Shutdown requests, from signals.
 #[derive(Clone, Default)]
@@ -342,7 +343,7 @@ async fn transfer_leadership(running: &Running) {
         .await;
     let elapsed_ms = started_at.elapsed().as_millis() as u64;
     match transferred {
-        Ok(successor) => tracing::info!(successor, elapsed_ms, "transferred leadership"),
+        Ok(MemberId(successor)) => tracing::info!(successor, elapsed_ms, "transferred leadership"),
         Err(error) => tracing::warn!(%error, elapsed_ms, "leadership transfer failed"),
     }
 }
@@ -351,7 +352,12 @@ async fn transfer_leadership(running: &Running) {
 struct ForwardedHandler(Arc<Service>);
 
 impl Forwarded for ForwardedHandler {
-    async fn handle(&self, _from: u64, request: Bytes, deadline: tokio::time::Instant) -> Bytes {
+    async fn handle(
+        &self,
+        _from: MemberId,
+        request: Bytes,
+        deadline: tokio::time::Instant,
+    ) -> Bytes {
         self.0.serve_peer(request, deadline.into_std()).await
     }
 }

@@ -29,20 +29,24 @@ use storage::rewrite::replay::replay;
 use storage::rewrite::rewrite;
 use storage::snapshot::{ScannedSnapshot, SnapshotHandle, Verification};
 use storage::start::{Decision, LogRead, StartError, begin_log, decide, facts_of, read_log};
+use storage::types::MemberId;
 use storage::version::bounds;
 
 /// `before` is the former member's id, or `None` for any. An error is not a verdict on the disk, so a restart may
 /// succeed.
-pub async fn run(member: &Arc<Member>, before: Option<u64>) -> anyhow::Result<()> {
+pub async fn run(member: &Arc<Member>, before: Option<MemberId>) -> anyhow::Result<()> {
     inspect::report(member, rewrite_and_inspect(member, before).await)
 }
 
-async fn rewrite_and_inspect(member: &Member, before: Option<u64>) -> Result<Phase, StartError> {
+async fn rewrite_and_inspect(
+    member: &Member,
+    before: Option<MemberId>,
+) -> Result<Phase, StartError> {
     let volume = &disk::open_volume(member).await?;
     let after = member.config.member.clone();
     let before = before.map(|before| Identity {
         // The configuration was validated, so this is below the member's own incarnation.
-        incarnation: (before >> 32) as u16,
+        incarnation: before.incarnation() as u16,
         member_id: before,
         ..after.clone()
     });

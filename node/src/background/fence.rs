@@ -24,7 +24,7 @@ pub async fn run(member: Arc<Member>, running: Arc<Running>) {
             match running.transfer_leadership(None, TRANSFER_TIMEOUT).await {
                 Ok(successor) => {
                     has_warned = false;
-                    tracing::info!(successor, "fenced; transferred leadership");
+                    tracing::info!(successor = successor.0, "fenced; transferred leadership");
                 }
                 Err(error) => {
                     if !std::mem::replace(&mut has_warned, true) {

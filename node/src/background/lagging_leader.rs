@@ -17,7 +17,10 @@ pub async fn run(running: Arc<Running>) {
     {
         match running.transfer_leadership(None, TRANSFER_TIMEOUT).await {
             Ok(successor) => {
-                tracing::info!(successor, "still applying the log; transferred leadership")
+                tracing::info!(
+                    successor = successor.0,
+                    "still applying the log; transferred leadership"
+                )
             }
             Err(error) => tracing::warn!(
                 %error,

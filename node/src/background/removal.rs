@@ -8,9 +8,10 @@
 //! as removed.
 
 use raft::consensus::Consensus;
+use storage::types::MemberId;
 
 /// Resolves once the removal is committed.
-pub async fn removed(consensus: Consensus, member_id: u64) {
+pub async fn removed(consensus: Consensus, member_id: MemberId) {
     let mut was_in = false;
     let mut watch = consensus.watch_server_metrics();
     loop {

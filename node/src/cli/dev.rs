@@ -18,6 +18,7 @@ use member::backups::Target;
 use member::config::{Config, Ports};
 use raft::certs::Authority;
 use storage::identity::{Content, Identity, Volume};
+use storage::types::MemberId;
 
 const CLUSTER_ID: &str = "dev";
 /// Holds the cluster id of a store that began as a standby. It must differ from that of its primary.
@@ -122,7 +123,7 @@ pub fn config(data_dir: &Path, incarnation: u16) -> Config {
     let identity = Identity {
         cluster_id: cluster_id.unwrap_or_else(|_| CLUSTER_ID.into()),
         incarnation,
-        member_id: u64::from(incarnation) << 32 | 1,
+        member_id: MemberId::new(incarnation, 1),
         volume_uid: String::new(),
     };
     let name = "127.0.0.1".into();

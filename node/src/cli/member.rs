@@ -14,6 +14,7 @@ use member::config::{Config, Ports};
 use member::process::{disable_huge_pages, raise_open_files};
 use raft::config::Timings;
 use storage::identity::Identity;
+use storage::types::MemberId;
 
 /// Limit for a graceful shutdown, excluding the shutdown delay. Exiting after it is safe, because a member tolerates a
 /// kill at any time.
@@ -26,7 +27,7 @@ pub fn run(args: MemberArgs) -> anyhow::Result<ExitCode> {
     let identity = Identity {
         cluster_id: args.cluster_id,
         incarnation: args.incarnation,
-        member_id: args.member_id,
+        member_id: MemberId(args.member_id),
         volume_uid: args.volume_uid,
     };
     let mut config = Config::new(args.data_dir, identity, args.name, args.tls_dir);
@@ -45,7 +46,7 @@ pub fn run(args: MemberArgs) -> anyhow::Result<ExitCode> {
     config.backup_credentials_dir = args.backup_credentials_dir;
     config.shutdown_delay_ms = args.shutdown_delay_ms;
     config.inspect = args.inspect;
-    config.rewrite_from = args.rewrite_from;
+    config.rewrite_from = args.rewrite_from.map(MemberId);
     config.rewrite_any = args.rewrite_any;
     let dir = config.backup_credentials_dir.as_deref();
     let request = args.restore.map(|request| request.validate(dir));

@@ -4,12 +4,14 @@
 //! encoding starts with a tag that names its layout. A changed layout gets a new tag, and an unknown tag
 //! is an error. Numbers are little-endian. The tests check golden bytes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use bytes::{Buf, BufMut, Bytes};
 use openraft::EntryPayload;
 
-use super::types::{Entry, EntryBytes, LogId, MemberName, Membership, StoredMembership, Vote};
+use super::types::{
+    Entry, EntryBytes, LogId, MemberId, MemberName, Membership, StoredMembership, Vote,
+};
 
 /// Bytes of an encoded optional log id: tag, term, index.
 pub const LOG_ID_BYTES: usize = 17;
@@ -63,12 +65,13 @@ pub fn get_log_id(from: &mut impl Buf) -> Result<Option<LogId>, CodecError> {
 pub fn put_vote(vote: Option<&Vote>, out: &mut impl BufMut) {
     out.put_u8(vote.map_or(0, |vote| 1 + u8::from(vote.committed)));
     out.put_u64_le(vote.map_or(0, |vote| vote.leader_id.term));
-    out.put_u64_le(vote.map_or(0, |vote| vote.leader_id.voted_for));
+    out.put_u64_le(vote.map_or(0, |vote| vote.leader_id.voted_for.0));
 }
 
 pub fn get_vote(from: &mut impl Buf) -> Result<Option<Vote>, CodecError> {
     need(from, VOTE_BYTES, "vote")?;
     let (tag, term, voted_for) = (from.get_u8(), from.get_u64_le(), from.get_u64_le());
+    let voted_for = MemberId(voted_for);
     match tag {
         0 => Ok(None),
         1 => Ok(Some(Vote::new(term, voted_for))),
@@ -83,11 +86,11 @@ pub fn put_membership(membership: &Membership, out: &mut impl BufMut) {
     out.put_u8(u8::try_from(configs.len()).expect("openraft joins two configurations at most"));
     for config in configs {
         put_count(config.len(), out);
-        config.iter().for_each(|id| out.put_u64_le(*id));
+        config.iter().for_each(|id| out.put_u64_le(id.0));
     }
     put_count(membership.nodes().count(), out);
     for (id, name) in membership.nodes() {
-        out.put_u64_le(*id);
+        out.put_u64_le(id.0);
         put_count(name.0.len(), out);
         out.put_slice(name.0.as_bytes());
     }
@@ -110,13 +113,13 @@ pub fn get_membership(from: &mut impl Buf) -> Result<Membership, CodecError> {
         need(from, 2, WHAT)?;
         let voters = usize::from(from.get_u16_le());
         need(from, voters * 8, WHAT)?;
-        configs.push(BTreeSet::from_iter((0..voters).map(|_| from.get_u64_le())));
+        configs.push((0..voters).map(|_| MemberId(from.get_u64_le())).collect());
     }
     need(from, 2, WHAT)?;
     let mut nodes = BTreeMap::new();
     for _ in 0..from.get_u16_le() {
         need(from, 10, WHAT)?;
-        let id = from.get_u64_le();
+        let id = MemberId(from.get_u64_le());
         let bytes = usize::from(from.get_u16_le());
         need(from, bytes, WHAT)?;
         let name = String::from_utf8(from.copy_to_bytes(bytes).into())
@@ -225,11 +228,12 @@ mod tests {
 
     fn membership() -> Membership {
         let nodes = BTreeMap::from([
-            (1, MemberName("a.b".into())),
-            (2, MemberName("c".into())),
-            (3, MemberName(String::new())),
+            (MemberId(1), MemberName("a.b".into())),
+            (MemberId(2), MemberName("c".into())),
+            (MemberId(3), MemberName(String::new())),
         ]);
-        Membership::new(vec![BTreeSet::from([1, 2]), BTreeSet::from([2])], nodes).unwrap()
+        let configs = vec![[1, 2].map(MemberId).into(), [MemberId(2)].into()];
+        Membership::new(configs, nodes).unwrap()
     }
 
     #[test]
@@ -246,9 +250,12 @@ mod tests {
         }
         let cases = [
             (None, "0000000000000000000000000000000000"),
-            (Some(Vote::new(5, 7)), "0105000000000000000700000000000000"),
             (
-                Some(Vote::new_committed(5, 7)),
+                Some(Vote::new(5, MemberId(7))),
+                "0105000000000000000700000000000000",
+            ),
+            (
+                Some(Vote::new_committed(5, MemberId(7))),
                 "0205000000000000000700000000000000",
             ),
         ];

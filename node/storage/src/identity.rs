@@ -277,6 +277,7 @@ impl StoreDir {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::MemberId;
     use tempfile::TempDir;
 
     const LOG: Geometry = Geometry {
@@ -288,7 +289,7 @@ mod tests {
         Identity {
             cluster_id: "c1".into(),
             incarnation: 2,
-            member_id: 7,
+            member_id: MemberId(7),
             volume_uid: "v".into(),
         }
     }

@@ -101,7 +101,7 @@ async fn write(
 fn frozen(mut state: State, last: LogId, successor: &Successor) -> Frozen {
     let identity = &successor.identity;
     let at = LogPosition::new(identity.incarnation, last.index);
-    state.rewrite(at, identity.member_id);
+    state.rewrite(at, identity.member_id.0);
     let names = BTreeMap::from([(identity.member_id, successor.name.clone())]);
     let voters = vec![BTreeSet::from([identity.member_id])];
     let alone = Membership::new(voters, names).expect("the only voter has a name");

@@ -7,19 +7,20 @@ use std::fmt;
 use bytes::Bytes;
 use derive_more::Display;
 use openraft::impls::leader_id_std;
+use serde::{Deserialize, Serialize};
 
 use super::files::corrupt;
 use state::commands::Outcome;
 
 openraft::declare_raft_types!(
-    /// Standard Raft: one leader per term, and member ids of type u64.
+    /// Standard Raft: one leader per term.
     pub TypeConfig:
         D = EntryBytes,
         R = Outcomes,
-        NodeId = u64,
+        NodeId = MemberId,
         Node = MemberName,
         Term = u64,
-        LeaderId = leader_id_std::LeaderId<u64, u64>,
+        LeaderId = leader_id_std::LeaderId<u64, MemberId>,
 );
 
 /// An encoded `state::commands::Entry`.
@@ -38,16 +39,49 @@ impl fmt::Debug for EntryBytes {
 #[display("{} outcomes", _0.len())]
 pub struct Outcomes(pub Vec<Outcome>);
 
+/// A member's id: its incarnation in the high 32 bits, and its number in the low ones. Encodes as that `u64`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display)]
+#[serde(transparent)]
+pub struct MemberId(pub u64);
+
+impl MemberId {
+    pub const fn new(incarnation: u16, number: u32) -> MemberId {
+        MemberId((incarnation as u64) << 32 | number as u64)
+    }
+
+    /// Wider than a valid incarnation, because the id may not have been validated.
+    pub fn incarnation(self) -> u32 {
+        (self.0 >> 32) as u32
+    }
+
+    pub fn number(self) -> u32 {
+        self.0 as u32
+    }
+}
+
+impl From<u64> for MemberId {
+    fn from(id: u64) -> MemberId {
+        MemberId(id)
+    }
+}
+
+/// Logs show sets of ids with `Debug`.
+impl fmt::Debug for MemberId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
 /// The stable DNS name of a member. It is never an IP address, because openraft does not update a stored
 /// name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Display)]
 pub struct MemberName(pub String);
 
-pub type Vote = openraft::impls::Vote<leader_id_std::LeaderId<u64, u64>>;
+pub type Vote = openraft::impls::Vote<leader_id_std::LeaderId<u64, MemberId>>;
 pub type LogId = openraft::alias::LogIdOf<TypeConfig>;
 pub type Entry = openraft::alias::EntryOf<TypeConfig>;
 pub type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfig>;
-pub type Membership = openraft::Membership<u64, MemberName>;
+pub type Membership = openraft::Membership<MemberId, MemberName>;
 
 /// Returns the leader's wall clock from an entry of commands; Raft's own entries have none.
 pub fn wall_time_ms_of(entry: &Entry) -> std::io::Result<Option<u64>> {

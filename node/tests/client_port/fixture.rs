@@ -28,6 +28,7 @@ use state::model::{
     Token, WallTime,
 };
 use state::query::{QueueCursor, Record, RecordChange, RecordChanges, TaskPage};
+use storage::types::MemberId;
 use taskstore_api::v1;
 use taskstore_api::v1::tasks_client::TasksClient;
 use tower::ServiceExt;
@@ -366,7 +367,7 @@ pub fn success(request: &Request) -> Response {
         }
         Request::GetQueue { .. } | Request::DeleteQueue { .. } => Response::queue(queue()),
         Request::ListMembers => Response::Members(vec![MemberView {
-            id: 1,
+            id: MemberId(1),
             name: "m-1".into(),
             is_voter: true,
             status: None,

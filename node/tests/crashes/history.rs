@@ -23,14 +23,14 @@ use storage::identity::Lineage;
 use storage::machine::Machine;
 use storage::shared_state::SharedState;
 use storage::snapshot::SnapshotHandle;
-use storage::types::{Entry, EntryBytes, LogId, MemberName, Membership};
+use storage::types::{Entry, EntryBytes, LogId, MemberId, MemberName, Membership};
 
 pub const ENTRIES: u64 = 160;
 /// Index of the first entry of term 2.
 pub const SECOND_TERM: u64 = 60;
 /// Index of the entry that raises the feature level to 2. From then on, discarded tasks keep their payloads.
 const SECOND_LEVEL: u64 = 40;
-pub const MEMBER: u64 = (1 << 32) + 1;
+pub const MEMBER: MemberId = MemberId::new(1, 1);
 
 pub struct History {
     pub entries: Vec<Entry>,
@@ -103,7 +103,7 @@ impl History {
         let mut world = World::new();
         let names = BTreeMap::from([(MEMBER, MemberName("m-1".into()))]);
         let alone = Membership::new(vec![BTreeSet::from([MEMBER])], names).unwrap();
-        world.state.note_members([MEMBER]);
+        world.state.note_members([MEMBER.0]);
         let first = Entry {
             log_id: log_id(1, 0),
             payload: EntryPayload::Membership(alone),
@@ -176,9 +176,9 @@ impl History {
 
     /// Returns the hash of the state with which a later incarnation begins, after all entries up to `last` were
     /// applied.
-    pub fn hash_rewritten(&self, last: LogId, member_id: u64) -> u128 {
+    pub fn hash_rewritten(&self, last: LogId, member_id: MemberId) -> u128 {
         let mut world = World::new();
-        world.state.note_members([MEMBER]);
+        world.state.note_members([MEMBER.0]);
         for entry in &self.entries[..=last.index as usize] {
             if let (EntryPayload::Normal(bytes), true) = (&entry.payload, entry.log_id <= last) {
                 let commands = postcard::from_bytes(&bytes.0).unwrap();
@@ -186,10 +186,10 @@ impl History {
                 world.state.apply(at, commands, &mut Vec::new()).unwrap();
             }
         }
-        let incarnation = (member_id >> 32) as u16;
+        let incarnation = member_id.incarnation() as u16;
         world
             .state
-            .rewrite(LogPosition::new(incarnation, last.index), member_id);
+            .rewrite(LogPosition::new(incarnation, last.index), member_id.0);
         world.state.hash()
     }
 

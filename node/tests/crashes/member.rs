@@ -22,7 +22,7 @@ use storage::log::Geometry;
 use storage::machine::{Machine, with_meta};
 use storage::shared_state::position;
 use storage::snapshot::{Position, SnapshotHandle, SnapshotReceiver};
-use storage::types::{Entry, LogId, TypeConfig, Vote};
+use storage::types::{Entry, LogId, MemberId, TypeConfig, Vote};
 use taskstore::app::disk::{self, Disk, Opened};
 
 /// The log is small, because it is copied at every step.
@@ -55,8 +55,8 @@ impl Rig {
     }
 
     /// Returns the configuration of this member on the same volume.
-    pub fn config_of(&self, root: &Path, member_id: u64) -> Config {
-        let incarnation = (member_id >> 32) as u16;
+    pub fn config_of(&self, root: &Path, member_id: MemberId) -> Config {
+        let incarnation = member_id.incarnation() as u16;
         let member = Identity {
             cluster_id: "c".into(),
             incarnation,

@@ -409,7 +409,7 @@ async fn a_member_reports_its_restore_also_after_a_restart() {
         let (phase, status) = run(&config).await;
         assert_eq!((phase, status.initialized), (Phase::Recovering, true));
         let voters = status.raft.unwrap().membership.unwrap().voters;
-        assert_eq!(voters, [NEW_MEMBER]);
+        assert_eq!(voters, [NEW_MEMBER.0]);
         let facts = status.restore.unwrap().facts.unwrap();
         let index = facts.log_id.unwrap().index;
         assert_eq!((facts.backup.as_str(), index), ("b-1", 41));

@@ -13,7 +13,7 @@ use member::Phase;
 use storage::identity::Volume;
 use storage::snapshot::list;
 use storage::step::Step;
-use storage::types::Vote;
+use storage::types::{MemberId, Vote};
 use taskstore::app::{inspect, rewrite};
 
 const SNAPSHOTS: &str = "store-1/snapshots";
@@ -46,7 +46,10 @@ async fn rewritten(rig: &Rig, root: &Path, last: u64, voted: u64) {
     let status = member.status();
     assert!(status.initialized);
     let identity = status.identity.unwrap();
-    assert_eq!((identity.incarnation, identity.member_id), (2, NEW_MEMBER));
+    assert_eq!(
+        (identity.incarnation, identity.member_id),
+        (2, NEW_MEMBER.0)
+    );
     let raft = status.raft.unwrap();
     assert_eq!(
         (raft.term, raft.last_log_index, raft.last_log_term),
@@ -56,7 +59,7 @@ async fn rewritten(rig: &Rig, root: &Path, last: u64, voted: u64) {
     assert!(membership.committed && membership.voters_outgoing.is_empty());
     assert_eq!(
         (membership.voters, membership.learners),
-        (vec![NEW_MEMBER], vec![])
+        (vec![NEW_MEMBER.0], vec![])
     );
     assert_eq!(membership.members[0].name, "m-2");
     is_rewritten(rig, root, last, voted).await.unwrap();
@@ -74,7 +77,7 @@ async fn is_as_before(rig: &Rig, root: &Path, last: u64) {
 }
 
 /// Checks that the rewrite fails with this message and changes nothing on the volume.
-async fn refused(rig: &Rig, root: &Path, from: u64, words: &str) {
+async fn refused(rig: &Rig, root: &Path, from: MemberId, words: &str) {
     let before = Tree::of(root).id();
     let refused = rig.rewrite(root, from, NEW_MEMBER).await.err();
     let refused = refused.unwrap_or_else(|| panic!("not refused, expected {words:?}"));
@@ -114,7 +117,7 @@ async fn a_snapshot_is_enough_if_the_log_has_nothing_after_it() {
     upto(&rig, &mut member, 21).await;
     member.cut().await.unwrap();
     member.purge(rig.history.id(20)).await;
-    member.vote(Vote::new(7, 3)).await;
+    member.vote(Vote::new(7, MemberId(3))).await;
     member.stop();
     rewritten(&rig, test.root(), 20, 7).await;
 }
@@ -166,7 +169,7 @@ async fn a_rewrite_may_be_repeated_and_followed_by_another() {
     let before = Tree::of(test.root()).id();
     rig.rewrite(test.root(), MEMBER, NEW_MEMBER).await.unwrap();
     assert_eq!(Tree::of(test.root()).id(), before, "nothing is left to do");
-    let third = (4 << 32) + 2;
+    let third = MemberId::new(4, 2);
     let member = rig.rewrite(test.root(), NEW_MEMBER, third).await.unwrap();
     let raft = member.status().raft.unwrap();
     assert_eq!((raft.term, raft.last_log_index), (3, 29));
@@ -185,7 +188,7 @@ async fn a_damaged_volume_or_that_of_another_member_is_not_rewritten() {
     refused(&rig, test.root(), MEMBER, "Blank").await;
 
     let test = used(&rig).await;
-    refused(&rig, test.root(), MEMBER + 1, "member id").await;
+    refused(&rig, test.root(), MemberId(MEMBER.0 + 1), "member id").await;
     let segment = test.root().join("store-1/log/segment-0000");
     let whole = fs::read(&segment).unwrap();
     let at = whole.iter().position(|byte| *byte != 0).unwrap() + 40;
@@ -209,15 +212,15 @@ async fn a_damaged_volume_or_that_of_another_member_is_not_rewritten() {
     let test = CrashTest::formatted(&rig, "");
     refused(&rig, test.root(), MEMBER, "the log is empty").await;
     let mut member = test.start().await;
-    member.vote(Vote::new(1, 1)).await;
+    member.vote(Vote::new(1, MemberId(1))).await;
     member.stop();
     refused(&rig, test.root(), MEMBER, "the log is empty").await;
 
     for (from, to, words) in [
         (MEMBER, MEMBER, "rewrite-from must be"),
         (NEW_MEMBER, MEMBER, "rewrite-from must be"),
-        (1, MEMBER, "rewrite-from must be"),
-        (1 << 32, NEW_MEMBER, "rewrite-from must be"),
+        (MemberId(1), MEMBER, "rewrite-from must be"),
+        (MemberId::new(1, 0), NEW_MEMBER, "rewrite-from must be"),
     ] {
         let refused = rig.rewrite(test.root(), from, to).await.err().unwrap();
         assert!(refused.contains(words), "{from} {to}: {refused}");
@@ -239,14 +242,14 @@ async fn a_volume_of_another_pvc_is_reported_and_adopted_only_on_request() {
         config
     };
     let before = Tree::of(test.root()).id();
-    let mut config = elsewhere(MEMBER + 7);
+    let mut config = elsewhere(MemberId(MEMBER.0 + 7));
     config.inspect = true;
     let member = rig.member(config);
     inspect::run(&member).await.unwrap();
     let status = member.status();
     assert!(status.damage.contains("cluster id c"), "{}", status.damage);
     let stamped = status.stamped.expect("it says whose volume that is");
-    assert_eq!((stamped.member_id, &*stamped.volume_uid), (MEMBER, "v"));
+    assert_eq!((stamped.member_id, &*stamped.volume_uid), (MEMBER.0, "v"));
     assert_eq!(status.raft.expect("it was read").last_log_index, 29);
 
     let takes = async |member_id| {
@@ -257,7 +260,7 @@ async fn a_volume_of_another_pvc_is_reported_and_adopted_only_on_request() {
         rewrite::run(&member, None).await.unwrap();
         member
     };
-    let refused = takes(MEMBER + 7).await.status().damage;
+    let refused = takes(MemberId(MEMBER.0 + 7)).await.status().damage;
     assert!(refused.contains("not below 1"), "{refused}");
     assert_eq!(Tree::of(test.root()).id(), before, "nothing has changed");
     for _ in 0..2 {

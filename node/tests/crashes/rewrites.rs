@@ -15,17 +15,22 @@ use super::volume::CrashedVolume;
 use member::config::Config;
 use member::{Member, Phase};
 use storage::step::Step;
-use storage::types::{LogId, Vote};
+use storage::types::{LogId, MemberId, Vote};
 use taskstore::app::rewrite;
 
-pub const NEW_MEMBER: u64 = (2 << 32) + 1;
+pub const NEW_MEMBER: MemberId = MemberId::new(2, 1);
 /// A term above all those of the history.
 const VOTED: u64 = 4;
 
 impl Rig {
     /// Rewrites the identity as the process does. An error reports what the volume turned out to be, or that the
     /// rewrite must be retried.
-    pub async fn rewrite(&self, root: &Path, from: u64, to: u64) -> Result<Arc<Member>, String> {
+    pub async fn rewrite(
+        &self,
+        root: &Path,
+        from: MemberId,
+        to: MemberId,
+    ) -> Result<Arc<Member>, String> {
         let mut config = self.config_of(root, to);
         config.rewrite_from = Some(from);
         config.validate().map_err(|error| error.to_string())?;
@@ -38,7 +43,7 @@ impl Rig {
         }
     }
 
-    pub async fn start_as(&self, root: &Path, member_id: u64) -> Result<Driver, String> {
+    pub async fn start_as(&self, root: &Path, member_id: MemberId) -> Result<Driver, String> {
         self.start_with(self.config_of(root, member_id)).await
     }
 
@@ -62,7 +67,7 @@ async fn volume<'a>(rig: &'a Rig, name: &'static str) -> (CrashTest<'a>, LogId) 
         }
     }
     member.purge_behind_the_older(&rig.history).await;
-    member.vote(Vote::new_committed(VOTED, 9)).await;
+    member.vote(Vote::new_committed(VOTED, MemberId(9))).await;
     member.append(rig.history.slice(36..42)).await;
     member.stop();
     (test, rig.history.id(41))

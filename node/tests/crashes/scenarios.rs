@@ -12,7 +12,7 @@ use super::rewrites::{rewrite, rewrite_on_a_full_disk};
 use super::volume::Tree;
 use storage::snapshot::list;
 use storage::step::Step;
-use storage::types::Vote;
+use storage::types::{MemberId, Vote};
 
 /// Environment variable that selects one scenario.
 pub const ONLY: &str = "CRASH_SCENARIO";
@@ -83,7 +83,7 @@ async fn first_frames(rig: &Rig, report: &mut Report) {
     let mut test = CrashTest::formatted(rig, "first frames");
     test.watch();
     let mut member = test.start().await;
-    member.vote(Vote::new_committed(1, 1)).await;
+    member.vote(Vote::new_committed(1, MemberId(1))).await;
     member.agree(rig.history.slice(0..3)).await;
     member.stop();
     test.start().await.stop();
@@ -114,12 +114,12 @@ async fn load(rig: &Rig, report: &mut Report) {
 async fn votes_and_truncations(rig: &Rig, report: &mut Report) {
     let mut test = CrashTest::formatted(rig, "votes and truncations");
     let mut member = test.start().await;
-    member.vote(Vote::new_committed(1, 1)).await;
+    member.vote(Vote::new_committed(1, MemberId(1))).await;
     member.agree(rig.history.slice(0..SECOND_TERM)).await;
     test.watch();
     member.append(rig.history.stray(3)).await;
-    member.vote(Vote::new(2, 2)).await;
-    member.vote(Vote::new_committed(2, 2)).await;
+    member.vote(Vote::new(2, MemberId(2))).await;
+    member.vote(Vote::new_committed(2, MemberId(2))).await;
     let agreed = rig.history.id(SECOND_TERM - 1);
     member.truncate_after(agreed).await;
     member

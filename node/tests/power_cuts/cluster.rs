@@ -7,6 +7,7 @@ use raft::certs::Authority;
 use raft::consensus::Role;
 use raft::membership::ChangeError;
 use storage::start::StartError;
+use storage::types::MemberId;
 
 use crate::member::{CLUSTER, Machine, Member};
 
@@ -39,7 +40,7 @@ impl Cluster {
     /// power may fail before the founder has persisted it.
     pub async fn initialize(&self) -> Result<(), ChangeError> {
         let machines = self.machines.iter();
-        let voters: BTreeMap<u64, String> = machines
+        let voters: BTreeMap<MemberId, String> = machines
             .map(|machine| (machine.member_id(), machine.name.0.clone()))
             .collect();
         self.running[&1].consensus.initialize(voters).await

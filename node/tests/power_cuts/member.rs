@@ -24,7 +24,7 @@ use storage::log::Geometry;
 use storage::log_store::{LogOptions, LogStore};
 use storage::shared_state::SharedState;
 use storage::start::StartError;
-use storage::types::MemberName;
+use storage::types::{MemberId, MemberName};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -83,7 +83,12 @@ pub struct Found {
 struct FromPeers(Arc<Service>);
 
 impl Forwarded for FromPeers {
-    async fn handle(&self, _from: u64, request: Bytes, deadline: tokio::time::Instant) -> Bytes {
+    async fn handle(
+        &self,
+        _from: MemberId,
+        request: Bytes,
+        deadline: tokio::time::Instant,
+    ) -> Bytes {
         self.0.serve_peer(request, deadline.into_std()).await
     }
 }
@@ -92,7 +97,7 @@ fn identity(number: u64) -> Identity {
     Identity {
         cluster_id: CLUSTER.into(),
         incarnation: 1,
-        member_id: (1 << 32) | number,
+        member_id: MemberId((1 << 32) | number),
         volume_uid: format!("volume-{number}"),
     }
 }
@@ -113,7 +118,7 @@ impl Machine {
         }
     }
 
-    pub fn member_id(&self) -> u64 {
+    pub fn member_id(&self) -> MemberId {
         identity(self.number).member_id
     }
 

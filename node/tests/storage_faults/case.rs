@@ -4,7 +4,7 @@ use std::fmt::Debug;
 
 use openraft::storage::{RaftLogReader, RaftLogStorage};
 use storage::start::StartError;
-use storage::types::Vote;
+use storage::types::{MemberId, Vote};
 
 use crate::fixture::{self, End, Files, Fixture, Kind, TERM};
 use crate::tally::Tally;
@@ -95,7 +95,7 @@ async fn open(kind: Kind, files: &Files) -> Outcome {
     }
     member.cut().await;
     let newest = member.store.snapshots().newest();
-    let has_vote = vote == (kind != Kind::Fresh).then(|| Vote::new(TERM, 3));
+    let has_vote = vote == (kind != Kind::Fresh).then(|| Vote::new(TERM, MemberId(3)));
     let is = newest
         .filter(|newest| {
             let hash = member.store.read(|state| state.hash());

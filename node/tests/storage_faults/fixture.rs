@@ -19,7 +19,7 @@ use storage::log::disk::SystemDisk;
 use storage::log_store::LogOptions;
 use storage::machine::{Machine, with_meta};
 use storage::start::StartError;
-use storage::types::{Entry, EntryBytes, MemberName, Membership, Vote};
+use storage::types::{Entry, EntryBytes, MemberId, MemberName, Membership, Vote};
 use tempfile::TempDir;
 
 use crate::faults::scratch;
@@ -87,7 +87,7 @@ pub fn identity() -> Identity {
     Identity {
         cluster_id: "c".into(),
         incarnation: 1,
-        member_id: (1 << 32) | 3,
+        member_id: MemberId::new(1, 3),
         volume_uid: "v".into(),
     }
 }
@@ -208,7 +208,8 @@ async fn build(kind: Kind, identity: &Identity) -> Files {
         return read(root.path());
     }
     let mut member = open_as(root.path(), identity).await.unwrap().unwrap();
-    member.log.save_vote(&Vote::new(TERM, 3)).await.unwrap();
+    let vote = Vote::new(TERM, MemberId(3));
+    member.log.save_vote(&vote).await.unwrap();
     let (first, second, purge) = match kind {
         Kind::Fresh | Kind::NoSnapshot => (None, None, None),
         Kind::OneSnapshot => (Some(NEWEST), None, None),
@@ -279,7 +280,7 @@ async fn install(member: &Opened<SystemDisk>, identity: &Identity) {
 /// Creates another member of the same cluster, with a snapshot at `SENT`.
 pub async fn leader(root: &Path, identity: &Identity) -> Opened<SystemDisk> {
     let identity = Identity {
-        member_id: identity.member_id + 1,
+        member_id: MemberId(identity.member_id.0 + 1),
         ..identity.clone()
     };
     volume::format(root, &identity, GEOMETRY);
@@ -296,7 +297,7 @@ fn work(index: u64) -> Entry {
         0 => {
             let voters = BTreeSet::from([identity().member_id]);
             let names = voters.iter().map(|id| (*id, MemberName("m".into())));
-            let names: BTreeMap<u64, MemberName> = names.collect();
+            let names: BTreeMap<MemberId, MemberName> = names.collect();
             EntryPayload::Membership(Membership::new(vec![voters], names).unwrap())
         }
         _ => EntryPayload::Normal(EntryBytes(commands(index).into())),

@@ -14,7 +14,7 @@ use storage::log::disk::SystemDisk;
 use storage::log::recovery::recover;
 use storage::log::{Geometry, LogError, LogHooks, segment};
 use storage::log_store::{LogOptions, LogStore};
-use storage::types::{Entry, EntryBytes, LogId, TypeConfig, Vote};
+use storage::types::{Entry, EntryBytes, LogId, MemberId, TypeConfig, Vote};
 
 use crate::faults::FaultDisk;
 
@@ -75,7 +75,7 @@ impl Model {
         match (rng.u32(0..100), kept) {
             (0..10, _) => {
                 *term += 1;
-                Operation::Vote(Vote::new(*term, rng.u64(1..4)))
+                Operation::Vote(Vote::new(*term, MemberId(rng.u64(1..4))))
             }
             (10..16, Some(last)) => {
                 let first = self.entries.keys().next().copied().unwrap_or(0);

@@ -12,6 +12,7 @@ use crate::manifest::{Creator, Manifest};
 use crate::progress::ProgressReporter;
 use crate::write::{BackupSpec, write};
 use storage::snapshot::{Position, SnapshotHandle};
+use storage::types::MemberId;
 
 /// The end of the log in the bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -146,7 +147,7 @@ pub async fn start(
 
 /// Checks permissions before a whole snapshot is taken and uploaded in vain. Shipping deletes nothing, so the delete
 /// permission is optional; without it, one small object per member stays in the bucket.
-async fn check_permissions(archive: &Archive, member_id: u64) -> Result<(), Error> {
+async fn check_permissions(archive: &Archive, member_id: MemberId) -> Result<(), Error> {
     match check(archive, &format!("member-{member_id}")).await {
         Ok(()) => Ok(()),
         Err(CheckError::Failed(error)) => Err(error),

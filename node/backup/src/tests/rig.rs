@@ -32,7 +32,7 @@ use storage::identity::Lineage;
 use storage::snapshot::{
     Frozen, PayloadSource, Position, SnapshotHandle, Snapshots, Verification, scan,
 };
-use storage::types::{MemberName, Membership, StoredMembership};
+use storage::types::{MemberId, MemberName, Membership, StoredMembership};
 
 pub const CLUSTER: &str = "c-1";
 pub const PERMISSIONS: [Access; 5] = [
@@ -73,7 +73,7 @@ pub fn order(text: &str) -> BackupSpec {
         previous: None,
         created_at_ms: START_MS,
         created_by: Creator {
-            member_id: (1 << 32) + 2,
+            member_id: MemberId::new(1, 2),
             version: "0.1.0".into(),
         },
         bytes_per_second_max: None,
@@ -136,8 +136,11 @@ fn cut_of(world: &World, feature_level: Level) -> Cut {
     let dir = tempfile::tempdir().expect("a directory");
     let scanned = scan(dir.path(), &lineage(), Verification::Full).expect("scanned");
     let snapshots = Snapshots::open(dir.path(), lineage(), scanned).expect("opened");
-    let members = BTreeMap::from([((1 << 32) + 1, MemberName("demo-1-1.demo-peers".into()))]);
-    let voters = BTreeSet::from([(1 << 32) + 1]);
+    let members = BTreeMap::from([(
+        MemberId::new(1, 1),
+        MemberName("demo-1-1.demo-peers".into()),
+    )]);
+    let voters = BTreeSet::from([MemberId::new(1, 1)]);
     let membership = Membership::new(vec![voters], members).expect("a configuration");
     let stored = StoredMembership::new(Some(codec::log_id(1, 1)), membership);
     let mut encoded = Vec::new();

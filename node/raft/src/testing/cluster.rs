@@ -39,7 +39,7 @@ use storage::log::{Geometry, LogHooks, disk::SystemDisk, segment};
 use storage::log_store::{LogOptions, LogStore};
 use storage::machine::Machine;
 use storage::shared_state::SharedState;
-use storage::types::{EntryBytes, MemberName, TypeConfig};
+use storage::types::{EntryBytes, MemberId, MemberName, TypeConfig};
 use storage::version::feature_level_known;
 
 pub const SOON: Duration = Duration::from_secs(60);
@@ -49,8 +49,8 @@ const LOG: Geometry = Geometry {
     segments: 64,
 };
 
-pub fn id(n: u64) -> u64 {
-    (1 << 32) | n
+pub fn id(n: u64) -> MemberId {
+    MemberId((1 << 32) | n)
 }
 
 /// Long timeouts, so that a busy machine does not cause an election in the middle of a test.
@@ -117,7 +117,7 @@ pub struct Member<S> {
 struct FromPeers<S>(Arc<S>);
 
 impl<S: Application> Forwarded for FromPeers<S> {
-    async fn handle(&self, _from: u64, request: Bytes, deadline: Instant) -> Bytes {
+    async fn handle(&self, _from: MemberId, request: Bytes, deadline: Instant) -> Bytes {
         self.0.respond(request, deadline).await
     }
 }
@@ -164,7 +164,7 @@ impl<S: Application> ClusterOf<S> {
     }
 
     async fn initialize(&self) {
-        let voters: BTreeMap<u64, MemberName> = self
+        let voters: BTreeMap<MemberId, MemberName> = self
             .running
             .keys()
             .map(|n| (id(*n), self.name(*n)))

@@ -8,7 +8,7 @@ use tokio::time::timeout;
 use crate::membership::{Change, ChangeError, Guard, change};
 use crate::testing::cluster::{Cluster, SOON, id};
 use crate::testing::links::LinkState;
-use storage::types::{LogId, MemberName, Membership, StoredMembership};
+use storage::types::{LogId, MemberId, MemberName, Membership, StoredMembership};
 
 fn is_joint(stored: &StoredMembership) -> bool {
     stored.get_joint_config().len() != 1
@@ -27,7 +27,7 @@ fn voters_of(stored: &StoredMembership) -> Vec<u64> {
     stored
         .membership()
         .voter_ids()
-        .map(|id| id & 0xffff_ffff)
+        .map(|id| id.number().into())
         .collect()
 }
 
@@ -35,7 +35,7 @@ fn members_of(stored: &StoredMembership) -> Vec<u64> {
     stored
         .membership()
         .nodes()
-        .map(|(id, _)| id & 0xffff_ffff)
+        .map(|(id, _)| id.number().into())
         .collect()
 }
 
@@ -192,13 +192,13 @@ async fn a_lingering_joint_configuration_is_finished_by_the_same_change() {
             .unwrap(),
     );
 
-    let old: BTreeSet<u64> = (1..=3).map(id).collect();
-    let new: BTreeSet<u64> = [leader, 4]
+    let old: BTreeSet<MemberId> = (1..=3).map(id).collect();
+    let new: BTreeSet<MemberId> = [leader, 4]
         .into_iter()
         .chain((1..=3).filter(|n| *n != leader).take(1))
         .map(id)
         .collect();
-    let nodes: BTreeMap<u64, MemberName> = added
+    let nodes: BTreeMap<MemberId, MemberName> = added
         .membership()
         .nodes()
         .map(|(id, name)| (*id, name.clone()))

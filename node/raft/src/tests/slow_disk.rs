@@ -42,7 +42,7 @@ use storage::machine::{Machine, with_meta};
 use storage::shared_state::SharedState;
 use storage::snapshot::Snapshots;
 use storage::spill::Scratch;
-use storage::types::{Entry, MemberName, Membership, TypeConfig, Vote};
+use storage::types::{Entry, MemberId, MemberName, Membership, TypeConfig, Vote};
 
 const PAYLOAD_BYTES: usize = 1 << 20;
 
@@ -130,7 +130,7 @@ impl<D: Disk> Member<D> {
 }
 
 /// Returns the first entry of a cluster with this one voter.
-fn founded(voter: u64) -> Entry {
+fn founded(voter: MemberId) -> Entry {
     let names = BTreeMap::from([(voter, MemberName(own_address().to_string()))]);
     let voters = vec![BTreeSet::from([voter])];
     Entry {

@@ -13,7 +13,7 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{PEER_PORT, lock};
-use storage::types::MemberName;
+use storage::types::{MemberId, MemberName};
 
 /// How long to wait for DNS before using the last known address. A lookup takes milliseconds, but an unreachable DNS
 /// server can block for ten seconds or more.
@@ -32,13 +32,13 @@ pub enum Resolver {
 }
 
 /// Addresses by member id.
-pub type AddressBook = Arc<tokio::sync::Mutex<BTreeMap<u64, SocketAddr>>>;
+pub type AddressBook = Arc<tokio::sync::Mutex<BTreeMap<MemberId, SocketAddr>>>;
 
 type Lookup = Result<Vec<SocketAddr>, Arc<io::Error>>;
 
 pub struct Addresses {
     names: Resolver,
-    members: Arc<Mutex<BTreeMap<u64, Known>>>,
+    members: Arc<Mutex<BTreeMap<MemberId, Known>>>,
 }
 
 #[derive(Default)]
@@ -58,7 +58,7 @@ impl Addresses {
     }
 
     /// Resolves the name on every call, because a pod's address changes when it restarts.
-    pub async fn connect(&self, to: u64, name: &MemberName) -> io::Result<TcpStream> {
+    pub async fn connect(&self, to: MemberId, name: &MemberName) -> io::Result<TcpStream> {
         let (since, lookup) = self.start_lookup(to, name);
         let Some(last_address) = self.last_address(to) else {
             return TcpStream::connect(&lookup.await.map_err(plain)?[..]).await;
@@ -74,7 +74,11 @@ impl Addresses {
 
     /// Connects to a member's last known address to see whether it still listens there. DNS is no help, because a
     /// pod's name disappears with the pod.
-    pub async fn connect_last_known(&self, to: u64, name: &MemberName) -> io::Result<TcpStream> {
+    pub async fn connect_last_known(
+        &self,
+        to: MemberId,
+        name: &MemberName,
+    ) -> io::Result<TcpStream> {
         match self.last_address(to) {
             Some(at) => TcpStream::connect(at).await,
             None => self.connect(to, name).await,
@@ -82,21 +86,21 @@ impl Addresses {
     }
 
     /// The address at which the member last authenticated.
-    pub fn last_address(&self, to: u64) -> Option<SocketAddr> {
+    pub fn last_address(&self, to: MemberId) -> Option<SocketAddr> {
         lock(&self.members).get(&to)?.last_address
     }
 
-    pub fn record_address(&self, to: u64, at: SocketAddr) {
+    pub fn record_address(&self, to: MemberId, at: SocketAddr) {
         lock(&self.members).entry(to).or_default().last_address = Some(at);
     }
 
-    pub fn retain(&self, keep: impl Fn(u64) -> bool) {
+    pub fn retain(&self, keep: impl Fn(MemberId) -> bool) {
         lock(&self.members).retain(|id, _| keep(*id));
     }
 
     fn start_lookup(
         &self,
-        to: u64,
+        to: MemberId,
         name: &MemberName,
     ) -> (Instant, Shared<BoxFuture<'static, Lookup>>) {
         let mut members = lock(&self.members);
@@ -124,7 +128,7 @@ impl Addresses {
 }
 
 impl Resolver {
-    async fn look_up(&self, to: u64, address: &str) -> io::Result<Vec<SocketAddr>> {
+    async fn look_up(&self, to: MemberId, address: &str) -> io::Result<Vec<SocketAddr>> {
         match self {
             Resolver::System => lookup_host(address).await.map(Iterator::collect),
             Resolver::AddressBook(book) => {
@@ -159,14 +163,15 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let at = listener.local_addr().unwrap();
         let (book, name) = (AddressBook::default(), MemberName("store-1-1".into()));
+        let id = MemberId(1);
         let addresses = Addresses::new(Resolver::AddressBook(book.clone()));
-        let unknown = addresses.connect(1, &name).await.map(drop);
+        let unknown = addresses.connect(id, &name).await.map(drop);
         assert_eq!(unknown.unwrap_err().kind(), io::ErrorKind::NotFound);
 
-        addresses.record_address(1, at);
-        addresses.connect(1, &name).await.expect("no such name");
+        addresses.record_address(id, at);
+        addresses.connect(id, &name).await.expect("no such name");
         let silent = book.lock().await;
-        let callers = (0..3).map(|_| addresses.connect(1, &name));
+        let callers = (0..3).map(|_| addresses.connect(id, &name));
         for found in join_all(callers).await {
             found.expect("no response");
         }
@@ -177,8 +182,8 @@ mod tests {
         let moved = TcpListener::bind("127.0.0.1:0").await.unwrap();
         drop(silent);
         let moved_to = moved.local_addr().unwrap();
-        book.lock().await.insert(1, moved_to);
-        let found = addresses.connect(1, &name).await.expect("it is there");
+        book.lock().await.insert(id, moved_to);
+        let found = addresses.connect(id, &name).await.expect("it is there");
         assert_eq!(found.peer_addr().unwrap(), moved_to);
     }
 }

@@ -11,7 +11,7 @@ use super::peers::{Local, Peers};
 use super::tls::{self, TlsError};
 use super::wire::Lane;
 use super::{Conn, lock, prepare};
-use storage::types::MemberName;
+use storage::types::{MemberId, MemberName};
 
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
@@ -35,14 +35,14 @@ pub enum DialError {
 #[derive(Clone)]
 pub(crate) struct Link {
     pub(super) local: Arc<Local>,
-    pub to: u64,
+    pub to: MemberId,
     pub name: MemberName,
     /// The last logged error, so that an unreachable peer does not flood the log.
     last_error: Arc<Mutex<String>>,
 }
 
 impl Link {
-    pub fn new(peers: &Peers, to: u64, name: &MemberName) -> Link {
+    pub fn new(peers: &Peers, to: MemberId, name: &MemberName) -> Link {
         Link {
             local: Arc::clone(&peers.local),
             to,
@@ -70,8 +70,8 @@ impl Link {
             DialError::Handshake {
                 source: HandshakeError::RejectedByPeer(_) | HandshakeError::RejectedPeer(_),
                 ..
-            } => tracing::warn!(peer = self.to, %error, "peer handshake rejected"),
-            _ => tracing::info!(peer = self.to, %error, "peer unreachable"),
+            } => tracing::warn!(peer = self.to.0, %error, "peer handshake rejected"),
+            _ => tracing::info!(peer = self.to.0, %error, "peer unreachable"),
         }
         *last_error = text;
     }

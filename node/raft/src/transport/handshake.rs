@@ -5,7 +5,7 @@ use super::tls;
 use super::wire::{Hello, Lane, Reject, RejectCause, VERSION_MAX, VERSION_MIN, Welcome};
 use super::{Conn, LocalMember};
 use limits::FRAME_BYTES_MAX;
-use storage::types::MemberName;
+use storage::types::{MemberId, MemberName};
 
 #[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
@@ -20,7 +20,7 @@ pub enum HandshakeError {
 /// An authenticated dialer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Caller {
-    pub member_id: u64,
+    pub member_id: MemberId,
     pub name: MemberName,
     pub lane: Lane,
 }
@@ -33,7 +33,7 @@ pub(super) fn reject(cause: RejectCause, reason: String) -> Reject {
 pub async fn dial(
     conn: &mut Conn,
     member: &LocalMember,
-    to: u64,
+    to: MemberId,
     lane: Lane,
 ) -> Result<(), HandshakeError> {
     let hello = Hello {
@@ -61,7 +61,7 @@ pub async fn dial(
     }
 }
 
-fn check_welcome(member: &LocalMember, to: u64, welcome: &Welcome) -> Result<(), Reject> {
+fn check_welcome(member: &LocalMember, to: MemberId, welcome: &Welcome) -> Result<(), Reject> {
     if !(VERSION_MIN..=VERSION_MAX).contains(&welcome.version) {
         let reason = format!("the peer chose unsupported version {}", welcome.version);
         return Err(reject(RejectCause::Version, reason));
@@ -145,7 +145,7 @@ fn check_hello(
         return Err(reject(RejectCause::MemberId, reason));
     }
     let (own, from) = (member.member_id, hello.from);
-    if from == own || from >> 32 != u64::from(member.incarnation) {
+    if from == own || from.incarnation() != member.incarnation {
         let reason = format!("member {from} cannot be a peer of member {own}");
         return Err(reject(RejectCause::MemberId, reason));
     }

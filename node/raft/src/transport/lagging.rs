@@ -10,18 +10,19 @@ use std::sync::Mutex;
 use tokio::sync::watch;
 
 use super::lock;
+use storage::types::MemberId;
 
 #[derive(Default)]
 pub struct Lagging {
     /// The index up to which the engine was asked to purge, even if a follower still needs the entries.
     purged: watch::Sender<u64>,
     /// The last index of the snapshot being sent to each follower.
-    snapshots: Mutex<BTreeMap<u64, u64>>,
+    snapshots: Mutex<BTreeMap<MemberId, u64>>,
 }
 
 pub(crate) struct Sending<'a> {
     lagging: &'a Lagging,
-    to: u64,
+    to: MemberId,
 }
 
 impl Lagging {
@@ -36,7 +37,7 @@ impl Lagging {
     }
 
     /// Registers a snapshot up to `index` for the duration of its transfer.
-    pub(crate) fn sending(&self, to: u64, index: u64) -> Sending<'_> {
+    pub(crate) fn sending(&self, to: MemberId, index: u64) -> Sending<'_> {
         lock(&self.snapshots).insert(to, index);
         Sending { lagging: self, to }
     }

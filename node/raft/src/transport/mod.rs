@@ -47,7 +47,7 @@ use tokio::time::Instant;
 use self::addresses::Resolver;
 use crate::config::Timings;
 use storage::identity::Identity;
-use storage::types::MemberName;
+use storage::types::{MemberId, MemberName};
 
 /// How long a leader sends immediate commit notifications after a follower asks for them.
 const COMMIT_WANTED_FOR: Duration = Duration::from_secs(2);
@@ -63,7 +63,7 @@ pub struct LocalMember {
     pub cluster_id: String,
     pub incarnation: u32,
     /// incarnation · 2³² + n
-    pub member_id: u64,
+    pub member_id: MemberId,
     pub name: MemberName,
 }
 

@@ -250,7 +250,7 @@ impl Task {
         let reason = match &ended {
             Ok(ended) => format!("{ended:?}"),
             Err(error) => {
-                tracing::debug!(peer = self.link.to, lane = ?self.lane, %error, "connection lost");
+                tracing::debug!(peer = self.link.to.0, lane = ?self.lane, %error, "connection lost");
                 error.to_string()
             }
         };

@@ -19,14 +19,14 @@ use super::tls::TlsStore;
 use super::wire::{ForwardHead, Lane, MemberReport};
 use super::{Conn, LocalMember, Options, lock};
 use limits::{CONTROL_CALLS_MAX, FORWARDS_MAX};
-use storage::types::MemberName;
+use storage::types::{MemberId, MemberName};
 
 pub use super::mux::CallError as ForwardError;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PeerEvent {
     /// A member's connections closed and a new one was refused: its process is gone, not just unresponsive.
-    PeerDown(u64),
+    PeerDown(MemberId),
     /// The leader refers to an entry that this member acknowledged but no longer has.
     LogLost { index: u64 },
 }
@@ -49,12 +49,12 @@ impl Local {
 
 pub struct Peers {
     pub(super) local: Arc<Local>,
-    peers: Mutex<BTreeMap<u64, Arc<Peer>>>,
+    peers: Mutex<BTreeMap<MemberId, Arc<Peer>>>,
     /// Former members whose entries are still referenced. A returning member reuses its entry, because the connections
     /// of two entries would keep replacing each other.
-    retired: Mutex<BTreeMap<u64, Weak<Peer>>>,
-    heard: Mutex<BTreeMap<u64, LastReport>>,
-    led_by: watch::Sender<Option<u64>>,
+    retired: Mutex<BTreeMap<MemberId, Weak<Peer>>>,
+    heard: Mutex<BTreeMap<MemberId, LastReport>>,
+    led_by: watch::Sender<Option<MemberId>>,
     beats: HeartbeatCounter,
     /// Each forwarded request in flight holds a clone.
     forwards: Arc<()>,
@@ -66,13 +66,13 @@ pub struct Peers {
 #[derive(Default)]
 struct HeartbeatCounter {
     /// The leader, term and arrival time of the last heartbeat.
-    last: Mutex<Option<(u64, u64, Instant)>>,
+    last: Mutex<Option<(MemberId, u64, Instant)>>,
     missed: AtomicU64,
 }
 
 impl HeartbeatCounter {
     /// Records a heartbeat. Intervals without one count as missed, unless the leader or the term has changed.
-    fn note(&self, leader: u64, term: u64, now: Instant, every: Duration) {
+    fn note(&self, leader: MemberId, term: u64, now: Instant, every: Duration) {
         let mut last = lock(&self.last);
         let before = last.replace((leader, term, now));
         if let Some((.., at)) = before.filter(|last| (last.0, last.1) == (leader, term)) {
@@ -155,7 +155,7 @@ impl Peers {
     }
 
     /// Returns a member's entry, creating it if needed. A changed name closes the old connections.
-    pub fn peer(&self, to: u64, name: &MemberName) -> Arc<Peer> {
+    pub fn peer(&self, to: MemberId, name: &MemberName) -> Arc<Peer> {
         let mut peers = lock(&self.peers);
         if let Some(peer) = peers.get(&to)
             && peer.link.name == *name
@@ -182,7 +182,7 @@ impl Peers {
 
     /// Stays connected to every other member, so that elections work even while DNS is down, and disconnects from
     /// former members.
-    pub fn keep<'a>(&self, members: impl Iterator<Item = (u64, &'a MemberName)>) {
+    pub fn keep<'a>(&self, members: impl Iterator<Item = (MemberId, &'a MemberName)>) {
         let mut others = BTreeSet::new();
         for (id, name) in members.filter(|(id, _)| *id != self.local.member.member_id) {
             self.peer(id, name);
@@ -192,12 +192,12 @@ impl Peers {
     }
 
     #[cfg(any(test, feature = "testing"))]
-    pub fn has_connected(&self, id: u64) -> bool {
+    pub fn has_connected(&self, id: MemberId) -> bool {
         self.local.addresses.last_address(id).is_some()
     }
 
     /// Closes the connections to all members that `keep` does not select.
-    pub fn retain(&self, keep: impl Fn(u64) -> bool) {
+    pub fn retain(&self, keep: impl Fn(MemberId) -> bool) {
         self.local.addresses.retain(&keep);
         lock(&self.heard).retain(|id, _| keep(*id));
         let mut peers = lock(&self.peers);
@@ -212,7 +212,7 @@ impl Peers {
     /// future cancels the request there.
     pub async fn forward(
         &self,
-        to: u64,
+        to: MemberId,
         name: &MemberName,
         request: Bytes,
         deadline: Instant,
@@ -238,7 +238,7 @@ impl Peers {
     }
 
     /// The reports of the members that replied to a heartbeat within `within`.
-    pub fn heard(&self, within: Duration) -> BTreeMap<u64, LastReport> {
+    pub fn heard(&self, within: Duration) -> BTreeMap<MemberId, LastReport> {
         let heard = lock(&self.heard);
         heard
             .iter()
@@ -254,7 +254,7 @@ impl Peers {
         high.any(|heard| heard.at.elapsed() <= within)
     }
 
-    pub(crate) fn record_report(&self, from: u64, report: MemberReport) {
+    pub(crate) fn record_report(&self, from: MemberId, report: MemberReport) {
         let heard = LastReport {
             at: Instant::now(),
             report,
@@ -263,7 +263,7 @@ impl Peers {
     }
 
     /// Records a heartbeat, whether or not it is accepted.
-    pub(super) fn record_heartbeat(&self, leader: u64, term: u64) {
+    pub(super) fn record_heartbeat(&self, leader: MemberId, term: u64) {
         let every = self.local.options.heartbeat;
         self.beats.note(leader, term, Instant::now(), every);
     }
@@ -273,12 +273,12 @@ impl Peers {
         self.beats.missed.load(Ordering::Relaxed)
     }
 
-    pub(super) fn record_leader(&self, leader: u64) {
+    pub(super) fn record_leader(&self, leader: MemberId) {
         self.led_by.send_replace(Some(leader));
     }
 
     /// Returns a watch that changes with each accepted heartbeat.
-    pub fn led_by(&self) -> watch::Receiver<Option<u64>> {
+    pub fn led_by(&self) -> watch::Receiver<Option<MemberId>> {
         self.led_by.subscribe()
     }
 
@@ -291,11 +291,11 @@ impl Peers {
     }
 
     /// Probes a member whose connections have closed, and reports it as down if the connection is refused.
-    pub(super) async fn probe(&self, member_id: u64, name: &MemberName) {
+    pub(super) async fn probe(&self, member_id: MemberId, name: &MemberName) {
         let connect = self.local.addresses.connect_last_known(member_id, name);
         let connected = tokio::time::timeout(self.local.options.connect_timeout, connect).await;
         if matches!(connected, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused) {
-            tracing::info!(peer = member_id, %name, "peer is down: its connections closed and a new one was refused");
+            tracing::info!(peer = member_id.0, %name, "peer is down: its connections closed and a new one was refused");
             self.local.publish(PeerEvent::PeerDown(member_id));
         }
     }
@@ -373,7 +373,8 @@ mod tests {
             // Leader 1 again, elected in a later term.
             (9_900, 1, 9, 4),
         ] {
-            beats.note(leader, term, begun + Duration::from_millis(at_ms), every);
+            let now = begun + Duration::from_millis(at_ms);
+            beats.note(MemberId(leader), term, now, every);
             assert_eq!(
                 beats.missed.load(Ordering::Relaxed),
                 missed,

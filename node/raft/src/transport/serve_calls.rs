@@ -20,11 +20,12 @@ use super::wire::{
     ForwardHead, Heartbeat, HeartbeatReply, TransferArgs, TransferReply, VoteArgs, VoteReply,
 };
 use limits::{CONTROL_CALLS_MAX, FORWARDS_MAX};
+use storage::types::MemberId;
 
 /// Serves the control calls of member `from`, and records its accepted heartbeats in `peers`.
 pub(super) async fn serve_control<R: RaftHandler>(
     conn: &mut Conn,
-    from: u64,
+    from: MemberId,
     raft: &Arc<R>,
     peers: &Arc<Peers>,
     idle: Duration,
@@ -39,7 +40,7 @@ pub(super) async fn serve_control<R: RaftHandler>(
 async fn control<R: RaftHandler>(
     raft: &R,
     peers: &Peers,
-    from: u64,
+    from: MemberId,
     tag: Tag,
     body: Bytes,
 ) -> Result<Bytes, FrameError> {
@@ -89,7 +90,7 @@ async fn control<R: RaftHandler>(
 
 pub(super) async fn serve_forward<F: Forwarded>(
     conn: &mut Conn,
-    from: u64,
+    from: MemberId,
     forwarded: &Arc<F>,
     idle: Duration,
 ) -> Result<(), FrameError> {

@@ -25,7 +25,7 @@ use super::snapshot::{self, SnapshotMeta};
 use super::wire::{Lane, MemberReport, RejectCause};
 use super::{Conn, lock, prepare, serve_append, serve_calls};
 use limits::{PEER_CONNECTIONS_MAX, PEER_HANDSHAKES_MAX};
-use storage::types::{TypeConfig, Vote};
+use storage::types::{MemberId, TypeConfig, Vote};
 
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
@@ -73,7 +73,7 @@ pub trait RaftHandler: Send + Sync + 'static {
 pub trait Forwarded: Send + Sync + 'static {
     fn handle(
         &self,
-        from: u64,
+        from: MemberId,
         request: Bytes,
         deadline: Instant,
     ) -> impl Future<Output = Bytes> + Send;
@@ -87,7 +87,7 @@ pub struct PeerServer<R, F> {
 
 /// Open connections by member and lane. A newer connection replaces the older one.
 #[derive(Default)]
-struct Live(Mutex<HashMap<(u64, Lane), CancellationToken>>);
+struct Live(Mutex<HashMap<(MemberId, Lane), CancellationToken>>);
 
 impl<R: RaftHandler, F: Forwarded> PeerServer<R, F> {
     /// Serves until `stop` is cancelled. Then every connection is closed.
@@ -182,12 +182,12 @@ impl<R: RaftHandler, F: Forwarded> Shared<R, F> {
             () = trust.cancelled() => false,
             outcome = self.serve_lane(&mut conn, &caller) => {
                 match outcome {
-                    Ok(()) => tracing::debug!(peer = caller.member_id, lane = ?caller.lane, "peer closed the connection"),
+                    Ok(()) => tracing::debug!(peer = caller.member_id.0, lane = ?caller.lane, "peer closed the connection"),
                     Err(FrameError::Io(error)) => {
-                        tracing::debug!(peer = caller.member_id, lane = ?caller.lane, %error, "peer connection lost");
+                        tracing::debug!(peer = caller.member_id.0, lane = ?caller.lane, %error, "peer connection lost");
                     }
                     Err(error) => {
-                        tracing::warn!(peer = caller.member_id, lane = ?caller.lane, %error, "closed a peer connection after a protocol error");
+                        tracing::warn!(peer = caller.member_id.0, lane = ?caller.lane, %error, "closed a peer connection after a protocol error");
                     }
                 }
                 true
@@ -217,7 +217,7 @@ impl<R: RaftHandler, F: Forwarded> Shared<R, F> {
 }
 
 impl Live {
-    fn enter(&self, key: (u64, Lane)) -> CancellationToken {
+    fn enter(&self, key: (MemberId, Lane)) -> CancellationToken {
         let mine = CancellationToken::new();
         let mut live = lock(&self.0);
         if let Some(older) = live.insert(key, mine.clone()) {
@@ -227,7 +227,7 @@ impl Live {
     }
 
     /// Removes a connection's entry, unless a newer connection has replaced it.
-    fn leave(&self, key: (u64, Lane), mine: &CancellationToken) {
+    fn leave(&self, key: (MemberId, Lane), mine: &CancellationToken) {
         let mut live = lock(&self.0);
         if !mine.is_cancelled() {
             live.remove(&key);

@@ -12,6 +12,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use storage::types::MemberId;
 pub use taskstore_wire::tls::sha256_hex;
 use tokio_util::sync::CancellationToken;
 
@@ -19,8 +20,9 @@ pub const CA_FILE: &str = "ca.crt";
 pub const CERTIFICATE_FILE: &str = "peer.crt";
 pub const KEY_FILE: &str = "peer.key";
 
-pub fn member_name(cluster_id: &str, member_id: u64) -> String {
-    let (incarnation, number) = (member_id >> 32, member_id as u32);
+pub fn member_name(cluster_id: &str, member_id: impl Into<MemberId>) -> String {
+    let member_id = member_id.into();
+    let (incarnation, number) = (member_id.incarnation(), member_id.number());
     format!("m{number}.i{incarnation}.{cluster_id}.taskstore")
 }
 

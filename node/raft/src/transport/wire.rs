@@ -12,7 +12,7 @@ use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
 use serde::{Deserialize, Serialize};
 use taskstore_proto::level::Level;
 
-use storage::types::{self, MemberName, TypeConfig};
+use storage::types::{self, MemberId, MemberName, TypeConfig};
 
 pub const VERSION_MIN: u16 = 1;
 pub const VERSION_MAX: u16 = 2;
@@ -35,9 +35,9 @@ pub struct Hello {
     pub version_max: u16,
     pub cluster_id: String,
     pub incarnation: u32,
-    pub from: u64,
+    pub from: MemberId,
     pub from_name: String,
-    pub to: u64,
+    pub to: MemberId,
     pub lane: Lane,
 }
 
@@ -47,7 +47,7 @@ pub struct Welcome {
     pub version: u16,
     pub cluster_id: String,
     pub incarnation: u32,
-    pub from: u64,
+    pub from: MemberId,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,16 +77,16 @@ pub struct LogId {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Vote {
     pub term: u64,
-    pub voted_for: u64,
+    pub voted_for: MemberId,
     pub committed: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Membership {
     /// One voter set, or the outgoing and the incoming one of a joint configuration.
-    pub configs: Vec<BTreeSet<u64>>,
+    pub configs: Vec<BTreeSet<MemberId>>,
     /// The ids and names of all voters and learners.
-    pub members: BTreeMap<u64, String>,
+    pub members: BTreeMap<MemberId, String>,
 }
 
 /// The header of an append frame. The entries follow it.
@@ -171,7 +171,7 @@ pub struct VoteReply {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TransferArgs {
     pub from_leader: Vote,
-    pub to: u64,
+    pub to: MemberId,
     pub last: Option<LogId>,
 }
 
@@ -268,7 +268,7 @@ impl From<&types::Membership> for Membership {
 }
 
 impl TryFrom<Membership> for types::Membership {
-    type Error = MembershipError<u64>;
+    type Error = MembershipError<MemberId>;
 
     fn try_from(Membership { configs, members }: Membership) -> Result<Self, Self::Error> {
         let members = members.into_iter().map(|(id, name)| (id, MemberName(name)));

@@ -23,7 +23,7 @@ use member::takeover::TakeoverError;
 use member::{Member, log_id};
 use raft::membership::{Change, ChangeError};
 use state::model::Level;
-use storage::types::MemberName;
+use storage::types::{MemberId, MemberName};
 
 const STATUS_INTERVAL_MIN: Duration = Duration::from_millis(100);
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
@@ -71,7 +71,9 @@ impl Admin for AdminService {
         request: Request<v1::InitializeRequest>,
     ) -> RpcResult<v1::InitializeResponse> {
         let voters = request.into_inner().voters.into_iter();
-        let voters: BTreeMap<_, _> = voters.map(|member| (member.id, member.name)).collect();
+        let voters: BTreeMap<_, _> = voters
+            .map(|member| (MemberId(member.id), member.name))
+            .collect();
         if voters.is_empty() {
             return Err(missing("voters"));
         }
@@ -90,12 +92,14 @@ impl Admin for AdminService {
         let request = request.into_inner();
         let change = match request.change.ok_or_else(|| missing("change"))? {
             Requested::AddLearners(add) => {
-                let named = |member: v1::Member| (member.id, MemberName(member.name));
+                let named = |member: v1::Member| (MemberId(member.id), MemberName(member.name));
                 Change::AddLearners(add.members.into_iter().map(named).collect())
             }
-            Requested::SetVoters(set) => Change::SetVoters(set.voters.into_iter().collect()),
+            Requested::SetVoters(set) => {
+                Change::SetVoters(set.voters.into_iter().map(MemberId).collect())
+            }
             Requested::RemoveLearners(gone) => {
-                Change::RemoveLearners(gone.members.into_iter().collect())
+                Change::RemoveLearners(gone.members.into_iter().map(MemberId).collect())
             }
         };
         let expected = request
@@ -134,6 +138,7 @@ impl Admin for AdminService {
             .reserve_members(request.operation_id, request.count)
             .await
             .map_err(|error| request_status(error.into()))?;
+        let member_ids = member_ids.iter().map(|id| id.0).collect();
         Ok(Response::new(v1::ReserveMembersResponse { member_ids }))
     }
 
@@ -151,7 +156,7 @@ impl Admin for AdminService {
                 request.expected_term
             )));
         }
-        let to = Some(request.to).filter(|to| *to != 0);
+        let to = Some(request.to).filter(|to| *to != 0).map(MemberId);
         running
             .transfer_leadership(to, TRANSFER_TIMEOUT)
             .await
@@ -164,7 +169,7 @@ impl Admin for AdminService {
                 && leader_id != metrics.id
             {
                 let response = v1::TransferLeaderResponse {
-                    leader_id,
+                    leader_id: leader_id.0,
                     term: metrics.current_term,
                 };
                 return Ok(Response::new(response));

@@ -202,7 +202,7 @@ pub fn list_members(response: Response) -> ApiResult<v1::ListMembersResponse> {
 
 fn member(view: MemberView) -> v1::ListedMember {
     let named = v1::ListedMember {
-        id: view.id,
+        id: view.id.0,
         name: view.name,
         votes: view.is_voter,
         ..v1::ListedMember::default()

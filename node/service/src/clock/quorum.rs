@@ -11,6 +11,7 @@ use super::{Clock, JUMP_MAX, since_epoch};
 use crate::peer::query_member;
 use crate::request::{Request, Response};
 use raft::transport::peers::Peers;
+use storage::types::MemberId;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
@@ -41,10 +42,11 @@ async fn query_voters(clock: &Clock, peers: &Peers) -> Vec<Option<Duration>> {
     let membership = raft::view::effective(&metrics);
     let until = Instant::now() + REQUEST_TIMEOUT;
     let voters = membership.voters.iter().map(async |id| {
-        if *id == metrics.id {
+        let id = MemberId(*id);
+        if id == metrics.id {
             return Some(since_epoch(SystemTime::now()));
         }
-        match query_member(&clock.consensus, peers, *id, Request::GetTime, until).await? {
+        match query_member(&clock.consensus, peers, id, Request::GetTime, until).await? {
             Response::Time { unix_ms } => Some(Duration::from_millis(unix_ms)),
             _ => None,
         }

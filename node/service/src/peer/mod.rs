@@ -16,6 +16,7 @@ use raft::transport::peers::Peers;
 use state::commands::Command;
 use state::model::{Level, Name};
 use state::query::Selection;
+use storage::types::MemberId;
 
 /// Initial buffer size, enough for a request with a small payload.
 const REQUEST_BYTES: usize = 2 << 10;
@@ -82,7 +83,7 @@ pub fn decode_response(request: &Request, body: &[u8]) -> Result<Response, Attem
 pub async fn query_member(
     consensus: &Consensus,
     peers: &Peers,
-    id: u64,
+    id: MemberId,
     request: Request,
     until: Instant,
 ) -> Option<Response> {

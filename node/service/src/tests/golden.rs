@@ -11,6 +11,7 @@ use state::model::{Caller, Carried, Key, Rejection, TaskState, TaskView, Token};
 use state::query::{QueueCursor, QueueFilter, Record, Selection, TaskPage};
 use state::testing::golden::Golden;
 use state::testing::{claim_of, id, name};
+use storage::types::MemberId;
 
 pub(crate) fn task() -> Task {
     let view = LegacyTask {
@@ -213,7 +214,7 @@ fn of_level_2(golden: &mut Golden) {
         backup_ms: 5,
     };
     let member = MemberView {
-        id: 1,
+        id: MemberId(1),
         name: "m1".into(),
         is_voter: true,
         status: Some(actual),

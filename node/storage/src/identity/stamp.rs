@@ -5,6 +5,7 @@ use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use crate::log::{Geometry, LogError};
+use crate::types::MemberId;
 use state::model::Level;
 
 const MAGIC: &[u8; 8] = b"TSKSTAMP";
@@ -27,7 +28,7 @@ pub struct Lineage {
 pub struct Identity {
     pub cluster_id: String,
     pub incarnation: u16,
-    pub member_id: u64,
+    pub member_id: MemberId,
     /// The UID of the volume's PersistentVolumeClaim; empty outside Kubernetes.
     pub volume_uid: String,
 }
@@ -37,7 +38,7 @@ impl Identity {
     /// segment fails its checksums.
     pub fn salt(&self) -> u32 {
         let numbers =
-            crc32c::crc32c_append(u32::from(self.incarnation), &self.member_id.to_le_bytes());
+            crc32c::crc32c_append(u32::from(self.incarnation), &self.member_id.0.to_le_bytes());
         let cluster = crc32c::crc32c_append(numbers, self.cluster_id.as_bytes());
         crc32c::crc32c_append(cluster, self.volume_uid.as_bytes())
     }
@@ -109,7 +110,7 @@ impl Stamp {
         let set = flags.into_iter().filter(|(is_set, _)| *is_set);
         out.put_u8(set.fold(0, |all, (_, flag)| all | flag));
         out.put_u16_le(self.identity.incarnation);
-        out.put_u64_le(self.identity.member_id);
+        out.put_u64_le(self.identity.member_id.0);
         out.put_u32_le(self.log.segment_bytes);
         out.put_u32_le(self.log.segments);
         for text in [&self.identity.cluster_id, &self.identity.volume_uid] {
@@ -140,7 +141,7 @@ impl Stamp {
             return Err(damage("was written by a newer version"));
         }
         let flags = from.get_u8();
-        let (incarnation, member_id) = (from.get_u16_le(), from.get_u64_le());
+        let (incarnation, member_id) = (from.get_u16_le(), MemberId(from.get_u64_le()));
         let log = Geometry {
             segment_bytes: from.get_u32_le(),
             segments: from.get_u32_le(),
@@ -178,7 +179,7 @@ mod tests {
         let identity = Identity {
             cluster_id: "c1".into(),
             incarnation: 2,
-            member_id: 7,
+            member_id: MemberId(7),
             volume_uid: "v".into(),
         };
         let log = Geometry {

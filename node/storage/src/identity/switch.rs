@@ -124,6 +124,7 @@ mod tests {
     use tempfile::TempDir;
 
     use super::*;
+    use crate::types::MemberId;
 
     const LOG: Geometry = Geometry {
         segment_bytes: 8192,
@@ -134,7 +135,7 @@ mod tests {
         Identity {
             cluster_id: "c".into(),
             incarnation,
-            member_id: u64::from(incarnation) << 32 | 1,
+            member_id: MemberId::new(incarnation, 1),
             volume_uid: "v".into(),
         }
     }

@@ -204,7 +204,7 @@ mod tests {
     use super::super::sector::FrameBuffer;
     use super::*;
     use crate::codec::{entry_parts, log_id};
-    use crate::types::EntryBytes;
+    use crate::types::{EntryBytes, MemberId};
     use openraft::EntryPayload;
 
     fn header() -> Header {
@@ -214,7 +214,7 @@ mod tests {
             previous_checksum: 0x01020304,
             oldest: 2,
             synced_to: Some(log_id(1, 6)),
-            vote: Some(Vote::new_committed(1, 3)),
+            vote: Some(Vote::new_committed(1, MemberId(3))),
             committed: Some(log_id(1, 5)),
             purged: None,
             truncate: Some(Some(log_id(1, 6))),

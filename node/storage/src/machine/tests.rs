@@ -9,7 +9,7 @@ use super::*;
 use crate::identity::{Identity, Lineage, Volume};
 use crate::log::Geometry;
 use crate::snapshot::{installing, list};
-use crate::types::{EntryBytes, MemberName, Membership};
+use crate::types::{EntryBytes, MemberId, MemberName, Membership};
 use crate::version::feature_level_known;
 use state::commands;
 use state::commands::{Command, Outcome};
@@ -29,7 +29,7 @@ fn open(dir: &Path, from: Option<&Path>) -> (Machine, Arc<SharedState>) {
     (Machine::new(store.clone()), store)
 }
 
-fn entry(index: u64, payload: EntryPayload<EntryBytes, u64, MemberName>) -> Entry {
+fn entry(index: u64, payload: EntryPayload<EntryBytes, MemberId, MemberName>) -> Entry {
     Entry {
         log_id: LogId::new_term_index(1, index),
         payload,
@@ -62,8 +62,11 @@ fn create(index: u64, text: &str) -> Entry {
 }
 
 fn members() -> Membership {
-    let names = BTreeMap::from([(1, MemberName("m-1".into())), (2, MemberName("m-2".into()))]);
-    Membership::new(vec![BTreeSet::from([1])], names).expect("a voter and a learner")
+    let names = BTreeMap::from([
+        (MemberId(1), MemberName("m-1".into())),
+        (MemberId(2), MemberName("m-2".into())),
+    ]);
+    Membership::new(vec![BTreeSet::from([MemberId(1)])], names).expect("a voter and a learner")
 }
 
 async fn apply(machine: &mut Machine, entries: Vec<Entry>) -> io::Result<()> {
@@ -108,9 +111,9 @@ async fn the_id_of_a_removed_member_is_not_reused_even_after_a_snapshot() {
     let of = |ids: &[u64]| {
         let names = ids
             .iter()
-            .map(|id| (*id, MemberName(format!("m-{id}"))))
+            .map(|id| (MemberId(*id), MemberName(format!("m-{id}"))))
             .collect::<BTreeMap<_, _>>();
-        let voters = ids.iter().copied().collect();
+        let voters = names.keys().copied().collect();
         EntryPayload::Membership(Membership::new(vec![voters], names).expect("voters"))
     };
     let dir = tempfile::tempdir().expect("a directory");
@@ -318,7 +321,7 @@ async fn an_unsupported_level_is_stamped_before_it_stops_the_member() {
         let whose = Identity {
             cluster_id: "c-1".into(),
             incarnation: 1,
-            member_id: 2,
+            member_id: MemberId(2),
             volume_uid: "v".into(),
         };
         let log = Geometry {

@@ -35,7 +35,7 @@ impl AppliedState {
     pub fn of(loaded: Loaded) -> io::Result<AppliedState> {
         let (mut state, snapshot) = (loaded.state, loaded.snapshot);
         let meta = meta_of(&snapshot.header)?;
-        state.note_members(meta.last_membership.nodes().map(|(id, _)| *id));
+        state.note_members(meta.last_membership.nodes().map(|(id, _)| id.0));
         Ok(AppliedState {
             state,
             applied: meta.last_log_id,
@@ -50,7 +50,7 @@ impl AppliedState {
             Decoded::Blank => {}
             Decoded::Membership(membership) => {
                 self.state
-                    .note_members(membership.nodes().map(|(id, _)| *id));
+                    .note_members(membership.nodes().map(|(id, _)| id.0));
                 self.membership = StoredMembership::new(Some(step.log_id), membership);
             }
             Decoded::Commands(entry) => {

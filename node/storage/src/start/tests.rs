@@ -3,13 +3,14 @@
 use super::*;
 use crate::codec::log_id;
 use crate::log::Geometry;
+use crate::types::MemberId;
 use state::model::Level;
 
 fn identity() -> Identity {
     Identity {
         cluster_id: "c".into(),
         incarnation: 1,
-        member_id: 1,
+        member_id: MemberId(1),
         volume_uid: "v".into(),
     }
 }

@@ -17,7 +17,7 @@ use super::rig::{CLUSTER, Member, SOON, append, id, log_id, pair, vote};
 use crate::certs::Authority;
 use crate::leader;
 use crate::transport::peers::{ForwardError, PeerEvent};
-use storage::types::{MemberName, Vote};
+use storage::types::{MemberId, MemberName, Vote};
 
 fn soon() -> Instant {
     Instant::now() + SOON
@@ -288,7 +288,7 @@ async fn a_leader_is_reported_only_while_its_heartbeats_are_accepted() {
     );
     let mut lasting = leader::heard(&follower.peers, 10 * SOON);
     let mut short = leader::heard(&follower.peers, Duration::from_millis(200));
-    let becomes = async |heard: &mut watch::Receiver<Option<u64>>, wanted| {
+    let becomes = async |heard: &mut watch::Receiver<Option<MemberId>>, wanted| {
         let seen = heard.wait_for(|leader| *leader == wanted);
         timeout(SOON, seen)
             .await

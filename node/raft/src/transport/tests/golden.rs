@@ -12,7 +12,7 @@ use crate::transport::append::{put_append, read_append};
 use crate::transport::frame::{FrameError, FrameWriter, Tag};
 use crate::transport::wire::*;
 use state::model::Level;
-use storage::types::{self, Entry, EntryBytes};
+use storage::types::{self, Entry, EntryBytes, MemberId};
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|b| format!("{b:02x}")).collect()
@@ -30,14 +30,14 @@ const LOG_ID: LogId = LogId {
 };
 const VOTE: Vote = Vote {
     term: 3,
-    voted_for: 2,
+    voted_for: MemberId(2),
     committed: true,
 };
 
 fn membership() -> Membership {
     Membership {
-        configs: vec![[1].into(), [1, 2].into()],
-        members: [(1, "a".into()), (2, "b".into())].into(),
+        configs: vec![[MemberId(1)].into(), [1, 2].map(MemberId).into()],
+        members: [(MemberId(1), "a".into()), (MemberId(2), "b".into())].into(),
     }
 }
 
@@ -48,9 +48,9 @@ fn the_handshake_keeps_its_bytes() {
         version_max: 1,
         cluster_id: "c".into(),
         incarnation: 1,
-        from: 1,
+        from: MemberId(1),
         from_name: "a".into(),
-        to: 2,
+        to: MemberId(2),
         lane: Lane::Snapshot,
     };
     golden(hello, "01010163010101610202");
@@ -59,7 +59,7 @@ fn the_handshake_keeps_its_bytes() {
             version: 1,
             cluster_id: "c".into(),
             incarnation: 1,
-            from: 2,
+            from: MemberId(2),
         },
         "0101630102",
     );
@@ -172,7 +172,7 @@ fn raft_messages_keep_their_bytes() {
     golden(
         TransferArgs {
             from_leader: VOTE,
-            to: 1,
+            to: MemberId(1),
             last: Some(LOG_ID),
         },
         "030201010103ac02",

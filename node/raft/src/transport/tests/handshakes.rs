@@ -20,12 +20,12 @@ use crate::transport::handshake::HandshakeError;
 use crate::transport::peers::Peers;
 use crate::transport::tls::member_name;
 use crate::transport::wire::{Hello, Lane, Reject, RejectCause, VERSION_MAX, VERSION_MIN, Welcome};
-use storage::types::MemberName;
+use storage::types::{MemberId, MemberName};
 
 async fn try_dial(
     me: &LocalMember,
     issued: &Issued,
-    to: u64,
+    to: MemberId,
     name: &MemberName,
 ) -> Result<(), DialError> {
     let (_dir, tls) = store(issued);
@@ -36,7 +36,7 @@ async fn try_dial(
         .map(drop)
 }
 
-async fn dial_as_two(issued: &Issued, to: u64, server: &Member) -> Result<(), DialError> {
+async fn dial_as_two(issued: &Issued, to: MemberId, server: &Member) -> Result<(), DialError> {
     let name = MemberName("127.0.0.1:1".into());
     try_dial(&me(2, &name), issued, to, &server.name).await
 }
@@ -79,7 +79,7 @@ async fn raw(server: &Member, issued: &Issued) -> std::io::Result<TlsStream<TcpS
         .await
 }
 
-fn hello(from: u64) -> Hello {
+fn hello(from: MemberId) -> Hello {
     Hello {
         version_min: VERSION_MIN,
         version_max: VERSION_MAX,
@@ -127,7 +127,7 @@ async fn unexpected_peers_are_rejected_with_the_reason() {
     };
     let old = Hello {
         incarnation: 0,
-        ..hello(2)
+        ..hello(MemberId(2))
     };
     let not_here = Hello {
         to: id(5),
@@ -174,10 +174,16 @@ async fn an_old_incarnation_is_rejected_by_certificate_and_by_handshake() {
     // The old member asks for the member id that it knew, but the server's certificate has another name.
     let old = LocalMember {
         incarnation: 0,
-        member_id: 2,
+        member_id: MemberId(2),
         ..me(2, &name)
     };
-    let outcome = try_dial(&old, &authority.member(2).unwrap(), 1, &server.name).await;
+    let outcome = try_dial(
+        &old,
+        &authority.member(2).unwrap(),
+        MemberId(1),
+        &server.name,
+    )
+    .await;
     assert!(matches!(outcome, Err(DialError::Io { .. })), "{outcome:?}");
     // The old member asks for the right member id, but with its old incarnation.
     let old = LocalMember {
@@ -192,7 +198,7 @@ async fn an_old_incarnation_is_rejected_by_certificate_and_by_handshake() {
 async fn a_member_of_an_old_incarnation_rejects_one_of_a_later_incarnation() {
     let (authority, left_behind) = start().await;
     let name = MemberName("127.0.0.1:1".into());
-    let (new, new_first) = ((2 << 32) + 2, (2 << 32) + 1);
+    let (new, new_first) = (MemberId::new(2, 2), MemberId::new(2, 1));
     let rewritten = LocalMember {
         incarnation: 2,
         member_id: new,

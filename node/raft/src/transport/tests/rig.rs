@@ -27,13 +27,13 @@ use crate::transport::snapshot::{SnapshotMeta, SnapshotSource};
 use crate::transport::tls::TlsStore;
 use crate::transport::wire::MemberReport;
 use crate::transport::{LocalMember, Options};
-use storage::types::{Entry, EntryBytes, LogId, MemberName, TypeConfig, Vote};
+use storage::types::{Entry, EntryBytes, LogId, MemberId, MemberName, TypeConfig, Vote};
 
 pub const CLUSTER: &str = "0c9d5e6e-1111-4222-8333-444455556666";
 pub const SOON: Duration = Duration::from_secs(20);
 
-pub fn id(n: u64) -> u64 {
-    (1 << 32) | n
+pub fn id(n: u64) -> MemberId {
+    MemberId((1 << 32) | n)
 }
 
 pub fn me(n: u64, name: &MemberName) -> LocalMember {
@@ -128,7 +128,7 @@ pub struct ScriptedRaft {
     /// The vote of a later leader. Appends under a lower vote are rejected.
     pub follows: Mutex<Option<Vote>>,
     pub grants: Mutex<bool>,
-    pub transfers: Mutex<Vec<u64>>,
+    pub transfers: Mutex<Vec<MemberId>>,
     pub sink: Arc<MemorySink>,
     pub installed: Mutex<Vec<(Vote, SnapshotMeta, Bytes)>>,
 }
@@ -366,7 +366,7 @@ impl Drop for Parked<'_> {
 }
 
 impl Forwarded for ScriptedService {
-    async fn handle(&self, from: u64, request: Bytes, _deadline: Instant) -> Bytes {
+    async fn handle(&self, from: MemberId, request: Bytes, _deadline: Instant) -> Bytes {
         if request == "park" {
             self.parked.fetch_add(1, Ordering::SeqCst);
             self.changed.notify_waiters();
@@ -376,7 +376,7 @@ impl Forwarded for ScriptedService {
         format!(
             "{} from {}",
             String::from_utf8_lossy(&request),
-            from & 0xffff_ffff
+            from.number()
         )
         .into()
     }

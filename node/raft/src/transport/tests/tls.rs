@@ -8,10 +8,11 @@ use crate::transport::tls::{
     CA_FILE, CERTIFICATE_FILE, KEY_FILE, Reloaded, TlsError, TlsStore, member_name, operator_name,
     verify_name,
 };
+use storage::types::MemberId;
 
 #[test]
 fn names_are_bound_to_member_incarnation_and_cluster() {
-    assert_eq!(member_name("c", (7 << 32) | 3), "m3.i7.c.taskstore");
+    assert_eq!(member_name("c", MemberId::new(7, 3)), "m3.i7.c.taskstore");
     assert_eq!(operator_name("c"), "operator.c.taskstore");
 }
 
@@ -105,7 +106,7 @@ fn a_leaf_is_valid_for_its_own_name_only() {
     let presented = Some(material.certificates());
     assert!(verify_name(presented, &member_name(CLUSTER, id(2))).is_ok());
     assert!(verify_name(presented, &member_name(CLUSTER, id(3))).is_err());
-    assert!(verify_name(presented, &member_name(CLUSTER, (2 << 32) | 2)).is_err());
+    assert!(verify_name(presented, &member_name(CLUSTER, MemberId::new(2, 2))).is_err());
     assert!(verify_name(presented, &member_name("other", id(2))).is_err());
     assert!(verify_name(presented, &operator_name(CLUSTER)).is_err());
     assert!(verify_name(None, &member_name(CLUSTER, id(2))).is_err());

@@ -18,6 +18,7 @@ use crate::net::backpressure::CHUNK_BYTES;
 use crate::net::http2::testing::Client;
 use service::request;
 use service::testing::FakeBackend;
+use storage::types::MemberId;
 
 /// Blocks each call until `finish` has a permit for it. Only the list of members is immediate, and large.
 struct Slow {
@@ -43,7 +44,7 @@ impl FakeBackend for Slow {
         Box::pin(async move {
             if request == request::Request::ListMembers {
                 return Ok(request::Response::Members(vec![request::MemberView {
-                    id: 1,
+                    id: MemberId(1),
                     name: "x".repeat(3 * CHUNK_BYTES),
                     is_voter: true,
                     status: None,
