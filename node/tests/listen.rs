@@ -426,7 +426,7 @@ async fn the_health_port_reports_why_a_member_is_not_ready() {
     };
     let stop = CancellationToken::new();
     let served = tokio::spawn(serve(listener, router, settings, stop.clone()));
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    taskstore_api::tls::install_crypto_provider();
     // Each request has a client, and so a connection, of its own.
     let get = async |path: &str| {
         let response = reqwest::get(format!("http://{address}{path}"))

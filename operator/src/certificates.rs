@@ -76,7 +76,7 @@ pub fn check_pair(chain_pem: &[u8], key_pem: &[u8]) -> Result<(), PairError> {
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(chain_pem).collect();
     let chain = chain.map_err(|_| PairError::Chain)?;
     let key = PrivateKeyDer::from_pem_slice(key_pem).map_err(|_| PairError::Key)?;
-    match CertifiedKey::from_der(chain, key, &rustls::crypto::ring::default_provider()) {
+    match CertifiedKey::from_der(chain, key, &taskstore_wire::tls::crypto_provider()) {
         Ok(_) => Ok(()),
         Err(rustls::Error::InconsistentKeys(_)) => Err(PairError::Mismatch),
         Err(error) => Err(PairError::Unsupported(error)),

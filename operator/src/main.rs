@@ -103,11 +103,7 @@ async fn start(run: Run) -> anyhow::Result<()> {
         overlap: run.authority_overlap,
     };
     lifetimes.check()?;
-    let installed = rustls::crypto::ring::default_provider().install_default();
-    anyhow::ensure!(
-        installed.is_ok(),
-        "another TLS provider is already installed"
-    );
+    taskstore_wire::tls::install_crypto_provider();
     let stop = CancellationToken::new();
     stop_on_signal(stop.clone())?;
 

@@ -111,8 +111,7 @@ impl Cluster {
 }
 
 pub async fn config(kubeconfig: &Path) -> Result<kube::Config> {
-    // Fails harmlessly if a provider is already installed.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    taskstore_api::tls::install_crypto_provider();
     let config = kube::config::Kubeconfig::read_from(kubeconfig)?;
     let options = kube::config::KubeConfigOptions::default();
     kube::Config::from_custom_kubeconfig(config, &options)

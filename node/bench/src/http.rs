@@ -25,7 +25,7 @@ impl Http {
         token: Option<String>,
     ) -> anyhow::Result<Http> {
         // reqwest needs a provider even without TLS.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        taskstore_api::tls::install_crypto_provider();
         let address = endpoints.addresses.first().context("no address is given")?;
         let mut sockets = address.to_socket_addrs().context(address.clone())?;
         let socket = sockets.next().context("the address has no IP address")?;

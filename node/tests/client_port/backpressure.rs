@@ -9,7 +9,7 @@ use crate::fixture::*;
 
 #[tokio::test]
 async fn a_connection_is_throttled_until_it_reads_its_responses() {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    taskstore_api::tls::install_crypto_provider();
     let payload = Bytes::from(vec![7; PAYLOAD_BYTES_MAX]);
     let port = Port::new(move |request| match request {
         Request::Get { .. } => {

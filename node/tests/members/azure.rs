@@ -16,6 +16,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use serde_json::{Value, json};
 use service::clock::now_ms;
+use taskstore_api::tls::crypto_provider;
 use taskstore_api::v1;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
@@ -125,7 +126,7 @@ async fn make_container(cluster: &Cluster, address: Ipv4Addr) {
     let mut roots = rustls::RootCertStore::empty();
     let ca = CertificateDer::from_pem_slice(cluster.authority.ca_pem().as_bytes());
     roots.add(ca.unwrap()).unwrap();
-    let tls = rustls::ClientConfig::builder_with_provider(provider())
+    let tls = rustls::ClientConfig::builder_with_provider(crypto_provider())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_root_certificates(roots)
@@ -171,17 +172,13 @@ async fn identity_provider(cluster: &Cluster) -> String {
     authority
 }
 
-fn provider() -> Arc<rustls::crypto::CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
-}
-
 /// Listens on an address of its own. Returns the URL too.
 pub async fn encrypted(authority: &Authority) -> (Encrypted, String) {
     let address = own_address();
     let issued = authority.issue(vec![address.to_string()]).unwrap();
     let certificate = CertificateDer::from_pem_slice(issued.certificate_pem.as_bytes()).unwrap();
     let key = PrivateKeyDer::from_pem_slice(issued.key_pem.as_bytes()).unwrap();
-    let tls = rustls::ServerConfig::builder_with_provider(provider())
+    let tls = rustls::ServerConfig::builder_with_provider(crypto_provider())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()

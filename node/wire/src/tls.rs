@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
@@ -48,6 +49,17 @@ pub(crate) fn invalid_setting<E: std::fmt::Display>(what: &str) -> impl Fn(E) ->
     move |error| ConnectError::Settings(format!("{what}: {error}"))
 }
 
+/// Returns the cryptography for every TLS configuration.
+#[expect(deprecated, reason = "aws-lc, which replaces ring, has a long C build")]
+pub fn crypto_provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
+/// Makes [`crypto_provider`] the default of this process, unless it has one. reqwest and kube use the default.
+pub fn install_crypto_provider() {
+    let _ = Arc::unwrap_or_clone(crypto_provider()).install_default();
+}
+
 /// Returns a client configuration for HTTP/2. `identity` is the certificate and key for mutual TLS.
 pub fn client_config(
     ca_pem: &str,
@@ -67,11 +79,10 @@ pub fn client_config(
         ));
     }
     let invalid = |error: rustls::Error| ConnectError::Settings(error.to_string());
-    let builder =
-        ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .with_protocol_versions(versions)
-            .map_err(invalid)?
-            .with_root_certificates(roots);
+    let builder = ClientConfig::builder_with_provider(crypto_provider())
+        .with_protocol_versions(versions)
+        .map_err(invalid)?
+        .with_root_certificates(roots);
     let mut config = match identity {
         None => builder.with_no_client_auth(),
         Some((cert_pem, key_pem)) => {

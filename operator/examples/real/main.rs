@@ -65,8 +65,7 @@ enum Part {
 #[tokio::main]
 async fn main() -> Result<()> {
     let arguments = Arguments::parse();
-    let provider = rustls::crypto::ring::default_provider().install_default();
-    provider.map_err(|_| anyhow!("another TLS provider is installed already"))?;
+    taskstore_wire::tls::install_crypto_provider();
     let mut terminate = signal(SignalKind::terminate())?;
     let plane = ControlPlane::start(&arguments.kubernetes).await?;
     let outcome = tokio::select! {

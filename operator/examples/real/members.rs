@@ -80,8 +80,11 @@ async fn certificate(client: &Client, site: &Site, member: MemberId) -> Result<A
     )?)?;
     let chain = CertificateDer::from_pem_slice(entry(PEER_CERTIFICATE)?.as_bytes())?;
     let key = PrivateKeyDer::from_pem_slice(entry(PEER_KEY)?.as_bytes())?;
-    let mut config = ServerConfig::builder_with_protocol_versions(&[&rustls::version::TLS13])
-        .with_client_cert_verifier(WebPkiClientVerifier::builder(roots.into()).build()?)
+    let provider = taskstore_wire::tls::crypto_provider();
+    let clients = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone());
+    let mut config = ServerConfig::builder_with_provider(provider)
+        .with_protocol_versions(&[&rustls::version::TLS13])?
+        .with_client_cert_verifier(clients.build()?)
         .with_single_cert(vec![chain], key)?;
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(Arc::new(config))

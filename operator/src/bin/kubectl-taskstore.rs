@@ -95,8 +95,7 @@ async fn main() -> ExitCode {
 }
 
 async fn run(cli: Cli) -> anyhow::Result<String> {
-    // Sets the TLS provider of this process. An error would mean that one is already set, which is fine.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    taskstore_wire::tls::install_crypto_provider();
     let config = config(&cli.connection).await?;
     let namespace = cli.connection.namespace;
     let namespace = namespace.unwrap_or_else(|| config.default_namespace.clone());

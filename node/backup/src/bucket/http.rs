@@ -1,7 +1,6 @@
 //! The HTTP client for S3, Google Cloud Storage and Azure. TLS uses ring and trusts the public CAs and those of the
 //! destination. Every wait has a timeout.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -45,7 +44,7 @@ impl Connector {
                 return Err(invalid("contains no CA certificate".into()));
             }
         }
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = taskstore_wire::tls::crypto_provider();
         let tls = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(|error| Error::invalid("ca_pem", error.to_string()))?

@@ -94,7 +94,7 @@ async fn with_tls_the_authority_is_the_server_name() {
     let key =
         PrivateKeyDer::from_pem_slice(self_signed.signing_key.serialize_pem().as_bytes()).unwrap();
     let certificate = CertificateDer::from_pem_slice(self_signed.cert.pem().as_bytes()).unwrap();
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = taskstore_wire::tls::crypto_provider();
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()

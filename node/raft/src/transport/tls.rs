@@ -7,7 +7,6 @@ use std::path::Path;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use rustls::client::Resumption;
-use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::WebPkiClientVerifier;
@@ -143,7 +142,7 @@ impl TlsMaterial {
         }
         let roots = Arc::new(roots);
 
-        let provider = Arc::new(ring::default_provider());
+        let provider = taskstore_wire::tls::crypto_provider();
         let verifier =
             WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider))
                 .build()

@@ -40,13 +40,13 @@ impl Tls {
     }
 
     pub fn client_config(&self) -> Result<ClientConfig, UrlError> {
-        let provider = crypto::ring::default_provider();
+        let provider = taskstore_api::tls::crypto_provider();
         let verifier = Verifier {
             verify: self.verify,
             roots: self.roots()?,
             algorithms: provider.signature_verification_algorithms,
         };
-        let builder = ClientConfig::builder_with_provider(Arc::new(provider))
+        let builder = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .expect("ring supports the default versions")
             .dangerous()

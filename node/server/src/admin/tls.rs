@@ -16,7 +16,7 @@ use crate::net::tls::TlsError;
 use raft::transport::tls::{TlsMaterial, operator_name, verify_name};
 
 pub fn server_config(tls: &TlsMaterial, cluster_id: &str) -> Result<Arc<ServerConfig>, TlsError> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = taskstore_wire::tls::crypto_provider();
     let by_ca = WebPkiClientVerifier::builder_with_provider(tls.roots().clone(), provider.clone())
         .build()?;
     let verifier = Arc::new(OperatorOnly {

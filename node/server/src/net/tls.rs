@@ -179,7 +179,7 @@ impl ClientCas {
         for ca in &cas {
             roots.add(ca.clone()).map_err(in_file(file))?;
         }
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = taskstore_wire::tls::crypto_provider();
         let roots = Arc::new(roots);
         let builder =
             || WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
@@ -205,7 +205,7 @@ pub fn client_port_tls(
         .collect::<Result<Vec<_>, _>>()
         .map_err(TlsError::Certificate)?;
     let key = PrivateKeyDer::from_pem_slice(key_pem).map_err(TlsError::Key)?;
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = taskstore_wire::tls::crypto_provider();
     let has_client_auth = clients.offer_client_auth();
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?

@@ -144,7 +144,7 @@ async fn a_primary_that_awaits_its_check_serves_no_watch_and_fails_the_probe() {
     primary.until_ready(0).await;
     primary.until_takeover(0, |it| it.awaits_check).await;
 
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    taskstore_api::tls::install_crypto_provider();
     let http = reqwest::Client::builder().no_proxy().build().unwrap();
     let address = primary.members[0].address(|ports| ports.health);
     let client = primary.client(&[0]).with_deadline(Duration::from_secs(5));

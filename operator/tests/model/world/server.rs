@@ -28,7 +28,7 @@ pub fn found(object: Option<Value>) -> Response {
 
 /// Serves these responses, and returns how to connect to them.
 pub async fn config(router: axum::Router) -> kube::Config {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    taskstore_wire::tls::install_crypto_provider();
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move { axum::serve(listener, router).await });
