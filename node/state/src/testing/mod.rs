@@ -7,19 +7,22 @@ use taskstore_proto::v1;
 
 use crate::State;
 use crate::commands::{
-    Action, Claim, Claimed, Command, Created, Entry, Extend, Lease, Outcome, Settle, SettleAction,
-    Settled, Target, TaskAction,
+    Action, Claim, Claimed, Command, Created, Entry, Extend, Outcome, Settle, SettleAction,
+    Settled, Target,
 };
 use crate::data::{Loader, PayloadEffect};
 use crate::legacy::{LegacyCreate, LegacyTask};
 use crate::model::{
-    Backoff, CreateTasks, Creation, Level, Limits, LogPosition, Name, NewTask, Rejection, Seq,
-    TaskId, Token, UniqueKey,
+    Backoff, Creation, Level, Limits, LogPosition, Name, NewTask, Rejection, Seq, TaskId, Token,
+    UniqueKey,
 };
 
+mod commands;
 mod facts;
 pub mod golden;
 pub mod records;
+
+pub use commands::*;
 
 pub fn name(text: &str) -> Name {
     Name::parse(text).expect("tests use valid names")
@@ -198,12 +201,13 @@ impl World {
         }
     }
 
+    /// Creates one task in the queue `q`.
+    pub fn create_one(&mut self, task: NewTask) -> Result<Created, Rejection> {
+        self.create("q", vec![task]).remove(0)
+    }
+
     pub fn create_unique(&mut self, text: &str, unique: UniqueKey) -> Result<Created, Rejection> {
-        let create = CreateTasks {
-            namespace: name("ns"),
-            queue: name("q"),
-            tasks: vec![(task(text), Some(unique).into()).into()],
-        };
+        let create = create_of("q", vec![(task(text), Some(unique).into()).into()]);
         match self.one(Command::CreateUnique(create)) {
             Outcome::Created(mut results) => results.remove(0),
             other => panic!("{other:?}"),
@@ -230,11 +234,7 @@ impl World {
         token: Token,
         action: SettleAction,
     ) -> Result<Settled, Rejection> {
-        let lease = Lease {
-            namespace: name("ns"),
-            id: id(text),
-            token,
-        };
+        let lease = lease_of(text, token);
         match self.one(Command::Settle(vec![Settle { lease, action }])) {
             Outcome::Settled(mut results) => results.remove(0),
             other => panic!("{other:?}"),
@@ -242,11 +242,7 @@ impl World {
     }
 
     pub fn extend(&mut self, text: &str, token: Token, lease_ms: u64) -> Result<u64, Rejection> {
-        let lease = Lease {
-            namespace: name("ns"),
-            id: id(text),
-            token,
-        };
+        let lease = lease_of(text, token);
         match self.one(Command::Extend(Extend { lease, lease_ms })) {
             Outcome::Extended(result) => result,
             other => panic!("{other:?}"),
@@ -254,12 +250,7 @@ impl World {
     }
 
     pub fn act(&mut self, text: &str, action: Action) -> Result<Settled, Rejection> {
-        let (namespace, target) = (name("ns"), Target::Ids(vec![id(text)]));
-        let act = TaskAction {
-            namespace,
-            target,
-            action,
-        };
+        let act = action_of(Target::Ids(vec![id(text)]), action);
         match self.one(Command::Act(act)) {
             Outcome::Acted(mut results) => results.remove(0),
             other => panic!("{other:?}"),

@@ -7,10 +7,7 @@ use crate::query::Selection;
 
 fn running() -> (World, Token) {
     let mut world = World::at_level_2(Limits::default());
-    world
-        .create("q", vec![task("a")])
-        .remove(0)
-        .expect("within the limits");
+    world.create_one(task("a")).expect("within the limits");
     let token = world.claim(claim_of(&["q"], "c", 1)).remove(0).token;
     (world, token)
 }
@@ -28,7 +25,7 @@ fn cancelling_a_task_rejects_its_extends_and_settles() {
     }
     world.pass(60_000);
     assert!(world.claim(claim_of(&["q"], "d", 1)).is_empty());
-    let again = world.create("q", vec![task("a")]).remove(0);
+    let again = world.create_one(task("a"));
     let state = TaskState::Cancelled;
     assert_eq!(again, Err(Rejection::AlreadyEnded { id: id("a"), state }));
     world.check();
@@ -66,7 +63,7 @@ fn deleting_a_task_frees_its_id_and_ends_its_lease() {
         priority: 1,
         ..task("a")
     };
-    let created = world.create("q", vec![other]).remove(0).expect("free");
+    let created = world.create_one(other).expect("free");
     assert!(!created.existed);
     assert!(world.settle("a", token, complete()).is_err());
     world.check();
@@ -79,11 +76,7 @@ fn act_on_all(world: &mut World, filter: TaskFilter, action: Action) -> Vec<u64>
             after_seq,
             ..filter.clone()
         };
-        let act = TaskAction {
-            namespace: name("ns"),
-            target: Target::Filter(filter),
-            action,
-        };
+        let act = action_of(Target::Filter(filter), action);
         let Outcome::ActedOnAll {
             tasks,
             next_after_seq,
@@ -114,10 +107,7 @@ fn bulk_retry_filters_by_time_and_is_limited_per_entry() {
             kind,
             ..task(&text)
         };
-        world
-            .create("q", vec![new])
-            .remove(0)
-            .expect("within the limits");
+        world.create_one(new).expect("within the limits");
         let token = world.claim(claim_of(&["q"], &text, 1)).remove(0).token;
         let action = if n == 4 { complete() } else { discard() };
         world.settle(&text, token, action).expect("settled");
@@ -161,18 +151,9 @@ fn bulk_retry_filters_by_time_and_is_limited_per_entry() {
 #[test]
 fn a_task_is_leased_once_in_an_entry() {
     let mut world = World::at_level_2(Limits::default());
-    world
-        .create("q", vec![task("a")])
-        .remove(0)
-        .expect("within the limits");
+    world.create_one(task("a")).expect("within the limits");
     let claim = |claim_id| Command::Claim(claim_of(&["q"], claim_id, 1));
-    let act = |action| {
-        Command::Act(TaskAction {
-            namespace: name("ns"),
-            target: Target::Ids(vec![id("a")]),
-            action,
-        })
-    };
+    let act = |action| Command::Act(action_of(Target::Ids(vec![id("a")]), action));
     let outcomes = world.apply(vec![
         claim("one"),
         act(Action::Cancel),

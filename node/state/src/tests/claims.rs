@@ -230,7 +230,7 @@ fn retried_and_overdue_tasks_do_not_jump_the_queue() {
     let claimed = world.claim(claim_of(&["q"], "c1", 9));
     let ids: Vec<String> = claimed.iter().map(|one| one.task.id.to_string()).collect();
     assert_eq!(ids, ["waits", "past", "old"]);
-    let again = world.create("q", vec![overdue]).remove(0);
+    let again = world.create_one(overdue);
     assert!(again.expect("the same task").existed);
 }
 

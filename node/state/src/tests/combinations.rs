@@ -3,10 +3,8 @@
 use taskstore_proto::v1::{self, QueueRules};
 
 use super::*;
-use crate::commands::{ConfigureQueue, Effect, ReportProgress, SettleTask};
-use crate::model::{
-    CreateEffect, Encoded, Level, QueueLimit, TaskState, WritePart, WriteRejection,
-};
+use crate::commands::{Effect, ReportProgress};
+use crate::model::{CreateEffect, Level, QueueLimit, TaskState, WritePart, WriteRejection};
 use crate::testing::records::{is_at, put};
 
 struct Queue {
@@ -30,11 +28,7 @@ impl Queue {
     }
 
     fn configure(&mut self, settings: QueueRules) {
-        let set = ConfigureQueue {
-            namespace: name("ns"),
-            queue: name("q"),
-            change: SettingsChange::Settings(Encoded(settings)),
-        };
+        let set = configure_of("q", settings);
         let outcome = self.world.one(Command::ConfigureQueue(set));
         assert!(matches!(outcome, Outcome::Queue(Ok(_))), "{outcome:?}");
     }
@@ -80,11 +74,7 @@ impl Queue {
     /// Completes a task and creates another one in one transaction.
     fn chain(&mut self, done: &str, next: &[&str]) -> Result<(), WriteRejection> {
         let (token, action) = (self.token(done), complete());
-        let settle = Effect::Settle(SettleTask {
-            id: id(done),
-            token,
-            action,
-        });
+        let settle = settle_effect(done, token, action);
         let creates = next.iter().map(|next| {
             let (queue, new) = (name("q"), creation(next, plain()));
             Effect::CreateTask(CreateEffect { queue, new })

@@ -88,21 +88,13 @@ fn an_old_uuid_is_rejected_unless_its_task_still_exists() {
     );
     let edge = task(&uuid(ms));
     world
-        .create("q", vec![edge.clone()])
-        .remove(0)
+        .create_one(edge.clone())
         .expect("a day is not too old");
     world.wall_time_ms += 1_000;
-    assert!(
-        world
-            .create("q", vec![edge])
-            .remove(0)
-            .expect("its row is there")
-            .existed
-    );
+    assert!(world.create_one(edge).expect("its row is there").existed);
     let version_4 = task("00000000-0000-4abc-8def-0123456789ab");
     world
-        .create("q", vec![version_4])
-        .remove(0)
+        .create_one(version_4)
         .expect("only a UUIDv7 has a timestamp");
 }
 
@@ -114,8 +106,7 @@ fn a_full_store_rejects_creates_but_still_settles() {
     };
     let mut world = World::with(limits);
     world
-        .create("q", vec![task("0123456789")])
-        .remove(0)
+        .create_one(task("0123456789"))
         .expect("it fits exactly");
     let full = Err(Rejection::Full {
         bound: "10 bytes of payloads in the store".into(),
@@ -126,8 +117,7 @@ fn a_full_store_rejects_creates_but_still_settles() {
         .settle("0123456789", token, complete())
         .expect("settles go on");
     world
-        .create("q", vec![task("a")])
-        .remove(0)
+        .create_one(task("a"))
         .expect("the payload's space was freed");
     world.check();
 }
@@ -180,10 +170,7 @@ fn tasks_queues_and_results_are_limited() {
         ..Limits::default()
     });
     for world in [&mut rows, &mut queues, &mut results] {
-        world
-            .create("q", vec![task("a")])
-            .remove(0)
-            .expect("within the limits");
+        world.create_one(task("a")).expect("within the limits");
     }
     assert!(matches!(
         rows.create("q", vec![task("b")])[..],
@@ -201,8 +188,7 @@ fn tasks_queues_and_results_are_limited() {
     ));
     results.pass(24 * 3_600_000);
     results
-        .create("q", vec![task("b")])
-        .remove(0)
+        .create_one(task("b"))
         .expect("the result went with its row");
 }
 
@@ -238,11 +224,7 @@ fn creates_planned_together_share_their_new_queue() {
 #[test]
 fn the_same_id_with_another_unique_key_is_another_task() {
     let mut world = World::at_level(5, Limits::default());
-    let unique = |key: &str| UniqueKey {
-        key: key.into(),
-        running: true,
-        replace: false,
-    };
+    let unique = unique_while_running;
     world.create_unique("t1", unique("k1")).expect("new");
     let again = world.create_unique("t1", unique("k1")).expect("a retry");
     assert!(again.existed);

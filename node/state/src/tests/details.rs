@@ -4,8 +4,8 @@ use prost::Message;
 use taskstore_proto::v1;
 
 use super::*;
-use crate::commands::{ConfigureQueue, TaskFilter};
-use crate::model::{Creation, Encoded, TaskState};
+use crate::commands::TaskFilter;
+use crate::model::{Creation, TaskState};
 use crate::query::Selection;
 
 fn world() -> World {
@@ -18,11 +18,7 @@ fn create(world: &mut World, text: &str, details: v1::NewTask, group: &str) {
         group: group.into(),
         ..details
     };
-    let create = CreateTasks {
-        namespace: name("ns"),
-        queue: name("q"),
-        tasks: vec![creation(text, fields)],
-    };
+    let create = create_of("q", vec![creation(text, fields)]);
     let outcome = world.one(Command::CreateTasks(create));
     assert!(
         matches!(&outcome, Outcome::Created(created) if created[0].is_ok()),
@@ -50,11 +46,10 @@ fn a_carried_field_that_does_not_fit_its_type_is_read_from_log_and_rows() {
         ..Default::default()
     };
     let message = [task.encode_to_vec(), no_text.clone()].concat();
-    let create = Command::CreateTasks(CreateTasks {
-        namespace: name("ns"),
-        queue: name("q"),
-        tasks: vec![Creation::from_message(task, message.into())],
-    });
+    let create = Command::CreateTasks(create_of(
+        "q",
+        vec![Creation::from_message(task, message.into())],
+    ));
     let mut world = world();
     world.one(postcard::from_bytes(&create.encode()).unwrap());
     let shown = reload(&world.state).get(&name("ns"), &id("t")).unwrap();
@@ -116,11 +111,7 @@ fn tasks_are_listed_and_cancelled_by_their_labels() {
         finished_before_ms: 0,
         after_seq: 0,
     };
-    let cancel = TaskAction {
-        namespace: name("ns"),
-        target: Target::Filter(filter),
-        action: Action::Cancel,
-    };
+    let cancel = action_of(Target::Filter(filter), Action::Cancel);
     let outcome = world.one(Command::Act(cancel));
     assert!(
         matches!(outcome, Outcome::ActedOnAll { tasks: 1, .. }),
@@ -195,11 +186,7 @@ fn progress_outlives_a_crash_and_goes_to_the_next_attempt() {
     let mut world = world();
     world.create("q", vec![task("a")]);
     let token = world.claim(claim_of(&["q"], "1", 1))[0].token;
-    let lease = Lease {
-        namespace: name("ns"),
-        id: id("a"),
-        token,
-    };
+    let lease = lease_of("a", token);
     let extend = Extend { lease, lease_ms: 0 };
     let outcome = world.one(Command::Report(extend, "page 7".into()));
     assert_eq!(outcome, Outcome::Extended(Ok(30_000)));
@@ -218,11 +205,7 @@ fn a_fifo_group_runs_serially_and_a_failed_task_keeps_its_position() {
             ordered,
             ..v1::QueueRules::default()
         };
-        Command::ConfigureQueue(ConfigureQueue {
-            namespace: name("ns"),
-            queue: name("q"),
-            change: SettingsChange::Settings(Encoded(rules)),
-        })
+        Command::ConfigureQueue(configure_of("q", rules))
     };
     world.one(ordered(true));
     for (id, group) in [("a1", "a"), ("a2", "a"), ("b1", "b"), ("b2", "b")] {

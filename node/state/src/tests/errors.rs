@@ -18,16 +18,12 @@ fn create(world: &mut World, text: &str) {
         attempts_max: 10,
         ..task(text)
     };
-    let created = world.create("q", vec![patient]).remove(0);
+    let created = world.create_one(patient);
     created.expect("within the limits");
 }
 
 fn failure(error: &str) -> SettleAction {
-    SettleAction::Fail {
-        error: error.into(),
-        retry_after_ms: Some(0),
-        discard: false,
-    }
+    retry_after(error, 0)
 }
 
 /// Advances one second, and ends an attempt of the only available task.

@@ -29,11 +29,7 @@ fn new_task() -> NewTask {
 }
 
 fn lease() -> Lease {
-    Lease {
-        namespace: name("ns"),
-        id: id("t1"),
-        token: Token::new(1, 9),
-    }
+    lease_of("t1", Token::new(1, 9))
 }
 
 fn view() -> LegacyTask {
@@ -330,11 +326,7 @@ fn level_2(golden: &mut Golden, first: Meta) {
         finished_before_ms: 2,
         after_seq: 3,
     };
-    let act = TaskAction {
-        namespace: name("ns"),
-        target: Target::Filter(filter),
-        action: Action::Run,
-    };
+    let act = action_of(Target::Filter(filter), Action::Run);
     golden.line("2/command/run-all", Command::Act(act));
     let (tasks, next_after_seq) = (1, 2);
     let all = Outcome::ActedOnAll {
@@ -342,19 +334,14 @@ fn level_2(golden: &mut Golden, first: Meta) {
         next_after_seq,
     };
     golden.line("2/outcome/acted-on-all", all);
-    let unique = UniqueKey {
-        key: "k".into(),
-        running: true,
-        replace: false,
-    };
-    let create = CreateTasks {
-        namespace: name("ns"),
-        queue: name("q"),
-        tasks: vec![
+    let unique = unique_while_running("k");
+    let create = create_of(
+        "q",
+        vec![
             (new_task(), Some(unique).into()).into(),
             (new_task(), TaskOptions::default()).into(),
         ],
-    };
+    );
     golden.line("2/command/create-unique", Command::CreateUnique(create));
     let key = UniqueKeyRow {
         seq: Seq(1),
@@ -574,11 +561,7 @@ fn level_5(golden: &mut Golden) {
     };
     golden.line("5/effect/create-task", Effect::CreateTask(effect));
     let tasks = vec![creation("t1", v1::NewTask::default()), new];
-    let create = CreateTasks {
-        namespace: name("ns"),
-        queue: name("q"),
-        tasks,
-    };
+    let create = create_of("q", tasks);
     golden.line("5/command/create-tasks", Command::CreateTasks(create));
     let extend = Extend {
         lease: lease(),

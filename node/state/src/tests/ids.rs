@@ -97,7 +97,7 @@ fn only_uuids_have_an_age_in_either_case() {
     let mut world = World::new();
     world.wall_time_ms = START_MS + 30 * 86_400_000;
     let mut is_too_old = |text: &str| {
-        let created = world.create("q", vec![task(text)]).remove(0);
+        let created = world.create_one(task(text));
         match created {
             Err(Rejection::IdTooOld { .. }) => true,
             Ok(_) => false,

@@ -111,7 +111,7 @@ fn settles_stay_idempotent_across_incarnations() {
     assert!(before.iter().all(Result::is_ok), "{before:?}");
     world.rewrite();
     assert_eq!(responses(&mut world), before);
-    let existed = world.create("q", vec![task("completed")]).remove(0);
+    let existed = world.create_one(task("completed"));
     assert!(existed.expect("the same task").existed);
 }
 
@@ -131,10 +131,7 @@ fn a_state_is_rewritten_again_and_an_empty_one_too() {
     let mut world = World::new();
     world.rewrite();
     world.check();
-    world
-        .create("q", vec![task("t")])
-        .remove(0)
-        .expect("created");
+    world.create_one(task("t")).expect("created");
     let first = world.claim(claim_of(&["q"], "c", 1)).remove(0).token;
     world.incarnation = 3;
     world.state.rewrite(world.at(), 3 << 32 | 1);

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use taskstore_proto::v1::{QueueRules, Wait};
 
 use super::*;
-use crate::commands::{ConfigureQueue, SettingsChange};
-use crate::model::{Encoded, Links, TaskState};
+use crate::model::{Links, TaskState};
 
 fn world() -> World {
     World::at_level(3, Limits::default())
@@ -21,11 +20,7 @@ impl World {
             };
             (task(text), (None, links).into()).into()
         });
-        let create = CreateTasks {
-            namespace: name("ns"),
-            queue: name("q"),
-            tasks: tasks.collect(),
-        };
+        let create = create_of("q", tasks.collect());
         let outcome = self.one(Command::CreateLinked(create));
         self.check();
         match outcome {
@@ -107,11 +102,7 @@ fn a_group_at_its_concurrency_limit_does_not_block_others() {
         group_running_max: 2,
         ..QueueRules::default()
     };
-    let set = ConfigureQueue {
-        namespace: name("ns"),
-        queue: name("q"),
-        change: SettingsChange::Settings(Encoded(rules)),
-    };
+    let set = configure_of("q", rules);
     world.group("a", 5);
     world.group("b", 1);
     world.one(Command::ConfigureQueue(set));
@@ -142,11 +133,7 @@ fn changing_the_group_limit_updates_the_rotation() {
             group_running_max: running_max,
             ..QueueRules::default()
         };
-        world.one(Command::ConfigureQueue(ConfigureQueue {
-            namespace: name("ns"),
-            queue: name("q"),
-            change: SettingsChange::Settings(Encoded(rules)),
-        }));
+        world.one(Command::ConfigureQueue(configure_of("q", rules)));
         world.check();
         let found = world.state.available(&name("ns"), &name("q"));
         assert_eq!(found, available, "at most {running_max}");
@@ -265,13 +252,7 @@ fn a_parent_that_its_own_child_replaces_stays_cancelled() {
         parent: Some(id(parent)),
         ..Links::default()
     };
-    let create = |tasks| {
-        Command::CreateLinked(CreateTasks {
-            namespace: name("ns"),
-            queue: name("q"),
-            tasks,
-        })
-    };
+    let create = |tasks| Command::CreateLinked(create_of("q", tasks));
     let first = vec![
         (task("parent"), Some(unique.clone()).into()).into(),
         (task("first"), (None, of("parent")).into()).into(),
@@ -298,7 +279,7 @@ fn a_create_that_omits_existing_links_is_a_duplicate() {
         ];
         assert!(world.tied(&tied).iter().all(Result::is_ok));
         let mut plain = |text: &str| {
-            let created = world.create("q", vec![task(text)]).remove(0);
+            let created = world.create_one(task(text));
             created.map(|created| created.existed)
         };
         assert_eq!(plain("alone"), Ok(true));
@@ -310,7 +291,7 @@ fn a_create_that_omits_existing_links_is_a_duplicate() {
             assert_eq!(plain(text), expected, "at level {level}");
         }
         world.act("grouped", Action::Cancel).unwrap();
-        let again = world.create("q", vec![task("grouped")]).remove(0);
+        let again = world.create_one(task("grouped"));
         let is_duplicate = matches!(again, Err(Rejection::Duplicate { .. }));
         assert_eq!(is_duplicate, level == 4, "{again:?}");
         let sent_again = world.tied(&tied[..1]);

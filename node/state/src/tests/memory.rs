@@ -3,7 +3,7 @@
 use taskstore_proto::v1;
 
 use super::*;
-use crate::commands::{Effect, Evict, Growth, SettleTask};
+use crate::commands::{Evict, Growth};
 use crate::model::Feature;
 use crate::testing::golden::Golden;
 use crate::testing::records::{acquire, delete, put, write};
@@ -18,11 +18,10 @@ fn world() -> World {
 }
 
 fn create(ids: &[&str], fields: v1::NewTask) -> Command {
-    Command::CreateTasks(CreateTasks {
-        namespace: name("ns"),
-        queue: name("q"),
-        tasks: ids.iter().map(|id| creation(id, fields.clone())).collect(),
-    })
+    Command::CreateTasks(create_of(
+        "q",
+        ids.iter().map(|id| creation(id, fields.clone())).collect(),
+    ))
 }
 
 /// Claims the next task, which must be this one, and settles it.
@@ -62,14 +61,13 @@ fn eviction_spares_the_result_that_a_parent_awaits() {
         parent: "parent".into(),
         ..Default::default()
     };
-    world.one(Command::CreateTasks(CreateTasks {
-        namespace: name("ns"),
-        queue: name("q"),
-        tasks: vec![
+    world.one(Command::CreateTasks(create_of(
+        "q",
+        vec![
             creation("parent", v1::NewTask::default()),
             creation("child", child),
         ],
-    }));
+    )));
     run(&mut world, "child", complete());
     world.one(Command::Evict(EVERYTHING));
     assert!(world.get("child").is_some());
@@ -129,11 +127,11 @@ fn resent_commands_and_those_of_workers_are_not_new_growth() {
     let transaction = |id, effects| Command::Write(write(id, Vec::new(), effects));
     world.one(creates(&["a", "b"]));
     world.one(transaction("sent", vec![put("k", "1")]));
-    let settle = Effect::Settle(SettleTask {
-        id: id("a"),
-        token: world.claim(claim_of(&["q"], "c", 1))[0].token,
-        action: complete(),
-    });
+    let settle = settle_effect(
+        "a",
+        world.claim(claim_of(&["q"], "c", 1))[0].token,
+        complete(),
+    );
     #[rustfmt::skip]
     let rows = [
         (creates(&["a", "b"]), Growth::Resent),

@@ -3,8 +3,8 @@
 use taskstore_proto::v1::QueueRules;
 
 use super::*;
-use crate::commands::{ConfigureQueue, Effect, SettingsChange, Write};
-use crate::model::{Encoded, Key, Level, LimitKind};
+use crate::commands::{Effect, Write};
+use crate::model::{Key, Level, LimitKind};
 use crate::query::Compacted;
 use crate::testing::records::{delete, put, write};
 
@@ -24,11 +24,7 @@ fn set_settings(world: &mut World, queue: &str, running_max: u32) {
         running_max,
         ..QueueRules::default()
     };
-    let set = ConfigureQueue {
-        namespace: name("ns"),
-        queue: name(queue),
-        change: SettingsChange::Settings(Encoded(rules)),
-    };
+    let set = configure_of(queue, rules);
     assert!(matches!(
         world.one(Command::ConfigureQueue(set)),
         Outcome::Queue(Ok(_))

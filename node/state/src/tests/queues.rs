@@ -279,14 +279,13 @@ fn tasks_resumed_in_one_transaction_share_the_concurrency_limits() {
             group: "g".into(),
             parent: None,
         };
-        world.one(Command::CreateLinked(CreateTasks {
-            namespace: name("ns"),
-            queue: name("q"),
-            tasks: vec![
+        world.one(Command::CreateLinked(create_of(
+            "q",
+            vec![
                 (task("t1"), (None, links.clone()).into()).into(),
                 (task("t2"), (None, links.clone()).into()).into(),
             ],
-        }));
+        )));
         let extends = ["t1", "t2"].map(|text| {
             let token = world.start(text, 1)[0].1;
             // The lease expires.

@@ -17,7 +17,7 @@ fn claim(world: &mut World, text: &str) -> Token {
 }
 
 fn create(world: &mut World, text: &str) {
-    let created = world.create("q", vec![task(text)]).remove(0);
+    let created = world.create_one(task(text));
     created.expect("within the limits");
 }
 
@@ -74,7 +74,7 @@ fn payloads_of_discarded_tasks_are_evicted_oldest_first() {
     world
         .act("five5", Action::Run)
         .expect("the younger one kept its payload");
-    let full = world.create("q", vec![task("yz")]).remove(0);
+    let full = world.create_one(task("yz"));
     assert!(matches!(full, Err(Rejection::Full { .. })), "{full:?}");
 }
 
@@ -145,7 +145,7 @@ fn the_default_attempts_last_longer_than_a_day() {
             attempts_max: 0,
             ..task("a")
         };
-        world.create("q", vec![unnamed]).remove(0).expect("created");
+        world.create_one(unnamed).expect("created");
         let view = world.get("a").expect("there");
         assert_eq!(view.attempts_max, ATTEMPTS_DEFAULT);
         while state(&world, "a") != Some(TaskState::Discarded) {
@@ -176,7 +176,7 @@ fn a_create_without_attempts_is_the_retry_of_one_with_an_earlier_default() {
         ..task("a")
     };
     let created = |world: &mut World, attempts_max| {
-        let created = world.create("q", vec![with(attempts_max)]).remove(0);
+        let created = world.create_one(with(attempts_max));
         created.map(|created| created.existed)
     };
     assert_eq!(created(&mut world, 10), Ok(false));
@@ -257,7 +257,7 @@ fn nothing_waits_for_a_clock_that_was_ahead_once() {
         not_before_ms: world.wall_time_ms + 2_000,
         ..task("soon")
     };
-    world.create("q", vec![soon]).remove(0).expect("created");
+    world.create_one(soon).expect("created");
     assert_eq!(state(&world, "soon"), Some(TaskState::Scheduled));
     world.state = reload(&world.state);
     assert_eq!(
@@ -310,7 +310,7 @@ fn a_task_that_is_run_before_its_time_comes_before_newer_ones() {
         not_before_ms: START_MS + DAY_MS,
         ..task("later")
     };
-    world.create("q", vec![later]).remove(0).expect("created");
+    world.create_one(later).expect("created");
     world.act("later", Action::Run).expect("it need not wait");
     world.pass(1_000);
     create(&mut world, "newer");

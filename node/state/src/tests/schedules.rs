@@ -50,11 +50,7 @@ pub fn tick(row: &ScheduleRow, next_ms: u64) -> ScheduleTick {
         name: row.name.clone(),
         revision: row.revision,
         next_ms,
-        create: CreateTasks {
-            namespace: name("ns"),
-            queue: name("q"),
-            tasks: vec![(task, TaskOptions::default()).into()],
-        },
+        create: create_of("q", vec![(task, TaskOptions::default()).into()]),
     }
 }
 
@@ -165,11 +161,7 @@ fn a_tick_with_a_taken_id_or_unique_key_only_advances_the_schedule() {
     let row = world.row("s");
     assert_eq!((row.next_ms.0, row.last_ms.0), (first_ms + HOUR, 0));
 
-    let unique = UniqueKey {
-        key: "k".into(),
-        running: true,
-        replace: false,
-    };
+    let unique = unique_while_running("k");
     world.create_unique("u", unique.clone()).expect("created");
     let mut second = tick(&row, first_ms + 2 * HOUR);
     second.create.tasks[0].options = Some(unique).into();
@@ -313,11 +305,7 @@ fn a_tick_ends_the_backoff_of_a_failed_run() {
         let row = world
             .schedule(set("s", hourly("a"), first_ms))
             .expect("set");
-        let unique = UniqueKey {
-            key: "clean-up".into(),
-            running: true,
-            replace: false,
-        };
+        let unique = unique_while_running("clean-up");
         let unique_tick = |row: &ScheduleRow| {
             let mut tick = tick(row, row.next_ms.0 + HOUR);
             tick.create.tasks[0].options = Some(unique.clone()).into();
@@ -326,11 +314,7 @@ fn a_tick_ends_the_backoff_of_a_failed_run() {
         world.ticks(&[unique_tick(&row)]);
         let token = world.claim(claim_of(&["q"], "c1", 1)).remove(0).token;
         let text = format!("s-{first_ms}");
-        let failed = SettleAction::Fail {
-            error: "the disk is full".into(),
-            retry_after_ms: Some(2 * HOUR),
-            discard: false,
-        };
+        let failed = retry_after("the disk is full", 2 * HOUR);
         world.settle(&text, token, failed).expect("it runs");
         let row = world.row("s");
         world.ticks(&[unique_tick(&row)]);
@@ -350,11 +334,7 @@ fn a_tick_into_a_full_queue_is_retried() {
                 max_bytes,
                 ..Default::default()
             };
-            Command::ConfigureQueue(crate::commands::ConfigureQueue {
-                namespace: name("ns"),
-                queue: name("q"),
-                change: SettingsChange::Settings(crate::model::Encoded(settings)),
-            })
+            Command::ConfigureQueue(configure_of("q", settings))
         };
         let propose = |world: &mut World| {
             let mut tick = tick(&world.row("s"), START_MS + 2 * HOUR);

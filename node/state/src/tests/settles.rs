@@ -59,11 +59,7 @@ fn a_token_guessed_within_its_own_entry_settles_nothing() {
     let mut world = World::new();
     world.create("q", vec![task("a")]);
     let token = Token::new(1, 2);
-    let lease = Lease {
-        namespace: name("ns"),
-        id: id("a"),
-        token,
-    };
+    let lease = lease_of("a", token);
     let outcomes = world.apply(vec![
         Command::Claim(claim_of(&["q"], "c", 1)),
         Command::Settle(vec![Settle {
@@ -139,11 +135,7 @@ fn backoff_doubles_up_to_an_hour_with_ten_percent_jitter() {
 fn a_worker_can_override_the_backoff() {
     let mut world = World::new();
     let token = running(&mut world);
-    let action = SettleAction::Fail {
-        error: "busy".into(),
-        retry_after_ms: Some(500),
-        discard: false,
-    };
+    let action = retry_after("busy", 500);
     world.settle("a", token, action).expect("settled");
     assert_eq!(
         world.state.next_deadlines().wall_time_ms,
@@ -163,10 +155,7 @@ fn errors_of_tasks_that_stay_cannot_fill_the_store() {
     });
     let mut kept = Vec::new();
     for id in ["a", "b"] {
-        world
-            .create("q", vec![task(id)])
-            .remove(0)
-            .expect("within the limits");
+        world.create_one(task(id)).expect("within the limits");
         let token = world.claim(claim_of(&["q"], id, 1)).remove(0).token;
         let action = SettleAction::Fail {
             error: "ä".repeat(2_100),

@@ -48,7 +48,7 @@ fn world(from: From, level: u32) -> (World, Token) {
         new.not_before_ms = START_MS + 60_000;
     }
     if from != From::Absent {
-        world.create("q", vec![new]).remove(0).expect("created");
+        world.create_one(new).expect("created");
     }
     if matches!(
         from,
@@ -85,14 +85,7 @@ fn act(from: From, what: Do, level: u32) -> (String, String) {
     let response = match what {
         Do::Complete => settle(complete(), token),
         Do::Fail => settle(fail(), token),
-        Do::FailAtOnce => settle(
-            SettleAction::Fail {
-                error: String::new(),
-                retry_after_ms: Some(0),
-                discard: false,
-            },
-            token,
-        ),
+        Do::FailAtOnce => settle(retry_after("", 0), token),
         Do::Discard => settle(discard(), token),
         Do::Release => settle(SettleAction::Release, token),
         Do::StaleComplete => settle(complete(), Token(token.0 + 99)),
@@ -104,7 +97,7 @@ fn act(from: From, what: Do, level: u32) -> (String, String) {
             if let Do::CreateOther = what {
                 new.priority = 1;
             }
-            match world.create("q", vec![new]).remove(0) {
+            match world.create_one(new) {
                 Ok(created) if created.existed => "existed".into(),
                 Ok(_) => "created".into(),
                 Err(rejection) => short(Err(rejection)),

@@ -3,14 +3,6 @@
 use super::*;
 use crate::model::{Rejection, TaskState};
 
-fn unique(key: &str) -> UniqueKey {
-    UniqueKey {
-        key: key.into(),
-        running: false,
-        replace: false,
-    }
-}
-
 fn world() -> World {
     World::at_level_2(Limits::default())
 }
@@ -22,22 +14,23 @@ fn state(world: &World, text: &str) -> Option<TaskState> {
 #[test]
 fn a_create_is_deduplicated_while_a_task_with_its_key_waits() {
     let mut world = world();
-    let first = world.create_unique("a", unique("k")).expect("created");
-    let second = world.create_unique("b", unique("k")).expect("there is one");
+    let first = world.create_unique("a", unique_key("k")).expect("created");
+    let second = world
+        .create_unique("b", unique_key("k"))
+        .expect("there is one");
     assert_eq!((second.id, second.existed), (first.id, true));
     assert_eq!(state(&world, "b"), None);
-    let other = world.create_unique("other", unique("l")).expect("created");
+    let other = world
+        .create_unique("other", unique_key("l"))
+        .expect("created");
     assert!(!other.existed);
     world.check();
 
     let token = world.claim(claim_of(&["q"], "c", 1)).remove(0).token;
-    let running = UniqueKey {
-        running: true,
-        ..unique("k")
-    };
+    let running = unique_while_running("k");
     let third = world.create_unique("c", running).expect("it runs");
     assert_eq!(third.id, id("a"));
-    let fourth = world.create_unique("c", unique("k")).expect("created");
+    let fourth = world.create_unique("c", unique_key("k")).expect("created");
     assert!(!fourth.existed, "the first does not wait any more");
     world.settle("a", token, complete()).expect("settled");
     world.check();
@@ -48,7 +41,7 @@ fn replace_cancels_the_waiting_task() {
     let mut world = world();
     let replace = || UniqueKey {
         replace: true,
-        ..unique("k")
+        ..unique_key("k")
     };
     for text in ["a", "b", "c"] {
         let created = world.create_unique(text, replace()).expect("created");
@@ -74,9 +67,9 @@ fn replace_cancels_the_waiting_task() {
 #[test]
 fn retries_of_tasks_with_the_same_key_do_not_block_each_other() {
     let mut world = world();
-    world.create_unique("a", unique("k")).expect("created");
+    world.create_unique("a", unique_key("k")).expect("created");
     let first = world.claim(claim_of(&["q"], "c", 1)).remove(0).token;
-    world.create_unique("b", unique("k")).expect("created");
+    world.create_unique("b", unique_key("k")).expect("created");
     let second = world.claim(claim_of(&["q"], "d", 1)).remove(0).token;
     for (text, token) in [("a", first), ("b", second)] {
         let task_state = world.settle(text, token, fail()).expect("settled");
@@ -90,14 +83,16 @@ fn retries_of_tasks_with_the_same_key_do_not_block_each_other() {
 #[test]
 fn a_key_is_freed_when_its_task_finishes_and_retaken_on_retry() {
     let mut world = world();
-    world.create_unique("a", unique("k")).expect("created");
+    world.create_unique("a", unique_key("k")).expect("created");
     world.act("a", Action::Cancel).expect("cancelled");
-    let next = world.create_unique("b", unique("k")).expect("created");
+    let next = world.create_unique("b", unique_key("k")).expect("created");
     assert!(!next.existed);
     world.act("b", Action::Delete).expect("deleted");
     world.act("a", Action::Run).expect("its payload is there");
     world.state = reload(&world.state);
-    let again = world.create_unique("c", unique("k")).expect("there is one");
+    let again = world
+        .create_unique("c", unique_key("k"))
+        .expect("there is one");
     assert_eq!((again.id, again.existed), (id("a"), true));
     world.check();
 }

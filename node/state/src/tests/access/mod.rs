@@ -6,15 +6,18 @@ mod sqs;
 use bytes::Bytes;
 
 use crate::commands::{
-    Action, Command, Condition, Effect, Extend, HeldLease, Lease, Outcome, Put, Settle, SettleTask,
-    Target, TaskAction, WithCaller, Write,
+    Action, Command, Condition, Effect, Extend, HeldLease, Outcome, Put, Settle, Target,
+    WithCaller, Write,
 };
 use crate::model::{
     AccessPolicy, AccessRow, AccessRule, Caller, CreateTasks, Issuer, Level, Limits, Links, Name,
-    Pattern, Permission, Rejection, Scope, TaskOptions, Token, disjoint,
+    Pattern, Permission, Rejection, Scope, TaskOptions, disjoint,
 };
 use crate::testing::records::key;
-use crate::testing::{World, claim_of, complete, id, name, reload, task};
+use crate::testing::{
+    World, action_of, claim_of, complete, create_of, id, lease_of, name, reload, settle_effect,
+    task,
+};
 
 fn token(name: &str) -> Caller {
     Caller::Token(name.into())
@@ -154,14 +157,6 @@ fn called(by: &str, command: Command) -> Command {
     })
 }
 
-fn lease(text: &str, token: Token) -> Lease {
-    Lease {
-        namespace: name("ns"),
-        id: id(text),
-        token,
-    }
-}
-
 #[test]
 fn a_lease_token_grants_no_permission() {
     let mut world = world();
@@ -169,12 +164,12 @@ fn a_lease_token_grants_no_permission() {
     let token_of = claimed[0].token;
     let settle = |text| {
         Command::Settle(vec![Settle {
-            lease: lease(text, token_of),
+            lease: lease_of(text, token_of),
             action: complete(),
         }])
     };
     let extend = Command::Extend(Extend {
-        lease: lease("m1", token_of),
+        lease: lease_of("m1", token_of),
         lease_ms: 0,
     });
     let missing = |text| Rejection::TaskNotFound { id: id(text) };
@@ -206,11 +201,10 @@ fn a_lease_token_grants_no_permission() {
 fn actions_require_manage_on_the_queue_of_the_task() {
     let mut world = world();
     let cancel = || {
-        Command::Act(TaskAction {
-            namespace: name("ns"),
-            target: Target::Ids(vec![id("m1"), id("o1"), id("none")]),
-            action: Action::Cancel,
-        })
+        Command::Act(action_of(
+            Target::Ids(vec![id("m1"), id("o1"), id("none")]),
+            Action::Cancel,
+        ))
     };
     let mut of = |by| match world.one(called(by, cancel())) {
         Outcome::Acted(results) => results.into_iter().map(|one| one.is_ok()).collect(),
@@ -234,11 +228,7 @@ fn a_child_requires_create_on_the_queue_of_its_parent() {
         };
         (task(child), (None, links).into()).into()
     };
-    let create = CreateTasks {
-        namespace: name("ns"),
-        queue: name("mail"),
-        tasks: vec![child("c1", "p"), child("c2", "q")],
-    };
+    let create = create_of("mail", vec![child("c1", "p"), child("c2", "q")]);
     match world.one(called("web", Command::CreateLinked(create))) {
         Outcome::Created(results) => {
             assert_eq!(results[0], Err(Rejection::TaskNotFound { id: id("p") }));
@@ -274,13 +264,7 @@ fn a_transaction_on_an_unauthorized_task_is_rejected() {
     let mut world = world();
     let claimed = world.claim(claim_of(&["mail", "orders"], "c", 3));
     let token_of = claimed[0].token;
-    let settle = |text| {
-        Effect::Settle(SettleTask {
-            id: id(text),
-            token: token_of,
-            action: complete(),
-        })
-    };
+    let settle = |text| settle_effect(text, token_of, complete());
     let held = |text| {
         Condition::Lease(HeldLease::Task {
             id: id(text),

@@ -29,11 +29,7 @@ pub fn encodings(golden: &mut Golden) {
             finished_until_ms: 300,
             tombstone_bytes_max: 2,
         }),
-        Command::ConfigureQueue(ConfigureQueue {
-            namespace: name("ns"),
-            queue: name("q"),
-            change: SettingsChange::Settings(Encoded(limits)),
-        }),
+        Command::ConfigureQueue(configure_of("q", limits)),
     ];
     for command in commands {
         golden.line("6/command", command);

@@ -12,7 +12,9 @@ use crate::legacy::LegacyCreate;
 use crate::model::{
     CreateEffect, CreateTasks, Creation, Encoded, Level, Name, NewTask, TaskState, Token, UniqueKey,
 };
-use crate::testing::{START_MS, World, claim_of, complete, discard, fail, id, name, records, task};
+use crate::testing::{
+    START_MS, World, claim_of, complete, discard, fail, id, name, records, retry_after, task,
+};
 use crate::tests::takeover;
 
 /// Few ids, so that steps often meet the same task.
@@ -96,11 +98,7 @@ enum Parent {
 }
 
 fn settle_action() -> impl Strategy<Value = SettleAction> {
-    let at_once = SettleAction::Fail {
-        error: "at once".into(),
-        retry_after_ms: Some(0),
-        discard: false,
-    };
+    let at_once = retry_after("at once", 0);
     let later = SettleAction::ReleaseLater { delay_ms: 2_500 };
     select(vec![
         complete(),

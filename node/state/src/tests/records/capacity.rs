@@ -23,10 +23,7 @@ fn a_full_store_rejects_only_new_records() {
         put("n", "1"),
         acquire("lock", "me", true),
     ]);
-    let create = Effect::Create(CreateEffect {
-        queue: name("q"),
-        new: (task("t"), TaskOptions::default()).into(),
-    });
+    let create = create_effect("q", task("t"), TaskOptions::default());
     for effect in [put("b", ""), add("b", 1), acquire("b", "me", true)] {
         let response = world.write(vec![], vec![create.clone(), effect]);
         assert!(is_full(response, 1, "3 records"));
@@ -74,12 +71,7 @@ fn the_tasks_of_a_write_must_fit_in_together() {
         namespaces_max: 1,
         ..Limits::default()
     });
-    let create = |queue: &str, text: &str| {
-        Effect::Create(CreateEffect {
-            queue: name(queue),
-            new: (task(text), TaskOptions::default()).into(),
-        })
-    };
+    let create = |queue: &str, text: &str| create_effect(queue, task(text), TaskOptions::default());
     let three = vec![create("q", "a"), create("q", "b"), create("q", "c")];
     assert!(is_full(world.write(vec![], three), 2, "2 tasks"));
     world.done(vec![create("q", "a")]);
@@ -127,11 +119,7 @@ fn the_last_eighth_of_recent_writes_is_reserved_for_cleanup() {
 fn a_stored_rejection_counts_the_size_of_its_task_id() {
     let mut world = World::of_records();
     let text = "x".repeat(limits::TASK_ID_BYTES_MAX);
-    let settle = Effect::Settle(SettleTask {
-        id: id(&text),
-        token: Token(1),
-        action: complete(),
-    });
+    let settle = settle_effect(&text, Token(1), complete());
     let rejected = world.write(vec![], vec![settle]);
     let missing = Rejection::TaskNotFound { id: id(&text) };
     assert_eq!(rejected, rejected_at(WritePart::Effect(0), missing));

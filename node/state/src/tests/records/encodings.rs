@@ -54,26 +54,16 @@ fn encodings_match_the_golden_file() {
         ("acquire", acquire("user:42", "me", true)),
         (
             "create",
-            Effect::Create(CreateEffect {
-                queue: name("q"),
-                new: (
-                    NewTask {
-                        payload_hash: [7; 16],
-                        ..task("t1")
-                    },
-                    TaskOptions::default(),
-                )
-                    .into(),
-            }),
+            create_effect(
+                "q",
+                NewTask {
+                    payload_hash: [7; 16],
+                    ..task("t1")
+                },
+                TaskOptions::default(),
+            ),
         ),
-        (
-            "settle",
-            Effect::Settle(SettleTask {
-                id: id("t1"),
-                token,
-                action: complete(),
-            }),
-        ),
+        ("settle", settle_effect("t1", token, complete())),
         ("release", Effect::Release(Release { key: key(), token })),
         (
             "extend",

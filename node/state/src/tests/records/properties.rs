@@ -93,17 +93,14 @@ fn command(world: &World, play: &Play, position: usize, last: &mut Write) -> Com
             held: held(KEYS[*at], token(*at)),
             lease_ms: 500 * (*at as u64 % 2),
         }),
-        9 | 10 => Effect::Create(CreateEffect {
-            queue: name("q"),
-            new: (
-                NewTask {
-                    lease_ms: TASK_LEASE_MS,
-                    ..super::super::task(task(*at))
-                },
-                TaskOptions::default(),
-            )
-                .into(),
-        }),
+        9 | 10 => create_effect(
+            "q",
+            NewTask {
+                lease_ms: TASK_LEASE_MS,
+                ..super::super::task(task(*at))
+            },
+            TaskOptions::default(),
+        ),
         11 | 12 => {
             let (id, token) = of_task(*at, 0);
             let action = match kind {

@@ -93,12 +93,7 @@ fn an_add_needs_a_number_that_fits() {
 #[test]
 fn no_two_effects_name_the_same_record_or_task() {
     let mut world = World::of_records();
-    let create = |queue: &str| {
-        Effect::Create(CreateEffect {
-            queue: name(queue),
-            new: (task("t"), TaskOptions::default()).into(),
-        })
-    };
+    let create = |queue: &str| create_effect(queue, task("t"), TaskOptions::default());
     let twice = [
         (vec![put("a", "1"), add("a", 1)], "record a"),
         (vec![create("q"), create("p")], "task t"),
@@ -237,21 +232,10 @@ fn a_write_for_an_old_revision_does_not_wait() {
 #[test]
 fn records_and_tasks_change_together_or_not_at_all() {
     let mut world = World::of_records();
-    let create = |text: &str| {
-        Effect::Create(CreateEffect {
-            queue: name("q"),
-            new: (task(text), TaskOptions::default()).into(),
-        })
-    };
+    let create = |text: &str| create_effect("q", task(text), TaskOptions::default());
     world.done(vec![put("cursor", "1"), create("a"), create("b")]);
     let token = world.claim(claim_of(&["q"], "c", 1)).remove(0).token;
-    let settle = |text: &str, token| {
-        Effect::Settle(SettleTask {
-            id: id(text),
-            token,
-            action: complete(),
-        })
-    };
+    let settle = |text: &str, token| settle_effect(text, token, complete());
     let next = |effect| vec![put("cursor", "2"), create("next"), effect];
     let rejected = world.write(vec![], next(settle("b", token)));
     let lost = |text: &str| Rejection::LeaseLost { id: id(text) };
@@ -303,19 +287,11 @@ fn a_write_is_rejected_below_its_feature_level() {
 fn a_write_passes_a_unique_key_on_from_the_task_that_it_finishes() {
     let mut world = World::of_records();
     let create = |text: &str| {
-        Effect::Create(CreateEffect {
-            queue: name("q"),
-            new: (
-                task(text),
-                Some(UniqueKey {
-                    key: "nightly".into(),
-                    running: true,
-                    replace: false,
-                })
-                .into(),
-            )
-                .into(),
-        })
+        create_effect(
+            "q",
+            task(text),
+            Some(unique_while_running("nightly")).into(),
+        )
     };
     let twice = world.write(vec![], vec![create("a"), create("b")]);
     let rejection = "an effect before it names unique key nightly, too".into();
@@ -331,11 +307,7 @@ fn a_write_passes_a_unique_key_on_from_the_task_that_it_finishes() {
     let second = world.write(vec![], vec![create("b")]);
     let duplicate = Rejection::Duplicate { id: id("a") };
     assert_eq!(second, rejected_at(WritePart::Effect(0), duplicate));
-    let settle = Effect::Settle(SettleTask {
-        id: id("a"),
-        token,
-        action: complete(),
-    });
+    let settle = settle_effect("a", token, complete());
     world.done(vec![create("b"), settle]);
     assert!(world.get("b").is_some());
     world.check();
@@ -353,31 +325,22 @@ fn late_worker() -> (World, Token) {
 }
 
 fn create_unique(text: &str, running: bool) -> Effect {
-    Effect::Create(CreateEffect {
-        queue: name("q"),
-        new: (
-            task(text),
-            Some(UniqueKey {
-                key: "k".into(),
-                running,
-                replace: true,
-            })
-            .into(),
-        )
-            .into(),
-    })
+    create_effect(
+        "q",
+        task(text),
+        Some(UniqueKey {
+            key: "k".into(),
+            running,
+            replace: true,
+        })
+        .into(),
+    )
 }
 
 /// Otherwise the task would continue without its payload.
 #[test]
 fn a_write_does_not_replace_a_task_that_it_holds() {
-    let settle = |token, action| {
-        Effect::Settle(SettleTask {
-            id: id("late"),
-            token,
-            action,
-        })
-    };
+    let settle = |token, action| settle_effect("late", token, action);
     let extend = |token| {
         Effect::Extend(ExtendLease {
             held: HeldLease::Task {
@@ -436,21 +399,7 @@ fn a_write_of_a_late_worker_waits_like_any_other() {
 #[test]
 fn a_write_succeeds_if_another_task_holds_the_unique_key() {
     let mut world = World::at_level(5, Limits::default());
-    let index = |text: &str| {
-        Effect::Create(CreateEffect {
-            queue: name("q"),
-            new: (
-                task(text),
-                Some(UniqueKey {
-                    key: "index".into(),
-                    running: false,
-                    replace: false,
-                })
-                .into(),
-            )
-                .into(),
-        })
-    };
+    let index = |text: &str| create_effect("q", task(text), Some(unique_key("index")).into());
     world.done(vec![put("page", "1"), index("t1")]);
     world.done(vec![put("page", "2"), index("t2")]);
     assert_eq!(world.value("page").as_deref(), Some("2"));

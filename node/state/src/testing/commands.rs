@@ -1,0 +1,84 @@
+//! Builds commands and their parts, in the namespace `ns`.
+
+use taskstore_proto::v1;
+
+use super::{id, name};
+use crate::commands::{
+    Action, ConfigureQueue, Effect, Lease, SettingsChange, SettleAction, SettleTask, Target,
+    TaskAction,
+};
+use crate::model::{
+    CreateEffect, CreateTasks, Creation, Encoded, NewTask, TaskOptions, Token, UniqueKey,
+};
+
+pub fn create_of(queue: &str, tasks: Vec<Creation>) -> CreateTasks {
+    CreateTasks {
+        namespace: name("ns"),
+        queue: name(queue),
+        tasks,
+    }
+}
+
+pub fn configure_of(queue: &str, settings: v1::QueueRules) -> ConfigureQueue {
+    ConfigureQueue {
+        namespace: name("ns"),
+        queue: name(queue),
+        change: SettingsChange::Settings(Encoded(settings)),
+    }
+}
+
+pub fn action_of(target: Target, action: Action) -> TaskAction {
+    TaskAction {
+        namespace: name("ns"),
+        target,
+        action,
+    }
+}
+
+pub fn lease_of(text: &str, token: Token) -> Lease {
+    Lease {
+        namespace: name("ns"),
+        id: id(text),
+        token,
+    }
+}
+
+pub fn retry_after(error: &str, delay_ms: u64) -> SettleAction {
+    SettleAction::Fail {
+        error: error.into(),
+        retry_after_ms: Some(delay_ms),
+        discard: false,
+    }
+}
+
+/// A key that the task holds while it waits.
+pub fn unique_key(key: &str) -> UniqueKey {
+    UniqueKey {
+        key: key.into(),
+        running: false,
+        replace: false,
+    }
+}
+
+/// A key that the task also holds while it runs.
+pub fn unique_while_running(key: &str) -> UniqueKey {
+    UniqueKey {
+        running: true,
+        ..unique_key(key)
+    }
+}
+
+pub fn create_effect(queue: &str, task: NewTask, options: TaskOptions) -> Effect {
+    Effect::Create(CreateEffect {
+        queue: name(queue),
+        new: (task, options).into(),
+    })
+}
+
+pub fn settle_effect(text: &str, token: Token, action: SettleAction) -> Effect {
+    Effect::Settle(SettleTask {
+        id: id(text),
+        token,
+        action,
+    })
+}
