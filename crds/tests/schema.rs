@@ -33,7 +33,7 @@ fn cluster_rules_match_the_cases() {
                 );
             }
             // Schema errors come from the API server and cannot be checked here.
-            Verdict::OutOfSchema { .. } => {}
+            Verdict::OutOfSchema(_) => {}
         }
     }
 }
@@ -59,7 +59,7 @@ fn restore_rules_match_the_cases() {
                 assert!(all.iter().any(is_expected), "{}: {all:?}", case.name);
                 broken.extend(all);
             }
-            (Verdict::OutOfSchema { .. }, Err(_)) => {}
+            (Verdict::OutOfSchema(_), Err(_)) => {}
             (_, result) => panic!("{}: {result:?}", case.name),
         }
     }

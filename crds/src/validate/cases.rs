@@ -20,10 +20,8 @@ pub enum Verdict {
         field: &'static str,
         message: &'static str,
     },
-    /// Rejected by the schema's types and limits.
-    OutOfSchema {
-        field: &'static str,
-    },
+    /// The schema's types and limits reject this field.
+    OutOfSchema(&'static str),
     /// Accepted by the API server, which cannot check this rule, and rejected by the operator.
     RejectedByOperator {
         field: &'static str,
@@ -40,13 +38,17 @@ impl Verdict {
             (Rejected { field, message }, Some(text)) => {
                 text.contains(message) && text.contains(last(field))
             }
-            (OutOfSchema { field }, Some(text)) => text.contains(last(field)),
+            (OutOfSchema(field), Some(text)) => text.contains(last(field)),
             _ => false,
         }
     }
 }
 
 use Verdict::{Accepted, OutOfSchema, Rejected, RejectedByOperator};
+
+pub(super) fn rejected(field: &'static str, message: &'static str) -> Verdict {
+    Rejected { field, message }
+}
 
 /// Returns every case. The objects have no namespace; the caller sets it.
 pub fn cases() -> Vec<Case> {
@@ -58,34 +60,16 @@ pub fn cases() -> Vec<Case> {
 }
 
 fn creates() -> Vec<Case> {
-    let name = |message| Rejected {
-        field: "metadata.name",
-        message,
-    };
-    let replicas = Rejected {
-        field: "spec.replicas",
-        message: "must be 1, 3, 5 or 7",
-    };
-    let size = Rejected {
-        field: "spec.storage.size",
-        message: "at least twice storage.logBudget plus 512Mi",
-    };
-    let budget = Rejected {
-        field: "spec.storage.logBudget",
-        message: "at least 256Mi",
-    };
-    let secret = Rejected {
-        field: "spec.tls.secretName",
-        message: "a Secret that the operator manages",
-    };
-    let after = Rejected {
-        field: "spec.replacement.after",
-        message: "from 10s to 24h",
-    };
-    let per_hour = Rejected {
-        field: "spec.replacement.maxPerHour",
-        message: "between 1 and 10",
-    };
+    let name = |message| rejected("metadata.name", message);
+    let replicas = rejected("spec.replicas", "must be 1, 3, 5 or 7");
+    let size = rejected(
+        "spec.storage.size",
+        "at least twice storage.logBudget plus 512Mi",
+    );
+    let budget = rejected("spec.storage.logBudget", "at least 256Mi");
+    let secret = rejected("spec.tls.secretName", "a Secret that the operator manages");
+    let after = rejected("spec.replacement.after", "from 10s to 24h");
+    let per_hour = rejected("spec.replacement.maxPerHour", "between 1 and 10");
     vec![
         create("an empty spec", json!({}), Accepted),
         create("one replica", json!({"replicas": 1}), Accepted),
@@ -100,9 +84,7 @@ fn creates() -> Vec<Case> {
         create(
             "a template without a pod",
             json!({"template": {"metadata": {"labels": {"team": "blue"}}}}),
-            OutOfSchema {
-                field: "spec.template.spec",
-            },
+            OutOfSchema("spec.template.spec"),
         ),
         create(
             "access rules",
@@ -118,23 +100,17 @@ fn creates() -> Vec<Case> {
         create(
             "a wildcard inside a queue name",
             json!({"access": {"rules": [{"to": [{"token": "a"}], "may": ["Read"], "queues": ["a*b"]}]}}),
-            OutOfSchema {
-                field: "spec.access.rules[0].queues",
-            },
+            OutOfSchema("spec.access.rules[0].queues"),
         ),
         create(
             "an empty list of queues",
             json!({"access": {"rules": [{"to": [{"token": "a"}], "may": ["Read"], "queues": []}]}}),
-            OutOfSchema {
-                field: "spec.access.rules[0].queues",
-            },
+            OutOfSchema("spec.access.rules[0].queues"),
         ),
         create(
             "a subject with two identities",
             json!({"access": {"rules": [{"to": [{"token": "a", "certificate": "b"}], "may": ["Read"]}]}}),
-            OutOfSchema {
-                field: "spec.access.rules[0].to",
-            },
+            OutOfSchema("spec.access.rules[0].to"),
         ),
         create(
             "access rules in sidecar mode",
@@ -147,10 +123,7 @@ fn creates() -> Vec<Case> {
         create(
             "no replicas",
             json!({"replicas": 0}),
-            Rejected {
-                field: "spec.replicas",
-                message: "set spec.hibernated to true",
-            },
+            rejected("spec.replicas", "set spec.hibernated to true"),
         ),
         create("nine replicas", json!({"replicas": 9}), replicas),
         create(
@@ -161,23 +134,17 @@ fn creates() -> Vec<Case> {
         create(
             "replicas as free text",
             json!({"replicas": "three"}),
-            OutOfSchema {
-                field: "spec.replicas",
-            },
+            OutOfSchema("spec.replicas"),
         ),
         create(
             "an unknown pull policy",
             json!({"imagePullPolicy": "Sometimes"}),
-            OutOfSchema {
-                field: "spec.imagePullPolicy",
-            },
+            OutOfSchema("spec.imagePullPolicy"),
         ),
         create(
             "an image with a space",
             json!({"image": "task store:1"}),
-            OutOfSchema {
-                field: "spec.image",
-            },
+            OutOfSchema("spec.image"),
         ),
         create(
             "a storage size in bytes as a number",
@@ -222,9 +189,7 @@ fn creates() -> Vec<Case> {
         create(
             "an unknown access mode",
             json!({"storage": {"accessMode": "ReadWriteMany"}}),
-            OutOfSchema {
-                field: "spec.storage.accessMode",
-            },
+            OutOfSchema("spec.storage.accessMode"),
         ),
         create(
             "volumes deleted with the cluster",
@@ -234,9 +199,7 @@ fn creates() -> Vec<Case> {
         create(
             "an unknown volume policy",
             json!({"storage": {"whenDeleted": "Maybe"}}),
-            OutOfSchema {
-                field: "spec.storage.whenDeleted",
-            },
+            OutOfSchema("spec.storage.whenDeleted"),
         ),
         create(
             "a user's certificate",
@@ -271,16 +234,12 @@ fn creates() -> Vec<Case> {
         create(
             "an empty client CA Secret name",
             json!({"tls": {"clientCaSecretName": ""}}),
-            OutOfSchema {
-                field: "spec.tls.clientCaSecretName",
-            },
+            OutOfSchema("spec.tls.clientCaSecretName"),
         ),
         create(
             "an empty CA rotation value",
             json!({"tls": {"rotate": ""}}),
-            OutOfSchema {
-                field: "spec.tls.rotate",
-            },
+            OutOfSchema("spec.tls.rotate"),
         ),
         create(
             "required spread with tolerations",
@@ -290,9 +249,7 @@ fn creates() -> Vec<Case> {
         create(
             "an unknown spread",
             json!({"scheduling": {"spread": "Loose"}}),
-            OutOfSchema {
-                field: "spec.scheduling.spread",
-            },
+            OutOfSchema("spec.scheduling.spread"),
         ),
         create(
             "the shortest and most frequent replacement",
@@ -342,9 +299,7 @@ fn creates() -> Vec<Case> {
         create(
             "paused as free text",
             json!({"paused": "yes"}),
-            OutOfSchema {
-                field: "spec.paused",
-            },
+            OutOfSchema("spec.paused"),
         ),
         Case {
             name: "the longest name",
@@ -380,40 +335,22 @@ fn creates() -> Vec<Case> {
 }
 
 fn changes() -> Vec<Case> {
-    let shrunk = Rejected {
-        field: "spec.storage.size",
-        message: "cannot be decreased",
-    };
-    let mode = Rejected {
-        field: "spec.storage.accessMode",
-        message: "is immutable",
-    };
-    let budget = Rejected {
-        field: "spec.storage.logBudget",
-        message: "is immutable",
-    };
-    let replicas = Rejected {
-        field: "spec.replicas",
-        message: "must be 1, 3, 5 or 7",
-    };
+    let shrunk = rejected("spec.storage.size", "cannot be decreased");
+    let mode = rejected("spec.storage.accessMode", "is immutable");
+    let budget = rejected("spec.storage.logBudget", "is immutable");
+    let replicas = rejected("spec.replicas", "must be 1, 3, 5 or 7");
     let storage = |storage: Value| json!({"storage": storage});
     vec![
         change(
             "removing restoredBy",
             json!({"restoredBy": "r"}),
             json!({}),
-            Rejected {
-                field: "spec.restoredBy",
-                message: "is immutable",
-            },
+            rejected("spec.restoredBy", "is immutable"),
         ),
         create(
             "restoredBy together with fromClaims",
             json!({"restoredBy": "r", "recovery": {"fromClaims": ["came-back"]}}),
-            Rejected {
-                field: "spec.recovery.fromClaims",
-                message: "not allowed with restoredBy",
-            },
+            rejected("spec.recovery.fromClaims", "not allowed with restoredBy"),
         ),
         create(
             "recovery from PVCs",
@@ -534,9 +471,7 @@ fn changes() -> Vec<Case> {
             "an unknown drain policy",
             json!({}),
             json!({"replacement": {"onDrain": "Move"}}),
-            OutOfSchema {
-                field: "spec.replacement.onDrain",
-            },
+            OutOfSchema("spec.replacement.onDrain"),
         ),
         change("pausing", json!({}), json!({"paused": true}), Accepted),
         change(
@@ -555,9 +490,7 @@ fn changes() -> Vec<Case> {
             "too many fenced members",
             json!({}),
             json!({"fenced": [1, 2, 3, 4, 5, 6, 7]}),
-            OutOfSchema {
-                field: "spec.fenced",
-            },
+            OutOfSchema("spec.fenced"),
         ),
         change(
             "an acknowledged recovery",
@@ -569,9 +502,7 @@ fn changes() -> Vec<Case> {
             "a recovery without a nonce",
             json!({}),
             json!({"recovery": {"acknowledge": ""}}),
-            OutOfSchema {
-                field: "spec.recovery.acknowledge",
-            },
+            OutOfSchema("spec.recovery.acknowledge"),
         ),
     ]
 }
@@ -582,9 +513,7 @@ fn amounts() -> Vec<Case> {
         create(name, json!({"resources": {"requests": requests}}), verdict)
     };
     let cpu = |name, amount: Value, verdict| requests(name, json!({"cpu": amount}), verdict);
-    let no_cpu = OutOfSchema {
-        field: "spec.resources.requests.cpu",
-    };
+    let no_cpu = OutOfSchema("spec.resources.requests.cpu");
     vec![
         cpu("CPU as an integer", json!(1), Accepted),
         cpu("fractional CPU", json!(0.5), Accepted),
@@ -611,9 +540,7 @@ fn amounts() -> Vec<Case> {
         requests(
             "memory as free text",
             json!({"memory": "plenty"}),
-            OutOfSchema {
-                field: "spec.resources.requests.memory",
-            },
+            OutOfSchema("spec.resources.requests.memory"),
         ),
         requests(
             "extended resources",
@@ -644,10 +571,7 @@ fn amounts() -> Vec<Case> {
         create(
             "the default memory request above a small limit",
             json!({"resources": {"limits": {"memory": "256Mi"}}}),
-            Rejected {
-                field: "spec.resources.requests",
-                message: "memory must not exceed",
-            },
+            rejected("spec.resources.requests", "memory must not exceed"),
         ),
         create(
             "a request for disk above its limit, in another unit",
@@ -655,10 +579,10 @@ fn amounts() -> Vec<Case> {
                 "requests": {"ephemeral-storage": "2Gi"},
                 "limits": {"ephemeral-storage": "2000M"},
             }}),
-            Rejected {
-                field: "spec.resources.requests",
-                message: "ephemeral-storage must not exceed",
-            },
+            rejected(
+                "spec.resources.requests",
+                "ephemeral-storage must not exceed",
+            ),
         ),
         create(
             "requests that are as high as their limits",
@@ -697,7 +621,6 @@ fn backups() -> Vec<Case> {
         }
         create(name, json!({"backup": backup}), verdict)
     };
-    let rejected = |field, message| Rejected { field, message };
     let at = |schedule: &str| json!({ "schedule": schedule });
     let url = rejected("spec.backup.destination.url", "s3://bucket/prefix, gs://");
     let claim = rejected(
@@ -729,9 +652,7 @@ fn backups() -> Vec<Case> {
         create(
             "backups without a destination",
             json!({"backup": {"schedule": "0 3 * * *"}}),
-            OutOfSchema {
-                field: "spec.backup.destination",
-            },
+            OutOfSchema("spec.backup.destination"),
         ),
         with(
             "an unknown URL scheme",

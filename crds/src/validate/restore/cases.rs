@@ -2,12 +2,11 @@
 
 use serde_json::{Value, json};
 
-use crate::validate::cases::Verdict::{Accepted, OutOfSchema, Rejected};
-use crate::validate::cases::{Case, Verdict};
+use crate::validate::cases::Verdict::{Accepted, OutOfSchema};
+use crate::validate::cases::{Case, Verdict, rejected};
 
 /// Returns the cases that the API server and [`violations`](super::violations) must agree on.
 pub fn cases() -> Vec<Case> {
-    let rejected = |field, message| Rejected { field, message };
     let source = rejected("spec.source", "exactly one of backup, bucket and follow");
     let cluster = rejected("spec.cluster", "exactly one of spec");
     let from = json!({"backup": "b"});
@@ -70,18 +69,14 @@ pub fn cases() -> Vec<Case> {
             &from,
             json!({"time": "2026-01-31T12:00:00.1234567891Z"}),
             &new,
-            OutOfSchema {
-                field: "spec.upto.time",
-            },
+            OutOfSchema("spec.upto.time"),
         ),
         case(
             "a time with an invalid offset",
             &from,
             json!({"time": "2026-01-31T12:00:00+01:60"}),
             &new,
-            OutOfSchema {
-                field: "spec.upto.time",
-            },
+            OutOfSchema("spec.upto.time"),
         ),
         case(
             "a time in the year 9999",
@@ -109,9 +104,7 @@ pub fn cases() -> Vec<Case> {
             &from,
             json!({}),
             &json!({"name": "demo", "inPlace": {}}),
-            OutOfSchema {
-                field: "spec.cluster.inPlace.identity",
-            },
+            OutOfSchema("spec.cluster.inPlace.identity"),
         ),
     ];
     cases.extend(standby_cases(&new, &back));
@@ -119,7 +112,6 @@ pub fn cases() -> Vec<Case> {
 }
 
 fn standby_cases(new: &Value, in_place: &Value) -> Vec<Case> {
-    let rejected = |field, message| Rejected { field, message };
     let follow = |field: &str, value: Value| {
         let mut follow = json!({"destination": {"url": "s3://bucket"}, "clusterId": "primary"});
         follow[field] = value;
