@@ -9,7 +9,7 @@ use protox::prost_reflect::{
 };
 
 use crate::limits;
-use crate::schema::{self, comment, description, is_in_oneof, is_token};
+use crate::schema::{self, comment, description, is_in_oneof, is_token, wrap};
 
 const TIMESTAMP: &str = "Unix time in milliseconds";
 /// Comment width, excluding indent and slashes.
@@ -259,13 +259,7 @@ fn aligned(cells: Vec<String>) -> Vec<String> {
 
 /// Wraps text into comment lines.
 fn lines(indent: &str, text: &str) -> String {
-    let mut lines: Vec<String> = Vec::new();
-    for word in text.split_whitespace() {
-        match lines.last_mut() {
-            Some(line) if line.len() + word.len() < WIDTH => *line += &format!(" {word}"),
-            _ => lines.push(word.to_owned()),
-        }
-    }
+    let lines = wrap(text, WIDTH);
     let line = |line: &String| format!("{indent}// {line}\n");
     lines.iter().map(line).collect()
 }

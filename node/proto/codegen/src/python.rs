@@ -6,7 +6,7 @@
 use protox::prost_reflect::{DescriptorPool, FieldDescriptor, Kind};
 
 use crate::limits;
-use crate::schema::{description, is_token};
+use crate::schema::{description, is_token, wrap};
 
 const TIMESTAMP: &str = "Unix time in milliseconds";
 /// Docstring line width, excluding indent and quotes.
@@ -198,13 +198,7 @@ fn docstring(field: &FieldDescriptor) -> String {
         doc = doc.replace(TIMESTAMP, "Time");
         doc = doc.replace("0 means", "unset means");
     }
-    let mut lines: Vec<String> = Vec::new();
-    for word in doc.split_whitespace() {
-        match lines.last_mut() {
-            Some(line) if line.len() + word.len() < WIDTH => *line += &format!(" {word}"),
-            _ => lines.push(word.to_owned()),
-        }
-    }
+    let lines = wrap(&doc, WIDTH);
     match lines.is_empty() {
         true => String::new(),
         false => format!("    \"\"\"{}\"\"\"\n", lines.join("\n    ")),

@@ -65,3 +65,15 @@ pub fn is_in_oneof(field: &FieldDescriptor) -> bool {
         .containing_oneof()
         .is_some_and(|oneof| !oneof.is_synthetic())
 }
+
+/// Breaks `text` into lines of at most `width` bytes. A longer word gets a line of its own.
+pub fn wrap(text: &str, width: usize) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    for word in text.split_whitespace() {
+        match lines.last_mut() {
+            Some(line) if line.len() + word.len() < width => *line += &format!(" {word}"),
+            _ => lines.push(word.to_owned()),
+        }
+    }
+    lines
+}

@@ -11,7 +11,7 @@ use protox::prost_reflect::{
 };
 
 use crate::limits;
-use crate::schema::{PACKAGE, comment, description, is_token};
+use crate::schema::{PACKAGE, comment, description, is_token, wrap};
 
 /// The messages that the client returns. Those that they contain are generated too.
 const RETURNED: [&str; 6] = [
@@ -163,13 +163,7 @@ impl Form {
 
 /// Returns a TSDoc comment, or nothing for an empty text.
 fn doc(text: &str, indent: &str) -> String {
-    let mut lines: Vec<String> = Vec::new();
-    for word in text.replace("*/", "*\\/").split_whitespace() {
-        match lines.last_mut() {
-            Some(line) if line.len() + word.len() < WIDTH => *line += &format!(" {word}"),
-            _ => lines.push(word.to_owned()),
-        }
-    }
+    let lines = wrap(&text.replace("*/", "*\\/"), WIDTH);
     match lines.as_slice() {
         [] => String::new(),
         [line] => format!("{indent}/** {line} */\n"),
