@@ -203,6 +203,18 @@ struct MockHandle {
     received: mpsc::UnboundedReceiver<Received>,
 }
 
+impl MockHandle {
+    async fn expect_claim(&mut self) {
+        let next = self.received.recv().await;
+        assert!(matches!(next, Some(Received::Claim(_))), "{next:?}");
+    }
+
+    async fn expect_complete(&mut self) {
+        let next = self.received.recv().await;
+        assert!(matches!(next, Some(Received::Complete(_))), "{next:?}");
+    }
+}
+
 async fn member(responses: Vec<Option<Status>>, tasks: Vec<v1::ClaimedTask>) -> MockHandle {
     let (sender, received) = mpsc::unbounded_channel();
     let member = MockMember {
@@ -486,15 +498,9 @@ async fn a_worker_retries_a_settle_past_the_deadline_while_there_is_no_leader() 
         let handler = |task: v1::Task| async move { Ok(task.payload) };
         worker(client).run(handler, std::future::pending()).await;
     });
-    assert!(matches!(
-        member.received.recv().await,
-        Some(Received::Claim(_))
-    ));
+    member.expect_claim().await;
     for _ in 0..21 {
-        assert!(matches!(
-            member.received.recv().await,
-            Some(Received::Complete(_))
-        ));
+        member.expect_complete().await;
     }
     running.abort();
 }
@@ -518,10 +524,7 @@ async fn a_worker_claims_the_next_task_before_the_last_one_is_settled() {
         };
         worker.run(handler, std::future::pending()).await;
     });
-    assert!(matches!(
-        member.received.recv().await,
-        Some(Received::Claim(_))
-    ));
+    member.expect_claim().await;
     let mut completes = 0;
     while let Some(Received::Complete(_)) = member.received.recv().await {
         completes += 1;
@@ -543,10 +546,7 @@ async fn a_failed_extend_is_retried_while_the_lease_lasts() {
         };
         worker(client).run(handler, std::future::pending()).await;
     });
-    assert!(matches!(
-        member.received.recv().await,
-        Some(Received::Claim(_))
-    ));
+    member.expect_claim().await;
     let settled = loop {
         match member.received.recv().await {
             Some(Received::Extend) => {}
@@ -592,10 +592,7 @@ async fn a_worker_renews_the_lease_and_cancels_the_handler_when_it_is_lost() {
         };
         worker.run(handler, std::future::pending()).await;
     });
-    assert!(matches!(
-        member.received.recv().await,
-        Some(Received::Claim(_))
-    ));
+    member.expect_claim().await;
     for _ in 0..3 {
         assert_eq!(member.received.recv().await, Some(Received::Extend));
     }
@@ -615,10 +612,7 @@ async fn a_task_runs_even_if_the_long_poll_outlasted_its_lease() {
         };
         worker.run(handler, std::future::pending()).await;
     });
-    assert!(matches!(
-        member.received.recv().await,
-        Some(Received::Claim(_))
-    ));
+    member.expect_claim().await;
     assert_eq!(member.received.recv().await, Some(Received::Extend));
     while let Some(received) = member.received.recv().await {
         match received {
@@ -640,14 +634,8 @@ async fn a_rejected_result_fails_the_attempt_and_a_long_error_is_truncated() {
         let handler = |task: v1::Task| async move { Ok(task.payload) };
         first.run(handler, std::future::pending()).await;
     });
-    assert!(matches!(
-        member.received.recv().await,
-        Some(Received::Claim(_))
-    ));
-    assert!(matches!(
-        member.received.recv().await,
-        Some(Received::Complete(_))
-    ));
+    member.expect_claim().await;
+    member.expect_complete().await;
     let Some(Received::Fail(failed)) = member.received.recv().await else {
         panic!("expected a fail request");
     };

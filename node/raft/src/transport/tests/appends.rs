@@ -4,19 +4,30 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::StreamExt;
+use futures::{Stream, StreamExt};
 use openraft::RaftNetworkFactory;
+use openraft::errors::RPCError;
 use openraft::network::{NetStreamAppend, RPCOption};
-use openraft::raft::{AppendEntriesRequest, StreamAppendError};
+use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
 use tokio::time::timeout;
 
 use super::rig::{CLUSTER, Member, SOON, append, id, log_id, options, pair};
 use crate::certs::Authority;
+use crate::network::Network;
 use crate::transport::Options;
 use storage::types::{MemberName, TypeConfig};
 
 fn option() -> RPCOption {
     RPCOption::new(SOON)
+}
+
+/// Sends `input` on a new stream, and returns all replies.
+async fn send_all(
+    client: &mut Network<Bytes>,
+    input: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
+) -> Vec<Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>> {
+    let responses = client.stream_append(input, option()).await.unwrap();
+    responses.collect().await
 }
 
 #[tokio::test]
@@ -63,22 +74,15 @@ async fn a_conflict_ends_the_stream_and_the_next_one_starts_clean() {
     let from = |first: u64, payload: Bytes| {
         futures::stream::iter((first..first + 10).map(move |index| append(index, &payload)))
     };
-    {
-        let responses = client
-            .stream_append(from(0, payload.clone()), option())
-            .await
-            .unwrap();
-        let responses: Vec<_> = responses.map(Result::unwrap).collect().await;
-        assert_eq!(responses.len(), 4);
-        assert_eq!(responses[3], Err(StreamAppendError::Conflict(log_id(1, 2))));
-    }
+    let responses = send_all(&mut client, from(0, payload.clone())).await;
+    let responses: Vec<_> = responses.into_iter().map(Result::unwrap).collect();
+    assert_eq!(responses.len(), 4);
+    assert_eq!(responses[3], Err(StreamAppendError::Conflict(log_id(1, 2))));
     *follower.raft.conflicts_at.lock().unwrap() = None;
-    let responses = client
-        .stream_append(from(3, payload), option())
-        .await
-        .unwrap();
-    let responses: Vec<_> = responses.map(Result::unwrap).collect().await;
-    let expected: Vec<_> = (3..13).map(|index| Ok(Some(log_id(1, index)))).collect();
+    let responses = send_all(&mut client, from(3, payload)).await;
+    let expected: Vec<_> = (3..13)
+        .map(|index| Ok(Ok(Some(log_id(1, index)))))
+        .collect();
     assert_eq!(responses, expected);
 }
 
@@ -99,19 +103,10 @@ async fn replies_to_an_abandoned_stream_do_not_reach_the_next_one() {
     }
     follower.raft.gate.add_permits(100);
     let input = futures::stream::iter((20..25).map(move |index| append(index, &payload)));
-    let responses: Vec<_> = client
-        .stream_append(input, option())
-        .await
-        .unwrap()
-        .map(Result::unwrap)
-        .collect()
-        .await;
-    assert_eq!(
-        responses,
-        (20..25)
-            .map(|index| Ok(Some(log_id(1, index))))
-            .collect::<Vec<_>>()
-    );
+    let expected: Vec<_> = (20..25)
+        .map(|index| Ok(Ok(Some(log_id(1, index)))))
+        .collect();
+    assert_eq!(send_all(&mut client, input).await, expected);
 }
 
 #[tokio::test]
@@ -120,12 +115,7 @@ async fn a_large_entry_is_sent_and_an_oversized_one_fails_locally() {
     let mut client = leader.factory().new_client(id(2), &follower.name).await;
     let largest = Bytes::from(vec![7; limits::ENTRY_BYTES_MAX]);
     let input = futures::stream::iter([append(0, &largest)]);
-    let responses: Vec<_> = client
-        .stream_append(input, option())
-        .await
-        .unwrap()
-        .collect()
-        .await;
+    let responses = send_all(&mut client, input).await;
     assert!(matches!(responses[..], [Ok(Ok(_))]));
     let arrived = follower.raft.appended.lock().unwrap().pop().unwrap();
     assert_eq!(
@@ -135,12 +125,7 @@ async fn a_large_entry_is_sent_and_an_oversized_one_fails_locally() {
 
     let giant = Bytes::from(vec![7; limits::FRAME_BYTES_MAX]);
     let input = futures::stream::iter([append(1, &giant)]);
-    let responses: Vec<_> = client
-        .stream_append(input, option())
-        .await
-        .unwrap()
-        .collect()
-        .await;
+    let responses = send_all(&mut client, input).await;
     assert!(matches!(responses[..], [Err(_)]));
 }
 
