@@ -33,7 +33,8 @@ pub struct CertPair {
 
 impl CertPair {
     fn signed(sign: impl FnOnce(&KeyPair) -> Result<Certificate, rcgen::Error>) -> Result<Self> {
-        let key = KeyPair::generate()?;
+        // rcgen's default is P-384, which is many times slower in ring.
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         Ok(Self {
             certificate_pem: sign(&key)?.pem(),
             key_pem: key.serialize_pem(),

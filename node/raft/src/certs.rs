@@ -34,7 +34,7 @@ impl Authority {
             .push(DnType::CommonName, format!("taskstore CA of {cluster_id}"));
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
+        let issuer = CertifiedIssuer::self_signed(params, generate_key()?)?;
         Ok(Authority {
             cluster_id: cluster_id.to_owned(),
             issuer,
@@ -55,7 +55,7 @@ impl Authority {
 
     /// Issues a certificate for any names: the host names of a client port, or a wrong name in a test.
     pub fn issue(&self, names: Vec<String>) -> Result<Issued, rcgen::Error> {
-        let key = KeyPair::generate()?;
+        let key = generate_key()?;
         let mut params = CertificateParams::new(names)?;
         params
             .distinguished_name
@@ -73,6 +73,11 @@ impl Authority {
             key_pem: key.serialize_pem(),
         })
     }
+}
+
+/// P-256, as the operator uses.
+fn generate_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
 }
 
 impl Issued {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustls::crypto::CryptoProvider;
+use rustls::crypto::{CryptoProvider, SupportedKxGroup};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
@@ -52,7 +52,11 @@ pub(crate) fn invalid_setting<E: std::fmt::Display>(what: &str) -> impl Fn(E) ->
 /// Returns the cryptography for every TLS configuration.
 #[expect(deprecated, reason = "aws-lc, which replaces ring, has a long C build")]
 pub fn crypto_provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
+    let mut provider = rustls::crypto::ring::default_provider();
+    // rustls prefers P-384, which is many times slower in ring.
+    let is_other = |group: &&dyn SupportedKxGroup| group.name() != rustls::NamedGroup::X25519;
+    provider.kx_groups.sort_by_key(is_other);
+    Arc::new(provider)
 }
 
 /// Makes [`crypto_provider`] the default of this process, unless it has one. reqwest and kube use the default.
