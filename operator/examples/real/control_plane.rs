@@ -41,7 +41,7 @@ impl ControlPlane {
             file("tokens"),
             format!("{TOKEN},tester,tester,system:masters\n"),
         )?;
-        let accounts = KeyPair::generate()?;
+        let accounts = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         std::fs::write(file("accounts.key"), accounts.serialize_pem())?;
         std::fs::write(file("accounts.pub"), accounts.public_key_pem())?;
         let kubeconfig = dir.path().join("kubeconfig");

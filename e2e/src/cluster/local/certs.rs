@@ -18,7 +18,7 @@ use std::path::Path;
 pub fn create() -> Result<()> {
     fs::create_dir_all(pki())?;
     fs::set_permissions(pki(), fs::Permissions::from_mode(0o700))?;
-    let key = KeyPair::generate()?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     let mut params = CertificateParams::new(Vec::new())?;
     params
         .distinguished_name
@@ -36,7 +36,7 @@ pub fn create() -> Result<()> {
     fs::write(pki().join("ca.crt"), &authority.pem)?;
 
     // Service account tokens are signed with a key of their own, which has no certificate.
-    let tokens = KeyPair::generate()?;
+    let tokens = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     secret(&pki().join("tokens.key"), &tokens.serialize_pem())?;
     fs::write(pki().join("tokens.pub"), tokens.public_key_pem())?;
 
@@ -108,7 +108,7 @@ impl Authority {
         let whole = format!("{service}.cluster.local");
         let bucket = format!("{S3_BUCKET}.{service}");
         self.pair(S3_NAME, S3_NAME, None, &[&service, &whole, &bucket, S3])?;
-        let entropy = KeyPair::generate()?.serialize_pem();
+        let entropy = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?.serialize_pem();
         let hash = blake3::hash(entropy.as_bytes()).to_hex();
         secret(&s3_secret(), &hash[..40])
     }
@@ -131,7 +131,7 @@ impl Authority {
         group: Option<&str>,
         alternative: &[&str],
     ) -> Result<(String, String)> {
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let names = alternative.iter().map(|name| (*name).to_owned());
         let mut params = CertificateParams::new(Vec::from_iter(names))?;
         params.distinguished_name.push(DnType::CommonName, name);

@@ -13,7 +13,7 @@ const END: &str = "-----END PUBLIC KEY-----";
 
 /// Signs new tokens with a new key. Those of earlier keys stay valid.
 pub async fn add_token_key() -> Result<()> {
-    let key = KeyPair::generate()?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     let earlier = fs::read_to_string(pki().join(VERIFY))?;
     fs::write(pki().join(VERIFY), key.public_key_pem() + &earlier)?;
     fs::write(pki().join(SIGNS), key.serialize_pem())?;
