@@ -24,7 +24,7 @@ pub fn payload_of(id: &str) -> Bytes {
 
 /// What clients know of a task that was created or claimed.
 #[derive(Debug, Default, Clone)]
-pub struct Told {
+pub struct Acknowledged {
     pub token: Option<u64>,
     pub asked_to_end: bool,
     pub ended: bool,
@@ -32,7 +32,7 @@ pub struct Told {
 
 #[derive(Debug, Default)]
 pub struct Ledger {
-    pub tasks: BTreeMap<String, Told>,
+    pub tasks: BTreeMap<String, Acknowledged>,
     /// Counts acknowledged creates, claims and settles.
     pub acknowledged: watch::Sender<u64>,
     pub wrong: Vec<String>,
@@ -50,12 +50,13 @@ impl Ledger {
         if task.payload != payload_of(id) {
             self.wrong.push(format!("{id} came with another payload"));
         }
-        let told = self.tasks.entry(id.into()).or_default();
-        if told.token.is_some() {
-            self.wrong
-                .push(format!("{id} was given to a second worker: {told:?}"));
+        let acknowledged = self.tasks.entry(id.into()).or_default();
+        if acknowledged.token.is_some() {
+            self.wrong.push(format!(
+                "{id} was given to a second worker: {acknowledged:?}"
+            ));
         }
-        told.token = Some(token);
+        acknowledged.token = Some(token);
     }
 
     pub fn ending(&mut self, id: &str) {
@@ -75,7 +76,9 @@ impl Ledger {
         };
         let tasks = self.tasks.iter();
         let lost: Vec<(String, String)> = tasks
-            .filter_map(|(id, told)| Some((id.clone(), wrong(told, view(id).as_ref())?)))
+            .filter_map(|(id, acknowledged)| {
+                Some((id.clone(), wrong(acknowledged, view(id).as_ref())?))
+            })
             .collect();
         for (id, reason) in &lost {
             self.tasks.remove(id);
@@ -85,23 +88,25 @@ impl Ledger {
     }
 }
 
-fn wrong(told: &Told, found: Option<&Task>) -> Option<String> {
+fn wrong(acknowledged: &Acknowledged, found: Option<&Task>) -> Option<String> {
     let Some(found) = found else {
-        return Some(format!("is gone, {told:?}"));
+        return Some(format!("is gone, {acknowledged:?}"));
     };
-    let states: &[TaskState] = match told {
-        Told { ended: true, .. } => &[TaskState::Completed],
-        Told {
+    let states: &[TaskState] = match acknowledged {
+        Acknowledged { ended: true, .. } => &[TaskState::Completed],
+        Acknowledged {
             asked_to_end: true, ..
         } => &[TaskState::Running, TaskState::Completed],
-        Told { token: Some(_), .. } => &[TaskState::Running],
+        Acknowledged { token: Some(_), .. } => &[TaskState::Running],
         // A claim whose response was lost may have taken the task.
-        Told { token: None, .. } => &[TaskState::Available, TaskState::Running],
+        Acknowledged { token: None, .. } => &[TaskState::Available, TaskState::Running],
     };
-    let is_other_lease = told.token.is_some_and(|token| token != found.lease_token);
+    let is_other_lease = acknowledged
+        .token
+        .is_some_and(|token| token != found.lease_token);
     (is_other_lease || !states.contains(&found.state())).then(|| {
         format!(
-            "is {:?} under {}, {told:?}",
+            "is {:?} under {}, {acknowledged:?}",
             found.state(),
             found.lease_token
         )

@@ -84,14 +84,14 @@ impl Client {
         self.numbers.fetch_add(1, Ordering::Relaxed)
     }
 
-    async fn ask(&self, request: Request) -> Option<Response> {
+    async fn call(&self, request: Request) -> Option<Response> {
         let deadline = Instant::now() + TIMEOUT;
-        let answer = self.service.serve(request, Origin::Client, deadline).await;
-        if answer.is_err() {
+        let response = self.service.serve(request, Origin::Client, deadline).await;
+        if response.is_err() {
             // The cluster has no leader, or its power is off.
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-        answer.ok()
+        response.ok()
     }
 
     async fn create(&self, ids: &[String]) {
@@ -111,8 +111,8 @@ impl Client {
             queue: name("q"),
             tasks: tasks.collect(),
         };
-        let answer = self.ask(Request::Write(Command::Create(create))).await;
-        if let Some(Response::Outcome(Outcome::Created(created))) = answer {
+        let response = self.call(Request::Write(Command::Create(create))).await;
+        if let Some(Response::Outcome(Outcome::Created(created))) = response {
             let mut ledger = self.ledger.lock().unwrap();
             for (id, created) in ids.iter().zip(created) {
                 match created {
@@ -134,8 +134,8 @@ impl Client {
             claim_id: format!("c{}", self.number()),
             worker: String::new(),
         };
-        let answer = self.ask(Request::Claim { claim, wait_ms: 0 }).await;
-        let Some(Response::Claimed(claimed)) = answer else {
+        let response = self.call(Request::Claim { claim, wait_ms: 0 }).await;
+        let Some(Response::Claimed(claimed)) = response else {
             return;
         };
         {
@@ -159,10 +159,10 @@ impl Client {
                 result: Bytes::new(),
             },
         };
-        let answer = self
-            .ask(Request::Write(Command::Settle(vec![settle])))
+        let response = self
+            .call(Request::Write(Command::Settle(vec![settle])))
             .await;
-        if let Some(Response::Outcome(Outcome::Settled(settled))) = answer {
+        if let Some(Response::Outcome(Outcome::Settled(settled))) = response {
             let mut ledger = self.ledger.lock().unwrap();
             match &settled[..] {
                 [Ok(_)] => ledger.ended(&id.to_string()),
