@@ -34,6 +34,8 @@ const IMPURE: &[&str] = &[
     "Timestamp::now",
     "Zoned::now",
     "fastrand",
+    "host::",
+    "clock::now",
     "Uuid::now_v7",
     "Uuid::new_v4",
     "kube::Client",

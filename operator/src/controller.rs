@@ -22,7 +22,6 @@ use crds::TaskStoreCluster;
 use crds::names::label;
 use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt, stream};
-use jiff::Timestamp;
 use kube::runtime::controller::{Action as Requeue, Config, Error as ControllerError, applier};
 use kube::runtime::reflector::{self, ObjectRef, Store};
 use kube::runtime::{WatchStreamExt, watcher};
@@ -36,6 +35,7 @@ use tracing::{debug, warn};
 use crate::backoff::backoff;
 use crate::clients::api_server::watch_config;
 use crate::clients::objects::{Namespaced, within};
+use crate::clock;
 use crate::context::Context;
 use crate::error::Error;
 use crate::leadership::Role;
@@ -334,7 +334,7 @@ async fn clean_up(ctx: Arc<Context>, set: WatchSet, key: Key) {
     }
     let cleared = async {
         orphans::delete_ca(&ctx.client, caches, &key).await?;
-        orphans::fail_backups(&ctx.client, caches, &key, Timestamp::now()).await
+        orphans::fail_backups(&ctx.client, caches, &key, clock::now()).await
     };
     let wait = cleared.await.unwrap_or_else(|error| {
         debug!(%error, "failed to clean up after a deleted cluster");

@@ -37,6 +37,7 @@ mod backoff;
 pub mod by_cluster;
 pub mod certificates;
 pub mod clients;
+mod clock;
 pub mod context;
 pub mod controller;
 mod described_enum;

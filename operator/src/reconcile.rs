@@ -4,15 +4,17 @@
 //! written to status before any action is taken (`Plan::must_record`).
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crds::TaskStoreCluster;
 use jiff::Timestamp;
 use kube::runtime::controller::Action as Requeue;
+use tokio::time::Instant;
 
 use crate::admission::{accepted, admit};
 use crate::apply::status::{is_cache_stale, write_status};
 use crate::apply::{Scope, apply};
+use crate::clock;
 use crate::context::Context;
 use crate::error::{Error, Result, kubernetes};
 use crate::first_reports::{must_wait, sync_streams};
@@ -57,7 +59,7 @@ pub async fn reconcile(
 }
 
 async fn run(stored: &TaskStoreCluster, ctx: &Context, caches: &Caches) -> Result<Requeue> {
-    let now = Timestamp::now();
+    let now = clock::now();
     if is_cache_stale(ctx, stored) {
         return Ok(Requeue::requeue(STALE_RETRY));
     }

@@ -105,7 +105,7 @@ struct Assembled<W> {
 impl<W: Write> Read for Assembled<W> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.part.is_empty() {
-            match self.parts.blocking_recv() {
+            match host::thread::block_on(self.parts.recv()) {
                 Some(part) => self.part = part,
                 None => return Ok(0),
             }

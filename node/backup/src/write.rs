@@ -10,7 +10,6 @@ use std::time::Duration;
 use futures::{StreamExt, TryStreamExt};
 use taskstore_proto::v1::BackupPhase;
 use tokio::time::timeout;
-use uuid::Uuid;
 
 use crate::encryption::keys::Key;
 use crate::error::{Access, Error};
@@ -149,7 +148,7 @@ fn describe(
         None => snapshot.id.clone(),
         // The same snapshot encrypted again gives different bytes, so each attempt needs its own parts. The
         // snapshot's id would also reveal something about the content.
-        Some(_) => Uuid::new_v4().simple().to_string(),
+        Some(_) => host::random_uuid().simple().to_string(),
     };
     let encryption = key.map(|key| Encryption {
         key_id: key.id.clone(),

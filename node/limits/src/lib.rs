@@ -4,6 +4,11 @@
 /// Limits of single fields, generated from the `.proto` files.
 pub use taskstore_proto::v1::bounds::*;
 
+/// The simulator shrinks buffers and files, so that snapshots, purges and spills happen within seconds.
+pub const fn scaled(bytes: usize) -> usize {
+    if cfg!(simulation) { bytes / 64 } else { bytes }
+}
+
 pub const PAYLOAD_BYTES_MAX: usize = NEW_TASK_PAYLOAD_BYTES_MAX;
 /// The error text kept for a failed attempt.
 pub use taskstore_proto::ERROR_BYTES_MAX;
@@ -127,16 +132,16 @@ pub const RESERVATION_MEMBERS_MAX: u32 = 64;
 pub const TICK_ITEMS_MAX: usize = 10_000;
 
 /// Bytes of one Raft entry, and of one batch of entries sent to a follower.
-pub const ENTRY_BYTES_MAX: usize = 4 << 20;
-pub const APPEND_BYTES_MAX: usize = 1 << 20;
+pub const ENTRY_BYTES_MAX: usize = scaled(4 << 20);
+pub const APPEND_BYTES_MAX: usize = scaled(1 << 20);
 /// Bytes of one encoded command. Its entry also holds a header and two clock values.
 pub const COMMAND_BYTES_MAX: usize = ENTRY_BYTES_MAX - 64;
 pub const FRAME_BYTES_MAX: usize = 8 << 20;
 /// Chunk size of a snapshot transfer.
-pub const SNAPSHOT_CHUNK_BYTES: usize = 1 << 20;
+pub const SNAPSHOT_CHUNK_BYTES: usize = scaled(1 << 20);
 /// Commands batched into one Raft entry, and their size.
 pub const ENTRY_COMMANDS_MAX: usize = 1_024;
-pub const ENTRY_COMMAND_BYTES_MAX: usize = 1 << 20;
+pub const ENTRY_COMMAND_BYTES_MAX: usize = scaled(1 << 20);
 /// Entries that the leader has in flight.
 pub const ENTRIES_IN_FLIGHT_MAX: usize = 3;
 /// Minimum number of commands for an entry to start while others are in flight.
@@ -173,7 +178,7 @@ pub const CONTROL_CALLS_MAX: usize = 256;
 pub const APPENDS_IN_FLIGHT_MAX: usize = 64;
 
 /// Recent log entries cached in memory. Unflushed entries may take as much again.
-pub const LOG_RING_BYTES_MAX: usize = 64 << 20;
+pub const LOG_RING_BYTES_MAX: usize = scaled(64 << 20);
 /// Idle time after which the log writes an empty frame to advance `synced_to`.
 pub const LOG_QUIET_MS: u64 = 20;
 /// How often the log records its last frame in the mark file under load.
@@ -190,11 +195,11 @@ pub const ADMIN_CONNECTIONS_MAX: usize = 64;
 /// not counted as free.
 pub const FREE_BYTES_MIN: u64 = 64 << 20;
 /// The smallest usable log: eight segments that each fit the largest entry.
-pub const LOG_BUDGET_BYTES_MIN: u64 = 64 << 20;
+pub const LOG_BUDGET_BYTES_MIN: u64 = scaled(64 << 20) as u64;
 
 /// Payload bytes in memory at which the oldest are spilled to disk, and the size of one spill batch.
-pub const PAYLOADS_FRESH_BYTES_MAX: usize = 32 << 20;
-pub const PAYLOADS_SPILL_BYTES: usize = 1 << 20;
+pub const PAYLOADS_FRESH_BYTES_MAX: usize = scaled(32 << 20);
+pub const PAYLOADS_SPILL_BYTES: usize = scaled(1 << 20);
 /// Payload bytes in memory at which apply blocks, if the disk is too full to spill.
 pub const PAYLOADS_MEMORY_BYTES_MAX: usize = 256 << 20;
 /// sled's cache for spilled payloads. sled may exceed it.
@@ -203,7 +208,7 @@ pub const SPILL_CACHE_BYTES: u64 = 16 << 20;
 pub const SPILL_FREE_BYTES_MIN: u64 = 32 << 20;
 
 /// Size of a backup part, concurrent uploads, and parts read ahead.
-pub const BACKUP_PART_BYTES: u64 = 4 << 20;
+pub const BACKUP_PART_BYTES: u64 = scaled(4 << 20) as u64;
 pub const BACKUP_PARTS_IN_FLIGHT: usize = 2;
 pub const BACKUP_PARTS_READ_AHEAD: usize = 1;
 /// Parts of one backup. The largest state needs far fewer.
@@ -238,7 +243,7 @@ pub const BACKUP_UNFINISHED_AGE_MS_MIN: u64 = 7 * BACKUP_MS_MAX;
 pub const RESTORE_MS_MAX: u64 = BACKUP_MS_MAX;
 /// Target size of the entries in a shipped log segment, and the hard limit for the whole segment. The last entry may
 /// exceed the target.
-pub const BACKUP_SEGMENT_BYTES: usize = 4 << 20;
+pub const BACKUP_SEGMENT_BYTES: usize = scaled(4 << 20);
 pub const BACKUP_SEGMENT_BYTES_MAX: usize = BACKUP_SEGMENT_BYTES + ENTRY_BYTES_MAX + (64 << 10);
 pub const BACKUP_SEGMENT_HEAD_BYTES_MAX: usize = 4 << 10;
 /// Segments whose positions are held in memory at a time, 8 bytes each.

@@ -1,9 +1,9 @@
 //! A member as its clients and the readiness probe see it. The ports open long before the service exists.
 
 use std::future::ready;
-use std::time::Instant;
 
 use futures::future::BoxFuture;
+use tokio::time::Instant;
 
 use super::running::Running;
 use super::{Member, Phase, Readiness};

@@ -4,7 +4,9 @@
 //! A new or restored store raises its own level before it serves. Later the operator requests it, after a rolling
 //! update.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use super::Member;
 use super::running::{AdminError, Running, SILENT_FOR};

@@ -26,10 +26,11 @@ pub mod takeover;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use taskstore_proto::v1;
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 
 use self::backups::Backups;
 pub use self::phase::{Phase, Readiness};
@@ -212,7 +213,7 @@ impl Member {
             return Err(VolumeError::WrongPhase(self.phase_name()));
         };
         let member = self.clone();
-        let stamped = tokio::task::spawn_blocking(move || {
+        let stamped = host::thread::spawn_blocking(move || {
             let _one = member.fencing.lock();
             running.store_dir.mark_fenced(is_fenced)?;
             tracing::info!(is_fenced, "changed the fence");

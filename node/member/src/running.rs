@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use taskstore_proto::v1;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use backup::manifest::Creator;
 use raft::consensus::{Consensus, NoSuccessor, RaftMetrics, Role, log_term};

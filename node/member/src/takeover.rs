@@ -7,10 +7,10 @@
 //! | leader, after a seal | ships the log, because the successor is waiting for the seal |
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use taskstore_proto::v1;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::Member;
 use super::backups::Target;

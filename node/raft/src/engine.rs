@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use host::net::TcpListener;
 use openraft::ConfigError;
 use openraft::errors::Fatal;
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 

@@ -38,7 +38,7 @@ pub async fn read<D: Disk>(
             known = Some(Stored::new(Some(entry.log_id), membership));
         }
     }
-    tokio::task::spawn_blocking(move || log.close())
+    host::thread::spawn_blocking(move || log.close())
         .await
         .map_err(io::Error::other)?;
     let is_committed = |stored: &StoredMembership| *stored.log_id() <= committed;

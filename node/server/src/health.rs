@@ -36,7 +36,7 @@ async fn ready(State(health): State<Health>) -> (StatusCode, String) {
 async fn metrics(State(health): State<Health>) -> impl IntoResponse {
     let (refresh, metrics) = (health.refresh, health.metrics.clone());
     // Scanning many queues would block this runtime thread.
-    let _ = tokio::task::spawn_blocking(move || refresh(&metrics)).await;
+    let _ = host::thread::spawn_blocking(move || refresh(&metrics)).await;
     let content_type = "application/openmetrics-text; version=1.0.0; charset=utf-8";
     let text = health.metrics.text();
     ([(header::CONTENT_TYPE, content_type)], text)

@@ -1,10 +1,10 @@
 //! What the protocol servers need from a member, as a trait so that tests can replace it.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use futures::future::BoxFuture;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::gate::Facts;
 use crate::request::{Error, Request, Response};

@@ -26,14 +26,14 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Poll;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, unfold};
 use futures::{StreamExt, poll};
 use taskstore_wire::quiet::Branch;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::sleep_until;
+use tokio::time::{Instant, sleep_until};
 
 pub use self::grant::Grant;
 use self::grant::{Call, Calls, ClaimKey};
@@ -183,7 +183,7 @@ impl Dispatcher {
             Some((state.next_gained().await, state))
         }));
         let mut sweep = tokio::time::interval(SWEEP_INTERVAL);
-        let mut expiry = pin!(sleep_until(Instant::now().into()));
+        let mut expiry = pin!(sleep_until(Instant::now()));
         let [
             mut arrivals,
             mut creates,
@@ -192,10 +192,7 @@ impl Dispatcher {
             mut sweeps,
         ]: [Branch; 5] = Default::default();
         loop {
-            let next_deadline = self
-                .parked
-                .next_deadline()
-                .map(tokio::time::Instant::from_std);
+            let next_deadline = self.parked.next_deadline();
             if let Some(deadline) = next_deadline.filter(|deadline| *deadline != expiry.deadline())
             {
                 expiry.as_mut().reset(deadline);

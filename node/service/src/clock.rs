@@ -14,7 +14,7 @@ mod quorum;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use rustix::time::{ClockId, clock_gettime};
+use host::since_boot;
 
 use crate::metrics::Metrics;
 use raft::consensus::{Consensus, Role};
@@ -57,7 +57,7 @@ impl Clock {
         peers: Arc<Peers>,
         metrics: Arc<Metrics>,
     ) -> Clock {
-        let clocks = Clocks::new(since_boot(), SystemTime::now());
+        let clocks = Clocks::new(since_boot(), host::wall_time());
         let clock = Clock {
             clocks: Arc::new(Mutex::new(clocks)),
             consensus,
@@ -80,7 +80,7 @@ impl Clock {
             may_go_back: state.feature_level().has(Feature::DelayClock),
         });
         self.lock()
-            .sample(term, applied, since_boot(), SystemTime::now())
+            .sample(term, applied, since_boot(), host::wall_time())
     }
 
     async fn run(self, metrics: Arc<Metrics>) {
@@ -261,19 +261,13 @@ impl Clocks {
     }
 }
 
-/// Monotonic time that includes suspend, so that a correct system clock does not appear to jump on resume.
-fn since_boot() -> Duration {
-    let now = clock_gettime(ClockId::Boottime);
-    Duration::new(now.tv_sec.unsigned_abs(), now.tv_nsec as u32)
-}
-
 fn since_epoch(system: SystemTime) -> Duration {
     system.duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
 /// The raw system clock in Unix milliseconds, for display and backup ages. Never used for log entries.
 pub fn now_ms() -> u64 {
-    since_epoch(SystemTime::now()).as_millis() as u64
+    host::unix_ms()
 }
 
 #[cfg(test)]

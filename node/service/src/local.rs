@@ -2,7 +2,9 @@
 //! result.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use crate::error::AttemptError;
 use crate::long_poll::LongPolls;

@@ -12,10 +12,10 @@ mod topics;
 mod write_queues;
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
-use tokio::time::{MissedTickBehavior, interval, sleep_until};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use self::topics::{Prefixes, Topics};
 pub use self::write_queues::Turn;
@@ -109,7 +109,7 @@ impl LongPolls {
         tokio::select! {
             Ok(_) = applied => Ok(()),
             leader_lost = self.leader_lost() => Err(leader_lost),
-            () = sleep_until(deadline.into()) => Err(unavailable(
+            () = sleep_until(deadline) => Err(unavailable(
                 UnavailableCause::NotReady,
                 "this member has not yet applied the requested revision",
             )),
@@ -148,7 +148,7 @@ impl LongPolls {
             }
             tokio::select! {
                 () = changed => {}
-                () = sleep_until(until.into()) => {}
+                () = sleep_until(until) => {}
                 leader_lost = self.leader_lost() => return Err(leader_lost),
             }
         }
@@ -171,7 +171,7 @@ impl LongPolls {
         let _permit = self.permit(0)?;
         tokio::select! {
             () = finished => Ok(()),
-            () = sleep_until(until.into()) => Ok(()),
+            () = sleep_until(until) => Ok(()),
             leader_lost = self.leader_lost() => Err(leader_lost),
         }
     }
@@ -200,7 +200,7 @@ impl LongPolls {
         }
         tokio::select! {
             turn = queued.turn() => Ok(turn),
-            () = sleep_until(until.into()) => Ok(None),
+            () = sleep_until(until) => Ok(None),
             () = self.stepped_down() => Err(AttemptError::NotLeader),
             _ = self.leader_lost() => Err(AttemptError::NotLeader),
         }

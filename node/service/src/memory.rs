@@ -8,9 +8,10 @@ mod policy;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::oneshot::error::TryRecvError;
+use tokio::time::Instant;
 
 pub use self::policy::Usage;
 use self::policy::{Assessment, Pressure};
@@ -88,7 +89,7 @@ impl MemoryGuard {
         // Clients take QUEUE_FULL to mean that no attempt was applied, but an earlier one may still be in flight. It
         // is applied before this tick is.
         let barrier = self.proposer.propose(Command::Tick)?;
-        let barrier = tokio::time::timeout_at(deadline.into(), barrier).await;
+        let barrier = tokio::time::timeout_at(deadline, barrier).await;
         flatten(barrier.map_err(commit_timeout)?)?;
         Ok(self.check_memory(command)?)
     }

@@ -3,10 +3,11 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Mutex, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use taskstore_proto::v1::{ListedQueue, QueueSample, QueueStatsResponse};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::clock::now_ms;
 use crate::lock::lock;
@@ -79,7 +80,7 @@ pub async fn run(
     }
     while let (Some(recent), Some(state)) = (recent.upgrade(), state.upgrade()) {
         // Scanning many queues takes long enough to stall requests on this thread.
-        let scanned = tokio::task::spawn_blocking(move || scan_queues(&state));
+        let scanned = host::thread::spawn_blocking(move || scan_queues(&state));
         if let Ok((scan, queues)) = scanned.await {
             recent.add(queues, scan.queues() <= QUEUES_MEASURED_MAX as u64);
         }

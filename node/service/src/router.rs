@@ -1,10 +1,11 @@
 //! Routes a request to the leader: serves it locally or forwards it, and retries across failovers.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::error::{AttemptError, unavailable};
 use crate::gate::{Gate, RequestClass};
@@ -146,7 +147,7 @@ impl Router {
         let named = to.and_then(|to| Some((to, self.consensus.name_of(to)?)));
         let (to, name) = named.ok_or(AttemptError::NotLeader)?;
         let body = peer::encode_request(request);
-        match self.peers.forward(to, &name, body, deadline.into()).await {
+        match self.peers.forward(to, &name, body, deadline).await {
             Ok(response) => peer::decode_response(request, &response),
             Err(ForwardError::NotSent(_)) => Err(AttemptError::NotLeader),
             Err(ForwardError::Unknown(reason)) => Err(AttemptError::Unknown(reason)),

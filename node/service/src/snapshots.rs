@@ -299,7 +299,7 @@ impl Job {
 
 /// Verifies all retained snapshots. Startup only verifies the one that it loads.
 async fn verify(store: Arc<SharedState>) {
-    let verified = tokio::task::spawn_blocking(move || store.snapshots().verify());
+    let verified = host::thread::spawn_blocking(move || store.snapshots().verify());
     if let Ok(Err(error)) = verified.await {
         tracing::warn!(%error, "cannot verify the snapshots; the log will not be purged");
     }

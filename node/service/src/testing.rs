@@ -1,8 +1,7 @@
 //! A backend for tests of the servers.
 
-use std::time::Instant;
-
 use futures::future::BoxFuture;
+use tokio::time::Instant;
 
 use crate::backend::{AccessRules, Backend};
 use crate::gate::Facts;

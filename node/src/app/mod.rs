@@ -19,13 +19,14 @@ pub mod standby;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, anyhow};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
-use tokio::net::TcpListener;
+use host::net::TcpListener;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use self::disk::Opened;
@@ -91,7 +92,7 @@ pub async fn run(config: Config, shutdown: Shutdown) -> anyhow::Result<()> {
     if let Err(reason) = result {
         // The error is usually transient (disk full, too many open files), so a restart may succeed.
         tracing::error!("cannot run the member; exiting: {reason:#}");
-        std::process::exit(74);
+        host::exit(74);
     }
     serving.cancel();
     ports.finish().await;
@@ -256,7 +257,7 @@ async fn run_lifecycle(
     }
     consensus.shutdown().await;
     let _ = peer_server.await;
-    if let Err(error) = tokio::task::spawn_blocking(move || log.close()).await {
+    if let Err(error) = host::thread::spawn_blocking(move || log.close()).await {
         fatal("cannot close the log", error);
     }
     if member.phase() == Phase::Removed {
@@ -282,7 +283,7 @@ fn offline_mode(member: &Arc<Member>) -> Option<LocalBoxFuture<'_, anyhow::Resul
 /// acknowledged.
 fn fatal(context: &str, reason: impl std::fmt::Display) -> ! {
     tracing::error!(%reason, "{context}; exiting");
-    std::process::exit(74);
+    host::exit(74);
 }
 
 /// Marks the member ready once it has applied everything that was committed when it started. A new store admits clients
@@ -323,7 +324,7 @@ async fn step_down(member: &Member, running: &Running, shutdown: &Shutdown) {
             break;
         }
         tokio::select! {
-            () = tokio::time::sleep_until(closes_at.into()) => break,
+            () = tokio::time::sleep_until(closes_at) => break,
             () = shutdown.immediate.cancelled() => break,
             reason = running.consensus.ended() => fatal("Raft stopped", reason),
             // A peer that does not know about the shutdown yet may transfer leadership back.
@@ -352,12 +353,7 @@ async fn transfer_leadership(running: &Running) {
 struct ForwardedHandler(Arc<Service>);
 
 impl Forwarded for ForwardedHandler {
-    async fn handle(
-        &self,
-        _from: MemberId,
-        request: Bytes,
-        deadline: tokio::time::Instant,
-    ) -> Bytes {
-        self.0.serve_peer(request, deadline.into_std()).await
+    async fn handle(&self, _from: MemberId, request: Bytes, deadline: Instant) -> Bytes {
+        self.0.serve_peer(request, deadline).await
     }
 }

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use anyhow::Context;
 use futures::future::join_all;
+use host::net::TcpListener;
 use prometheus_client::metrics::counter::Counter;
 use taskstore_api::v1::admin_server::AdminServer;
-use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 

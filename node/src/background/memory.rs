@@ -1,7 +1,9 @@
 //! Measures the member's memory limit and use, from which the service decides when the store is full.
 
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use member::cgroup::MemoryCgroup;
 use member::process;

@@ -24,6 +24,10 @@ const BLOCKING_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs a member of a cluster until SIGTERM.
 pub fn run(args: MemberArgs) -> anyhow::Result<ExitCode> {
+    serve(config(args)?)
+}
+
+pub fn config(args: MemberArgs) -> anyhow::Result<Config> {
     let identity = Identity {
         cluster_id: args.cluster_id,
         incarnation: args.incarnation,
@@ -64,7 +68,7 @@ pub fn run(args: MemberArgs) -> anyhow::Result<ExitCode> {
         election_ms_min: args.election_ms_min,
         election_ms_max: args.election_ms_max,
     };
-    serve(config)
+    Ok(config)
 }
 
 pub fn serve(config: Config) -> anyhow::Result<ExitCode> {

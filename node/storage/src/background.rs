@@ -5,7 +5,6 @@ mod on_panic;
 mod worker;
 
 use std::io;
-use std::thread;
 
 use tokio::sync::oneshot;
 
@@ -23,7 +22,7 @@ where
     T: Send + 'static,
     E: From<io::Error> + Send + 'static,
 {
-    let done = tokio::task::spawn_blocking(work).await;
+    let done = host::thread::spawn_blocking(work).await;
     done.map_err(io::Error::other)?
 }
 
@@ -38,8 +37,7 @@ pub fn run<T: Send + 'static>(
         // The receiver is gone if the caller no longer waits.
         let _ = reply.send(work());
     };
-    let thread = thread::Builder::new().name("background".into());
-    let begun = thread.spawn(work);
+    let begun = host::thread::spawn("background", work);
     async move {
         begun?;
         let panicked = |_| io::Error::other("a background thread panicked");

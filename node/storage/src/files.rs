@@ -53,9 +53,8 @@ impl WritableFile {
     }
 
     pub fn write_at(&self, step: Step, bytes: &[u8], offset_bytes: u64) -> io::Result<()> {
-        run_step(step, FileOp::Write(&self.path), || {
-            self.file.write_all_at(bytes, offset_bytes)
-        })
+        let write = FileOp::Write(&self.path, offset_bytes, bytes.len());
+        run_step(step, write, || self.file.write_all_at(bytes, offset_bytes))
     }
 
     /// Returns a sequential writer that starts write-back before the final sync.
@@ -76,7 +75,7 @@ impl WritableFile {
 
     /// Reserves disk space for this many bytes from the start of the file.
     pub fn reserve(&self, step: Step, bytes: u64) -> io::Result<()> {
-        run_step(step, FileOp::Reserve(&self.path), || {
+        run_step(step, FileOp::Reserve(&self.path, bytes), || {
             Ok(fallocate(&self.file, FallocateFlags::empty(), 0, bytes)?)
         })
     }
@@ -101,9 +100,8 @@ struct StepWriter<'a> {
 
 impl Write for StepWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let written = run_step(self.step, FileOp::Write(&self.to.path), || {
-            (&self.to.file).write(bytes)
-        })?;
+        let write = FileOp::Write(&self.to.path, self.written_bytes, bytes.len());
+        let written = run_step(self.step, write, || (&self.to.file).write(bytes))?;
         self.written_bytes += written as u64;
         let (file, waiting) = (&self.to.file, self.written_bytes - self.written_back_bytes);
         if waiting >= WRITE_OUT_BYTES {
@@ -202,6 +200,10 @@ pub fn paths_in(dir: &Path) -> io::Result<Vec<PathBuf>> {
 
 /// Returns the bytes that this process can still use on the path's volume.
 pub fn free_bytes(path: &Path) -> io::Result<u64> {
+    #[cfg(simulation)]
+    if let Some(disk) = host::provided::<super::step::simulated::Disk>() {
+        return Ok((disk.free_bytes)());
+    }
     let volume = statvfs(path)?;
     Ok(volume.f_bavail * volume.f_frsize)
 }

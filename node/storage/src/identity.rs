@@ -39,7 +39,7 @@ const CURRENT: &str = "CURRENT";
 /// Longest name that `CURRENT` may hold.
 const NAME_BYTES_MAX: usize = 64;
 const STAMP: &str = "identity";
-const LOCK: &str = "lock";
+pub const LOCK: &str = "lock";
 /// Holds the data that a restore downloads, until the restored store is in use.
 pub const RESTORING: &str = "restoring";
 

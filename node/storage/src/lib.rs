@@ -29,3 +29,6 @@ pub mod step;
 pub mod tiers;
 pub mod types;
 pub mod version;
+
+/// The target of the trace event after each applied entry. With it, the states of members can be compared.
+pub const APPLIED: &str = "storage::applied";

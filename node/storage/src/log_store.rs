@@ -8,10 +8,10 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::{Arc, Mutex};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use futures::{Stream, TryStreamExt};
+use host::thread::{self, JoinHandle};
 use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use tokio::sync::watch;
@@ -127,12 +127,10 @@ impl<D: Disk> LogStore<D> {
         });
         let (writer, on_disk) =
             Writer::new(shared.clone(), segments.clone(), hooks, options.mark_every);
-        let thread = std::thread::Builder::new()
-            .name("log-writer".into())
-            .spawn(move || {
-                let _guard = guard;
-                writer.run()
-            })?;
+        let thread = thread::spawn("log-writer", move || {
+            let _guard = guard;
+            writer.run()
+        })?;
         let budget = Arc::new(Budget::new(shared.clone(), segments.geometry()));
         let owner = Owner {
             shared,
@@ -236,7 +234,7 @@ impl<D: Disk> LogStore<D> {
                 return Ok(plan.recent);
             }
             let (start, segments) = (plan.start, self.owner.segments.clone());
-            let read = tokio::task::spawn_blocking(move || read_plan(&segments, plan, bytes_max));
+            let read = thread::spawn_blocking(move || read_plan(&segments, plan, bytes_max));
             let error = match read.await.map_err(io::Error::other)? {
                 Ok(entries) => return Ok(entries),
                 Err(error) => invalid_data(error),

@@ -6,9 +6,12 @@
 
 use std::path::Path;
 
-#[cfg(any(test, feature = "testing"))]
+#[cfg(simulation)]
+pub use simulated::run_step;
+#[cfg(all(any(test, feature = "testing"), not(simulation)))]
 pub use watch::run_step;
 
+pub mod simulated;
 #[cfg(test)]
 mod tests;
 #[cfg(any(test, feature = "testing"))]
@@ -120,9 +123,11 @@ steps! {
 #[derive(Debug, Clone, Copy)]
 pub enum FileOp<'a> {
     Create(&'a Path),
-    Write(&'a Path),
+    /// With the offset and the length.
+    Write(&'a Path, u64, usize),
     Resize(&'a Path),
-    Reserve(&'a Path),
+    /// With the size.
+    Reserve(&'a Path, u64),
     Sync(&'a Path),
     Rename(&'a Path),
     Remove(&'a Path),
@@ -134,9 +139,9 @@ impl FileOp<'_> {
     pub fn path(&self) -> &Path {
         match self {
             FileOp::Create(path)
-            | FileOp::Write(path)
+            | FileOp::Write(path, ..)
             | FileOp::Resize(path)
-            | FileOp::Reserve(path)
+            | FileOp::Reserve(path, _)
             | FileOp::Sync(path)
             | FileOp::Rename(path)
             | FileOp::Remove(path)
@@ -146,7 +151,7 @@ impl FileOp<'_> {
     }
 }
 
-#[cfg(not(any(test, feature = "testing")))]
+#[cfg(not(any(test, feature = "testing", simulation)))]
 #[inline(always)]
 pub fn run_step<T>(
     _: Step,

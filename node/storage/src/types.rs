@@ -21,7 +21,20 @@ openraft::declare_raft_types!(
         Node = MemberName,
         Term = u64,
         LeaderId = leader_id_std::LeaderId<u64, MemberId>,
+        AsyncRuntime = Runtime,
 );
+
+#[cfg(not(simulation))]
+type Runtime = openraft::impls::TokioRuntime;
+#[cfg(simulation)]
+type Runtime = SeededRuntime;
+type SeededRuntime = openraft_rt::deterministic_rng::DeterministicRng<openraft::TokioRuntime>;
+
+/// Runs a simulated member, with election timeouts that depend only on the seed.
+pub fn with_seeded_raft(seed: u64, member: &mut dyn FnMut()) {
+    let seeded = SeededRuntime::scope(seed, async { member() });
+    futures::FutureExt::now_or_never(seeded);
+}
 
 /// An encoded `state::commands::Entry`.
 #[derive(Clone, PartialEq, Eq, Display)]

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::sync::Arc;
-use std::time::Instant;
 
 use axum::body::Body;
 use futures::future::BoxFuture;
@@ -19,6 +18,7 @@ use service::testing::FakeBackend;
 use state::model::AccessRow;
 use taskstore_api::v1::{self, CallRequest};
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tonic::Code;
 use tower::ServiceExt;
 

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -31,6 +31,7 @@ use state::query::{QueueCursor, Record, RecordChange, RecordChanges, TaskPage};
 use storage::types::MemberId;
 use taskstore_api::v1;
 use taskstore_api::v1::tasks_client::TasksClient;
+use tokio::time::Instant;
 use tower::ServiceExt;
 
 pub type Script = Box<dyn Fn(&Request) -> Result<Response, Error> + Send + Sync>;

@@ -1,6 +1,6 @@
 //! Tests that requests and responses mean the same over HTTP and gRPC.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -14,6 +14,7 @@ use state::commands::{
 };
 use state::model::{Rejection, TaskId, TaskState, Token};
 use taskstore_api::v1;
+use tokio::time::Instant;
 use tonic::Code;
 use tonic_types::StatusExt;
 use tower::ServiceExt;

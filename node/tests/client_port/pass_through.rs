@@ -2,7 +2,6 @@
 //! unknown ones.
 
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
 
 use axum::body::Body;
 use bytes::BytesMut;
@@ -20,6 +19,7 @@ use state::model::{Level, Limits};
 use state::testing::{World, id, name};
 use taskstore_api::frames::{HEAD_BYTES, put_bytes};
 use taskstore_api::v1;
+use tokio::time::Instant;
 use tower::ServiceExt;
 
 use crate::fixture::INCARNATION;

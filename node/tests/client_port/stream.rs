@@ -3,7 +3,7 @@
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use prost::Message;
@@ -16,6 +16,7 @@ use taskstore_api::frames::{CALLS_MAX, REQUEST_BYTES_MAX};
 use taskstore_api::v1::calls_client::CallsClient;
 use taskstore_api::v1::{self, CallAnswer, CallRequest};
 use tokio::sync::{Semaphore, mpsc};
+use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Code, Streaming};
 use tonic_types::StatusExt;

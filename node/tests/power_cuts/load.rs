@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use service::request::{Error, Request, Response};
@@ -12,6 +12,7 @@ use state::legacy::LegacyCreate;
 use state::model::{NewTask, TaskId};
 use taskstore_api::v1::Task;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 use state::model::payload_hash;
 

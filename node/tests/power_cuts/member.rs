@@ -89,7 +89,7 @@ impl Forwarded for FromPeers {
         request: Bytes,
         deadline: tokio::time::Instant,
     ) -> Bytes {
-        self.0.serve_peer(request, deadline.into_std()).await
+        self.0.serve_peer(request, deadline).await
     }
 }
 

@@ -16,6 +16,7 @@ use super::writes::create;
 use crate::actions::BackupAction;
 use crate::clients::backups::PendingRequest;
 use crate::clients::streams::{Target, target};
+use crate::clock;
 use crate::error::{Error, Result};
 use crate::resources::backup::{CREDENTIALS, ENCRYPTION_KEYS};
 use crate::resources::{self, labels};
@@ -57,7 +58,7 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
                 keep_count: u64::try_from(policy.keep.count).unwrap_or(1).max(1),
                 keep_age_ms: days.map_or(0, |days| days * DAY_MS),
                 in_use: in_use.iter().cloned().collect(),
-                now_ms: u64::try_from(Timestamp::now().as_millisecond()).unwrap_or(0),
+                now_ms: u64::try_from(clock::now().as_millisecond()).unwrap_or(0),
             };
             prepare(scope, call)?.prune(request);
         }
@@ -166,7 +167,7 @@ async fn create_restore_test(
         Err(error) if error.is_rejection() && !error.is_namespace_terminating() => {
             warn!(%error, "failed to create the restore test pod");
             let (subject, message) = (location.to_owned(), error.to_string());
-            let at = Timestamp::now();
+            let at = clock::now();
             scope.memory(|memory| {
                 memory.responses.rejected_restore_test = Some(Rejected {
                     subject,

@@ -1,7 +1,6 @@
 //! Reads, creates and renews certificate Secrets. Valid ones are remembered, so that most reconciles read none.
 
 use crds::names::{self, annotation, label};
-use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::ResourceExt;
 use tracing::warn;
@@ -11,6 +10,7 @@ use super::writes::{create, replace};
 use crate::actions::CertificateAction;
 use crate::authorities::{Authorities, SecondCa, joined};
 use crate::certificates::{self, CertPair};
+use crate::clock;
 use crate::context::ClusterMemory;
 use crate::error::{Error, Result};
 use crate::observe::objects::owner;
@@ -94,7 +94,7 @@ async fn rotate_authority(scope: &Scope<'_>, bundle: &[String]) -> Result {
 
 /// Generates a CA, and returns it with the current `spec.tls.rotate`.
 fn generate_ca(scope: &Scope<'_>) -> Result<(CertPair, Option<String>)> {
-    let generated = certificates::authority(&scope.cluster_id, Timestamp::now())?;
+    let generated = certificates::authority(&scope.cluster_id, clock::now())?;
     Ok((generated, scope.cluster.spec.tls.rotate.clone()))
 }
 
@@ -120,7 +120,7 @@ async fn write_authority(scope: &Scope<'_>, found: Option<&Secret>, cas: &Author
 /// Publishes and remembers the stored CA. If it differs from the remembered one, all certificates are checked
 /// again, and those from earlier CAs are renewed.
 async fn load(scope: &Scope<'_>, stored: &Secret, cas: Authorities) -> Result {
-    let (now, lifetimes) = (Timestamp::now(), scope.ctx.lifetimes);
+    let (now, lifetimes) = (clock::now(), scope.ctx.lifetimes);
     let wanted = secret::authority(scope.cluster, &scope.cluster_id, &cas);
     // `whenDeleted` decides whether the CA is deleted with the cluster.
     let wanted_owner = owner(&wanted.metadata, scope.uid());
@@ -221,7 +221,7 @@ async fn publish(scope: &Scope<'_>, cas: &Authorities) -> Result {
 async fn ensure_leaf(scope: &Scope<'_>, leaf: Leaf) -> Result {
     let cas = scope.memory(|memory| memory.authorities.clone());
     let cas = cas.ok_or(Error::Stale { context: "get CA" })?;
-    let (now, lifetimes, cluster) = (Timestamp::now(), scope.ctx.lifetimes, scope.cluster);
+    let (now, lifetimes, cluster) = (clock::now(), scope.ctx.lifetimes, scope.cluster);
     let (names, needed) = match leaf {
         Leaf::Client => {
             let extra = scope.observed.cluster_domain.extra_names(cluster);

@@ -2,7 +2,6 @@
 
 use crds::names::{self, annotation, label};
 use crds::{MemberId, TaskStoreCluster, quantity};
-use jiff::Timestamp;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim as Pvc;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use serde_json::{Value, json};
@@ -11,6 +10,7 @@ use tracing::warn;
 use super::scope::Scope;
 use super::writes::{create, patch};
 use crate::actions::VolumeAction;
+use crate::clock;
 use crate::error::{Error, Result, reason};
 use crate::observe::objects::{is_taken, volume as read};
 use crate::resources::{self, label_of};
@@ -93,7 +93,7 @@ async fn expand(scope: &Scope<'_>, volume: &VersionedRef, size: &str) -> Result 
     let rejected = Rejected {
         subject: quantity::units(&Quantity(size.to_owned())).unwrap_or(0),
         message: reason(&api_status.message).to_owned(),
-        at: Timestamp::now(),
+        at: clock::now(),
     };
     let (member, error) = (short(volume.member), &rejected.message);
     warn!(member, error, "failed to expand PVC");

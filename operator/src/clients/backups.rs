@@ -5,7 +5,7 @@
 //! Only log shipping continues after the operator disconnects.
 
 use std::any::TypeId;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +22,7 @@ use super::calls::{DIAL_TIMEOUT, dial, with_timeout};
 use super::report::timestamp;
 use super::streams::Target;
 use crate::by_cluster::ByCluster;
+use crate::clock;
 use crate::world::Key;
 use crate::world::backups::{
     BackupProgress, Call, DestinationCheck, Failure, PruneResult, Reply, Request, Requests,
@@ -50,7 +51,7 @@ pub type BackupClient = ByCluster<Tracker>;
 pub struct Tracker {
     known: Requests,
     /// Running requests, by the type of their result. Dropping the task cancels the request.
-    tasks: HashMap<TypeId, AbortOnDropHandle<()>>,
+    tasks: BTreeMap<TypeId, AbortOnDropHandle<()>>,
     /// Since when the log should have been shipped but, according to the members' reports, was not.
     unshipped_since: Option<Instant>,
 }
@@ -98,7 +99,7 @@ impl PendingRequest {
             Ok(DestinationCheck {
                 missing_permission: missing_permission.filter(|(missing, _)| !missing.is_empty()),
                 incarnation_max: u16::try_from(response.incarnation_max).unwrap_or(u16::MAX),
-                at: Timestamp::now(),
+                at: clock::now(),
             })
         });
     }
@@ -176,7 +177,7 @@ impl PendingRequest {
         let reporter = Reporter {
             client: self.client.clone(),
             key: self.key.clone(),
-            sent_at: Timestamp::now(),
+            sent_at: clock::now(),
             slot,
         };
         self.client.with(&self.key, |tracker| {
@@ -208,7 +209,7 @@ fn failure(status: &Status) -> Failure {
         message: status.message().to_owned(),
         // Retrying cannot fix an invalid request, a missing permission or corrupt data.
         is_final: matches!(status.code(), InvalidArgument | PermissionDenied | DataLoss),
-        at: Timestamp::now(),
+        at: clock::now(),
     }
 }
 
@@ -275,7 +276,7 @@ async fn follow_shipping(
     reporter: &Reporter<Shipping>,
 ) -> Result<(), Status> {
     let mut current = Shipping {
-        since: Timestamp::now(),
+        since: clock::now(),
         ..Shipping::default()
     };
     let mut to = None;
@@ -286,7 +287,7 @@ async fn follow_shipping(
                 let Some(message) = message? else { return Ok(()) };
                 let is_there = message.shipped_to.is_some();
                 to = Some(message.wall_time_ms).filter(|_| is_there).and_then(timestamp).or(to);
-                current = current.then(message, Timestamp::now());
+                current = current.then(message, clock::now());
             }
             () = tokio::time::sleep_until(next), if current.to != to => {}
         }

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use axum::http::Request;
 use crds::MemberId;
-use jiff::Timestamp;
 use kube::Client;
 use serde::Deserialize;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 use tracing::warn;
 
+use crate::clock;
 use crate::error::{Error, kubernetes};
 use crate::world::{Issuer, IssuerState, Member, unknown_keys};
 
@@ -39,7 +39,7 @@ impl IssuerClient {
         is_due: bool,
     ) -> IssuerState {
         let mut known = self.0.lock().await;
-        let now = Timestamp::now();
+        let now = clock::now();
         let next = known.next(unknown_keys(members));
         if is_due || next.is_none_or(|next| next <= now) {
             let response = timeout(DISCOVERY_TIMEOUT, discover(client)).await;

@@ -15,16 +15,18 @@
 
 mod term;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube::api::PostParams;
 use kube::{Api, Client};
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use crate::clock;
 use crate::error::{Error, kubernetes};
 use term::{Decision, SeenLease, decide};
 
@@ -141,7 +143,7 @@ impl Candidate {
     }
 
     fn lease(&self) -> Lease {
-        let now = MicroTime(k8s_openapi::jiff::Timestamp::now());
+        let now = MicroTime(clock::now());
         let current = self.seen.as_ref().map(|seen| seen.lease.clone());
         let Lease { mut metadata, spec } = current.unwrap_or_default();
         metadata.name = Some(self.settings.name.clone());

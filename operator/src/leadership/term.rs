@@ -1,6 +1,8 @@
 //! The rules of the leader election, without a client or a clock.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use k8s_openapi::api::coordination::v1::Lease;
 

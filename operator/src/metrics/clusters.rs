@@ -21,6 +21,7 @@ use tokio::time::Instant;
 
 use super::Labels;
 use crate::clients::backups::BackupClient;
+use crate::clock;
 use crate::world::{Key, key, recorded};
 
 const NAMED_MAX: usize = 100;
@@ -42,7 +43,7 @@ impl Collector for Clusters {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let clusters = Vec::from_iter(self.caches.iter().flat_map(Store::state));
         conditions(&mut encoder, &clusters)?;
-        let now = (Timestamp::now(), Instant::now());
+        let now = (clock::now(), Instant::now());
         let windows = clusters.iter().filter_map(|cluster| {
             let unshipped = self.backups.unshipped(&key(cluster), now.1);
             let known = backup_age(cluster, now.0).into_iter();

@@ -2,12 +2,12 @@
 
 use crds::TaskStoreCluster;
 use crds::job::Job;
-use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use taskstore_wire::tls::{ConnectError, client_config};
 
 use crate::certificates::{self, CertificateError, PairError};
 use crate::clients::objects::Namespace;
+use crate::clock;
 use crate::resources::secret::{CA_CERTIFICATE, CLIENT_CERTIFICATE, CLIENT_KEY};
 use crate::world::{Credentials, SecretState, job, rfc3339};
 
@@ -69,7 +69,7 @@ fn client_certificate(found: &Secret) -> Result<(), InvalidSecret> {
     let (certificate, key) = (entry(found, CLIENT_CERTIFICATE)?, entry(found, CLIENT_KEY)?);
     let expires = certificates::expires(certificate)?;
     certificates::check_pair(certificate, key)?;
-    match expires > Timestamp::now() {
+    match expires > clock::now() {
         true => Ok(()),
         false => Err(InvalidSecret::Expired(rfc3339(expires))),
     }
@@ -99,6 +99,7 @@ fn entry<'a>(found: &'a Secret, key: &'static str) -> Result<&'a [u8], InvalidSe
 #[cfg(test)]
 mod tests {
     use super::*;
+    use jiff::Timestamp;
     use k8s_openapi::ByteString;
 
     #[test]

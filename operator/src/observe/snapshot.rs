@@ -7,7 +7,6 @@ use crds::cluster::{AccessMode, Spread};
 use crds::job::Job;
 use crds::names;
 use crds::{TaskStoreBackup, TaskStoreCluster, TaskStoreRestore};
-use jiff::Timestamp;
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::{Client, ResourceExt};
@@ -18,6 +17,7 @@ use super::kinds::Packed;
 use super::nodes::Nodes;
 use super::{objects, secrets};
 use crate::clients::objects::Namespace;
+use crate::clock;
 use crate::resources;
 use crate::world::{
     Backups, Observed, Pod, PodPhase, Restore, SecretPoll, cluster_name, identity, job, key, uid,
@@ -68,7 +68,7 @@ pub async fn observe(
         let found = caches.config_maps.read(&own, &names::ca_config_map(name));
         found.map_or_else(Vec::new, |found| objects::published(&found, cluster))
     });
-    let seen = SecretPoll::of(cluster, pods.values(), published.as_ref(), Timestamp::now());
+    let seen = SecretPoll::of(cluster, pods.values(), published.as_ref(), clock::now());
     let credentials = &mut known.credentials;
     let read = credentials.read.as_ref();
     credentials.is_stale = read.is_none_or(|read| read.is_outdated(&seen));

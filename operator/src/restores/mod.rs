@@ -18,7 +18,6 @@ use crds::conditions::truncate_message;
 use crds::names::label;
 use crds::{TaskStoreCluster, TaskStoreRestore};
 use futures::{StreamExt, stream};
-use jiff::Timestamp;
 use kube::api::{ApiResource, DynamicObject, PostParams};
 use kube::core::Status;
 use kube::runtime::Controller;
@@ -32,6 +31,7 @@ use tracing::{info, warn};
 use crate::actions::{Action, BackupAction};
 use crate::clients::api_server::watch_config;
 use crate::clients::objects::{Namespace, within};
+use crate::clock;
 use crate::context::Context;
 use crate::error::{Error, Result, is_rejection, kubernetes};
 
@@ -73,7 +73,7 @@ pub async fn reconcile(restore: Arc<TaskStoreRestore>, ctx: Arc<Context>) -> Res
     if !ctx.leads() || is_final || restore.metadata.deletion_timestamp.is_some() {
         return Ok(Requeue::await_change());
     }
-    let now = Timestamp::now();
+    let now = clock::now();
     let namespace = Namespace::of(&ctx.client, &*restore);
     let (cluster, backup) = (&restore.spec.cluster.name, &restore.spec.source.backup);
     let found = Found {

@@ -32,6 +32,10 @@ impl Destination {
     /// Creates the client without sending a request.
     pub async fn connect(&self, credentials: &Credentials) -> Result<Bucket, Error> {
         let (location, prefix) = self.parse()?;
+        #[cfg(simulation)]
+        if let Some(store) = host::provided::<Store>() {
+            return Ok(Bucket::new(store, prefix, &self.url));
+        }
         let store = match &location {
             Location::S3 { bucket } => {
                 let given = credentials.variables(&S3).await?;

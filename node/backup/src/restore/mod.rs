@@ -284,7 +284,8 @@ fn log_reader(archive: Archive, segments: BTreeMap<u64, u64>) -> ReadEntries {
         let Some((_, first_index)) = segments.range(..=index).next_back() else {
             return Ok(Vec::new());
         };
-        let read = runtime.block_on(read(&archive, *first_index));
+        let _runtime = runtime.enter();
+        let read = host::thread::block_on(read(&archive, *first_index));
         let segment = read.map_err(|error| match error {
             Error::Local(error) => error,
             Error::Damaged { .. } => corrupt(error),

@@ -17,7 +17,6 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
-use uuid::Uuid;
 
 use crate::bucket::{Bucket, Created};
 use crate::error::Error;
@@ -102,7 +101,7 @@ pub async fn has_read(bucket: &Bucket, cluster_id: &str, successor: &Lineage) ->
 /// Suspends retention for a reader that reserves no incarnation. Returns `None` if the marker cannot be written; the
 /// reader then continues unprotected.
 pub async fn begin_reading(bucket: &Bucket, cluster_id: &str) -> Option<Path> {
-    let name = format!("{}{READING}", Uuid::new_v4().simple());
+    let name = format!("{}{READING}", host::random_uuid().simple());
     let path = dir(cluster_id).join(name);
     match bucket.put(&path, Bytes::new()).await {
         Ok(()) => Some(path),

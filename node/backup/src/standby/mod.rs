@@ -208,7 +208,7 @@ impl Standby {
         if self.record.is_none() {
             split::check(&self.spec.namespaces, state, &self.successors)?;
         }
-        let now_ms = jiff::Timestamp::now().as_millisecond().unsigned_abs();
+        let now_ms = host::unix_ms();
         let step = next_step(Facts {
             request,
             is_elected: self.record.is_some(),

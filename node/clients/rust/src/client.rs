@@ -276,7 +276,7 @@ impl Members {
 
 pub(crate) fn ensure_id(id: &mut String) {
     if id.is_empty() {
-        *id = uuid::Uuid::now_v7().to_string();
+        *id = host::time_ordered_uuid().to_string();
     }
 }
 

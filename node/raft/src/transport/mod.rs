@@ -40,8 +40,7 @@ use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use rustix::net::sockopt;
-use tokio::net::TcpStream;
+use host::net::TcpStream;
 use tokio::time::Instant;
 
 use self::addresses::Resolver;
@@ -121,11 +120,8 @@ impl Default for Options {
 /// would hang instead of failing.
 fn prepare(socket: &TcpStream, options: &Options) -> io::Result<()> {
     socket.set_nodelay(true)?;
-    sockopt::set_socket_keepalive(socket, true)?;
-    sockopt::set_tcp_keepidle(socket, options.keep_alive)?;
-    sockopt::set_tcp_keepintvl(socket, KEEP_ALIVE_INTERVAL)?;
-    sockopt::set_tcp_keepcnt(socket, KEEP_ALIVES_LOST_MAX)?;
-    Ok(())
+    let (idle, interval) = (options.keep_alive, KEEP_ALIVE_INTERVAL);
+    host::net::set_keepalive(socket, idle, interval, KEEP_ALIVES_LOST_MAX)
 }
 
 /// Exponential backoff with jitter, so that members started together do not retry together.

@@ -3,7 +3,7 @@
 //! One task owns the connection, and reports for each failed call whether it may have reached the peer. It dials on
 //! demand, except for the control connection, which is opened in advance so that an election never waits for it.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
@@ -243,7 +243,7 @@ impl Task {
     async fn run_session(&mut self, conn: Conn) -> Ended {
         let mut session = Session {
             conn,
-            in_flight: HashMap::new(),
+            in_flight: BTreeMap::new(),
             pings_lost: 0,
         };
         let ended = self.session(&mut session).await;
@@ -308,7 +308,7 @@ enum Ended {
 
 struct Session {
     conn: Conn,
-    in_flight: HashMap<u64, oneshot::Sender<Result<Bytes, CallError>>>,
+    in_flight: BTreeMap<u64, oneshot::Sender<Result<Bytes, CallError>>>,
     pings_lost: u32,
 }
 

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use futures::TryStreamExt;
 use taskstore_wire::v1;
 use tonic::Status;
-use uuid::Uuid;
 
 use super::{ResponseStream, missing};
 use backup::check::{CheckError, check as check_archive};
@@ -77,7 +76,7 @@ pub async fn check(
     let created = target.destination.create_directory().await;
     created.map_err(status)?;
     let archive = connect(member, &target).await?;
-    let unique = Uuid::new_v4().simple().to_string();
+    let unique = host::random_uuid().simple().to_string();
     let highest = reservations::highest(&archive.bucket, &archive.lineage.cluster_id);
     match check_archive(&archive, &unique).await {
         Ok(()) => Ok(v1::CheckDestinationResponse {

@@ -8,12 +8,13 @@ pub mod tls;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::stream::BoxStream;
 use taskstore_wire::v1;
 use taskstore_wire::v1::admin_server::Admin;
 use taskstore_wire::v1::change_membership_request::Change as Requested;
+use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
 use limits::DRAIN_MS_MAX;
@@ -174,7 +175,7 @@ impl Admin for AdminService {
                 };
                 return Ok(Response::new(response));
             }
-            let changed = tokio::time::timeout_at(deadline.into(), watch.changed()).await;
+            let changed = tokio::time::timeout_at(deadline, watch.changed()).await;
             if !matches!(changed, Ok(true)) {
                 return Err(Status::unavailable("no new leader is known yet"));
             }
@@ -310,7 +311,7 @@ async fn next_status(changes: &mut Changes, last: Option<&v1::MemberStatus>) -> 
         tokio::time::sleep(STATUS_INTERVAL_MIN).await;
         tokio::select! {
             () = changes.changed() => {}
-            () = tokio::time::sleep_until(heartbeat.into()) => {}
+            () = tokio::time::sleep_until(heartbeat) => {}
         }
     }
 }

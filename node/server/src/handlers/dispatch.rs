@@ -2,12 +2,13 @@
 
 use std::borrow::Cow;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::TryFutureExt;
 use futures::future::{BoxFuture, Either};
 use http::request::Parts;
+use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::RequestContext;

@@ -13,8 +13,6 @@ mod schedules;
 mod tasks;
 mod unknown_fields;
 
-use uuid::Uuid;
-
 use self::unknown_fields::RawTask;
 use crate::error::ApiResult;
 use limits::PAGE_SIZE_DEFAULT;
@@ -56,7 +54,7 @@ pub(crate) fn queue_name(namespace: &str, queue: &str) -> ApiResult<(Name, Name)
 }
 
 pub fn new_id() -> String {
-    Uuid::now_v7().to_string()
+    host::time_ordered_uuid().to_string()
 }
 
 /// Ids are generated before a request is forwarded, so that internal retries reuse them.

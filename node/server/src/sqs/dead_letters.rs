@@ -4,7 +4,6 @@
 //! payload as native clients expect it.
 
 use taskstore_wire::v1;
-use uuid::Uuid;
 
 use super::context::{Context, QueueRef};
 use super::error::SqsResult;
@@ -92,7 +91,7 @@ pub fn leased_task(claimed: v1::ClaimedTask) -> Option<v1::Task> {
 /// Returns the task's message with a new id and no history.
 pub fn copy(task: &v1::Task) -> v1::NewTask {
     v1::NewTask {
-        id: Uuid::now_v7().to_string(),
+        id: host::time_ordered_uuid().to_string(),
         kind: task.kind.clone(),
         payload: task.payload.clone(),
         content_type: task.content_type.clone(),

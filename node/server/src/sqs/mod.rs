@@ -30,7 +30,6 @@ use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use uuid::Uuid;
 
 use self::context::Context;
 use self::error::{ErrorCode, SqsError, SqsResult};
@@ -137,7 +136,7 @@ fn respond(body: Vec<u8>) -> Response {
     let mut response = Response::new(body.into());
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(CONTENT));
-    let id = Uuid::new_v4().to_string();
+    let id = host::random_uuid().to_string();
     let id = HeaderValue::from_str(&id).expect("a UUID is a valid header");
     headers.insert("x-amzn-requestid", id);
     response

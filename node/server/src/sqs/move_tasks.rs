@@ -5,7 +5,6 @@
 
 use serde::{Deserialize, Serialize};
 use taskstore_wire::v1;
-use uuid::Uuid;
 
 use super::context::{Context, Detached, QueueRef};
 use super::error::{ErrorCode, SqsError, SqsResult};
@@ -123,7 +122,7 @@ pub async fn start(ctx: &Context<'_>, request: Start) -> SqsResult<Started> {
     let stats = ctx.call(stats).await?;
     let new = MoveTask {
         id: request_id(&ctx.invocation, 0).to_string(),
-        mover: Uuid::new_v4().to_string(),
+        mover: host::random_uuid().to_string(),
         status: Status::Running,
         failure: None,
         destination,

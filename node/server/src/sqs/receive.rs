@@ -1,11 +1,12 @@
 //! `ReceiveMessage` is a claim. The visibility timeout is the lease, and the receipt handle identifies it.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use taskstore_wire::tls::sha256_hex;
 use taskstore_wire::v1;
+use tokio::time::Instant;
 
 use super::attributes::{VISIBILITY, WAIT};
 use super::context::{ACCOUNT, Context};

@@ -82,7 +82,7 @@ async fn send(
         new.iter().try_for_each(|new| check_fifo(queue, new))?;
         let mut sent = Vec::new();
         for new in new {
-            sent.push(match prepare(queue, new, Uuid::now_v7()) {
+            sent.push(match prepare(queue, new, host::time_ordered_uuid()) {
                 Ok(prepared) => send_deduplicated(ctx, queue, prepared).await,
                 Err(error) => Err(error),
             });
@@ -126,7 +126,7 @@ async fn send(
 /// Returns an id that is the same for each retry of a request.
 pub fn request_id(invocation: &str, index: usize) -> Uuid {
     if invocation.is_empty() {
-        return Uuid::now_v7();
+        return host::time_ordered_uuid();
     }
     let hash = blake3::hash(format!("{invocation} {index}").as_bytes());
     let bytes = hash.as_bytes().first_chunk().expect("32 bytes");

@@ -1,7 +1,8 @@
 //! Parked claims, indexed by arrival, queue and deadline.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Instant;
+
+use tokio::time::Instant;
 
 use super::grant::ClaimKey;
 use super::{QueueKey, Waiter};

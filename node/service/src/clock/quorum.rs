@@ -2,10 +2,10 @@
 //! not move the store's time, and a correct one must not be ignored for long.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::Duration;
 
 use futures::future::join_all;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::{Clock, JUMP_MAX, since_epoch};
 use crate::peer::query_member;
@@ -24,7 +24,7 @@ pub(super) async fn run(clock: Clock, peers: Arc<Peers>) {
         if !has_synced || clock.lock().needs_confirmation() {
             let clocks = query_voters(&clock, &peers).await;
             if let Some(agreed) = agreed(&clocks) {
-                let system = since_epoch(SystemTime::now());
+                let system = since_epoch(host::wall_time());
                 clock.lock().agree(agreed, system);
                 has_synced = true;
             }
@@ -44,7 +44,7 @@ async fn query_voters(clock: &Clock, peers: &Peers) -> Vec<Option<Duration>> {
     let voters = membership.voters.iter().map(async |id| {
         let id = MemberId(*id);
         if id == metrics.id {
-            return Some(since_epoch(SystemTime::now()));
+            return Some(since_epoch(host::wall_time()));
         }
         match query_member(&clock.consensus, peers, id, Request::GetTime, until).await? {
             Response::Time { unix_ms } => Some(Duration::from_millis(unix_ms)),
@@ -97,7 +97,7 @@ mod tests {
                 break all;
             }
         };
-        let now = since_epoch(SystemTime::now());
+        let now = since_epoch(host::wall_time());
         let is_correct = |clock: &Duration| clock.abs_diff(now) < JUMP_MAX;
         assert!(all.len() == 3 && all.iter().all(is_correct), "{all:?}");
     }

@@ -5,7 +5,9 @@
 //! time without a leader it has none, and must pass the successor check.
 
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use crate::lock::lock;
 

@@ -9,9 +9,10 @@ mod rule;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 pub use self::clearance::Clearance;
 use self::ownership::OwnershipCache;

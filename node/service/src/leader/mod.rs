@@ -5,10 +5,10 @@ pub mod schedules;
 pub mod writes;
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use bytes::Bytes;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::claims::Claims;
 use crate::clock::Clock;
@@ -127,7 +127,7 @@ impl Leader {
     async fn confirm(&self, deadline: Instant) -> Result<(), AttemptError> {
         // Boxed, because this large future would otherwise be moved with the future of every call.
         let confirmed = Box::pin(self.consensus.confirm_leadership());
-        match tokio::time::timeout_at(deadline.into(), confirmed).await {
+        match tokio::time::timeout_at(deadline, confirmed).await {
             // The store may have been sealed meanwhile.
             Ok(Ok(())) if self.gate.is_sealed() => Err(AttemptError::NotLeader),
             Ok(Ok(())) => Ok(()),

@@ -1,6 +1,8 @@
 //! Serves transactions and batches on the leader.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use super::{Leader, with_caller};
 use crate::error::AttemptError;

@@ -2,7 +2,9 @@
 //! that are due together share an entry, up to the batch size.
 
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use super::{Leader, with_caller};
 use crate::error::AttemptError;
@@ -119,7 +121,7 @@ impl Leader {
             .state
             .read(|state| state.due_schedules(now_ms, count, bytes));
         // Finding a rare date such as 29 February is slow, and many schedules may use one.
-        let ticks = tokio::task::spawn_blocking(move || {
+        let ticks = host::thread::spawn_blocking(move || {
             let ticks = due.into_iter();
             let ticks = ticks.map(|(namespace, row)| tick_of(namespace, &row, now_ms));
             ticks.collect::<Vec<ScheduleTick>>()

@@ -1,8 +1,9 @@
 //! Serves writes on the leader: single commands, claims and bulk actions.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
+use tokio::time::Instant;
 
 use super::{Leader, with_caller};
 use crate::clock::now_ms;
@@ -30,7 +31,7 @@ impl Leader {
         deadline: Instant,
     ) -> Result<Outcome, AttemptError> {
         let outcome = self.begin(command, None, deadline).await?;
-        let outcome = tokio::time::timeout_at(deadline.into(), outcome).await;
+        let outcome = tokio::time::timeout_at(deadline, outcome).await;
         flatten(outcome.map_err(commit_timeout)?)
     }
 
@@ -76,7 +77,7 @@ impl Leader {
             () = self.consensus.budget().acquire(bytes) => Ok(()),
             // The next leader's log may have space.
             () = self.long_polls.stepped_down() => Err(AttemptError::NotLeader),
-            () = tokio::time::sleep_until(until.into()) => Err(AttemptError::Final(Error::Overloaded {
+            () = tokio::time::sleep_until(until) => Err(AttemptError::Final(Error::Overloaded {
                 bound: "the log is full until the next snapshot is written".into(),
                 retry_after_ms: RETRY_AFTER.as_millis() as u64,
             })),
@@ -183,7 +184,7 @@ impl Leader {
     ) -> Result<Response, AttemptError> {
         let until = deadline.min(Instant::now() + Duration::from_millis(wait_ms));
         let result = self.claims.enter(claim.clone(), until)?;
-        let grant = tokio::time::timeout_at(deadline.into(), result).await;
+        let grant = tokio::time::timeout_at(deadline, result).await;
         let grant = grant.map_err(commit_timeout)?.map_err(stopping)??;
         if grant.is_empty() && !grant.committed {
             // A newer leader may have tasks that this member has not seen.

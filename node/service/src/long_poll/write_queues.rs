@@ -1,7 +1,7 @@
 //! FIFO queues of transactions that are blocked on the same record. They retry one at a time, which avoids a thundering
 //! herd when a lock is released.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -17,7 +17,7 @@ type Record = (Name, Key);
 /// One queue for each record that blocks a transaction.
 pub struct WriteQueues {
     state: Arc<SharedState>,
-    queues: Mutex<HashMap<Record, WriteQueue>>,
+    queues: Mutex<BTreeMap<Record, WriteQueue>>,
     next_ticket: AtomicU64,
 }
 

@@ -3,9 +3,8 @@
 pub(crate) mod legacy;
 pub(crate) mod response;
 
-use std::time::Instant;
-
 use bytes::Bytes;
+use tokio::time::Instant;
 
 use self::response::PeerResponse;
 use crate::error::{AttemptError, unavailable};
@@ -88,7 +87,7 @@ pub async fn query_member(
     until: Instant,
 ) -> Option<Response> {
     let name = consensus.name_of(id)?;
-    let response = peers.forward(id, &name, encode_request(&request), until.into());
+    let response = peers.forward(id, &name, encode_request(&request), until);
     decode_response(&request, &response.await.ok()?).ok()
 }
 

@@ -1,8 +1,9 @@
 //! Tests that the gate rejects new requests and ends long polls.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 use super::{A_WHILE_MS, CallResult, Cluster, Serving, claim, create, name, tasks};
 use crate::request::{ChangesAfter, Error, LocalRequest, Origin, Request, UnavailableCause};

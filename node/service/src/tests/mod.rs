@@ -7,12 +7,13 @@ mod slow_follower;
 mod sustained_load;
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use taskstore_proto::v1;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 use crate::claims::Grant;
 use crate::error::AttemptError;
@@ -56,8 +57,8 @@ impl Application for Service {
         Service::new(consensus, store, peers, own, Arc::new(Metrics::default()))
     }
 
-    async fn respond(&self, request: Bytes, deadline: tokio::time::Instant) -> Bytes {
-        self.serve_peer(request, deadline.into_std()).await
+    async fn respond(&self, request: Bytes, deadline: Instant) -> Bytes {
+        self.serve_peer(request, deadline).await
     }
 }
 

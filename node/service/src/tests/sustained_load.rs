@@ -1,9 +1,10 @@
 //! Tests a write load of several times the log's capacity.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::join_all;
+use tokio::time::Instant;
 
 use super::{Cluster, Serving, create_with};
 use crate::Origin;

@@ -1,9 +1,9 @@
 //! A thread that runs jobs one after another.
 
 use std::io;
-use std::sync::mpsc::{Sender, channel};
-use std::thread::{Builder, JoinHandle};
 
+use host::thread::{self, JoinHandle, block_on};
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
 
 use super::on_panic::OnPanic;
@@ -13,7 +13,7 @@ type Job = Box<dyn FnOnce() + Send>;
 /// The handle of the thread. Dropping it waits until all jobs are done and the thread has ended.
 pub struct Worker {
     name: &'static str,
-    jobs: Option<Sender<Job>>,
+    jobs: Option<UnboundedSender<Job>>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -25,11 +25,11 @@ impl Worker {
         begin: impl FnOnce() + Send + 'static,
         panicked: impl FnMut() + Send + 'static,
     ) -> io::Result<Worker> {
-        let (jobs, incoming) = channel::<Job>();
-        let thread = Builder::new().name(name.into()).spawn(move || {
+        let (jobs, mut incoming) = unbounded_channel::<Job>();
+        let thread = thread::spawn(name, move || {
             let _guard = OnPanic(panicked);
             begin();
-            for job in incoming {
+            while let Some(job) = block_on(incoming.recv()) {
                 job();
             }
         })?;

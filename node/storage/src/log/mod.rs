@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use super::files::is_damage;
 use super::types::LogId;
-use limits::{ENTRY_BYTES_MAX, LOG_SEGMENT_MIB_MAX, LOG_SEGMENT_MIB_MIN};
+use limits::{ENTRY_BYTES_MAX, LOG_SEGMENT_MIB_MAX, LOG_SEGMENT_MIB_MIN, scaled};
 use sector::SECTOR_BYTES;
 
 /// The number and size of the log's files. Both are fixed when the volume is formatted.
@@ -38,10 +38,11 @@ impl Geometry {
     /// Splits a budget into segments of 64 MiB. A smaller budget gets about eight smaller segments, each
     /// still large enough for the largest entry.
     pub fn for_budget(budget_bytes: u64) -> Geometry {
-        let mib = ((budget_bytes / 8) >> 20).clamp(LOG_SEGMENT_MIB_MIN, LOG_SEGMENT_MIB_MAX);
-        let segments = (budget_bytes / (mib << 20)).clamp(3, u64::from(u32::MAX));
+        const MIB: u64 = scaled(1 << 20) as u64;
+        let mib = (budget_bytes / 8 / MIB).clamp(LOG_SEGMENT_MIB_MIN, LOG_SEGMENT_MIB_MAX);
+        let segments = (budget_bytes / (mib * MIB)).clamp(3, u64::from(u32::MAX));
         Geometry {
-            segment_bytes: (mib as u32) << 20,
+            segment_bytes: (mib * MIB) as u32,
             segments: segments as u32,
         }
     }
@@ -147,6 +148,6 @@ pub fn end_process() -> FatalHook {
     Arc::new(|what, error| {
         tracing::error!(what, %error, "storage failed; exiting");
         eprintln!("storage failed ({what}): {error}; exiting");
-        std::process::exit(74)
+        host::exit(74)
     })
 }

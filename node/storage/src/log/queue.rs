@@ -4,10 +4,11 @@
 use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
-use std::sync::{Condvar, Mutex, MutexGuard};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
+use host::thread::Condvar;
 use tokio::sync::{Notify, oneshot};
 
 use super::index::{FramePosition, Index, LogRange};
@@ -190,7 +191,7 @@ impl Shared {
         };
         Shared {
             state: Mutex::new(state),
-            work: Condvar::new(),
+            work: Condvar::default(),
             room: Notify::new(),
             ring_bytes_max,
             quiet,
@@ -260,11 +261,11 @@ impl Shared {
         while state.queue.is_empty() {
             is_carried = is_carried && state.committed == state.committed_written;
             match state.phase {
-                Phase::Open if is_carried => state = self.work.wait(state).expect(NO_PANIC),
                 Phase::Open => {
-                    let (next, waited) = self.work.wait_timeout(state, self.quiet).expect(NO_PANIC);
-                    state = next;
-                    if waited.timed_out() && state.queue.is_empty() {
+                    let timeout = (!is_carried).then_some(self.quiet);
+                    let timed_out;
+                    (state, timed_out) = self.work.wait(&self.state, state, timeout);
+                    if timed_out && state.queue.is_empty() {
                         break;
                     }
                 }

@@ -218,7 +218,8 @@ impl<D: Disk> Segments<D> {
         bytes: &[u8],
         offset_bytes: u64,
     ) -> io::Result<()> {
-        run_step(step, FileOp::Write(&file.path), || {
+        let write = FileOp::Write(&file.path, offset_bytes, bytes.len());
+        run_step(step, write, || {
             self.disk.write_at(file, bytes, offset_bytes)
         })
     }

@@ -6,10 +6,11 @@
 
 use std::io;
 use std::sync::Arc;
-use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use host::thread::{self, JoinHandle};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::disk::Disk;
 use super::frame::{HEADER_BYTES, Header};
@@ -242,9 +243,7 @@ impl<D: Disk> Writer<D> {
             return;
         }
         let (segments, generation) = (self.segments.clone(), self.head.generation + 1);
-        let thread = std::thread::Builder::new()
-            .name("log-prepare".into())
-            .spawn(move || segments.zero(generation));
+        let thread = thread::spawn("log-prepare", move || segments.zero(generation));
         // If no thread can be started, `roll` zeroes the segment.
         self.preparing = thread.ok();
     }

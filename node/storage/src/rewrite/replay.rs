@@ -105,7 +105,10 @@ pub async fn replay<D: Disk>(
         }
     }
     let (own, runtime) = (log.clone(), Handle::current());
-    let again = move |index| runtime.block_on(own.entries(index..u64::MAX, APPEND_BYTES_MAX));
+    let again = move |index| {
+        let _runtime = runtime.enter();
+        host::thread::block_on(own.entries(index..u64::MAX, APPEND_BYTES_MAX))
+    };
     let (state, applied, payloads) = replay.finish(Box::new(again));
     let Some(last) = applied.max(log.get_log_state().await?.last_log_id) else {
         return Ok(None);

@@ -64,6 +64,14 @@ impl AppliedState {
             }
         }
         self.applied = Some(step.log_id);
+        tracing::trace!(
+            target: crate::APPLIED,
+            incarnation,
+            index = step.log_id.index(),
+            term = step.log_id.leader_id.term,
+            revision = self.state.revision(),
+            hash = self.state.hash(),
+        );
         Ok(outcomes)
     }
 

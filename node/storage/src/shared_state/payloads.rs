@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use host::thread::spawn_blocking;
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::task::spawn_blocking;
 
 use super::{Shared, SharedState};
 use limits::PAYLOADS_READ_BYTES_MAX;

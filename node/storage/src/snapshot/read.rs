@@ -212,7 +212,6 @@ impl<R: Read> Blocks<R> {
     }
 
     /// Calls `take` with every record and its end offset, then checks the totals against the header and the trailer.
-    /// Another thread reads and verifies blocks ahead.
     pub(super) fn each(
         mut self,
         mut take: impl FnMut(Record<'_>, u64) -> io::Result<()>,
@@ -221,35 +220,48 @@ impl<R: Read> Blocks<R> {
         R: Send,
     {
         let mut tally = Tally::default();
+        self.read_ahead(|Block { records, at }| {
+            let mut rest: &[u8] = &records;
+            while !rest.is_empty() {
+                let (record, after) = Record::decode(rest)
+                    .map_err(|error| corrupt(format!("cannot decode a record: {error}")))?;
+                tally.note(&record)?;
+                take(record, at + (records.len() - after.len()) as u64)?;
+                rest = after;
+            }
+            Ok(())
+        })?;
+        tally.check(&self.header)?;
+        self.end(Some(tally.records))
+    }
+
+    /// Calls `decode` with every block, while another thread reads and verifies the next ones.
+    fn read_ahead(&mut self, mut decode: impl FnMut(Block) -> io::Result<()>) -> io::Result<()>
+    where
+        R: Send,
+    {
+        // The simulator has no scoped threads.
+        if cfg!(simulation) {
+            let mut blocks = std::iter::from_fn(|| self.next().transpose());
+            return blocks.try_for_each(|block| decode(block?));
+        }
         let (checked, blocks) = mpsc::sync_channel(BLOCKS_AHEAD);
-        let input = &mut self;
         thread::scope(|scope| {
             let thread = thread::Builder::new().name("snapshot-reader".into());
             let reads = thread.spawn_scoped(scope, move || -> io::Result<()> {
-                while let Some(block) = input.next()? {
-                    // The loop below stops at the first invalid record.
+                while let Some(block) = self.next()? {
+                    // Decoding stops at the first invalid record.
                     if checked.send(block).is_err() {
                         break;
                     }
                 }
                 Ok(())
             })?;
-            for Block { records, at } in blocks {
-                let mut rest: &[u8] = &records;
-                while !rest.is_empty() {
-                    let (record, after) = Record::decode(rest)
-                        .map_err(|error| corrupt(format!("cannot decode a record: {error}")))?;
-                    tally.note(&record)?;
-                    take(record, at + (records.len() - after.len()) as u64)?;
-                    rest = after;
-                }
-            }
+            blocks.into_iter().try_for_each(decode)?;
             reads
                 .join()
                 .map_err(|_| io::Error::other("the snapshot reader thread panicked"))?
-        })?;
-        tally.check(&self.header)?;
-        self.end(Some(tally.records))
+        })
     }
 
     /// Reads and verifies the next block. Returns `None` at the end marker.

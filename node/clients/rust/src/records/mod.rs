@@ -20,7 +20,7 @@ pub(crate) mod watch;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -247,7 +247,7 @@ impl<T> Record<T> {
     /// Returns the remaining time to live by the local clock, or `None` if the record never expires.
     pub fn left(&self) -> Option<Duration> {
         let end = UNIX_EPOCH + Duration::from_millis(self.expires_ms);
-        let left = end.duration_since(SystemTime::now()).unwrap_or_default();
+        let left = end.duration_since(host::wall_time()).unwrap_or_default();
         (self.expires_ms != 0).then(|| left.max(Duration::from_millis(1)))
     }
 }

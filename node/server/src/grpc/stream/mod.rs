@@ -228,7 +228,7 @@ impl<'a> Session<'a> {
         let permit = port.requests.hold(request.len())?;
         let started = Instant::now();
         let timeout = Some(call.timeout_ms).filter(|ms| *ms > 0);
-        let deadline = Deadline::since(started.into_std(), timeout.map(Duration::from_millis));
+        let deadline = Deadline::since(started, timeout.map(Duration::from_millis));
         let credentials = || port::credentials(self.token.clone(), connection);
         let response = match port.dispatcher.for_client(credentials) {
             // The store has no access rules.

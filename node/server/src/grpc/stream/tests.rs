@@ -39,7 +39,7 @@ impl FakeBackend for Slow {
     fn call(
         &self,
         request: request::Request,
-        _: std::time::Instant,
+        _: tokio::time::Instant,
     ) -> BoxFuture<'_, Result<request::Response, request::Error>> {
         Box::pin(async move {
             if request == request::Request::ListMembers {

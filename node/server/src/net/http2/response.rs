@@ -5,7 +5,6 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
-use std::time::SystemTime;
 
 use axum::body::Body;
 use axum::response::Response;
@@ -55,7 +54,7 @@ pub async fn send(
         // The router has measured the empty placeholder.
         head.headers.remove(CONTENT_LENGTH);
     }
-    let date = httpdate::fmt_http_date(SystemTime::now());
+    let date = httpdate::fmt_http_date(host::wall_time());
     head.headers
         .extend(date.try_into().map(|date| (DATE, date)));
     let is_empty = produce.is_none() && body.is_end_stream();

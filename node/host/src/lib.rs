@@ -1,0 +1,18 @@
+//! What members, the operator and the Rust client need from the operating system: clocks, sockets, threads and ids.
+//!
+//! Normally these are the real ones, at no cost. Under `--cfg simulation` they are those of the deterministic simulator
+//! in `node/sim`. Monotonic time needs no wrapper: use tokio's `Instant`.
+
+#[cfg(not(simulation))]
+mod system;
+#[cfg(not(simulation))]
+pub use self::system::*;
+
+#[cfg(simulation)]
+pub use sim_os::{exit, net, provided, random::*, since_boot, thread, wall_time};
+
+/// The wall clock in Unix milliseconds.
+pub fn unix_ms() -> u64 {
+    let since_epoch = wall_time().duration_since(std::time::UNIX_EPOCH);
+    since_epoch.unwrap_or_default().as_millis() as u64
+}

@@ -1,0 +1,44 @@
+//! True time, and the clocks that a process can read.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use crate::process::Process;
+use crate::world::{World, world};
+
+/// Every run starts at 2026-01-01T00:00:00Z.
+const START: Duration = Duration::from_secs(1_767_225_600);
+
+/// True time since the start of the run. Only the simulator may read it.
+pub fn now() -> Duration {
+    Duration::from_millis(world().now_ms)
+}
+
+/// Includes the time that the machine was suspended.
+pub fn since_boot() -> Duration {
+    Duration::from_millis(process_ms(&world()))
+}
+
+pub fn wall_time() -> SystemTime {
+    let world = world();
+    let machine = world.processes[Process::current().0].machine;
+    let since_epoch_ms = START.as_millis() as u64 + process_ms(&world);
+    let offset_ms = world.machines[machine.0].clock_offset_ms;
+    UNIX_EPOCH + Duration::from_millis(since_epoch_ms.saturating_add_signed(offset_ms))
+}
+
+/// Like tokio's `sleep`, but without scheduling jitter.
+pub async fn sleep(duration: Duration) {
+    {
+        let world = &mut *world();
+        let at_ms = process_ms(world) + duration.as_millis() as u64;
+        world.processes[Process::current().0].wake_at_ms.push(at_ms);
+    }
+    tokio::time::sleep(duration).await
+}
+
+/// The true time that the current process has reached. It lags while the process catches up.
+fn process_ms(world: &World) -> u64 {
+    let process = &world.processes[Process::current().0];
+    let elapsed = process.origin.map(|origin| origin.elapsed());
+    process.origin_ms + elapsed.unwrap_or_default().as_millis() as u64
+}

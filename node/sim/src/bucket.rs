@@ -1,0 +1,153 @@
+//! The bucket that all sites share, and one site's connection to it.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, SystemTime};
+
+use async_trait::async_trait;
+use futures::stream::BoxStream;
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use object_store::memory::InMemory;
+use object_store::path::Path;
+use object_store::{
+    CopyOptions, Error, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta,
+    ObjectStore, ObjectStoreExt, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
+};
+use sim_os::sleep;
+
+use crate::lock;
+
+/// How long the client of a real object store retries a request.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+
+#[derive(Debug, Default)]
+pub struct Objects {
+    content: InMemory,
+    /// `InMemory` would use the real clock.
+    modified: Mutex<BTreeMap<Path, SystemTime>>,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Health {
+    /// How many outages are in progress.
+    pub outages: u32,
+    /// Added to each request.
+    pub delay: Duration,
+    /// Some responses are lost, and some writes are applied long after they were sent.
+    pub is_flaky: bool,
+}
+
+#[derive(Debug, Clone, derive_more::Display)]
+#[display("simulated bucket")]
+pub struct Connection {
+    objects: Arc<Objects>,
+    pub health: Arc<Mutex<Health>>,
+}
+
+impl Connection {
+    pub fn new(objects: Arc<Objects>) -> Connection {
+        let health = Arc::default();
+        Connection { objects, health }
+    }
+
+    /// Waits until a request has reached the bucket.
+    async fn send(&self) -> Result<()> {
+        let started = tokio::time::Instant::now();
+        while lock(&self.health).outages > 0 {
+            if started.elapsed() >= RETRY_TIMEOUT {
+                return Err(failed("the request timed out"));
+            }
+            sleep(Duration::from_millis(fastrand::u64(100..3_000))).await;
+        }
+        let delay = lock(&self.health).delay;
+        sleep(delay + Duration::from_millis(fastrand::u64(5..40))).await;
+        Ok(())
+    }
+
+    fn is_unlucky(&self) -> bool {
+        lock(&self.health).is_flaky && fastrand::u8(..4) == 0
+    }
+
+    async fn put(self, path: Path, payload: PutPayload, how: PutOptions) -> Result<PutResult> {
+        let put = self.objects.content.put_opts(&path, payload, how).await?;
+        lock(&self.objects.modified).insert(path, sim_os::wall_time());
+        Ok(put)
+    }
+}
+
+fn failed(reason: &str) -> Error {
+    Error::Generic {
+        store: "simulated",
+        source: reason.into(),
+    }
+}
+
+#[async_trait]
+impl ObjectStore for Connection {
+    async fn put_opts(&self, path: &Path, body: PutPayload, how: PutOptions) -> Result<PutResult> {
+        self.send().await?;
+        let put = || self.clone().put(path.clone(), body.clone(), how.clone());
+        if !self.is_unlucky() {
+            return put().await;
+        }
+        if fastrand::bool() {
+            // The response is lost, and the client retries.
+            let _ = put().await;
+            return put().await;
+        }
+        let (delay, late) = (Duration::from_millis(fastrand::u64(..20_000)), put());
+        tokio::spawn(sleep(delay).then(|()| late));
+        Err(failed("the connection was reset"))
+    }
+
+    async fn get_opts(&self, path: &Path, how: GetOptions) -> Result<GetResult> {
+        self.send().await?;
+        self.objects.content.get_opts(path, how).await
+    }
+
+    fn delete_stream(
+        &self,
+        paths: BoxStream<'static, Result<Path>>,
+    ) -> BoxStream<'static, Result<Path>> {
+        let bucket = self.clone();
+        let delete = move |path| {
+            let bucket = bucket.clone();
+            async move {
+                bucket.send().await?;
+                bucket.objects.content.delete(&path).await?;
+                Ok(path)
+            }
+        };
+        paths.and_then(delete).boxed()
+    }
+
+    fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
+        let (bucket, prefix) = (self.clone(), prefix.cloned());
+        let listed = async move {
+            bucket.send().await?;
+            let listed = bucket.objects.content.list(prefix.as_ref());
+            Ok::<_, Error>(listed.map_ok(move |object| ObjectMeta {
+                last_modified: lock(&bucket.objects.modified)[&object.location].into(),
+                ..object
+            }))
+        };
+        stream::once(listed).try_flatten().boxed()
+    }
+
+    async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
+        self.send().await?;
+        self.objects.content.list_with_delimiter(prefix).await
+    }
+
+    async fn put_multipart_opts(
+        &self,
+        _: &Path,
+        _: PutMultipartOptions,
+    ) -> Result<Box<dyn MultipartUpload>> {
+        unreachable!("members use no multipart uploads")
+    }
+
+    async fn copy_opts(&self, _: &Path, _: &Path, _: CopyOptions) -> Result<()> {
+        unreachable!("members copy no objects")
+    }
+}

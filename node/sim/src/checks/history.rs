@@ -1,0 +1,153 @@
+//! What clients saw and members applied, in true time. A call without a response is absent: its outcome is unknown.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use super::{Invariant, Violation};
+
+#[derive(Default)]
+pub struct History {
+    /// In the order in which they returned.
+    pub calls: Vec<Call>,
+    /// When a worker first tried to settle a task, by task id and lease token.
+    pub settles_sent: BTreeMap<(String, u64), Duration>,
+    /// By incarnation and log index. The bucket keeps incarnations unique across all stores.
+    entries: BTreeMap<(u16, u64), Entry>,
+    /// When each revision first existed on any member.
+    revisions: BTreeMap<u64, Duration>,
+    /// Where each incarnation but the first came from.
+    pub origins: BTreeMap<u16, Origin>,
+    /// When a site could not reach the bucket.
+    pub bucket_outages: Vec<(&'static str, Range<Duration>)>,
+}
+
+#[derive(Debug, Clone)]
+pub struct Call {
+    /// Each site has one store, of the same name.
+    pub store: &'static str,
+    pub namespace: &'static str,
+    pub sent: Duration,
+    pub returned: Duration,
+    pub revision: u64,
+    pub result: Response,
+}
+
+#[derive(Debug, Clone)]
+pub enum Response {
+    Created {
+        id: String,
+        /// Empty outside the FIFO queue.
+        group: String,
+    },
+    Claimed {
+        id: String,
+        token: u64,
+        lease: Duration,
+    },
+    Completed {
+        id: String,
+        token: u64,
+    },
+    Wrote {
+        key: &'static str,
+        value: String,
+        /// The revision that a compare-and-set required.
+        replaced: Option<u64>,
+    },
+    Read {
+        key: &'static str,
+        value: String,
+        /// The record's revision, or 0 if it is missing.
+        version: u64,
+    },
+}
+
+/// The state after a log entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Entry {
+    pub term: u64,
+    pub revision: u64,
+    pub hash: u128,
+}
+
+#[derive(Debug, Clone)]
+pub struct Origin {
+    pub parent: u16,
+    /// The parent's last revision that this incarnation has.
+    pub revision: u64,
+    /// The namespaces that the parent must stop serving.
+    pub taken_over: &'static [&'static str],
+    pub is_lossless: bool,
+}
+
+pub fn incarnation(revision: u64) -> u16 {
+    (revision >> 48) as u16
+}
+
+impl Call {
+    pub fn incarnation(&self) -> u16 {
+        incarnation(self.revision)
+    }
+
+    pub fn is_write(&self) -> bool {
+        !matches!(self.result, Response::Read { .. })
+    }
+}
+
+impl History {
+    /// Records that a member, standby or restore has applied an entry.
+    pub fn applied(
+        &mut self,
+        (incarnation, index): (u16, u64),
+        entry: Entry,
+        now: Duration,
+    ) -> Result<(), Violation> {
+        self.revisions.entry(entry.revision).or_insert(now);
+        let first = *self.entries.entry((incarnation, index)).or_insert(entry);
+        let detail = || {
+            format!(
+                "entry {index} of incarnation {incarnation} gave {first:x?}, and now {entry:x?}"
+            )
+        };
+        (first == entry)
+            .then_some(())
+            .ok_or_else(|| Invariant::Agreement.broken(detail()))
+    }
+
+    pub fn entry(&self, incarnation: u16, index: u64) -> Option<Entry> {
+        self.entries.get(&(incarnation, index)).copied()
+    }
+
+    /// The earliest time at which the call can have taken effect.
+    pub fn effective_at(&self, call: &Call) -> Duration {
+        let applied = self.revisions.range(call.revision..).next();
+        applied.map_or(call.sent, |(_, at)| call.sent.max(*at))
+    }
+
+    /// Whether this incarnation must have the write with this revision.
+    pub fn includes(&self, current: u16, revision: u64) -> bool {
+        incarnation(revision) == current
+            || self.origins.get(&current).is_some_and(|origin| {
+                revision <= origin.revision && self.includes(origin.parent, revision)
+            })
+    }
+}
+
+impl std::fmt::Display for Call {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Call {
+            store,
+            namespace,
+            sent,
+            returned,
+            result,
+            ..
+        } = self;
+        let (incarnation, revision) = (self.incarnation(), self.revision << 16 >> 16);
+        write!(
+            f,
+            "{result:?} ({store}/{namespace}, revision {incarnation}:{revision}, {sent:.3?} to {returned:.3?})"
+        )
+    }
+}

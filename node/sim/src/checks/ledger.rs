@@ -1,0 +1,82 @@
+//! Tasks are neither lost, completed twice nor delivered out of order.
+
+use std::collections::BTreeMap;
+
+use taskstore_api::v1::{Task, TaskState};
+
+use super::history::{Call, History, Response};
+use super::{Invariant, Violation};
+
+/// Compares a namespace's final tasks, by id, with everything that its store must have.
+pub fn audit(
+    history: &History,
+    incarnation: u16,
+    namespace: &str,
+    tasks: &BTreeMap<String, Task>,
+) -> Result<(), Violation> {
+    let calls = history.calls.iter().filter(|it| it.namespace == namespace);
+    for call in calls.filter(|call| history.includes(incarnation, call.revision)) {
+        let is_there = match &call.result {
+            Response::Created { id, .. } => tasks.contains_key(id),
+            Response::Completed { id, token } => tasks.get(id).is_some_and(|task| {
+                task.state() == TaskState::Completed && task.result == token.to_string()
+            }),
+            _ => true,
+        };
+        if !is_there {
+            let detail = format!("incarnation {incarnation} lacks {call}");
+            return Err(Invariant::Durability.broken(detail));
+        }
+    }
+    Ok(())
+}
+
+pub fn check_completions(history: &History) -> Result<(), Violation> {
+    let mut completions = BTreeMap::<&str, Vec<&Call>>::new();
+    for call in &history.calls {
+        let (Response::Claimed { id, .. } | Response::Completed { id, .. }) = &call.result else {
+            continue;
+        };
+        let (earlier, is_completion) = (
+            completions.entry(id).or_default(),
+            matches!(call.result, Response::Completed { .. }),
+        );
+        let conflict = earlier.iter().find(|earlier| {
+            let is_later = is_completion || earlier.returned < call.sent;
+            is_later && history.includes(call.incarnation(), earlier.revision)
+        });
+        if let Some(earlier) = conflict {
+            let detail = format!("{call} follows {earlier}");
+            return Err(Invariant::SettledOnce.broken_at(call.returned, detail));
+        }
+        earlier.extend(is_completion.then_some(call));
+    }
+    Ok(())
+}
+
+/// A task may be delivered only once a worker has tried to settle the one that was created before it.
+pub fn check_order(history: &History) -> Result<(), Violation> {
+    let (mut last_of_group, mut predecessors) = (BTreeMap::new(), BTreeMap::new());
+    for call in &history.calls {
+        if let Response::Created { id, group } = &call.result
+            && !group.is_empty()
+        {
+            let before = last_of_group.insert((call.namespace, group), (id, call));
+            predecessors.extend(before.map(|before| (id, before)));
+        }
+    }
+    for call in &history.calls {
+        if let Response::Claimed { id, .. } = &call.result
+            && let Some((before, created)) = predecessors.get(id)
+            && history.includes(call.incarnation(), created.revision)
+        {
+            let leases = (before.to_string(), 0)..=(before.to_string(), u64::MAX);
+            let mut settles = history.settles_sent.range(leases);
+            if !settles.any(|(_, sent)| *sent <= call.returned) {
+                let detail = format!("{call} overtook {created}");
+                return Err(Invariant::Order.broken_at(call.returned, detail));
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,80 @@
+//! The invariants, and pure checks of a run's `History` against them.
+
+pub mod history;
+mod leases;
+mod ledger;
+mod ownership;
+mod records;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use self::history::History;
+pub use self::ledger::audit;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
+pub enum Invariant {
+    #[display("no acknowledged write is lost")]
+    Durability,
+    #[display("a task is completed once, and never runs afterwards")]
+    SettledOnce,
+    #[display("a FIFO group is delivered in order")]
+    Order,
+    #[display("a lease never ends early unless its holder ends it")]
+    Lease,
+    #[display("records are linearizable")]
+    Linearizability,
+    #[display("all copies of a store have the same state at the same log index")]
+    Agreement,
+    #[display("only one store serves a namespace")]
+    SingleOwner,
+    #[display("no process panics, exits or finds its disk damaged without a cause")]
+    NoCrash,
+    #[display("the store makes progress once faults stop")]
+    Liveness,
+    #[display("a seed replays exactly")]
+    Determinism,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Violation {
+    pub invariant: Invariant,
+    /// `None` means at the end of the run.
+    pub at: Option<Duration>,
+    pub detail: String,
+}
+
+impl Invariant {
+    pub fn broken(self, detail: impl Into<String>) -> Violation {
+        Violation {
+            invariant: self,
+            at: None,
+            detail: detail.into(),
+        }
+    }
+
+    fn broken_at(self, at: Duration, detail: String) -> Violation {
+        let at = Some(at);
+        Violation {
+            at,
+            ..self.broken(detail)
+        }
+    }
+}
+
+/// Returns the earliest violation of safety.
+pub fn check(history: &History) -> Result<(), Violation> {
+    let checks = [
+        ledger::check_completions,
+        ledger::check_order,
+        leases::check,
+        records::check,
+        ownership::check_single_owner,
+        ownership::check_lossless,
+    ];
+    let violations = checks.iter().filter_map(|check| check(history).err());
+    violations.min_by_key(|it| it.at).map_or(Ok(()), Err)
+}

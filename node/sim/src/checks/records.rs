@@ -1,0 +1,41 @@
+//! Each record is a linearizable register. Revisions give the order of its writes, so no search is needed.
+
+use std::collections::BTreeMap;
+
+use super::history::{Call, History, Response};
+use super::{Invariant, Violation};
+
+pub fn check(history: &History) -> Result<(), Violation> {
+    let mut registers = BTreeMap::<_, Vec<&Call>>::new();
+    for call in &history.calls {
+        let (Response::Wrote { key, .. } | Response::Read { key, .. }) = call.result else {
+            continue;
+        };
+        let earlier = registers.entry((call.namespace, key)).or_default();
+        let is_comparable = |other: &&&Call| history.includes(call.incarnation(), other.revision);
+        let mut others = earlier.iter().filter(is_comparable);
+        if let Some(other) = others.find(|other| conflicts(other, call) || conflicts(call, other)) {
+            let detail = format!("{call} contradicts {other}");
+            return Err(Invariant::Linearizability.broken_at(call.returned, detail));
+        }
+        earlier.push(call);
+    }
+    Ok(())
+}
+
+/// The revision of the record that the call wrote or saw, and its value.
+fn version(call: &Call) -> (u64, &str) {
+    match &call.result {
+        Response::Wrote { value, .. } => (call.revision, value),
+        Response::Read { value, version, .. } => (*version, value),
+        _ => unreachable!("only calls on records have a version"),
+    }
+}
+
+fn conflicts(first: &Call, second: &Call) -> bool {
+    let ((old, old_value), (new, new_value)) = (version(first), version(second));
+    let goes_back = first.returned < second.sent && (new < old || new == old && second.is_write());
+    let skips = matches!(second.result, Response::Wrote { replaced: Some(from), .. } if from < old && old < new);
+    // Every write has a value of its own, so equal values mean one write.
+    goes_back || skips || (old == new) != (old_value == new_value)
+}

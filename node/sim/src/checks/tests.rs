@@ -1,0 +1,184 @@
+//! Each check rejects a history that breaks its invariant, and accepts the nearest one that does not.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::history::{Call, Entry, History, Origin, Response};
+use super::{Invariant, audit, check};
+
+const FIRST: u64 = 1 << 48;
+const SECOND: u64 = 2 << 48;
+
+/// Each call takes a second, and starts at the given one. Calls of the second incarnation go to `west`.
+fn history(calls: Vec<(u64, u64, Response)>) -> History {
+    let call = |(second, revision, result)| Call {
+        store: if revision < SECOND { "east" } else { "west" },
+        namespace: "ns",
+        sent: Duration::from_secs(second),
+        returned: Duration::from_secs(second + 1),
+        revision,
+        result,
+    };
+    let mut history = History::default();
+    history.calls = calls.into_iter().map(call).collect();
+    history
+}
+
+fn taken_over(mut history: History, revision: u64, is_lossless: bool) -> History {
+    let origin = Origin {
+        parent: 1,
+        revision,
+        taken_over: &["ns"],
+        is_lossless,
+    };
+    history.origins.insert(2, origin);
+    history
+}
+
+fn broken(history: &History) -> Option<Invariant> {
+    check(history).err().map(|it| it.invariant)
+}
+
+fn created(id: &str, group: &str) -> Response {
+    let (id, group) = (id.into(), group.into());
+    Response::Created { id, group }
+}
+
+fn claimed(id: &str, token: u64) -> Response {
+    let (id, lease) = (id.into(), Duration::from_secs(10));
+    Response::Claimed { id, token, lease }
+}
+
+fn completed(token: u64) -> Response {
+    let id = "a".into();
+    Response::Completed { id, token }
+}
+
+fn wrote(value: &str, replaced: Option<u64>) -> Response {
+    let (key, value) = ("k", value.into());
+    Response::Wrote {
+        key,
+        value,
+        replaced,
+    }
+}
+
+fn read(value: &str, version: u64) -> Response {
+    let (key, value) = ("k", value.into());
+    Response::Read {
+        key,
+        value,
+        version,
+    }
+}
+
+#[test]
+fn a_lease_lasts_until_it_expires_or_is_settled() {
+    let again_at = |second| {
+        history(vec![
+            (0, FIRST, claimed("a", 1)),
+            (second, FIRST, claimed("a", 2)),
+        ])
+    };
+    assert_eq!(broken(&again_at(9)), None);
+    let mut early = again_at(5);
+    assert_eq!(broken(&early), Some(Invariant::Lease));
+    early
+        .settles_sent
+        .insert(("a".into(), 1), Duration::from_secs(3));
+    assert_eq!(broken(&early), None);
+}
+
+#[test]
+fn a_task_completes_twice_only_if_a_failover_lost_the_first_completion() {
+    let twice = || {
+        history(vec![
+            (0, FIRST + 5, completed(1)),
+            (5, SECOND, completed(2)),
+        ])
+    };
+    assert_eq!(broken(&taken_over(twice(), FIRST + 4, false)), None);
+    let kept = taken_over(twice(), FIRST + 5, false);
+    assert_eq!(broken(&kept), Some(Invariant::SettledOnce));
+    let lossless = taken_over(twice(), FIRST + 4, true);
+    assert_eq!(broken(&lossless), Some(Invariant::Durability));
+}
+
+#[test]
+fn a_group_waits_for_its_earlier_task() {
+    let calls = [created("a", "g"), created("b", "g"), claimed("b", 1)];
+    let mut overtaken = history(
+        (0..)
+            .zip(calls)
+            .map(|(at, it)| (2 * at, FIRST, it))
+            .collect(),
+    );
+    assert_eq!(broken(&overtaken), Some(Invariant::Order));
+    overtaken
+        .settles_sent
+        .insert(("a".into(), 1), Duration::ZERO);
+    assert_eq!(broken(&overtaken), None);
+}
+
+#[test]
+fn records_never_go_back_skip_a_write_or_repeat_one() {
+    let after_two_writes = |second, last| {
+        let (x, y) = (
+            (0, FIRST + 1, wrote("x", None)),
+            (2, FIRST + 2, wrote("y", None)),
+        );
+        broken(&history(vec![x, y, (second, FIRST + 3, last)]))
+    };
+    let violated = Some(Invariant::Linearizability);
+    assert_eq!(after_two_writes(2, read("x", FIRST + 1)), None);
+    assert_eq!(after_two_writes(4, read("x", FIRST + 1)), violated);
+    assert_eq!(after_two_writes(4, read("x", FIRST + 3)), violated);
+    assert_eq!(after_two_writes(4, wrote("z", Some(FIRST + 2))), None);
+    assert_eq!(after_two_writes(4, wrote("z", Some(FIRST + 1))), violated);
+}
+
+#[test]
+fn an_old_primary_may_serve_only_without_the_bucket() {
+    let both = history(vec![
+        (0, SECOND, created("a", "")),
+        (60, FIRST, created("b", "")),
+    ]);
+    let mut both = taken_over(both, FIRST, false);
+    assert_eq!(broken(&both), Some(Invariant::SingleOwner));
+    both.bucket_outages = vec![("east", Duration::ZERO..Duration::from_secs(30))];
+    assert_eq!(broken(&both), Some(Invariant::SingleOwner));
+    both.bucket_outages = vec![("east", Duration::ZERO..Duration::from_secs(50))];
+    assert_eq!(broken(&both), None);
+}
+
+#[test]
+fn the_audit_misses_only_what_the_incarnation_should_have() {
+    let restored_to = |revision| {
+        let history = taken_over(
+            history(vec![(0, FIRST + 5, created("a", ""))]),
+            revision,
+            false,
+        );
+        audit(&history, 2, "ns", &BTreeMap::new())
+    };
+    assert!(restored_to(FIRST + 4).is_ok());
+    assert!(restored_to(FIRST + 5).is_err());
+}
+
+#[test]
+fn members_agree_on_the_state_at_an_index() {
+    let mut history = History::default();
+    let mut apply = |index, hash| {
+        let (term, revision) = (1, FIRST);
+        let entry = Entry {
+            term,
+            revision,
+            hash,
+        };
+        history.applied((1, index), entry, Duration::ZERO).is_ok()
+    };
+    assert_eq!(
+        [apply(1, 7), apply(1, 7), apply(2, 8), apply(1, 8)],
+        [true, true, true, false]
+    );
+}

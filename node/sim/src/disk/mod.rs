@@ -1,0 +1,180 @@
+//! A member's volume: real files in a temporary directory, with every file step passing through here.
+
+mod image;
+
+use std::fs;
+use std::io;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use rustix::io::Errno;
+use sim_os::Process;
+use storage::step::simulated::Disk;
+use storage::step::{FileOp, Step};
+
+use self::image::Image;
+use crate::timeline::{Milestone, reach, say};
+
+const FREE_BYTES: u64 = 10 << 30;
+const SYNC_MS: Range<u64> = 1..4;
+/// sled's files. They are not written through steps, and their size varies between runs.
+const SCRATCH: &str = "scratch";
+
+pub struct Volume {
+    pub root: PathBuf,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+pub struct State {
+    image: Image,
+    /// Added to each sync of the log or of a snapshot.
+    pub delay: Duration,
+    /// While the disk is nearly full, the total size that the files may have.
+    pub capacity_bytes: Option<u64>,
+    pub trap: Option<Trap>,
+    /// A step has failed since the member was started, so it may exit.
+    pub has_failed: bool,
+    /// A bit was flipped, or a step failed with EIO.
+    pub may_be_damaged: bool,
+}
+
+/// Interrupts a future step.
+pub struct Trap {
+    pub steps_left: u32,
+    /// Whether the steps of the log writer count. They would otherwise crowd out the rare ones.
+    pub counts_log: bool,
+    /// Otherwise the step fails with EIO.
+    pub kills: bool,
+}
+
+impl Volume {
+    pub fn create(root: PathBuf) -> Arc<Volume> {
+        fs::create_dir_all(&root).expect("the temporary directory is writable");
+        let state = Mutex::default();
+        Arc::new(Volume { root, state })
+    }
+
+    pub fn state(&self) -> MutexGuard<'_, State> {
+        crate::lock(&self.state)
+    }
+
+    /// Attaches the volume to a new process.
+    pub fn mount(self: &Arc<Self>) -> Disk {
+        // A killed process is never cleaned up, so it still holds its lock.
+        let _ = fs::remove_file(self.root.join(storage::identity::LOCK));
+        self.state().has_failed = false;
+        let (volume, measured) = (self.clone(), self.clone());
+        Disk {
+            run: Arc::new(move |step, operation, run| volume.run(step, operation, run)),
+            free_bytes: Arc::new(move || measured.free_bytes()),
+        }
+    }
+
+    pub fn lose_power(&self) {
+        let image = std::mem::take(&mut self.state().image);
+        let rng = &mut fastrand::Rng::with_seed(fastrand::u64(..));
+        let lost = image.lose_power(&self.root, rng);
+        lost.expect("the volume can be copied");
+    }
+
+    /// Flips a bit in one of the files.
+    pub fn corrupt(&self) {
+        let files = files_in(&self.root).into_iter();
+        let files = Vec::from_iter(files.filter(|(_, bytes)| *bytes > 0));
+        if let Some((path, bytes)) = fastrand::choice(files) {
+            let mut content = fs::read(&path).expect("the file is readable");
+            content[fastrand::usize(..bytes as usize)] ^= 1;
+            fs::write(path, content).expect("the file is writable");
+            self.state().may_be_damaged = true;
+        }
+    }
+
+    pub fn used_bytes(&self) -> u64 {
+        files_in(&self.root).iter().map(|(_, bytes)| bytes).sum()
+    }
+
+    fn free_bytes(&self) -> u64 {
+        let capacity_bytes = self.state().capacity_bytes;
+        capacity_bytes.map_or(FREE_BYTES, |it| it.saturating_sub(self.used_bytes()))
+    }
+
+    fn run(
+        &self,
+        step: Step,
+        operation: FileOp<'_>,
+        run: &mut dyn FnMut() -> io::Result<()>,
+    ) -> io::Result<()> {
+        sim_os::note(step);
+        match step {
+            Step::TornCut => reach(Milestone::TornFrame),
+            Step::ReceivedRename => reach(Milestone::SnapshotReceived),
+            // The threads that run these hold no lock, so others can run meanwhile.
+            Step::FrameSync | Step::CutSync => {
+                let delay = self.state().delay + Duration::from_millis(fastrand::u64(SYNC_MS));
+                sim_os::thread::stall(delay);
+            }
+            _ => {}
+        }
+        if let Err(errno) = self.inject(step, operation) {
+            self.state().has_failed = true;
+            return Err(errno.into());
+        }
+        // If the file is missing, so that this fails, the operation reports it.
+        let _ = self.state().image.before(operation);
+        run()?;
+        let _ = self.state().image.after(operation);
+        Ok(())
+    }
+
+    fn inject(&self, step: Step, operation: FileOp<'_>) -> Result<(), Errno> {
+        let is_log = matches!(
+            step,
+            Step::FrameWrite | Step::FrameSync | Step::LogMarkWrite | Step::LogMarkSync
+        );
+        let trap = self.state().trap.take_if(|trap| {
+            trap.steps_left -= u32::from(trap.counts_log || !is_log);
+            trap.steps_left == 0
+        });
+        match trap {
+            Some(Trap { kills: true, .. }) => {
+                say!("killed before {step:?}");
+                Process::current().kill();
+            }
+            Some(_) => {
+                say!("{step:?} fails with EIO");
+                self.state().may_be_damaged = true;
+                return Err(Errno::IO);
+            }
+            None => {}
+        }
+        let end = match operation {
+            _ if self.state().capacity_bytes.is_none() => return Ok(()),
+            FileOp::Write(_, offset, bytes) => offset + bytes as u64,
+            FileOp::Reserve(_, bytes) => bytes,
+            _ => return Ok(()),
+        };
+        let bytes = fs::metadata(operation.path()).map_or(0, |file| file.len());
+        if end.saturating_sub(bytes) > self.free_bytes() {
+            reach(Milestone::NoSpace);
+            return Err(Errno::NOSPC);
+        }
+        Ok(())
+    }
+}
+
+/// Returns the files and their sizes, sorted by path.
+fn files_in(directory: &Path) -> Vec<(PathBuf, u64)> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
+        match entry.metadata() {
+            _ if entry.file_name() == SCRATCH => {}
+            Ok(metadata) if metadata.is_file() => files.push((entry.path(), metadata.len())),
+            _ => files.extend(files_in(&entry.path())),
+        }
+    }
+    files.sort();
+    files
+}

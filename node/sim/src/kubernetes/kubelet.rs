@@ -1,0 +1,167 @@
+//! The kubelets: they start and restart the containers of their node, stop deleted pods, and report status. They run no
+//! liveness probe, which would hide a member that hangs.
+
+use std::net::IpAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crds::names::MEMBER_CONTAINER;
+use serde_json::{Value, json};
+use sim_os::{State, net, now};
+
+use super::api::resource::PODS;
+use super::api::{Key, is_deleting, text};
+use super::container::Container;
+use super::{Kubernetes, Node};
+use crate::checks::Invariant;
+use crate::disk::Volume;
+use crate::run::fail;
+use crate::timeline::say;
+
+/// How long a node is silent before its pods are marked not ready.
+const NODE_GRACE: Duration = Duration::from_secs(40);
+/// Shorter than the real backoff, so that more happens per simulated minute.
+const RESTART_MS_MAX: u64 = 4_000;
+/// The exit code of a member whose disk has failed.
+const DISK_FAILED: i32 = 74;
+
+pub struct Pod {
+    pub key: Key,
+    pub node: Rc<Node>,
+    pub volume: Arc<Volume>,
+    pub container: Option<Container>,
+    /// A power loss takes the address, and the pod then gets another.
+    pub ip: Option<IpAddr>,
+    starts: u32,
+    start_at: Duration,
+    reported: Option<Status>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Status {
+    ip: Option<IpAddr>,
+    starts: u32,
+    is_running: bool,
+    is_ready: bool,
+}
+
+impl Kubernetes {
+    pub(super) fn sync_pods(&self) {
+        let mut pods = self.pods.borrow_mut();
+        for object in self.api().list(PODS) {
+            let uid = text(&object, "/metadata/uid");
+            if !pods.contains_key(uid) {
+                pods.extend(self.admit(&object).map(|pod| (uid.to_owned(), pod)));
+            }
+            let Some(pod) = pods.get_mut(uid) else {
+                continue;
+            };
+            if let Some(since) = pod.node.down_since.get() {
+                if let Some(status) = pod.reported.filter(|_| now() > since + NODE_GRACE) {
+                    let is_ready = false;
+                    self.report(pod, Status { is_ready, ..status });
+                }
+                continue;
+            }
+            pod.reap();
+            match &mut pod.container {
+                Some(container) if is_deleting(&object) => container.terminate(),
+                None if is_deleting(&object) => {
+                    pod.ip.into_iter().for_each(net::unassign);
+                    self.api().remove(&pod.key);
+                    pods.remove(uid);
+                    continue;
+                }
+                None if now() >= pod.start_at => self.start_container(pod, &object),
+                _ => {}
+            }
+            self.report(pod, pod.status());
+        }
+    }
+
+    fn admit(&self, object: &Value) -> Option<Pod> {
+        object["spec"].get("nodeName")?;
+        let pvc = self.pvc_of(object)?;
+        let (node, volume) = self.volumes.borrow()[text(&pvc, "/metadata/uid")].clone();
+        Some(Pod {
+            key: Key::of(PODS, object),
+            node,
+            volume,
+            container: None,
+            ip: None,
+            starts: 0,
+            start_at: restart_time(),
+            reported: None,
+        })
+    }
+
+    fn start_container(&self, pod: &mut Pod, object: &Value) {
+        let ip = *pod.ip.get_or_insert_with(|| self.new_ip());
+        net::assign(ip, pod.node.machine);
+        pod.container = Container::start(self, pod, ip, object);
+        pod.starts += u32::from(pod.container.is_some());
+    }
+
+    fn report(&self, pod: &mut Pod, status: Status) {
+        if pod.reported.replace(status) == Some(status) {
+            return;
+        }
+        let state = match (status.is_running, status.starts) {
+            (true, _) => json!({"running": {}}),
+            (false, 0) => json!({"waiting": {"reason": "ContainerCreating"}}),
+            (false, _) => json!({"terminated": {"exitCode": 137, "reason": "Error"}}),
+        };
+        let container = json!({
+            "name": MEMBER_CONTAINER,
+            "containerID": format!("{}-{}", pod.key.name, status.starts),
+            "restartCount": status.starts.saturating_sub(1),
+            "ready": status.is_ready,
+            "state": state,
+        });
+        let _ = self.api().update(&pod.key, |object| {
+            object["status"] = json!({
+                "phase": if status.starts == 0 { "Pending" } else { "Running" },
+                "podIP": status.ip,
+                "conditions": [{"type": "Ready", "status": if status.is_ready { "True" } else { "False" }}],
+                "containerStatuses": [container],
+            })
+        });
+    }
+}
+
+impl Pod {
+    fn status(&self) -> Status {
+        Status {
+            ip: self.ip,
+            starts: self.starts,
+            is_running: self.container.is_some(),
+            is_ready: self.container.as_ref().is_some_and(Container::is_ready),
+        }
+    }
+
+    /// Collects a container that has ended. A member may exit only when it is told to, or when its disk has failed.
+    fn reap(&mut self) {
+        let Some(ended) = self.container.take_if(|it| !it.process.state().is_alive()) else {
+            return;
+        };
+        self.start_at = restart_time();
+        let State::Exited(code) = ended.process.state() else {
+            return;
+        };
+        let (name, disk) = (&self.key.name, self.volume.state());
+        say!("{name} exited with code {code}");
+        let is_expected = match code {
+            0 => ended.is_terminating(),
+            DISK_FAILED => disk.has_failed || disk.may_be_damaged,
+            _ => false,
+        };
+        if !is_expected {
+            fail(Invariant::NoCrash.broken(format!("{name} exited with code {code}")));
+        }
+    }
+}
+
+fn restart_time() -> Duration {
+    now() + Duration::from_millis(fastrand::u64(..RESTART_MS_MAX))
+}

@@ -1,0 +1,119 @@
+//! As much of Kubernetes as the real operator and real members need: an API server, the controllers for scheduling,
+//! volumes, Services and disruption budgets, and kubelets.
+
+pub mod api;
+mod container;
+mod controllers;
+mod kubelet;
+mod operator;
+pub mod server;
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use sim_os::{Machine, Process};
+
+use self::api::Api;
+pub use self::kubelet::Pod;
+use self::server::Server;
+use crate::bucket::{self, Objects};
+use crate::disk::Volume;
+
+/// Each has a namespace of its name, and its own nodes.
+pub const SITES: [&str; 2] = ["east", "west"];
+const NODES_PER_SITE: usize = 6;
+const SYNC_INTERVAL: Duration = Duration::from_millis(200);
+
+pub struct Node {
+    pub name: String,
+    pub site: &'static str,
+    pub machine: Machine,
+    /// Since when it has been off or suspended.
+    pub down_since: Cell<Option<Duration>>,
+}
+
+type LocalVolume = (Rc<Node>, Arc<Volume>);
+
+pub struct Site {
+    pub server: Server,
+    pub bucket: bucket::Connection,
+    pub operator_machine: Machine,
+    pub operator: Cell<Option<Process>>,
+}
+
+pub struct Kubernetes {
+    api: Arc<Api>,
+    pub nodes: Vec<Rc<Node>>,
+    pub sites: BTreeMap<&'static str, Site>,
+    /// The local volumes of bound PVCs, by the PVC's UID.
+    pub volumes: RefCell<BTreeMap<String, LocalVolume>>,
+    /// The pods that kubelets run, by UID.
+    pub pods: RefCell<BTreeMap<String, Pod>>,
+    service_ips: RefCell<BTreeMap<String, IpAddr>>,
+    addresses: Cell<u32>,
+}
+
+impl Kubernetes {
+    pub fn start() -> Rc<Kubernetes> {
+        let objects = Arc::new(Objects::default());
+        let api = Arc::new(Api::default());
+        let site = |site| Site {
+            server: Server {
+                site,
+                api: api.clone(),
+                health: Arc::default(),
+            },
+            bucket: bucket::Connection::new(objects.clone()),
+            operator_machine: Machine::add(),
+            operator: Cell::default(),
+        };
+        let node = |site, number| {
+            Rc::new(Node {
+                name: format!("{site}-node-{number}"),
+                site,
+                machine: Machine::add(),
+                down_since: Cell::default(),
+            })
+        };
+        let nodes = SITES.map(|site| (1..=NODES_PER_SITE).map(move |number| node(site, number)));
+        let kubernetes = Rc::new(Kubernetes {
+            nodes: nodes.into_iter().flatten().collect(),
+            sites: SITES.map(|name| (name, site(name))).into(),
+            api,
+            volumes: RefCell::default(),
+            pods: RefCell::default(),
+            service_ips: RefCell::default(),
+            addresses: Cell::default(),
+        });
+        kubernetes.register_nodes();
+        tokio::task::spawn_local(kubernetes.clone().run());
+        for site in SITES {
+            tokio::task::spawn_local(operator::keep_running(kubernetes.clone(), site));
+        }
+        kubernetes
+    }
+
+    pub fn api(&self) -> &Api {
+        &self.api
+    }
+
+    pub fn new_ip(&self) -> IpAddr {
+        self.addresses.set(self.addresses.get() + 1);
+        Ipv4Addr::from_bits(Ipv4Addr::LOCALHOST.to_bits() + self.addresses.get()).into()
+    }
+
+    async fn run(self: Rc<Self>) {
+        let mut seen = 0;
+        loop {
+            self.sync_pods();
+            if std::mem::replace(&mut seen, self.api().version()) != seen {
+                self.run_controllers();
+            }
+            tokio::time::sleep(SYNC_INTERVAL).await;
+        }
+    }
+}

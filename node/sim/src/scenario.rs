@@ -1,0 +1,278 @@
+//! One run: bootstrap a store, load it under faults while the user follows a plan, heal everything, and audit.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use clap::ValueEnum;
+use futures::future::join_all;
+use sim_os::{Command, Machine, net, now};
+use taskstore_api::TaskStoreClient;
+use taskstore_api::v1::TaskState;
+use tokio::task::spawn_local;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::checks::{self, Invariant, Violation};
+use crate::faults::{Fault, Faults};
+use crate::kubernetes::api::resource::CLUSTERS;
+use crate::kubernetes::api::{items, text};
+use crate::kubernetes::{Kubernetes, SITES};
+use crate::pick;
+use crate::run::{fail, history};
+use crate::store::{Store, until};
+use crate::timeline::{Milestone, reach, say};
+use crate::user::{Plan, User};
+use crate::workload::{Client, NAMESPACES, Profile};
+
+const CLIENTS_PER_STORE: usize = 2;
+const FAULT_SECONDS: u64 = 240;
+/// Limits for liveness. Each starts when the step before it is complete.
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(90);
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(60);
+const RECOVERY_TIMEOUT: Duration = Duration::from_mins(6);
+const TASKS_TIMEOUT: Duration = Duration::from_mins(2);
+
+struct Scenario {
+    faults: Faults,
+    plan: Plan,
+    profile: Profile,
+    finishing: CancellationToken,
+}
+
+pub async fn run() -> Result<(), Violation> {
+    let scenario = Rc::new(Scenario::new());
+    let Scenario { faults, plan, .. } = &*scenario;
+    let first = &faults.stores[0];
+    spawn_local(scenario.clone().watch_members());
+    first.create(CLUSTERS, "TaskStoreCluster", first.name, plan.spec());
+    for store in &faults.stores {
+        spawn_local(scenario.clone().start_clients(store.clone()));
+    }
+    let has_backup = || first.object()["status"]["backup"]["recoverableTo"].is_string();
+    let is_usable = || first.is_ready() && has_backup();
+    let user = async {
+        until(is_usable).await;
+        User {
+            plan: *plan,
+            faults,
+        }
+        .run()
+        .await
+    };
+    let is_done = Cell::new(false);
+    let user = async { user.await.map(|()| is_done.set(true)) };
+    let rest = async {
+        // Most runs leave the bootstrap alone, so that their faults meet a store with data.
+        if fastrand::u8(..4) > 0 {
+            first
+                .expect("bootstrapped", BOOTSTRAP_TIMEOUT, is_usable)
+                .await?;
+        }
+        let loops = join_all((0..pick(&[1, 2, 2, 3, 4])).map(|_| faults.inject()));
+        let heal = async {
+            sleep(Duration::from_secs(FAULT_SECONDS)).await;
+            say!("all faults end");
+            faults.healing.cancel();
+        };
+        tokio::join!(loops, heal);
+        if *plan == Plan::Nothing {
+            scenario.serve_with_a_quorum(first).await?;
+        }
+        let last = &faults.stores[usize::from(!plan.moved().is_empty())];
+        last.expect("been restored", RECOVERY_TIMEOUT, || is_done.get())
+            .await?;
+        scenario.audit().await
+    };
+    tokio::try_join!(user, rest).map(drop)
+}
+
+impl Scenario {
+    fn new() -> Scenario {
+        let (plan, profile) = (Plan::random(), Profile::random());
+        // With few kinds of fault, each one recurs often enough to meet the others.
+        let mut enabled = Fault::value_variants().to_vec();
+        fastrand::shuffle(&mut enabled);
+        enabled.truncate(pick(&[2, 4, 6, 12]));
+        if plan != Plan::Nothing {
+            enabled.push(pick(&[
+                Fault::BucketOutage,
+                Fault::SlowBucket,
+                Fault::FlakyBucket,
+            ]));
+        }
+        say!("{plan:?}, {profile:?}, {enabled:?}");
+        let kubernetes = Kubernetes::start();
+        let client_machines = Vec::from_iter((0..CLIENTS_PER_STORE).map(|_| Machine::add()));
+        let store = |name| Store {
+            name,
+            kubernetes: kubernetes.clone(),
+        };
+        let faults = Faults {
+            stores: SITES.map(store),
+            enabled,
+            client_machines,
+            kubernetes,
+            healing: CancellationToken::new(),
+            site_wide: Default::default(),
+            lost_volumes: Default::default(),
+        };
+        let finishing = CancellationToken::new();
+        Scenario {
+            faults,
+            plan,
+            profile,
+            finishing,
+        }
+    }
+
+    /// Fails if a member finds an intact volume damaged.
+    async fn watch_members(self: Rc<Self>) {
+        loop {
+            sleep(Duration::from_secs(1)).await;
+            for store in &self.faults.stores {
+                let (object, volumes) = (store.object(), store.kubernetes.volumes.borrow());
+                for member in items(&object["status"]["members"]) {
+                    let volume = volumes.get(text(member, "/pvcUid")).map(|it| it.1.state());
+                    if member["health"] == "Damaged" && volume.is_some_and(|it| !it.may_be_damaged)
+                    {
+                        fail(Invariant::NoCrash.broken(format!("{} is damaged", member["pod"])));
+                    }
+                }
+                match text(&object, "/status/operation/kind") {
+                    "ScaleOut" | "ScaleIn" => reach(Milestone::Scaled),
+                    "Replace" => reach(Milestone::Replaced),
+                    _ => {}
+                }
+            }
+        }
+    }
+
+    fn client(&self, store: &Store, name: String) -> Option<impl FnOnce() -> Vec<Client> + use<>> {
+        let (endpoints, store) = (store.endpoints()?, store.name);
+        let (profile, finishing) = (self.profile, self.finishing.clone());
+        Some(move || {
+            let client = TaskStoreClient::connect(&endpoints).expect("the endpoints are valid");
+            let in_namespace = |namespace: &&'static str| Client {
+                client: client.clone(),
+                name: format!("{name}-{namespace}"),
+                store,
+                namespace,
+                profile,
+                finishing: finishing.clone(),
+            };
+            NAMESPACES.iter().map(in_namespace).collect()
+        })
+    }
+
+    /// Each client knows only one store, so it keeps calling an old primary, as an SQS client would.
+    async fn start_clients(self: Rc<Self>, store: Store) {
+        until(|| store.is_ready()).await;
+        for (number, machine) in self.faults.client_machines.iter().enumerate() {
+            let (name, ip) = (
+                format!("{}-c{number}", store.name),
+                store.kubernetes.new_ip(),
+            );
+            let connect = self
+                .client(&store, name.clone())
+                .expect("a ready store has a CA");
+            net::assign(ip, *machine);
+            let main = move || async move {
+                join_all(connect().into_iter().map(Client::run)).await;
+                unreachable!("a worker never stops")
+            };
+            Command::new(name, *machine, ip, main).spawn();
+        }
+    }
+
+    /// A store must accept writes while a minority of its voters stays down.
+    async fn serve_with_a_quorum(&self, store: &Store) -> Result<(), Violation> {
+        let is_whole = self.faults.lost_volumes.borrow().is_empty() && store.is_settled();
+        let Some(connect) = self.client(store, "probe".into()).filter(|_| is_whole) else {
+            return Ok(());
+        };
+        let mut nodes = store.nodes();
+        nodes.truncate((store.replicas() - 1) / 2 * usize::from(nodes.len() == store.replicas()));
+        say!("{} of {} members stay down", nodes.len(), store.name);
+        let (client, is_written) = (connect().remove(0), Cell::new(false));
+        let write = async {
+            while client
+                .write("probe", now().as_millis().to_string(), None)
+                .await
+                .is_err()
+            {}
+            is_written.set(true);
+        };
+        self.faults
+            .power_cycle(&nodes, timeout(QUORUM_TIMEOUT, write))
+            .await;
+        store
+            .expect("served with a quorum", Duration::ZERO, || is_written.get())
+            .await
+    }
+
+    /// Waits until every namespace is served and all its tasks are complete, and compares them with the history.
+    async fn audit(&self) -> Result<(), Violation> {
+        let owner =
+            |namespace| &self.faults.stores[usize::from(self.plan.moved().contains(namespace))];
+        let owners = BTreeSet::from_iter(NAMESPACES.iter().map(|it| owner(it).name));
+        for store in self
+            .faults
+            .stores
+            .iter()
+            .filter(|it| !it.object().is_null())
+        {
+            match owners.contains(store.name) {
+                true => {
+                    store
+                        .expect("recovered", RECOVERY_TIMEOUT, || {
+                            store.is_ready() && store.is_settled()
+                        })
+                        .await?
+                }
+                false => {
+                    store
+                        .expect("sealed itself", RECOVERY_TIMEOUT, || {
+                            store.condition("Ready")["reason"] == "Sealed"
+                        })
+                        .await?
+                }
+            }
+        }
+        // Gives the clients of a new store time to start.
+        sleep(Duration::from_secs(5)).await;
+        self.finishing.cancel();
+        for (position, namespace) in NAMESPACES.iter().enumerate() {
+            let store = owner(namespace);
+            let connect = self
+                .client(store, "audit".into())
+                .expect("a ready store has a CA");
+            let (client, deadline) = (connect().remove(position), now() + TASKS_TIMEOUT);
+            let tasks = loop {
+                let tasks = client.read_records().await.and(client.tasks().await);
+                let problem = match tasks {
+                    Err(error) => error.to_string(),
+                    Ok(tasks) => match tasks.values().find(|it| it.state() != TaskState::Completed)
+                    {
+                        Some(task) => format!("task {} is {:?}", task.id, task.state()),
+                        None => break tasks,
+                    },
+                };
+                if now() > deadline {
+                    return Err(Invariant::Liveness
+                        .broken(format!("{}/{namespace}: {problem}", store.name)));
+                }
+                sleep(Duration::from_secs(5)).await;
+            };
+            let incarnation = store.object()["status"]["identity"]["incarnation"].as_u64();
+            checks::audit(
+                &history(),
+                incarnation.unwrap_or(0) as u16,
+                namespace,
+                &tasks,
+            )?;
+        }
+        Ok(())
+    }
+}

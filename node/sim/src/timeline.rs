@@ -1,0 +1,148 @@
+//! What happened in a run: the simulator's own events, the product's logs, and the rare events that were reached.
+
+use std::collections::BTreeSet;
+use std::fmt::{self, Write};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use sim_os::Process;
+use tracing::field::Field;
+use tracing::{Event, Subscriber};
+use tracing_subscriber::EnvFilter;
+use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
+use tracing_subscriber::util::SubscriberInitExt;
+
+use crate::checks::history::Entry;
+use crate::lock;
+use crate::run::{fail, history};
+
+/// The product's log lines in a timeline: the last ones before the violation.
+const LOG_LINES: usize = 30;
+
+static LINES: Mutex<Vec<Line>> = Mutex::new(Vec::new());
+static REACHED: Mutex<BTreeSet<Milestone>> = Mutex::new(BTreeSet::new());
+
+struct Line {
+    at: Duration,
+    is_log: bool,
+    text: String,
+}
+
+/// Events that a search must reach, or else its faults are too weak.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum,
+)]
+pub enum Milestone {
+    TornFrame,
+    SnapshotReceived,
+    NoSpace,
+    Scaled,
+    Replaced,
+    Restored,
+    RestoredInPlace,
+    LosslessTakeover,
+    LossyTakeover,
+    Split,
+}
+
+pub fn reach(milestone: Milestone) {
+    lock(&REACHED).insert(milestone);
+}
+
+pub fn reached() -> BTreeSet<Milestone> {
+    lock(&REACHED).clone()
+}
+
+/// Adds a line to the timeline.
+macro_rules! say {
+    ($($text:tt)+) => { tracing::info!(target: "sim", $($text)+) };
+}
+pub(crate) use say;
+
+/// The simulator's events up to this time, and the last log lines.
+pub fn until(end: Duration) -> Vec<String> {
+    let (lines, mut logs) = (lock(&LINES), 0);
+    let shown = lines.iter().rev().filter(|line| {
+        logs += usize::from(line.is_log && line.at <= end);
+        line.at <= end && (!line.is_log || logs <= LOG_LINES)
+    });
+    let mut shown = Vec::from_iter(shown.map(|line| line.text.clone()));
+    shown.reverse();
+    shown
+}
+
+/// With `is_verbose`, every line also goes to stderr, and `RUST_LOG` selects them.
+pub fn init(is_verbose: bool) {
+    let wanted = std::env::var("RUST_LOG").ok().filter(|_| is_verbose);
+    let wanted = wanted.unwrap_or_else(|| format!("info,{}", raft::QUIET));
+    let filter = EnvFilter::new(format!("{wanted},sim=info,{}=trace", storage::APPLIED));
+    let recorder = Recorder { is_verbose };
+    tracing_subscriber::registry()
+        .with(filter)
+        .with(recorder)
+        .init();
+}
+
+struct Recorder {
+    is_verbose: bool,
+}
+
+impl<S: Subscriber> Layer<S> for Recorder {
+    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        let target = event.metadata().target();
+        // sled's own threads belong to no process.
+        let Some(process) = Process::try_current() else {
+            return;
+        };
+        if target == storage::APPLIED {
+            return applied(event);
+        }
+        let (at, is_log) = (sim_os::now(), target != "sim");
+        let mut text = format!("{:9.3} {:<12}", at.as_secs_f64(), process.name());
+        if is_log {
+            let _ = write!(text, " {}", event.metadata().level());
+        }
+        event.record(&mut |field: &Field, value: &dyn fmt::Debug| {
+            let _ = match field.name() {
+                "message" => write!(text, " {value:?}"),
+                name => write!(text, " {name}={value:?}"),
+            };
+        });
+        if self.is_verbose {
+            eprintln!("{text}");
+        }
+        lock(&LINES).push(Line { at, is_log, text });
+    }
+}
+
+fn applied(event: &Event<'_>) {
+    let mut numbers = Numbers(Vec::new());
+    event.record(&mut numbers);
+    let [incarnation, index, term, revision, hash] = numbers.0[..] else {
+        unreachable!("the event has five numbers")
+    };
+    let (term, revision) = (term as u64, revision as u64);
+    let entry = Entry {
+        term,
+        revision,
+        hash,
+    };
+    sim_os::note((index, hash));
+    let agreed = history().applied((incarnation as u16, index as u64), entry, sim_os::now());
+    agreed.unwrap_or_else(|violation| fail(violation));
+}
+
+struct Numbers(Vec<u128>);
+
+impl tracing::field::Visit for Numbers {
+    fn record_u64(&mut self, _: &Field, value: u64) {
+        self.0.push(value.into());
+    }
+
+    fn record_u128(&mut self, _: &Field, value: u128) {
+        self.0.push(value);
+    }
+
+    fn record_debug(&mut self, _: &Field, _: &dyn fmt::Debug) {}
+}

@@ -1,0 +1,233 @@
+//! What the user does besides running the store: a takeover, a restore after a disaster, or a restore in place.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use sim_os::now;
+use tokio::time::{sleep, timeout};
+
+use crate::checks::history::Origin;
+use crate::checks::{Invariant, Violation};
+use crate::faults::Faults;
+use crate::kubernetes::api::resource::{CLUSTERS, PVCS, RESTORES};
+use crate::kubernetes::api::{Key, Object, text};
+use crate::pick;
+use crate::run::history;
+use crate::store::{Store, until};
+use crate::timeline::{Milestone, reach, say};
+use crate::workload::NAMESPACES;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Plan {
+    Nothing,
+    /// A standby in the second site takes over these namespaces.
+    Takeover(&'static [&'static str]),
+    /// The first store is destroyed, and restored in the second site.
+    Disaster,
+    RestoreInPlace,
+}
+
+impl Plan {
+    pub fn random() -> Plan {
+        let (whole, split) = (Plan::Takeover(NAMESPACES), Plan::Takeover(&NAMESPACES[..1]));
+        let others = [
+            Plan::Nothing,
+            Plan::Nothing,
+            Plan::Disaster,
+            Plan::RestoreInPlace,
+        ];
+        pick(&[&[whole, whole, whole, split][..], &others].concat())
+    }
+
+    /// The namespaces that end up in the second site.
+    pub fn moved(self) -> &'static [&'static str] {
+        match self {
+            Plan::Takeover(namespaces) => namespaces,
+            Plan::Disaster => NAMESPACES,
+            Plan::Nothing | Plan::RestoreInPlace => &[],
+        }
+    }
+
+    pub fn spec(self) -> Value {
+        let backup = json!({"destination": destination(), "allowTakeover": matches!(self, Plan::Takeover(_))});
+        json!({
+            "replicas": pick(&[1, 3, 3, 5]),
+            "replacement": {"after": pick(&["10s", "1m"]), "maxPerHour": 10},
+            "backup": backup,
+        })
+    }
+}
+
+fn destination() -> Value {
+    json!({"url": "s3://backups/stores"})
+}
+
+pub struct User<'a> {
+    pub plan: Plan,
+    pub faults: &'a Faults,
+}
+
+impl User<'_> {
+    /// Returns once the plan is complete.
+    pub async fn run(&self) -> Result<(), Violation> {
+        let [first, second] = &self.faults.stores;
+        let identity = first.object()["status"]["identity"].clone();
+        let lineage =
+            json!({"clusterId": identity["clusterId"], "incarnation": identity["incarnation"]});
+        let from_bucket = json!({"bucket": {"destination": destination(), "lineage": lineage}});
+        let new_store = json!({"name": second.name, "spec": self.plan.spec()});
+        let restore = |store: &Store, source, cluster| {
+            let mut spec = json!({"source": source, "cluster": cluster});
+            if self.plan == Plan::RestoreInPlace {
+                spec["upto"]["time"] = first.object()["status"]["backup"]["recoverableTo"].clone();
+            }
+            store.create(RESTORES, "TaskStoreRestore", "restore", spec)
+        };
+        match self.plan {
+            Plan::Nothing => Ok(()),
+            Plan::Takeover(namespaces) => {
+                let drain = pick(&["1s", "30s", "1m"]);
+                let mut follow = json!({"destination": destination(), "clusterId": identity["clusterId"], "drain": drain});
+                if namespaces != NAMESPACES {
+                    follow["namespaces"] = json!(namespaces);
+                }
+                let key = restore(second, json!({"follow": follow}), new_store);
+                self.promote(&key).await;
+                self.complete(second, &key).await
+            }
+            Plan::Disaster => {
+                self.await_trouble().await;
+                self.destroy(first).await;
+                self.complete(second, &restore(second, from_bucket, new_store))
+                    .await
+            }
+            Plan::RestoreInPlace => {
+                self.await_trouble().await;
+                say!("the user restores {} in place", first.name);
+                let in_place = json!({"identity": lineage, "safetyBackup": fastrand::bool()});
+                let cluster = json!({"name": first.name, "inPlace": in_place});
+                self.complete(first, &restore(first, from_bucket, cluster))
+                    .await
+            }
+        }
+    }
+
+    /// Returns when the first site has been in trouble for a while, or else at a random time.
+    async fn await_trouble(&self) {
+        let (site, noticed_after) = (self.faults.stores[0].name, seconds(1..20));
+        let is_noticed = || {
+            let faults = self.faults.site_wide.borrow();
+            faults
+                .iter()
+                .any(|it| it.0 == site && now() > it.1 + noticed_after)
+        };
+        let _ = timeout(seconds(20..150), until(is_noticed)).await;
+    }
+
+    /// Switches over or fails over. The user may also give up on a switchover, and fail over.
+    async fn promote(&self, restore: &Key) {
+        let api = self.faults.kubernetes.api();
+        let request = |how: &str| {
+            say!("the user requests a {how}");
+            let _ = api.patch(
+                restore,
+                &json!({"spec": {"source": {"follow": {"promote": how}}}}),
+            );
+        };
+        self.await_trouble().await;
+        if fastrand::bool() {
+            request("Switchover");
+            let is_patient = fastrand::u8(..3) == 0;
+            if is_patient
+                || timeout(seconds(2..30), until(|| self.has_ended(restore)))
+                    .await
+                    .is_ok()
+            {
+                return;
+            }
+        }
+        request("Failover");
+    }
+
+    async fn destroy(&self, store: &Store) {
+        say!("{} is destroyed", store.name);
+        let api = store.kubernetes.api();
+        api.remove(&store.key(CLUSTERS));
+        for pvc in api.list(PVCS) {
+            let _ = api.delete(&Key::of(PVCS, &pvc), &Value::Null);
+        }
+        self.faults
+            .power_cycle(&store.nodes(), sleep(seconds(1..2)))
+            .await;
+    }
+
+    fn restore(&self, key: &Key) -> Object {
+        self.faults.kubernetes.api().get(key).unwrap_or_default()
+    }
+
+    fn has_ended(&self, restore: &Key) -> bool {
+        ["Completed", "Failed"].contains(&text(&self.restore(restore), "/status/phase"))
+    }
+
+    /// Records where the new incarnation came from, and waits for the end of the restore.
+    async fn complete(&self, store: &Store, key: &Key) -> Result<(), Violation> {
+        let is_restored = || {
+            let status = &store.object()["status"];
+            let [own, parent] = [&status["identity"], &status["restored"]["parent"]]
+                .map(|it| it["incarnation"].as_u64());
+            parent.is_some() && own > parent
+        };
+        until(|| is_restored() || self.has_ended(key)).await;
+        if is_restored() {
+            self.record_origin(&store.object()["status"])?;
+        }
+        until(|| self.has_ended(key)).await;
+        let status = &self.restore(key)["status"];
+        match status["phase"] == "Completed" {
+            true => Ok(()),
+            false => {
+                Err(Invariant::Liveness
+                    .broken(format!("the restore failed: {}", status["message"])))
+            }
+        }
+    }
+
+    fn record_origin(&self, status: &Value) -> Result<(), Violation> {
+        let number = |pointer| status.pointer(pointer).and_then(Value::as_u64).unwrap_or(0);
+        let (parent, index) = (
+            number("/restored/parent/incarnation") as u16,
+            number("/restored/logId/index"),
+        );
+        let (entry, hash) = (
+            history().entry(parent, index),
+            text(status, "/restored/stateHash"),
+        );
+        let Some(entry) = entry.filter(|entry| format!("{:032x}", entry.hash) == hash) else {
+            let detail =
+                format!("the restored state {hash} is not that of entry {index}: {entry:x?}");
+            return Err(Invariant::Agreement.broken(detail));
+        };
+        let is_lossless = status["restored"]["lossless"] == true;
+        reach(match self.plan {
+            Plan::Takeover(namespaces) if namespaces != NAMESPACES => Milestone::Split,
+            Plan::Takeover(_) if is_lossless => Milestone::LosslessTakeover,
+            Plan::Takeover(_) => Milestone::LossyTakeover,
+            Plan::RestoreInPlace => Milestone::RestoredInPlace,
+            Plan::Disaster | Plan::Nothing => Milestone::Restored,
+        });
+        let origin = Origin {
+            parent,
+            revision: entry.revision,
+            taken_over: self.plan.moved(),
+            is_lossless,
+        };
+        history()
+            .origins
+            .insert(number("/identity/incarnation") as u16, origin);
+        Ok(())
+    }
+}
+
+fn seconds(range: std::ops::Range<u64>) -> Duration {
+    Duration::from_millis(fastrand::u64(range.start * 1_000..range.end * 1_000))
+}

@@ -1,0 +1,291 @@
+//! Producers, workers and record users, which call a store through the real Rust client and record what it returns.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use sim_os::now;
+use taskstore_api::v1::{self, condition, effect};
+use taskstore_api::{CallError, TaskStoreClient};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use crate::checks::Invariant;
+use crate::checks::history::{Call, Response};
+use crate::pick;
+use crate::run::{fail, history};
+
+pub const NAMESPACES: &[&str] = &["billing", "mail"];
+const QUEUES: [&str; 2] = ["plain", "fifo"];
+const KEYS: [&str; 2] = ["x", "y"];
+const LEASE_SECONDS: [u64; 3] = [2, 10, 60];
+
+/// What a seed chooses about the load.
+#[derive(Debug, Clone, Copy)]
+pub struct Profile {
+    /// The longest pause of a producer or record user between two calls.
+    pause_ms_max: u64,
+    payload_bytes_max: usize,
+    has_idle_periods: bool,
+}
+
+impl Profile {
+    pub fn random() -> Profile {
+        Profile {
+            pause_ms_max: pick(&[600, 3_000, 3_000, 8_000]),
+            payload_bytes_max: pick(&[64, 8 << 10]),
+            has_idle_periods: fastrand::u8(..4) == 0,
+        }
+    }
+}
+
+/// The calls of one client process in one namespace.
+#[derive(Clone)]
+pub struct Client {
+    pub client: TaskStoreClient,
+    pub name: String,
+    pub store: &'static str,
+    pub namespace: &'static str,
+    pub profile: Profile,
+    /// Then nothing more is created, and workers complete their tasks at once.
+    pub finishing: CancellationToken,
+}
+
+impl Client {
+    pub async fn run(self) {
+        while self.configure_queues().await.is_err() {
+            sleep(Duration::from_secs(1)).await;
+        }
+        let new_work = async { tokio::join!(self.produce(), self.use_records()) };
+        tokio::join!(self.finishing.run_until_cancelled(new_work), self.work());
+    }
+
+    /// No task may be dead-lettered, so that every one ends up completed.
+    async fn configure_queues(&self) -> Result<(), CallError> {
+        for queue in QUEUES {
+            let rules = Some(v1::QueueRules {
+                attempts_max: 1_000,
+                crashes_max: 1_000,
+                retry_ms_first: 100,
+                retry_ms_max: 1_000,
+                ordered: queue == "fifo",
+                ..Default::default()
+            });
+            let (namespace, queue) = (self.namespace.into(), queue.into());
+            let request = v1::SetQueueRequest {
+                namespace,
+                queue,
+                rules,
+            };
+            self.client.call(request).await?;
+        }
+        Ok(())
+    }
+
+    async fn pause(&self) {
+        let is_idle = self.profile.has_idle_periods && now().as_secs() % 120 >= 70;
+        let idle = Duration::from_secs(u64::from(is_idle) * (120 - now().as_secs() % 120));
+        sleep(idle + Duration::from_millis(fastrand::u64(..self.profile.pause_ms_max))).await
+    }
+
+    fn record(&self, sent: Duration, revision: u64, result: Response) {
+        sim_os::note(revision);
+        history().calls.push(Call {
+            store: self.store,
+            namespace: self.namespace,
+            sent,
+            returned: now(),
+            revision,
+            result,
+        });
+    }
+
+    async fn produce(&self) {
+        for number in 0.. {
+            self.pause().await;
+            let (id, is_ordered) = (format!("{}-{number}", self.name), fastrand::u8(..4) == 0);
+            let group = if is_ordered {
+                self.name.clone()
+            } else {
+                String::new()
+            };
+            let copies = 1 + fastrand::usize(..self.profile.payload_bytes_max) / id.len();
+            let request = v1::CreateRequest {
+                namespace: self.namespace.into(),
+                queue: QUEUES[usize::from(is_ordered)].into(),
+                task: Some(v1::NewTask {
+                    id: id.clone(),
+                    payload: id.repeat(copies).into(),
+                    group: group.clone(),
+                    ..Default::default()
+                }),
+            };
+            let sent = now();
+            if let Ok(created) = self.client.create(request).await {
+                self.record(sent, created.revision, Response::Created { id, group });
+            }
+        }
+    }
+
+    async fn work(&self) {
+        loop {
+            let lease = Duration::from_secs(pick(&LEASE_SECONDS));
+            let request = v1::ClaimRequest {
+                namespace: self.namespace.into(),
+                queues: QUEUES.map(String::from).into(),
+                tasks_max: fastrand::u32(1..=4),
+                wait_ms: pick(&[0, 1_000, 5_000, 60_000]),
+                lease_ms: lease.as_millis() as u64,
+                ..Default::default()
+            };
+            let sent = now();
+            let Ok(claimed) = self.client.claim(request).await else {
+                sleep(Duration::from_secs(1)).await;
+                continue;
+            };
+            for claimed in claimed.tasks {
+                let (task, token) = (claimed.task.unwrap_or_default(), claimed.lease_token);
+                let mut copies = task.payload.chunks(task.id.len());
+                if task.payload.is_empty() || copies.any(|copy| copy != task.id.as_bytes()) {
+                    fail(Invariant::Durability.broken(format!("{} has a wrong payload", task.id)));
+                }
+                let id = task.id.clone();
+                self.record(sent, task.revision, Response::Claimed { id, token, lease });
+                tokio::spawn(self.clone().handle(task.id, token, lease));
+            }
+            // Lets tasks accumulate, so that some claims find them without waiting.
+            self.finishing.run_until_cancelled(self.pause()).await;
+        }
+    }
+
+    /// Most handlers are quick. Some take most of their lease, and some outlast it.
+    async fn handle(self, id: String, token: u64, lease: Duration) {
+        let runs_for = match fastrand::u8(..4) {
+            0 => lease.mul_f64(1.2 * fastrand::f64()),
+            _ => Duration::from_millis(fastrand::u64(..200)),
+        };
+        self.finishing.run_until_cancelled(sleep(runs_for)).await;
+        let lease = Some(v1::Lease {
+            namespace: self.namespace.into(),
+            id: id.clone(),
+            lease_token: token,
+            key: String::new(),
+        });
+        let sent = now();
+        history().settles_sent.insert((id.clone(), token), sent);
+        let result = token.to_string().into();
+        if let Ok(settled) = self
+            .client
+            .call(v1::CompleteRequest { lease, result })
+            .await
+        {
+            self.record(sent, settled.revision, Response::Completed { id, token });
+        }
+    }
+
+    async fn use_records(&self) {
+        for number in 0.. {
+            self.pause().await;
+            let key = pick(&KEYS);
+            let Ok(version) = self.read(key).await else {
+                continue;
+            };
+            if fastrand::bool() {
+                let value = format!("{}-{number}", self.name);
+                let _ = self
+                    .write(key, value, fastrand::bool().then_some(version))
+                    .await;
+            }
+        }
+    }
+
+    pub async fn read(&self, key: &'static str) -> Result<u64, CallError> {
+        let request = v1::GetRecordsRequest {
+            namespace: self.namespace.into(),
+            keys: vec![key.into()],
+            min_revision: None,
+        };
+        let sent = now();
+        let mut found = self.client.call(request).await?;
+        let record = found.records.pop().unwrap_or_default();
+        let (value, version) = (
+            String::from_utf8_lossy(&record.value).into(),
+            record.revision,
+        );
+        self.record(
+            sent,
+            found.revision,
+            Response::Read {
+                key,
+                value,
+                version,
+            },
+        );
+        Ok(version)
+    }
+
+    pub async fn write(
+        &self,
+        key: &'static str,
+        value: String,
+        replaced: Option<u64>,
+    ) -> Result<(), CallError> {
+        let is = |revision| v1::Condition {
+            condition: Some(condition::Condition::Record(v1::RecordIs {
+                key: key.into(),
+                revision,
+            })),
+        };
+        let put = v1::Put {
+            key: key.into(),
+            value: value.clone().into(),
+            ttl_ms: 0,
+        };
+        let request = v1::WriteRequest {
+            namespace: self.namespace.into(),
+            conditions: replaced.map(is).into_iter().collect(),
+            effects: vec![v1::Effect {
+                effect: Some(effect::Effect::Put(put)),
+            }],
+            ..Default::default()
+        };
+        let sent = now();
+        let written = self.client.write(request).await?;
+        if written.done {
+            self.record(
+                sent,
+                written.revision,
+                Response::Wrote {
+                    key,
+                    value,
+                    replaced,
+                },
+            );
+        }
+        Ok(())
+    }
+
+    /// Reads every record, so that the history shows a lost write.
+    pub async fn read_records(&self) -> Result<(), CallError> {
+        for key in KEYS {
+            self.read(key).await?;
+        }
+        Ok(())
+    }
+
+    pub async fn tasks(&self) -> Result<BTreeMap<String, v1::Task>, CallError> {
+        let mut tasks = BTreeMap::new();
+        for queue in QUEUES {
+            let request = v1::ListRequest {
+                namespace: self.namespace.into(),
+                queue: queue.into(),
+                page_size: 1_000,
+                view: v1::View::Full.into(),
+                ..Default::default()
+            };
+            let by_id = |task: v1::Task| (task.id.clone(), task);
+            let add = |page: v1::ListResponse| tasks.extend(page.tasks.into_iter().map(by_id));
+            self.client.pages(request, add).await?;
+        }
+        Ok(tasks)
+    }
+}
