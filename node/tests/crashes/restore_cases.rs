@@ -201,8 +201,13 @@ async fn a_restore_from_a_failing_object_store_is_complete_or_retried() {
     let first = trials::seed("--test crashes restore_trials");
     let last = rig.history.id(100);
     let hash = format!("{:032x}", rig.history.hash(Some(last)));
-    let mut failed = 0;
-    for seed in first..first + trials::count(8, 40) {
+    let (mut failed, end) = (0, first + trials::count(8, 40));
+    for seed in first.. {
+        // A few seeds may well inject no fault that fails a restore.
+        if seed >= end && failed > 0 {
+            break;
+        }
+        assert!(seed < end + 1_000, "no restore has failed");
         let fault = Mutex::new(random_faults(seed, 40));
         let bucket = bucket_over(FaultyStore::new(
             memory.clone(),
@@ -233,7 +238,6 @@ async fn a_restore_from_a_failing_object_store_is_complete_or_retried() {
             "seed {seed}"
         );
     }
-    assert!(failed > 0, "nothing was rehearsed");
 }
 
 #[tokio::test(flavor = "multi_thread")]
