@@ -88,7 +88,7 @@ class Cluster:
         )
         until(lambda: self._leader() is not None, "the leader")
         self.hosts = sorted(self._members())
-        (self.authority,) = directory.glob("*/m1.tls/ca.crt")
+        (self.authority,) = directory.glob("*/ca.crt")
         """Their certificates are for `localhost`."""
 
     def _members(self) -> dict[str, int]:
