@@ -1,4 +1,5 @@
-//! Injects faults. Several `inject` loops run at once, so faults overlap, and none knows what the user is doing.
+//! Injects faults. Several `inject` loops and an `incident` run at once, so faults overlap. None knows what the user is
+//! doing.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -13,6 +14,7 @@ use sim_os::{Machine, Process, now};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
+use crate::checks::history::Injected;
 use crate::disk::{Trap, Volume};
 use crate::kubernetes::api::items;
 use crate::kubernetes::api::resource::{BACKUPS, PVCS};
@@ -54,15 +56,22 @@ pub enum Fault {
     Backup,
 }
 
+/// The faults that can take a whole site out for long enough that the user steps in.
+const INCIDENTS: [Fault; 6] = [
+    Fault::BucketOutage,
+    Fault::BucketOutage,
+    Fault::SlowBucket,
+    Fault::Suspend,
+    Fault::Pause,
+    Fault::PowerLoss,
+];
+
 pub struct Faults {
     pub kubernetes: Rc<Kubernetes>,
     pub stores: [Store; 2],
     pub enabled: Vec<Fault>,
-    pub client_machines: Vec<Machine>,
     /// Ends all faults.
     pub healing: CancellationToken,
-    /// Since when each fault that hits a whole site has lasted. Someone on call would notice these.
-    pub site_wide: RefCell<Vec<(&'static str, Duration)>>,
     /// A store loses at most one volume, because a second could take acknowledged writes with it.
     pub lost_volumes: RefCell<Vec<&'static str>>,
 }
@@ -81,25 +90,42 @@ impl Faults {
         let pause = || sleep(Duration::from_millis(fastrand::u64(..10_000)));
         while self.healing.run_until_cancelled(pause()).await.is_some() {
             let fault = pick(&self.enabled);
-            let Some(target) = self.target(fault) else {
-                continue;
-            };
-            let names = Vec::from_iter(target.nodes.iter().map(|node| &node.name));
-            let description = match target.is_whole_site {
-                true => format!("{fault:?} in all of {}", target.store.name),
-                false => format!("{fault:?} on {names:?}"),
-            };
-            FAULTS.fetch_add(1, Ordering::Relaxed);
-            say!("{description}");
-            let mark = (target.store.name, now());
-            self.site_wide
-                .borrow_mut()
-                .extend(target.is_whole_site.then_some(mark));
-            self.apply(fault, &target).await;
-            self.site_wide.borrow_mut().retain(|it| *it != mark);
-            if now() > mark.1 {
-                say!("end of {description}");
+            if let Some(target) = self.target(fault) {
+                self.run(fault, &target).await;
             }
+        }
+    }
+
+    /// Hits the whole first site for a minute or two. Returns when that is over.
+    pub async fn incident(&self) {
+        let store = &self.stores[0];
+        let target = Target {
+            store,
+            nodes: store.nodes(),
+            is_whole_site: true,
+            duration: Duration::from_secs(fastrand::u64(45..100)),
+        };
+        self.run(pick(&INCIDENTS), &target).await;
+    }
+
+    async fn run(&self, fault: Fault, target: &Target<'_>) {
+        let names = Vec::from_iter(target.nodes.iter().map(|node| &node.name));
+        let description = match target.is_whole_site {
+            true => format!("{fault:?} in all of {}", target.store.name),
+            false => format!("{fault:?} on {names:?}"),
+        };
+        say!("{description}");
+        let (started, number) = (now(), history().faults.len());
+        FAULTS.fetch_add(1, Ordering::Relaxed);
+        history().faults.push(Injected {
+            site: target.store.name,
+            during: started..Duration::MAX,
+            is_bucket_outage: fault == Fault::BucketOutage,
+        });
+        self.apply(fault, target).await;
+        history().faults[number].during.end = now();
+        if now() > started {
+            say!("end of {description}");
         }
     }
 
@@ -163,8 +189,15 @@ impl Faults {
                 processes.iter().for_each(|it| it.resume());
             }
             Fault::Suspend => {
+                // A machine slows down before it freezes, so it freezes with requests in progress.
+                let delay = Duration::from_secs(fastrand::u64(..3));
+                slow_down(&volumes, delay, sleep(delay)).await;
+                let has_clients = target.is_whole_site && fastrand::bool();
+                let clients = store.client_machines.iter().filter(|_| has_clients);
                 let nodes = take_down(nodes, Machine::suspend);
+                clients.clone().for_each(|it| it.suspend());
                 lasting.await;
+                clients.for_each(|it| it.wake());
                 bring_up(&nodes, Machine::wake);
             }
             Fault::Partition | Fault::OneWayPartition | Fault::PartialPartition => {
@@ -182,11 +215,7 @@ impl Faults {
             }
             Fault::SlowDisk => {
                 let delay = up_to_ms(pick(&[100, 1_000, 8_000]));
-                volumes.iter().for_each(|it| it.state().delay = delay);
-                lasting.await;
-                volumes
-                    .iter()
-                    .for_each(|it| it.state().delay = Duration::ZERO);
+                slow_down(&volumes, delay, lasting).await;
             }
             Fault::DiskFull => {
                 for volume in &volumes {
@@ -207,17 +236,12 @@ impl Faults {
                 machines.iter().for_each(|it| it.set_clock_offset_ms(0));
             }
             Fault::BucketOutage => {
-                let outage = history().bucket_outages.len();
-                history()
-                    .bucket_outages
-                    .push((store.name, now()..Duration::MAX));
                 lock(bucket).outages += 1;
                 lasting.await;
                 lock(bucket).outages -= 1;
-                history().bucket_outages[outage].1.end = now();
             }
             Fault::SlowBucket => {
-                lock(bucket).delay = Duration::from_millis(fastrand::u64(500..4_000));
+                lock(bucket).delay = Duration::from_millis(fastrand::u64(1_500..6_000));
                 lasting.await;
                 lock(bucket).delay = Duration::ZERO;
             }
@@ -280,7 +304,7 @@ impl Faults {
         let nodes = self.kubernetes.nodes.iter().map(|node| node.machine);
         let operators = self.kubernetes.sites.values().map(|it| it.operator_machine);
         let mut outside = Vec::from_iter(nodes.chain(operators));
-        outside.extend(&self.client_machines);
+        outside.extend(self.stores.iter().flat_map(|it| it.client_machines));
         match fault {
             Fault::PartialPartition => outside.retain(|_| fastrand::bool()),
             _ => outside.retain(|machine| !inside.contains(machine)),
@@ -355,6 +379,13 @@ async fn trap(volumes: &[Arc<Volume>], kills: bool, timeout: impl Future) -> boo
     };
     volumes.iter().for_each(|it| it.state().trap = None);
     is_reached
+}
+
+async fn slow_down(volumes: &[Arc<Volume>], delay: Duration, lasting: impl Future) {
+    let set = |delay| volumes.iter().for_each(|it| it.state().delay = delay);
+    set(delay);
+    lasting.await;
+    set(Duration::ZERO);
 }
 
 /// Returns the nodes that were up.

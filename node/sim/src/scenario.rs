@@ -26,8 +26,7 @@ use crate::timeline::{Milestone, reach, say};
 use crate::user::{Plan, User};
 use crate::workload::{Client, NAMESPACES, Profile};
 
-const CLIENTS_PER_STORE: usize = 2;
-const FAULT_SECONDS: u64 = 240;
+const FAULT_SECONDS: u64 = 150;
 /// Limits for liveness. Each starts when the step before it is complete.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(90);
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(60);
@@ -70,7 +69,7 @@ pub async fn run() -> Result<(), Violation> {
                 .expect("bootstrapped", BOOTSTRAP_TIMEOUT, is_usable)
                 .await?;
         }
-        let loops = join_all((0..pick(&[1, 2, 2, 3, 4])).map(|_| faults.inject()));
+        let loops = join_all((0..pick(&[1, 1, 2, 3, 4])).map(|_| faults.inject()));
         let heal = async {
             sleep(Duration::from_secs(FAULT_SECONDS)).await;
             say!("all faults end");
@@ -95,27 +94,18 @@ impl Scenario {
         let mut enabled = Fault::value_variants().to_vec();
         fastrand::shuffle(&mut enabled);
         enabled.truncate(pick(&[2, 4, 6, 12]));
-        if plan != Plan::Nothing {
-            enabled.push(pick(&[
-                Fault::BucketOutage,
-                Fault::SlowBucket,
-                Fault::FlakyBucket,
-            ]));
-        }
         say!("{plan:?}, {profile:?}, {enabled:?}");
         let kubernetes = Kubernetes::start();
-        let client_machines = Vec::from_iter((0..CLIENTS_PER_STORE).map(|_| Machine::add()));
         let store = |name| Store {
             name,
             kubernetes: kubernetes.clone(),
+            client_machines: [Machine::add(), Machine::add()],
         };
         let faults = Faults {
             stores: SITES.map(store),
             enabled,
-            client_machines,
             kubernetes,
             healing: CancellationToken::new(),
-            site_wide: Default::default(),
             lost_volumes: Default::default(),
         };
         let finishing = CancellationToken::new();
@@ -169,7 +159,7 @@ impl Scenario {
     /// Each client knows only one store, so it keeps calling an old primary, as an SQS client would.
     async fn start_clients(self: Rc<Self>, store: Store) {
         until(|| store.is_ready()).await;
-        for (number, machine) in self.faults.client_machines.iter().enumerate() {
+        for (number, machine) in store.client_machines.iter().enumerate() {
             let (name, ip) = (
                 format!("{}-c{number}", store.name),
                 store.kubernetes.new_ip(),

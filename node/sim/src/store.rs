@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crds::names;
 use serde_json::{Value, json};
+use sim_os::Machine;
 use taskstore_api::{Endpoints, Pem, Trust};
 
 use crate::checks::{Invariant, Violation};
@@ -18,6 +19,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 pub struct Store {
     pub name: &'static str,
     pub kubernetes: Rc<Kubernetes>,
+    /// Each runs one client.
+    pub client_machines: [Machine; 2],
 }
 
 impl Store {

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use futures::future::{FutureExt, OptionFuture};
 use serde_json::{Value, json};
-use sim_os::now;
+use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use crate::checks::history::Origin;
@@ -70,6 +71,20 @@ pub struct User<'a> {
 impl User<'_> {
     /// Returns once the plan is complete.
     pub async fn run(&self) -> Result<(), Violation> {
+        let has_noticed = Notify::new();
+        // Usually an incident makes the user act, but sometimes it is planned work.
+        let incident = async {
+            sleep(seconds(15..40)).await;
+            let has_incident = self.plan != Plan::Nothing && fastrand::u8(..5) > 0;
+            let notice = sleep(seconds(0..10)).map(|()| has_noticed.notify_one());
+            let incident = has_incident.then(|| self.faults.incident());
+            tokio::join!(OptionFuture::from(incident), notice);
+            Ok(())
+        };
+        tokio::try_join!(self.follow_plan(has_noticed.notified()), incident).map(drop)
+    }
+
+    async fn follow_plan(&self, trouble: impl Future) -> Result<(), Violation> {
         let [first, second] = &self.faults.stores;
         let identity = first.object()["status"]["identity"].clone();
         let lineage =
@@ -86,23 +101,24 @@ impl User<'_> {
         match self.plan {
             Plan::Nothing => Ok(()),
             Plan::Takeover(namespaces) => {
-                let drain = pick(&["1s", "30s", "1m"]);
+                let drain = pick(&["1s", "30s", "30s", "1h"]);
                 let mut follow = json!({"destination": destination(), "clusterId": identity["clusterId"], "drain": drain});
                 if namespaces != NAMESPACES {
                     follow["namespaces"] = json!(namespaces);
                 }
                 let key = restore(second, json!({"follow": follow}), new_store);
+                trouble.await;
                 self.promote(&key).await;
                 self.complete(second, &key).await
             }
             Plan::Disaster => {
-                self.await_trouble().await;
+                trouble.await;
                 self.destroy(first).await;
                 self.complete(second, &restore(second, from_bucket, new_store))
                     .await
             }
             Plan::RestoreInPlace => {
-                self.await_trouble().await;
+                trouble.await;
                 say!("the user restores {} in place", first.name);
                 let in_place = json!({"identity": lineage, "safetyBackup": fastrand::bool()});
                 let cluster = json!({"name": first.name, "inPlace": in_place});
@@ -110,18 +126,6 @@ impl User<'_> {
                     .await
             }
         }
-    }
-
-    /// Returns when the first site has been in trouble for a while, or else at a random time.
-    async fn await_trouble(&self) {
-        let (site, noticed_after) = (self.faults.stores[0].name, seconds(1..20));
-        let is_noticed = || {
-            let faults = self.faults.site_wide.borrow();
-            faults
-                .iter()
-                .any(|it| it.0 == site && now() > it.1 + noticed_after)
-        };
-        let _ = timeout(seconds(20..150), until(is_noticed)).await;
     }
 
     /// Switches over or fails over. The user may also give up on a switchover, and fail over.
@@ -134,12 +138,11 @@ impl User<'_> {
                 &json!({"spec": {"source": {"follow": {"promote": how}}}}),
             );
         };
-        self.await_trouble().await;
-        if fastrand::bool() {
+        if fastrand::u8(..3) > 0 {
             request("Switchover");
-            let is_patient = fastrand::u8(..3) == 0;
+            let is_patient = fastrand::u8(..4) == 0;
             if is_patient
-                || timeout(seconds(2..30), until(|| self.has_ended(restore)))
+                || timeout(seconds(2..15), until(|| self.has_ended(restore)))
                     .await
                     .is_ok()
             {

@@ -1,12 +1,19 @@
 //! True time, and the clocks that a process can read.
 
+use std::sync::LazyLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::process::Process;
 use crate::world::{World, world};
 
-/// Every run starts at 2026-01-01T00:00:00Z.
-const START: Duration = Duration::from_secs(1_767_225_600);
+/// Runs start at 2026-01-01T00:00:00Z, or a multiple of 52 weeks later. rustls reads the real clock, so the certificates
+/// of a run must be valid today.
+static START: LazyLock<Duration> = LazyLock::new(|| {
+    let (first, day) = (1_767_225_600, 86_400);
+    let today = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+    let since_first = today.saturating_sub(first + day);
+    Duration::from_secs(first + since_first - since_first % (364 * day))
+});
 
 /// True time since the start of the run. Only the simulator may read it.
 pub fn now() -> Duration {

@@ -18,8 +18,14 @@ pub struct History {
     revisions: BTreeMap<u64, Duration>,
     /// Where each incarnation but the first came from.
     pub origins: BTreeMap<u16, Origin>,
-    /// When a site could not reach the bucket.
-    pub bucket_outages: Vec<(&'static str, Range<Duration>)>,
+    /// In the order in which they began.
+    pub faults: Vec<Injected>,
+}
+
+pub struct Injected {
+    pub site: &'static str,
+    pub during: Range<Duration>,
+    pub is_bucket_outage: bool,
 }
 
 #[derive(Debug, Clone)]

@@ -69,6 +69,7 @@ pub fn check_order(history: &History) -> Result<(), Violation> {
         if let Response::Claimed { id, .. } = &call.result
             && let Some((before, created)) = predecessors.get(id)
             && history.includes(call.incarnation(), created.revision)
+            && has_settings(history, call)
         {
             let leases = (before.to_string(), 0)..=(before.to_string(), u64::MAX);
             let mut settles = history.settles_sent.range(leases);
@@ -79,4 +80,11 @@ pub fn check_order(history: &History) -> Result<(), Violation> {
         }
     }
     Ok(())
+}
+
+/// A restore to an early time also loses the queue settings. They precede the first response in their namespace.
+fn has_settings(history: &History, call: &Call) -> bool {
+    let mut calls = history.calls.iter();
+    let first = calls.find(|it| (it.store, it.namespace) == (call.store, call.namespace));
+    first.is_some_and(|first| history.includes(call.incarnation(), first.revision))
 }

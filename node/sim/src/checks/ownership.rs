@@ -6,8 +6,10 @@ use super::history::{Call, History};
 use super::{Invariant, Violation};
 
 /// A primary that cannot reach the bucket keeps serving, as documented. Afterwards it gets this long to find its
-/// successor: a retry, a poll and a few slow requests.
-const DISCOVERY: Duration = Duration::from_secs(20);
+/// successor: a retry and a poll.
+const DISCOVERY: Duration = Duration::from_secs(8);
+/// Other faults, such as an election or slow requests, can delay that up to this time.
+const DISCOVERY_UNDER_FAULTS: Duration = Duration::from_secs(40);
 
 pub fn check_single_owner(history: &History) -> Result<(), Violation> {
     for (successor, origin) in &history.origins {
@@ -31,9 +33,14 @@ pub fn check_single_owner(history: &History) -> Result<(), Violation> {
 }
 
 fn is_cut_off(history: &History, call: &Call, at: Duration) -> bool {
-    history.bucket_outages.iter().any(|(site, outage)| {
-        *site == call.store && (outage.start..outage.end.saturating_add(DISCOVERY)).contains(&at)
-    })
+    let has_had = |within, only_outages: bool| {
+        let mut faults = history.faults.iter().filter(|it| it.site == call.store);
+        faults.any(|it| {
+            (it.is_bucket_outage || !only_outages)
+                && (it.during.start..it.during.end.saturating_add(within)).contains(&at)
+        })
+    };
+    has_had(DISCOVERY_UNDER_FAULTS, true) && has_had(DISCOVERY, false)
 }
 
 pub fn check_lossless(history: &History) -> Result<(), Violation> {

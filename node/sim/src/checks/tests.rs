@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::history::{Call, Entry, History, Origin, Response};
+use super::history::{Call, Entry, History, Injected, Origin, Response};
 use super::{Invariant, audit, check};
 
 const FIRST: u64 = 1 << 48;
@@ -145,10 +145,21 @@ fn an_old_primary_may_serve_only_without_the_bucket() {
     ]);
     let mut both = taken_over(both, FIRST, false);
     assert_eq!(broken(&both), Some(Invariant::SingleOwner));
-    both.bucket_outages = vec![("east", Duration::ZERO..Duration::from_secs(30))];
-    assert_eq!(broken(&both), Some(Invariant::SingleOwner));
-    both.bucket_outages = vec![("east", Duration::ZERO..Duration::from_secs(50))];
-    assert_eq!(broken(&both), None);
+    let until = |second, is_bucket_outage| Injected {
+        site: "east",
+        during: Duration::ZERO..Duration::from_secs(second),
+        is_bucket_outage,
+    };
+    for (faults, is_excused) in [
+        (vec![until(55, true)], true),
+        (vec![until(30, true)], false),
+        (vec![until(55, false)], false),
+        (vec![until(30, true), until(55, false)], true),
+        (vec![until(10, true), until(55, false)], false),
+    ] {
+        both.faults = faults;
+        assert_eq!(broken(&both).is_none(), is_excused);
+    }
 }
 
 #[test]

@@ -1,0 +1,44 @@
+# Bugs that the simulator must find. `cargo verify planted` makes these edits in a copy of the workspace. `BUG` becomes
+# a condition that holds while the bug is selected, so one build serves all of them.
+- name: ack-before-sync
+  edits:
+    - file: node/storage/src/log/writer.rs
+      find: let written = segments.write(Step::FrameWrite, generation, sector, bytes);
+      replace: |
+        let early = if BUG { segments.sync(Step::FrameSync, generation) } else { Ok(()) };
+        let written = early.and_then(|()| segments.write(Step::FrameWrite, generation, sector, bytes));
+    - file: node/storage/src/log/writer.rs
+      find: let synced = segments.sync(Step::FrameSync, generation);
+      replace: let synced = if BUG { Ok(()) } else { segments.sync(Step::FrameSync, generation) };
+- name: snapshot-rename-not-synced
+  edits:
+    - file: node/storage/src/snapshot.rs
+      find: sync_directory(Step::PublishSync, &self.dir)?;
+      replace: if !BUG { sync_directory(Step::PublishSync, &self.dir)?; }
+- name: read-without-quorum
+  edits:
+    - file: node/service/src/leader/mod.rs
+      find: let confirmed = Box::pin(self.consensus.confirm_leadership());
+      replace: if BUG { return Ok(()); } let confirmed = Box::pin(self.consensus.confirm_leadership());
+- name: clearance-not-checked-again
+  edits:
+    - file: node/service/src/leader/mod.rs
+      find: match self.gate.awaits_check() {
+      replace: match !BUG && self.gate.awaits_check() {
+- name: voters-change-before-first-commit
+  edits:
+    - file: node/raft/src/membership.rs
+      find: if raft.as_leader().is_ok() {
+      replace: if !BUG && raft.as_leader().is_ok() {
+- name: cancelled-claim-releases-tasks
+  edits:
+    - file: node/service/src/claims/grant.rs
+      find: self.call.update(|open| open.undelivered = tasks);
+      replace: |
+        if BUG { return release(&self.call.calls.proposer, &tasks); }
+        self.call.update(|open| open.undelivered = tasks);
+- name: proposal-to-a-full-log
+  edits:
+    - file: node/service/src/proposer.rs
+      find: let may_start = has_slot && wait_for_log_space(bytes, &pipeline, &consensus).await;
+      replace: let may_start = has_slot && (wait_for_log_space(bytes, &pipeline, &consensus).await || BUG);
