@@ -232,7 +232,7 @@ impl Dispatcher {
     }
 
     /// A retried claim gets the tasks that it already holds. A new claim takes available tasks or is parked.
-    fn admit(&mut self, waiter: Waiter) {
+    fn admit(&mut self, mut waiter: Waiter) {
         if !self.is_leader() {
             return waiter.reject(AttemptError::NotLeader);
         }
@@ -242,6 +242,7 @@ impl Dispatcher {
         let held = self
             .state
             .read(|state| state.holds_claim(&claim.namespace, &claim.claim_id));
+        waiter.call.is_repeat = held;
         // The log preserves order, so this claim gets the same tasks as the earlier one.
         if held || self.proposed.contains_key(waiter.call.claim()) {
             self.propose(id, waiter, None);

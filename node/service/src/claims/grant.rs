@@ -2,7 +2,8 @@
 //!
 //! A claim may be retried while an earlier call with the same id is still open. Calls can be reordered, so the store
 //! cannot know which one still has a caller, and gives all of them the same tasks. The last call to end releases the
-//! tasks, unless one of the calls delivered them.
+//! tasks, unless one of the calls delivered them. A call that finds its tasks already leased never releases them,
+//! because a call that has ended may have delivered them.
 
 use std::hash::{BuildHasher, Hash, Hasher};
 use std::sync::{Arc, Mutex};
@@ -52,6 +53,8 @@ enum Delivered {
 pub struct Call {
     claim: ClaimKey,
     calls: Arc<Calls>,
+    /// The claim held tasks before this call arrived.
+    pub is_repeat: bool,
 }
 
 /// The result of a claim. Dropping it without calling `take` releases the tasks.
@@ -79,6 +82,7 @@ impl Calls {
         Call {
             claim,
             calls: self.clone(),
+            is_repeat: false,
         }
     }
 }
@@ -158,7 +162,7 @@ impl Grant {
 impl Drop for Grant {
     fn drop(&mut self) {
         let tasks = std::mem::take(&mut self.tasks);
-        if !tasks.is_empty() {
+        if !tasks.is_empty() && !self.call.is_repeat {
             self.call.update(|open| open.undelivered = tasks);
         }
     }

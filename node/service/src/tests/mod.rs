@@ -303,6 +303,8 @@ async fn a_cancelled_call_that_arrives_late_takes_no_task_from_its_retry() {
     let (retry, cancelled) = (enter().await, enter().await);
     let kept = retry.take();
     drop(cancelled);
+    // This copy arrives when no other call is open.
+    drop(enter().await);
     // A release would be in the log before this settle.
     let done = cluster.call(leader, complete("a", kept[0].token)).await;
     assert!(
