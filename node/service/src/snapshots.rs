@@ -15,15 +15,17 @@
 //! Creates can fill the log faster than snapshots free it. While a snapshot is due, they are throttled so that the
 //! remaining space lasts until it is written.
 
+mod holds;
 mod policy;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
 
+pub use self::holds::LogHold;
+use self::holds::LogHolds;
 use self::policy::{can_retain, create_rate, due, has_state_shrunk, left_for_creates, purge_index};
 use crate::metrics::Metrics;
 use raft::consensus::Consensus;
@@ -55,23 +57,7 @@ pub enum SnapshotError {
 #[derive(Clone)]
 pub struct Snapshots {
     requests: mpsc::Sender<oneshot::Sender<SnapshotResult>>,
-    retained_after: Arc<AtomicU64>,
-}
-
-/// Retains unshipped log entries, space permitting, until it is dropped.
-pub struct LogHold(Arc<AtomicU64>);
-
-impl LogHold {
-    /// Retains the entries after `index`. `u64::MAX` retains none.
-    pub fn retain_after(&self, index: u64) {
-        self.0.store(index, Ordering::Relaxed);
-    }
-}
-
-impl Drop for LogHold {
-    fn drop(&mut self) {
-        self.retain_after(u64::MAX);
-    }
+    holds: LogHolds,
 }
 
 impl Snapshots {
@@ -84,29 +70,25 @@ impl Snapshots {
         metrics: Arc<Metrics>,
     ) -> Snapshots {
         let (requests, incoming) = mpsc::channel(1);
-        let retained_after = Arc::new(AtomicU64::new(u64::MAX));
+        let holds = LogHolds::default();
         let job = Job {
             consensus,
             store,
             log,
             peers,
             metrics,
-            retained_after: retained_after.clone(),
+            holds: holds.clone(),
             retry_after: RETRY_AFTER_MIN,
             not_before: Instant::now(),
             due_since: None,
             took: Duration::ZERO,
         };
         tokio::spawn(job.run(incoming));
-        Snapshots {
-            requests,
-            retained_after,
-        }
+        Snapshots { requests, holds }
     }
 
-    /// Returns the hold for log shipping. Only one may exist at a time.
     pub fn hold(&self) -> LogHold {
-        LogHold(self.retained_after.clone())
+        self.holds.add()
     }
 
     /// Takes a snapshot now, and returns once it is durable.
@@ -126,7 +108,7 @@ struct Job {
     log: LogStore,
     peers: Arc<Peers>,
     metrics: Arc<Metrics>,
-    retained_after: Arc<AtomicU64>,
+    holds: LogHolds,
     retry_after: Duration,
     not_before: Instant,
     due_since: Option<Instant>,
@@ -286,7 +268,7 @@ impl Job {
         let positions = self.store.snapshots().positions();
         let kept: Vec<u64> = positions.iter().map(|position| position.index).collect();
         let newest_half = || self.log.index_within(disk.usable_bytes / 2);
-        let shipped = self.retained_after.load(Ordering::Relaxed);
+        let shipped = self.holds.retained_after();
         let retained_after = self.peers.lagging().needed_behind().min(shipped);
         if let Some(up_to) = purge_index(&kept, disk, newest_half, retained_after) {
             self.consensus.purge(up_to).await;
