@@ -197,7 +197,7 @@ impl Running {
         let metrics = self.consensus.metrics();
         let leads = self.leads();
         let of_state = |state: &State| (format!("{:032x}", state.hash()), state.feature_level());
-        let (state_hash, feature_level) = self.state.read(of_state);
+        let (applied, (state_hash, feature_level)) = self.state.read_at(of_state);
         let last = self.log.last();
         let index = |log_id: &Option<LogId>| log_id.as_ref().map_or(0, |id| id.index());
         let heard = *self.heard_leader.borrow();
@@ -211,8 +211,8 @@ impl Running {
             membership: Some(view::effective(&metrics)),
             last_log_index: index(&last),
             last_log_term: last.as_ref().map_or(0, log_term),
-            committed_index: index(&metrics.cluster_committed),
-            applied_index: index(&metrics.last_applied),
+            committed_index: index(&metrics.cluster_committed).max(index(&applied)),
+            applied_index: index(&applied),
             snapshot_index: index(&metrics.snapshot),
             peers: match leads {
                 true => self.peers(&metrics),

@@ -124,6 +124,12 @@ impl SharedState {
         read(&self.shared.data().state)
     }
 
+    /// Like `read`, and also returns the last entry that the state includes.
+    pub fn read_at<T>(&self, read: impl FnOnce(&State) -> T) -> (Option<LogId>, T) {
+        let data = self.shared.data();
+        (data.applied, read(&data.state))
+    }
+
     pub fn applied_state(&self) -> (Option<LogId>, StoredMembership) {
         let data = self.shared.data();
         (data.applied, data.membership.clone())
