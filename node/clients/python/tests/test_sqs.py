@@ -367,6 +367,22 @@ def test_redrive_without_a_source_needs_a_destination(sqs: Any) -> None:
     assert [task["Status"] for task in tasks] == ["COMPLETED", "FAILED"]
 
 
+def test_redrive_waits_for_a_queue_that_grants_no_claims(sqs: Any, store: Store) -> None:
+    dead, target = (arn_of(sqs, create(sqs, name)) for name in ("dead", "target"))
+    sqs.send_message(QueueUrl="dead", MessageBody="b")
+    store.pause("dead")
+    sqs.start_message_move_task(SourceArn=dead, DestinationArn=target)
+
+    def stored() -> list[int]:
+        return [record.revision for record in store.records("sqs/")]
+
+    started = stored()
+    until(lambda: stored() != started, "the mover's first report")
+    store.resume("dead")
+    task = finished_move(sqs, dead)
+    assert (task["Status"], task["ApproximateNumberOfMessagesMoved"]) == ("COMPLETED", 1)
+
+
 def test_redrive_is_rate_limited_and_can_be_cancelled(sqs: Any, store: Store) -> None:
     dead, target = (arn_of(sqs, create(sqs, name)) for name in ("dead", "target"))
     for _ in range(30):

@@ -97,7 +97,17 @@ impl Mover {
         let claimed = ctx.call(claim).await?.tasks;
         let tasks: Vec<_> = claimed.into_iter().filter_map(leased_task).collect();
         if tasks.is_empty() {
-            return Ok(false);
+            // A queue that is paused, or draining for a takeover, grants no claims although it has messages.
+            let stats = v1::QueueStatsRequest {
+                namespace: self.source.location.namespace.clone(),
+                queue: self.source.location.queue.clone(),
+                min_revision: None,
+            };
+            let has_more = ctx.call(stats).await?.available > 0;
+            if has_more {
+                sleep(RETRY_DELAY).await;
+            }
+            return Ok(has_more);
         }
         let results = join_all(tasks.iter().map(|task| self.move_or_release(&ctx, task))).await;
         let moved = results.iter().filter(|result| matches!(result, Ok(true)));
