@@ -419,6 +419,12 @@ def test_unknown_transport_option_gets_one_warning(caplog: pytest.LogCaptureFixt
     ]
 
 
+def test_backend_url_with_several_addresses_can_be_printed() -> None:
+    url = "taskstore+http://a:1,b:2/shop"
+    with Celery(backend=url) as app:
+        assert app.backend.as_uri() == url
+
+
 def test_url_accepts_all_client_settings() -> None:
     options = {"namespace": "shop", "server_name": "demo", "token_file": "/none"}
     query = "&".join(f"{name}={value}" for name, value in options.items())

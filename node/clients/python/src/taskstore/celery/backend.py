@@ -44,6 +44,10 @@ class Backend(KeyValueStoreBackend):
         options = app.conf.get("result_backend_transport_options") or {}
         self._address = StoreUrl.read(url or f"{SCHEME}://", options)
 
+    def as_uri(self, include_password: bool = False) -> str:  # noqa: ARG002, FBT001, FBT002
+        """Return the URL, which holds no password. Celery's own parser rejects one with several addresses."""
+        return str(self.url or f"{SCHEME}://")
+
     @staticmethod
     def key_t(part: object) -> str:
         """Convert a part of a key to text. A task id may be a UUID."""
