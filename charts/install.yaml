@@ -2055,6 +2055,9 @@ spec:
             - fieldPath: .backup.destination.url
               message: 'backup.destination.url is immutable while backup.allowTakeover is set: a standby could no longer seal this store'
               rule: '!has(self.backup) || !has(oldSelf.backup) || !self.backup.allowTakeover || !oldSelf.backup.allowTakeover || self.backup.destination.url == oldSelf.backup.destination.url'
+            - fieldPath: .backup.destination
+              message: 'backup.destination: endpoint, account and volumeClaim are immutable while backup.allowTakeover is set: a standby could no longer seal this store'
+              rule: '!has(self.backup) || !has(oldSelf.backup) || !self.backup.allowTakeover || !oldSelf.backup.allowTakeover || self.backup.destination.url != oldSelf.backup.destination.url || ((has(self.backup.destination.endpoint) ? has(oldSelf.backup.destination.endpoint) && self.backup.destination.endpoint == oldSelf.backup.destination.endpoint : !has(oldSelf.backup.destination.endpoint)) && (has(self.backup.destination.account) ? has(oldSelf.backup.destination.account) && self.backup.destination.account == oldSelf.backup.destination.account : !has(oldSelf.backup.destination.account)) && (has(self.backup.destination.volumeClaim) ? has(oldSelf.backup.destination.volumeClaim) && self.backup.destination.volumeClaim == oldSelf.backup.destination.volumeClaim : !has(oldSelf.backup.destination.volumeClaim)))'
             - fieldPath: .backup.destination.account
               message: backup.destination.account is required for azure:// unless the credentials Secret provides it, and not allowed otherwise
               rule: '!has(self.backup) || (self.backup.destination.url.startsWith(''azure://'') ? has(self.backup.destination.account) || has(self.backup.destination.credentials) : !has(self.backup.destination.account))'
@@ -3009,12 +3012,14 @@ spec:
                         default: Never
                         description: |-
                           Promotes the standby. Switchover seals the primary first and loses nothing, but waits for it indefinitely.
-                          Failover waits 30 seconds for the seal, then takes what the bucket has. Defaults to Never. Mutable, but only in
-                          the order Never, Switchover, Failover.
+                          Failover waits 30 seconds for the seal, then takes what the bucket has. ForcedFailover also gives up the part
+                          of the log that cannot be read. Defaults to Never. Mutable, but only in the order Never, Switchover, Failover,
+                          ForcedFailover.
                         enum:
                         - Never
                         - Switchover
                         - Failover
+                        - ForcedFailover
                         type: string
                     required:
                     - clusterId
@@ -3479,12 +3484,14 @@ spec:
                         default: Never
                         description: |-
                           Promotes the standby. Switchover seals the primary first and loses nothing, but waits for it indefinitely.
-                          Failover waits 30 seconds for the seal, then takes what the bucket has. Defaults to Never. Mutable, but only in
-                          the order Never, Switchover, Failover.
+                          Failover waits 30 seconds for the seal, then takes what the bucket has. ForcedFailover also gives up the part
+                          of the log that cannot be read. Defaults to Never. Mutable, but only in the order Never, Switchover, Failover,
+                          ForcedFailover.
                         enum:
                         - Never
                         - Switchover
                         - Failover
+                        - ForcedFailover
                         type: string
                     required:
                     - clusterId
@@ -3518,8 +3525,8 @@ spec:
             x-kubernetes-validations:
             - message: 'spec is immutable, except for source.follow.promote: create a new TaskStoreRestore instead'
               rule: 'has(self.source.follow) && has(oldSelf.source.follow) ? self.cluster == oldSelf.cluster && self.source.follow.destination == oldSelf.source.follow.destination && self.source.follow.clusterId == oldSelf.source.follow.clusterId && self.source.follow.drain == oldSelf.source.follow.drain && has(self.source.follow.namespaces) == has(oldSelf.source.follow.namespaces) && (!has(self.source.follow.namespaces) || self.source.follow.namespaces == oldSelf.source.follow.namespaces) : self == oldSelf'
-            - message: 'source.follow.promote can only change from Never to Switchover to Failover: a promotion cannot be undone'
-              rule: '!has(self.source.follow) || !has(oldSelf.source.follow) || oldSelf.source.follow.promote == ''Never'' || self.source.follow.promote in [oldSelf.source.follow.promote, ''Failover'']'
+            - message: 'source.follow.promote can only change from Never to Switchover to Failover to ForcedFailover: a promotion cannot be undone'
+              rule: '!has(self.source.follow) || !has(oldSelf.source.follow) || oldSelf.source.follow.promote == ''Never'' || self.source.follow.promote in [oldSelf.source.follow.promote, ''ForcedFailover''] || (self.source.follow.promote == ''Failover'' && oldSelf.source.follow.promote == ''Switchover'')'
             - message: source must have exactly one of backup, bucket and follow
               rule: '[has(self.source.backup), has(self.source.bucket), has(self.source.follow)].exists_one(set, set)'
             - message: 'source.follow is not allowed with upto or cluster.inPlace: a standby is a new cluster that follows the whole log'

@@ -27,8 +27,9 @@ pub struct FollowSource {
     pub namespaces: Option<Vec<String>>,
 
     /// Promotes the standby. Switchover seals the primary first and loses nothing, but waits for it indefinitely.
-    /// Failover waits 30 seconds for the seal, then takes what the bucket has. Defaults to Never. Mutable, but only in
-    /// the order Never, Switchover, Failover.
+    /// Failover waits 30 seconds for the seal, then takes what the bucket has. ForcedFailover also gives up the part
+    /// of the log that cannot be read. Defaults to Never. Mutable, but only in the order Never, Switchover, Failover,
+    /// ForcedFailover.
     #[serde(default)]
     pub promote: Promote,
 
@@ -62,6 +63,7 @@ pub enum Promote {
     Never,
     Switchover,
     Failover,
+    ForcedFailover,
 }
 
 /// The last log entry that a standby has applied.

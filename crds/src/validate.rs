@@ -297,8 +297,17 @@ pub const RULES: &[Rule] = &[
         cel: "!has(self.backup) || !has(oldSelf.backup) || !self.backup.allowTakeover || !oldSelf.backup.allowTakeover || self.backup.destination.url == oldSelf.backup.destination.url",
         message: "backup.destination.url is immutable while backup.allowTakeover is set: a standby could no longer seal this store",
         is_valid: |new, old| {
-            let urls = backup::takeover_url(new).zip(old.and_then(backup::takeover_url));
-            urls.is_none_or(|(new, old)| new == old)
+            backup::takeover_destinations(new, old).is_none_or(|(new, old)| new.url == old.url)
+        },
+    },
+    Rule {
+        scope: Scope::Spec,
+        field: "spec.backup.destination",
+        cel: "!has(self.backup) || !has(oldSelf.backup) || !self.backup.allowTakeover || !oldSelf.backup.allowTakeover || self.backup.destination.url != oldSelf.backup.destination.url || ((has(self.backup.destination.endpoint) ? has(oldSelf.backup.destination.endpoint) && self.backup.destination.endpoint == oldSelf.backup.destination.endpoint : !has(oldSelf.backup.destination.endpoint)) && (has(self.backup.destination.account) ? has(oldSelf.backup.destination.account) && self.backup.destination.account == oldSelf.backup.destination.account : !has(oldSelf.backup.destination.account)) && (has(self.backup.destination.volumeClaim) ? has(oldSelf.backup.destination.volumeClaim) && self.backup.destination.volumeClaim == oldSelf.backup.destination.volumeClaim : !has(oldSelf.backup.destination.volumeClaim)))",
+        message: "backup.destination: endpoint, account and volumeClaim are immutable while backup.allowTakeover is set: a standby could no longer seal this store",
+        is_valid: |new, old| {
+            let both = backup::takeover_destinations(new, old);
+            both.is_none_or(|(new, old)| new.url != old.url || new.has_same_location(old))
         },
     },
     Rule {

@@ -1706,6 +1706,9 @@ spec:
             - fieldPath: .backup.destination.url
               message: 'backup.destination.url is immutable while backup.allowTakeover is set: a standby could no longer seal this store'
               rule: '!has(self.backup) || !has(oldSelf.backup) || !self.backup.allowTakeover || !oldSelf.backup.allowTakeover || self.backup.destination.url == oldSelf.backup.destination.url'
+            - fieldPath: .backup.destination
+              message: 'backup.destination: endpoint, account and volumeClaim are immutable while backup.allowTakeover is set: a standby could no longer seal this store'
+              rule: '!has(self.backup) || !has(oldSelf.backup) || !self.backup.allowTakeover || !oldSelf.backup.allowTakeover || self.backup.destination.url != oldSelf.backup.destination.url || ((has(self.backup.destination.endpoint) ? has(oldSelf.backup.destination.endpoint) && self.backup.destination.endpoint == oldSelf.backup.destination.endpoint : !has(oldSelf.backup.destination.endpoint)) && (has(self.backup.destination.account) ? has(oldSelf.backup.destination.account) && self.backup.destination.account == oldSelf.backup.destination.account : !has(oldSelf.backup.destination.account)) && (has(self.backup.destination.volumeClaim) ? has(oldSelf.backup.destination.volumeClaim) && self.backup.destination.volumeClaim == oldSelf.backup.destination.volumeClaim : !has(oldSelf.backup.destination.volumeClaim)))'
             - fieldPath: .backup.destination.account
               message: backup.destination.account is required for azure:// unless the credentials Secret provides it, and not allowed otherwise
               rule: '!has(self.backup) || (self.backup.destination.url.startsWith(''azure://'') ? has(self.backup.destination.account) || has(self.backup.destination.credentials) : !has(self.backup.destination.account))'
@@ -2660,12 +2663,14 @@ spec:
                         default: Never
                         description: |-
                           Promotes the standby. Switchover seals the primary first and loses nothing, but waits for it indefinitely.
-                          Failover waits 30 seconds for the seal, then takes what the bucket has. Defaults to Never. Mutable, but only in
-                          the order Never, Switchover, Failover.
+                          Failover waits 30 seconds for the seal, then takes what the bucket has. ForcedFailover also gives up the part
+                          of the log that cannot be read. Defaults to Never. Mutable, but only in the order Never, Switchover, Failover,
+                          ForcedFailover.
                         enum:
                         - Never
                         - Switchover
                         - Failover
+                        - ForcedFailover
                         type: string
                     required:
                     - clusterId

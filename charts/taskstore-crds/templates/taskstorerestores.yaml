@@ -357,12 +357,14 @@ spec:
                         default: Never
                         description: |-
                           Promotes the standby. Switchover seals the primary first and loses nothing, but waits for it indefinitely.
-                          Failover waits 30 seconds for the seal, then takes what the bucket has. Defaults to Never. Mutable, but only in
-                          the order Never, Switchover, Failover.
+                          Failover waits 30 seconds for the seal, then takes what the bucket has. ForcedFailover also gives up the part
+                          of the log that cannot be read. Defaults to Never. Mutable, but only in the order Never, Switchover, Failover,
+                          ForcedFailover.
                         enum:
                         - Never
                         - Switchover
                         - Failover
+                        - ForcedFailover
                         type: string
                     required:
                     - clusterId
@@ -396,8 +398,8 @@ spec:
             x-kubernetes-validations:
             - message: 'spec is immutable, except for source.follow.promote: create a new TaskStoreRestore instead'
               rule: 'has(self.source.follow) && has(oldSelf.source.follow) ? self.cluster == oldSelf.cluster && self.source.follow.destination == oldSelf.source.follow.destination && self.source.follow.clusterId == oldSelf.source.follow.clusterId && self.source.follow.drain == oldSelf.source.follow.drain && has(self.source.follow.namespaces) == has(oldSelf.source.follow.namespaces) && (!has(self.source.follow.namespaces) || self.source.follow.namespaces == oldSelf.source.follow.namespaces) : self == oldSelf'
-            - message: 'source.follow.promote can only change from Never to Switchover to Failover: a promotion cannot be undone'
-              rule: '!has(self.source.follow) || !has(oldSelf.source.follow) || oldSelf.source.follow.promote == ''Never'' || self.source.follow.promote in [oldSelf.source.follow.promote, ''Failover'']'
+            - message: 'source.follow.promote can only change from Never to Switchover to Failover to ForcedFailover: a promotion cannot be undone'
+              rule: '!has(self.source.follow) || !has(oldSelf.source.follow) || oldSelf.source.follow.promote == ''Never'' || self.source.follow.promote in [oldSelf.source.follow.promote, ''ForcedFailover''] || (self.source.follow.promote == ''Failover'' && oldSelf.source.follow.promote == ''Switchover'')'
             - message: source must have exactly one of backup, bucket and follow
               rule: '[has(self.source.backup), has(self.source.bucket), has(self.source.follow)].exists_one(set, set)'
             - message: 'source.follow is not allowed with upto or cluster.inPlace: a standby is a new cluster that follows the whole log'

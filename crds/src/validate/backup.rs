@@ -49,10 +49,13 @@ pub fn of(cluster: &TaskStoreCluster) -> Option<&BackupPolicy> {
     cluster.spec.backup.as_ref()
 }
 
-/// Returns the destination's URL if takeover is allowed.
-pub fn takeover_url(cluster: &TaskStoreCluster) -> Option<&str> {
-    let policy = of(cluster).filter(|policy| policy.allow_takeover)?;
-    Some(&policy.destination.url)
+/// Returns the new and the old destination, if takeover is allowed before and after the change.
+pub fn takeover_destinations<'a>(
+    new: &'a TaskStoreCluster,
+    old: Option<&'a TaskStoreCluster>,
+) -> Option<(&'a Destination, &'a Destination)> {
+    let (new, old) = (of(new)?, of(old?)?);
+    (new.allow_takeover && old.allow_takeover).then_some((&new.destination, &old.destination))
 }
 
 pub fn schedule_error(cluster: &TaskStoreCluster) -> Option<ScheduleError> {

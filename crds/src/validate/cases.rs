@@ -804,6 +804,21 @@ fn backups() -> Vec<Case> {
             ),
         ),
         change(
+            "another endpoint while takeover is allowed",
+            json!({"backup": {"destination": {"url": "s3://one"}, "allowTakeover": true}}),
+            json!({"backup": {"destination": {"url": "s3://one", "endpoint": "https://s3.example"}, "allowTakeover": true}}),
+            rejected(
+                "spec.backup.destination",
+                "immutable while backup.allowTakeover",
+            ),
+        ),
+        change(
+            "another region while takeover is allowed",
+            json!({"backup": {"destination": {"url": "s3://one"}, "allowTakeover": true}}),
+            json!({"backup": {"destination": {"url": "s3://one", "region": "eu-west-1"}, "allowTakeover": true}}),
+            Accepted,
+        ),
+        change(
             "another bucket once takeover is withdrawn",
             json!({"backup": {"destination": {"url": "s3://one"}, "allowTakeover": true}}),
             json!({"backup": {"destination": {"url": "s3://other"}}}),

@@ -39,8 +39,9 @@ pub const RULES: &[Rule] = &[
     Rule {
         field: "spec.source.follow.promote",
         cel: "!has(self.source.follow) || !has(oldSelf.source.follow) || oldSelf.source.follow.promote == 'Never' \
-            || self.source.follow.promote in [oldSelf.source.follow.promote, 'Failover']",
-        message: "source.follow.promote can only change from Never to Switchover to Failover: a promotion cannot be undone",
+            || self.source.follow.promote in [oldSelf.source.follow.promote, 'ForcedFailover'] \
+            || (self.source.follow.promote == 'Failover' && oldSelf.source.follow.promote == 'Switchover')",
+        message: "source.follow.promote can only change from Never to Switchover to Failover to ForcedFailover: a promotion cannot be undone",
         is_valid: |spec, old| {
             let both = follow(spec).zip(old.and_then(follow));
             both.is_none_or(|(new, old)| new.promote >= old.promote)

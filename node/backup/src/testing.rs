@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -98,6 +99,8 @@ type Plan = dyn Fn(Access, &Path) -> Fault + Send + Sync;
 pub struct FaultyStore {
     pub inner: Arc<InMemory>,
     plan: Box<Plan>,
+    /// How many objects the listings with an offset have returned.
+    pub listed: Arc<AtomicUsize>,
 }
 
 impl FaultyStore {
@@ -108,6 +111,7 @@ impl FaultyStore {
         Arc::new(FaultyStore {
             inner,
             plan: Box::new(plan),
+            listed: Arc::default(),
         })
     }
 
@@ -256,6 +260,20 @@ impl ObjectStore for FaultyStore {
                 }
             })
             .boxed()
+    }
+
+    fn list_with_offset(
+        &self,
+        prefix: Option<&Path>,
+        offset: &Path,
+    ) -> BoxStream<'static, Result<ObjectMeta>> {
+        let (offset, listed) = (offset.clone(), self.listed.clone());
+        let is_listed = move |found: &Result<ObjectMeta>| {
+            let is_listed = !found.as_ref().is_ok_and(|it| it.location <= offset);
+            listed.fetch_add(is_listed.into(), Ordering::Relaxed);
+            std::future::ready(is_listed)
+        };
+        self.list(prefix).filter(is_listed).boxed()
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {

@@ -40,7 +40,7 @@ impl Default for Backups {
 }
 
 /// A bucket for backups and the log, with the credentials for it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Target {
     pub destination: Destination,
     pub credentials: Credentials,

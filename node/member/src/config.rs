@@ -15,6 +15,9 @@ use state::model::{AccessRow, Namespaces};
 use storage::identity::Identity;
 use storage::types::{MemberId, MemberName};
 
+/// The cluster id of every store that `taskstore dev` created before it chose random ones.
+pub const SHARED_CLUSTER_ID: &str = "dev";
+
 /// The ports of a member (`taskstore.dev` reserves 7400 to 7403).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ports {
@@ -103,6 +106,8 @@ pub struct Config {
     pub standalone: bool,
     /// Where a standalone store ships its log, if it allows takeover.
     pub standalone_takeover: Option<Target>,
+    /// Where it shipped when it last allowed takeover. It may still have to ship a seal or the withdrawal there.
+    pub former_takeover: Option<Target>,
     /// How long the member keeps serving clients after SIGTERM.
     pub shutdown_delay_ms: u64,
 }
@@ -134,6 +139,7 @@ impl Config {
             restore: None,
             standalone: false,
             standalone_takeover: None,
+            former_takeover: None,
             shutdown_delay_ms: 0,
         }
     }

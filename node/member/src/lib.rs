@@ -72,6 +72,8 @@ pub struct Member {
     promotion: watch::Sender<v1::PromoteRequest>,
     /// Why the last look for a successor failed. Empty if it succeeded.
     takeover_problem: watch::Sender<String>,
+    /// A takeover permission whose withdrawal must still be shipped.
+    withdrawn_takeover: watch::Sender<Option<v1::BackupDestination>>,
     started_at: Instant,
     /// The id of the last signing key that a token named and that no issuer has.
     pub unknown_key: watch::Sender<String>,
@@ -132,6 +134,7 @@ impl Member {
             restore: watch::channel(None).0,
             promotion: watch::Sender::default(),
             takeover_problem: watch::Sender::default(),
+            withdrawn_takeover: watch::Sender::default(),
             started_at: Instant::now(),
             unknown_key: watch::Sender::default(),
             initial_access: watch::Sender::new(initial_access),

@@ -3,6 +3,7 @@
 
 use std::convert::Infallible;
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -29,19 +30,30 @@ const SHIP_EVERY: Duration = Duration::from_secs(4);
 /// How long a member that takes over shipping may need to apply what the bucket already has. A store that was rolled
 /// back never gets there.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
-/// Exponential backoff after a failure, reset once something is shipped.
+/// The pause after a failure. It is short, because a switchover or the recovery point waits for the bucket to return.
 const RETRY_PAUSE_MIN: Duration = Duration::from_secs(2);
+/// Failures that are costly or will recur back off exponentially, up to this.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(300);
 const MINUTE_MS: u64 = 60_000;
-/// The backoff reaches this two minutes after the first failure. By then a key added to the Secret has reached every
-/// member, so an unreadable chain is abandoned.
-const ABANDON_CHAIN_PAUSE: Duration = Duration::from_secs(64);
+/// By then a key added to the Secret has reached every member, so an unreadable chain is abandoned.
+const ABANDON_CHAIN_AFTER: Duration = Duration::from_mins(2);
+/// An idle store's log reaches back for weeks, so the search for the newest segment starts this near to its end.
+const NEAR_ENTRIES: u64 = 256;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct ShippingSpec {
     pub target: Target,
     /// Upload rate limit for the backup that starts a chain; 0 for none. Segments are never limited.
     pub bytes_per_second_max: u64,
+}
+
+impl ShippingSpec {
+    pub fn unthrottled(target: Target) -> ShippingSpec {
+        ShippingSpec {
+            target,
+            bytes_per_second_max: 0,
+        }
+    }
 }
 
 /// The shipping job of a member, if it has one.
@@ -80,6 +92,7 @@ impl Shipping {
             backups: backups.clone(),
             spec: spec.clone(),
             shipped: sender,
+            took_snapshot: AtomicBool::default(),
         };
         *job = Some(Job {
             spec,
@@ -92,6 +105,12 @@ impl Shipping {
     /// The progress, or `None` if this member is not shipping.
     pub fn shipped(&self) -> Option<LogShipped> {
         self.job().as_ref().map(|job| job.shipped.borrow().clone())
+    }
+
+    /// The last index that the bucket is known to have, or 0.
+    pub fn shipped_index(&self) -> u64 {
+        let last = self.shipped().and_then(|it| it.shipped_to);
+        last.map_or(0, |last| last.index)
     }
 
     pub fn stop(&self) {
@@ -127,6 +146,8 @@ struct Shipper {
     backups: Backups,
     spec: ShippingSpec,
     shipped: watch::Sender<LogShipped>,
+    /// Since the last failure.
+    took_snapshot: AtomicBool,
 }
 
 impl Shipper {
@@ -134,18 +155,23 @@ impl Shipper {
         let hold = self.running.snapshots.hold();
         // Retain the whole log until the bucket's position is known.
         hold.retain_after(0);
-        let mut pause = None;
+        let (mut pause, mut failing_since) = (RETRY_PAUSE_MIN, None::<Instant>);
         loop {
             let before = self.shipped.borrow().shipped_to;
-            let skip_unreadable = pause.is_some_and(|pause| pause >= ABANDON_CHAIN_PAUSE);
+            let skip_unreadable =
+                failing_since.is_some_and(|at| at.elapsed() >= ABANDON_CHAIN_AFTER);
             let Err(error) = self.ship(skip_unreadable, &hold).await;
-            tracing::warn!(%error, "log shipping failed");
-            self.shipped
-                .send_modify(|shipped| shipped.problem = error.to_string());
+            let problem = error.to_string();
+            if self.shipped.borrow().problem != problem {
+                tracing::warn!(problem, "log shipping failed");
+            }
+            self.publish(|shipped| shipped.problem = problem);
             let has_progressed = self.shipped.borrow().shipped_to != before;
-            let next = next_pause(pause, has_progressed);
-            pause = Some(next);
-            tokio::time::sleep(next).await;
+            if has_progressed || failing_since.is_none() {
+                (pause, failing_since) = (RETRY_PAUSE_MIN, Some(Instant::now()));
+            }
+            let took_snapshot = self.took_snapshot.swap(false, Ordering::Relaxed);
+            tokio::time::sleep(next_pause(&mut pause, &error, took_snapshot)).await;
         }
     }
 
@@ -154,8 +180,7 @@ impl Shipper {
     async fn ship(&self, skip_unreadable: bool, hold: &LogHold) -> Result<Infallible, Error> {
         let identity = self.running.store_dir.stamp().identity;
         let archive = self.spec.target.archive(&identity).await?;
-        // If the bucket's outage was shorter than the log reaches back, its newest segment starts within the log.
-        let near = self.running.log.index_within(u64::MAX);
+        let near = self.running.applied().0.saturating_sub(NEAR_ENTRIES);
         let rate_limit = Some(self.spec.bytes_per_second_max);
         let mut at = match chain::tail(&archive, near, skip_unreadable).await? {
             Tail::Open(end) => self.check_history(&archive, end).await?,
@@ -289,6 +314,7 @@ impl Shipper {
                     bytes_per_second_max,
                 };
                 let snapshot = async || {
+                    self.took_snapshot.store(true, Ordering::Relaxed);
                     let snapshot = self.running.snapshots.take_now().await;
                     let snapshot = snapshot.map_err(io::Error::other)?;
                     hold.retain_after(snapshot.position().index);
@@ -330,10 +356,13 @@ async fn pause(
     let _ = tokio::time::timeout_at(until, progress.wait_for(is_full)).await;
 }
 
-fn next_pause(before: Option<Duration>, has_progressed: bool) -> Duration {
-    match before {
-        Some(before) if !has_progressed => RETRY_PAUSE_MAX.min(2 * before),
-        _ => RETRY_PAUSE_MIN,
+/// `backoff` grows only with failures that are costly or will recur.
+fn next_pause(backoff: &mut Duration, error: &Error, took_snapshot: bool) -> Duration {
+    // A directory that is not mounted is reported as an invalid URL.
+    let will_recur = error.is_final() && !matches!(error, Error::Invalid { .. });
+    match took_snapshot || will_recur {
+        true => std::mem::replace(backoff, RETRY_PAUSE_MAX.min(2 * *backoff)),
+        false => RETRY_PAUSE_MIN,
     }
 }
 
@@ -358,21 +387,25 @@ mod tests {
     }
 
     #[test]
+    fn shipping_resumes_within_seconds_of_any_outage() {
+        let pauses = |error: Error, took_snapshot| {
+            let mut backoff = RETRY_PAUSE_MIN;
+            [(); 9].map(|()| next_pause(&mut backoff, &error, took_snapshot).as_secs())
+        };
+        let outage = || Error::unavailable(backup::error::Access::Create, "segment", "timeout");
+        let growing = [2, 4, 8, 16, 32, 64, 128, 256, 300];
+        assert_eq!(pauses(outage(), false), [2; 9]);
+        assert_eq!(pauses(outage(), true), growing);
+        assert_eq!(
+            pauses(Error::damaged("segment", "checksum"), false),
+            growing
+        );
+    }
+
+    #[test]
     fn idle_time_does_not_count_as_shipping_lag() {
         let hour_ms = 3_600_000;
         assert!(behind_ms(hour_ms, 0, Some(Instant::now())) < MINUTE_MS);
         assert_eq!(behind_ms(hour_ms, 0, None), hour_ms);
-    }
-
-    #[test]
-    fn the_backoff_grows_until_something_is_shipped() {
-        let mut pause = None;
-        let mut pauses = Vec::new();
-        for has_progressed in [true].into_iter().chain([false; 9]).chain([true, false]) {
-            let next = next_pause(pause, has_progressed);
-            pauses.push(next.as_secs());
-            pause = Some(next);
-        }
-        assert_eq!(pauses, [2, 4, 8, 16, 32, 64, 128, 256, 300, 300, 2, 4]);
     }
 }

@@ -15,8 +15,10 @@ impl Level {
     pub const UNKNOWN: Level = Level(0);
     /// The level of a store that never raised it.
     pub const FIRST: Level = Level(1);
+    /// The highest level that has been released. A higher one may still change.
+    pub const FROZEN: Level = Level(6);
     /// The highest level that this version supports.
-    pub const LATEST: Level = Level(6);
+    pub const LATEST: Level = Level(7);
 
     #[inline]
     pub const fn has(self, feature: Feature) -> bool {
@@ -117,4 +119,7 @@ features! {
     6 StrictFifo             "A FIFO group runs one task at a time. Before, an earlier task could run beside a later one.";
     6 EagerExpiration        "A task expires on time, frees its unique key and can be retried. Before, only a claim expired it.";
     6 TransactionProgress    "An extend in a transaction can report progress.";
+
+    7 SealHashes             "A seal records the state hash, which the primary publishes for its successor to compare.";
+    7 FailoverEndsDrain      "A failover ends the drain of an earlier switchover. Before, it waited for that drain.";
 }

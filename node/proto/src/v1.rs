@@ -1185,6 +1185,9 @@ pub struct StandbyStatus {
     /// Hash of the state at that entry.
     #[prost(string, tag = "7")]
     pub state_hash: ::prost::alloc::string::String,
+    /// How long the failover waits for the seal; 0 until it does. Below feature level 7, this includes the rest of a drain.
+    #[prost(uint64, tag = "8")]
+    pub failover_wait_ms: u64,
 }
 impl ::prost::Name for StandbyStatus {
     const NAME: &'static str = "StandbyStatus";
@@ -1357,8 +1360,10 @@ pub enum Promotion {
     Unspecified = 0,
     /// Waits until the primary is sealed, so that no write is lost.
     Switchover = 1,
-    /// Waits 30 s for the seal, plus any drain already requested, and then takes what the bucket has.
+    /// Waits 30 s for the seal, and then takes what the bucket has.
     Failover = 2,
+    /// A failover that also gives up the part of the log that cannot be read.
+    ForcedFailover = 3,
 }
 impl Promotion {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1370,6 +1375,7 @@ impl Promotion {
             Self::Unspecified => "PROMOTION_UNSPECIFIED",
             Self::Switchover => "PROMOTION_SWITCHOVER",
             Self::Failover => "PROMOTION_FAILOVER",
+            Self::ForcedFailover => "PROMOTION_FORCED_FAILOVER",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1378,6 +1384,7 @@ impl Promotion {
             "PROMOTION_UNSPECIFIED" => Some(Self::Unspecified),
             "PROMOTION_SWITCHOVER" => Some(Self::Switchover),
             "PROMOTION_FAILOVER" => Some(Self::Failover),
+            "PROMOTION_FORCED_FAILOVER" => Some(Self::ForcedFailover),
             _ => None,
         }
     }

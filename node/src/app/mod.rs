@@ -301,8 +301,11 @@ async fn catch_up(member: Arc<Member>, running: Arc<Running>, is_new_store: bool
         if is_new_store {
             running.wait_for_initial_level().await;
             running.wait_for_initial_access(&member).await;
-            if member.config.standalone {
-                member.set_standalone_takeover(&running).await;
+            if member.config.standalone
+                && let Err(error) = member.set_standalone_takeover(&running).await
+            {
+                tracing::error!(%error, "cannot allow takeover; exiting");
+                host::exit(1);
             }
             member.open(&running);
         }

@@ -23,6 +23,7 @@ use taskstore_api::v1;
 use super::{disk, inspect, standby};
 use backup::error::Error;
 use backup::layout::lineage;
+use backup::log::replay::RecoveryTarget;
 use backup::progress::ProgressReporter;
 use backup::restore::reservations::{begin_reading, has_read, reserve};
 use backup::restore::{RestoreSummary, restore};
@@ -166,9 +167,15 @@ pub async fn fill(
     let filled = async {
         let mut restored = restore(&bucket, &request.wanted, &dir, reporter).await?;
         let state = &mut restored.rescued.state;
-        match is_in_place {
-            true => add_splits(&bucket, store, state).await?,
-            false => state.reset_successor_records(),
+        // A failover leaves no seal in the log, so only the bucket shows which namespaces have moved.
+        let is_latest = request.wanted.upto == RecoveryTarget::Latest || restored.facts.is_end;
+        if is_in_place || is_latest {
+            add_splits(&bucket, store, state).await?;
+        } else if let RecoveryTarget::Index(index) = request.wanted.upto {
+            state.undo_split_at(index);
+        }
+        if !is_in_place {
+            state.reset_successor_records();
         }
         configure(state, request);
         tracing::info!(facts = ?restored.facts, is_claimed, "downloaded the backup");

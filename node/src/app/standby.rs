@@ -94,6 +94,11 @@ pub fn remove_files(volume: &Volume) -> io::Result<()> {
     if_exists(fs::remove_dir_all(dir(volume))).map(drop)
 }
 
+/// Whether a blank volume holds a standby.
+pub fn exists(volume: &Volume) -> bool {
+    dir(volume).exists()
+}
+
 fn dir(volume: &Volume) -> PathBuf {
     restore_dir(volume).join("standby")
 }

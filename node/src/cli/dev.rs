@@ -2,6 +2,7 @@
 
 mod access;
 mod copy;
+mod takeover;
 
 use std::fs::File;
 use std::io::Write;
@@ -9,19 +10,18 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, bail};
 
 use super::DevArgs;
 use super::member::serve;
 use crate::app::ports::is_in_use;
-use member::backups::Target;
-use member::config::{Config, Ports};
+use crate::app::standby;
+use member::config::{Config, Ports, SHARED_CLUSTER_ID};
 use raft::certs::Authority;
 use storage::identity::{Content, Identity, Volume};
 use storage::types::MemberId;
 
-const CLUSTER_ID: &str = "dev";
-/// Holds the cluster id of a store that began as a standby. It must differ from that of its primary.
+/// Without this file, the store has `SHARED_CLUSTER_ID`.
 const CLUSTER_ID_FILE: &str = "cluster-id";
 const FIRST_INCARNATION: u16 = 1;
 /// Smaller than in a cluster, because the disk is shared with other work.
@@ -34,8 +34,16 @@ pub fn run(args: DevArgs) -> anyhow::Result<ExitCode> {
     let volume = Volume::open(&store_dir)?;
     let home = match volume.content() {
         Ok(Content::Stamped(home)) => Some(home),
+        Ok(Content::Blank) if standby::exists(&volume) => bail!(
+            "{} is a standby that has not been promoted; finish with `taskstore restore --follow --promote`",
+            args.data_dir.display()
+        ),
+        Ok(Content::Blank) => {
+            ensure_cluster_id(&args.data_dir)?;
+            None
+        }
         // The member reports volume errors itself.
-        Ok(Content::Blank) | Err(_) => None,
+        Err(_) => None,
     };
     let is_copy = copy::accept(&args.data_dir, home.as_ref())?;
     // A restored store has a later incarnation than the first.
@@ -64,16 +72,8 @@ pub fn run(args: DevArgs) -> anyhow::Result<ExitCode> {
     if let Some(file) = &args.access {
         (config.access, config.tokens_dir) = access::read(file)?;
     }
-    if args.allow_takeover {
-        let (destination, credentials) =
-            (args.location.destination()?, args.location.credentials());
-        destination.parse()?;
-        config.standalone_takeover = Some(Target {
-            destination,
-            credentials,
-        });
-    }
-    let banner = banner(&args, is_copy);
+    takeover::configure(&mut config, &args, is_copy)?;
+    let banner = banner(&args, &config.member.cluster_id, is_copy);
     // Keep running if stdout is closed.
     let _ = std::io::stdout().write_all(banner.as_bytes());
     serve(config).map_err(|error| match is_in_use(&error) {
@@ -84,7 +84,7 @@ pub fn run(args: DevArgs) -> anyhow::Result<ExitCode> {
     })
 }
 
-fn banner(args: &DevArgs, is_copy: bool) -> String {
+fn banner(args: &DevArgs, cluster_id: &str, is_copy: bool) -> String {
     let address = SocketAddr::new(args.listen_ip, args.client_port);
     let mut banner = format!(
         "clients: http://{address} (gRPC, HTTP and web UI)\ndata:    {}\n",
@@ -95,6 +95,9 @@ fn banner(args: &DevArgs, is_copy: bool) -> String {
     }
     if is_copy {
         banner += "         (a copy; if the original was running, it holds the state from when copying began)\n";
+    }
+    if args.allow_takeover {
+        banner += &format!("cluster: {cluster_id}\n");
     }
     banner
 }
@@ -109,19 +112,23 @@ pub fn ensure_cluster_id(data_dir: &Path) -> std::io::Result<()> {
     if path.try_exists()? {
         return Ok(());
     }
+    write_durably(&path, uuid::Uuid::new_v4().to_string().as_bytes())
+}
+
+fn write_durably(path: &Path, content: &[u8]) -> std::io::Result<()> {
     let unfinished = path.with_extension("unfinished");
     let mut file = File::create(&unfinished)?;
-    write!(file, "{}", uuid::Uuid::new_v4())?;
+    file.write_all(content)?;
     file.sync_all()?;
     std::fs::rename(unfinished, path)?;
-    File::open(data_dir)?.sync_all()
+    File::open(path.with_file_name("."))?.sync_all()
 }
 
 /// Returns the configuration of the store's only member.
 pub fn config(data_dir: &Path, incarnation: u16) -> Config {
     let cluster_id = std::fs::read_to_string(data_dir.join(CLUSTER_ID_FILE));
     let identity = Identity {
-        cluster_id: cluster_id.unwrap_or_else(|_| CLUSTER_ID.into()),
+        cluster_id: cluster_id.unwrap_or_else(|_| SHARED_CLUSTER_ID.into()),
         incarnation,
         member_id: MemberId::new(incarnation, 1),
         volume_uid: String::new(),
@@ -163,7 +170,7 @@ mod tests {
         ] {
             let found = DevArgs::augment_args(Command::new("dev")).get_matches_from(arguments);
             let args = DevArgs::from_arg_matches(&found).unwrap();
-            let text = banner(&args, false);
+            let text = banner(&args, "id", false);
             assert_eq!(
                 text.contains("Authorization is disabled"),
                 is_open,

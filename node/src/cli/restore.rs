@@ -82,6 +82,7 @@ pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
         allow_takeover: None,
     };
     let volume = blank_volume(&args.data_dir)?;
+    dev::ensure_cluster_id(&args.data_dir)?;
     let config = dev::config(&args.data_dir, incarnation);
     let log = Geometry::for_budget(config.log_budget_bytes);
     let successor = disk::successor(&config, log);

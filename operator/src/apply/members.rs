@@ -90,6 +90,7 @@ pub async fn act(scope: &Scope<'_>, action: &MemberAction) -> Result {
                 Promote::Never => v1::Promotion::Unspecified,
                 Promote::Switchover => v1::Promotion::Switchover,
                 Promote::Failover => v1::Promotion::Failover,
+                Promote::ForcedFailover => v1::Promotion::ForcedFailover,
             };
             let request = v1::PromoteRequest {
                 promotion: promotion.into(),

@@ -22,7 +22,9 @@ impl StandbyReport {
                 v1::Promotion::Unspecified => Promote::Never,
                 v1::Promotion::Switchover => Promote::Switchover,
                 v1::Promotion::Failover => Promote::Failover,
+                v1::Promotion::ForcedFailover => Promote::ForcedFailover,
             },
+            failover_wait_seconds: standby.failover_wait_ms.div_ceil(1_000),
             applied: standby
                 .log_id
                 .map(|v1::LogId { index, .. }| StandbyPosition { index, time }),

@@ -250,7 +250,9 @@ fn standby_phase(standby: &StandbyStatus) -> RestorePhase {
     match (&standby.applied, standby.follow.promote) {
         (None, _) => RestorePhase::Restoring,
         (Some(_), Promote::Never) => RestorePhase::Following,
-        (Some(_), Promote::Switchover | Promote::Failover) => RestorePhase::Promoting,
+        (Some(_), Promote::Switchover | Promote::Failover | Promote::ForcedFailover) => {
+            RestorePhase::Promoting
+        }
     }
 }
 

@@ -9,6 +9,8 @@ pub struct StandbyReport {
     pub is_elected: bool,
     /// The member forgets this when it restarts.
     pub requested: Promote,
+    /// How long a failover waits for the seal. 0 until it does, and from earlier versions.
+    pub failover_wait_seconds: u64,
     /// `None` until a backup is loaded.
     pub applied: Option<StandbyPosition>,
     pub blocker: Option<(Blocker, String)>,

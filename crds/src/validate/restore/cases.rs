@@ -206,6 +206,18 @@ fn standby_cases(new: &Value, in_place: &Value) -> Vec<Case> {
             Accepted,
         ),
         update(
+            "a forced failover after a failover",
+            promote("Failover"),
+            promote("ForcedFailover"),
+            Accepted,
+        ),
+        update(
+            "a failover after a forced one",
+            promote("ForcedFailover"),
+            promote("Failover"),
+            forward,
+        ),
+        update(
             "an undone switchover",
             promote("Switchover"),
             promote("Never"),

@@ -37,7 +37,7 @@ pub const AZURE: Provider = Provider {
     ],
 };
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Credentials {
     /// The environment and the pod's identity, found as the provider's own tools find them.
     Environment,

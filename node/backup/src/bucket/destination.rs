@@ -9,7 +9,7 @@ use crate::error::Error;
 use limits::{BACKUP_CA_BYTES_MAX, BACKUP_URL_CHARS_MAX};
 
 /// A destination as the user gave it, not yet validated.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Destination {
     /// `s3://bucket/prefix`, `gs://bucket/prefix`, `azure://container/prefix` or `file:///directory`.
     pub url: String,

@@ -50,12 +50,27 @@ pub async fn replay(
     target: RecoveryTarget,
     each: impl FnMut(u64, Entry) -> Result<(), Error>,
 ) -> Result<ReplaySummary, Error> {
-    let cursor = Cursor::new(archive, WINDOW);
-    replay_by(cursor, after, target, each).await
+    replay_by(&mut Cursor::new(archive, WINDOW), after, target, each).await
+}
+
+/// Replays all of the log. Also returns the first indexes of the newest segments that it has read or ruled out.
+pub async fn replay_to_end(
+    archive: &Archive,
+    after: Position,
+    each: impl FnMut(u64, Entry) -> Result<(), Error>,
+) -> Result<(ReplaySummary, BTreeSet<u64>), Error> {
+    let mut cursor = Cursor::new(archive, WINDOW);
+    let reached = replay_by(&mut cursor, after, RecoveryTarget::Latest, each).await?;
+    let known = cursor.visited.iter().copied().chain(cursor.unvisited());
+    let newest = BTreeSet::from_iter(known).into_iter().rev();
+    Ok((
+        reached,
+        newest.take(1 + BACKUP_SEGMENTS_BESIDE_MAX).collect(),
+    ))
 }
 
 async fn replay_by(
-    mut cursor: Cursor<'_>,
+    cursor: &mut Cursor<'_>,
     after: Position,
     target: RecoveryTarget,
     mut each: impl FnMut(u64, Entry) -> Result<(), Error>,
@@ -339,7 +354,7 @@ mod tests {
                 read.push(entry);
                 Ok(())
             };
-            let cursor = Cursor::new(&archive, window);
+            let cursor = &mut Cursor::new(&archive, window);
             let reached = replay_by(cursor, after, RecoveryTarget::Latest, each).await;
             reached.map(|_| read)
         };

@@ -77,15 +77,17 @@ pub async fn end(archive: &Archive, near: u64) -> Result<Option<End>, Error> {
     }
 }
 
-/// Returns the first index of the newest segment. Lists from `near` first, and everything only if that finds nothing,
-/// because weeks of log are very many segments.
+/// Returns the first index of the newest segment. Lists from `near` first, and from further back only while that finds
+/// nothing, because weeks of log are very many segments.
 pub async fn newest(archive: &Archive, near: u64) -> Result<Option<u64>, Error> {
-    let mut newest = None;
-    each(archive, near, |first| newest = newest.max(Some(first))).await?;
-    if newest.is_none() && near > 0 {
-        each(archive, 0, |first| newest = newest.max(Some(first))).await?;
+    let (mut newest, mut from, mut step) = (None, near, 1_024);
+    loop {
+        each(archive, from, |first| newest = newest.max(Some(first))).await?;
+        if newest.is_some() || from == 0 {
+            return Ok(newest);
+        }
+        (from, step) = (from.saturating_sub(step), step.saturating_mul(16));
     }
-    Ok(newest)
 }
 
 /// Ships all entries up to `last_index`, one segment at a time. Advances `end` and calls `each` after every segment.

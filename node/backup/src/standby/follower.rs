@@ -5,6 +5,7 @@
 //! <dir>/next/                                     a backup that is being downloaded, and then replaces it
 //! ```
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::Path;
@@ -12,15 +13,17 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::StandbySpec;
+use crate::bucket::Bucket;
 use crate::download::download;
 use crate::error::Error;
 use crate::layout::{Archive, BackupName};
-use crate::log::replay::{RecoveryTarget, replay};
+use crate::log::replay::replay_to_end;
 use crate::log::segment::Hash;
-use crate::log::ship::read;
+use crate::log::ship::{first_indexes, read};
 use crate::manifest::Manifest;
 use crate::progress::ProgressReporter;
 use crate::restore::reservations::begin_reading;
+use limits::{BACKUP_SEGMENTS_BESIDE_MAX, BACKUP_SEGMENTS_KNOWN_MAX};
 use state::model::Split;
 use storage::background::blocking;
 use storage::files::if_exists;
@@ -38,6 +41,17 @@ const BASE_FILE: &str = "base.json";
 pub struct Base {
     pub lineage: Lineage,
     pub backup: BackupName,
+    /// The store's directory in the bucket. Earlier versions did not record it.
+    #[serde(default)]
+    url: Option<String>,
+}
+
+impl Base {
+    /// The cluster id is not enough, because stores of earlier versions of `taskstore dev` share one.
+    pub fn is_from(&self, bucket: &Bucket, cluster_id: &str) -> bool {
+        let url = bucket.name_of(&cluster_id.into());
+        self.lineage.cluster_id == cluster_id && self.url.as_ref().is_none_or(|own| *own == url)
+    }
 }
 
 pub struct Follower {
@@ -48,6 +62,8 @@ pub struct Follower {
     pub is_aligned: bool,
     /// The hash of that segment, if known.
     hash: Option<Hash>,
+    /// The first indexes of the newest segments, none of which has more to apply. Empty if they are unknown.
+    recent: BTreeSet<u64>,
     /// The standby's own cluster id.
     successor: String,
 }
@@ -67,6 +83,7 @@ impl Follower {
                 base,
                 is_aligned: false,
                 hash: None,
+                recent: BTreeSet::new(),
                 successor,
             }))
         });
@@ -103,6 +120,7 @@ impl Follower {
         let base = Base {
             lineage: archive.lineage.clone(),
             backup: backup.name.clone(),
+            url: Some(archive.name_of(&archive.lineage.cluster_id.as_str().into())),
         };
         let base = serde_json::to_vec(&base).map_err(io::Error::from)?;
         Ok(fs::write(dir.join(BASE_FILE), base)?)
@@ -111,11 +129,15 @@ impl Follower {
     /// Replaces the standby's replica, which must be closed, with the downloaded backup. After a crash in here, the
     /// backup is downloaded again.
     pub async fn replace(spec: &StandbySpec) -> Result<Follower, Error> {
-        let dir = &spec.dir;
-        if_exists(fs::remove_dir_all(dir.join(CURRENT)))?;
-        fs::rename(dir.join(NEXT), dir.join(CURRENT))?;
+        Follower::discard(spec)?;
+        fs::rename(spec.dir.join(NEXT), spec.dir.join(CURRENT))?;
         let opened = Follower::open(spec).await;
         Ok(opened.ok_or_else(|| io::Error::other("cannot load the downloaded backup"))?)
+    }
+
+    /// Deletes the standby's replica, which must be closed.
+    pub fn discard(spec: &StandbySpec) -> io::Result<()> {
+        if_exists(fs::remove_dir_all(spec.dir.join(CURRENT))).map(drop)
     }
 
     /// The standby's own split, once the primary has sealed it. The follower applies nothing after that.
@@ -142,18 +164,43 @@ impl Follower {
                 self.apply(archive, first_index, entry)?;
             }
             (self.is_aligned, self.hash) = (true, Some(segment.hash));
+            if !self.recent.is_empty() {
+                self.recent.insert(first_index);
+            }
             each(self);
         }
         Ok(())
     }
 
-    /// Lists the log and reads it to the end of its chain. Returns whether another chain follows after a gap. Calls
-    /// `each` about once per segment.
-    pub async fn replay(
+    /// Reads the log to the end of its chain. Returns whether another chain follows after a gap. It lists only the newest
+    /// segments, unless one of them does not continue the chain.
+    pub async fn catch_up(
         &mut self,
         archive: &Archive,
         each: impl Fn(&Follower),
     ) -> Result<bool, Error> {
+        // A parallel chain that continues this one has a segment among these.
+        let from = self
+            .recent
+            .iter()
+            .rev()
+            .take(1 + BACKUP_SEGMENTS_BESIDE_MAX)
+            .min();
+        if let Some(&from) = from {
+            self.recent = self.recent.split_off(&from);
+            let listed = first_indexes(archive, from, BACKUP_SEGMENTS_KNOWN_MAX).await?;
+            self.poll(archive, &each).await?;
+            if !self.recent.is_empty() && listed.iter().all(|it| self.recent.contains(it)) {
+                return Ok(false);
+            }
+        }
+        self.replay(archive, each).await
+    }
+
+    /// Like `catch_up`, but lists as far back as any segment with the next entry can start. Calls `each` about once per
+    /// segment.
+    async fn replay(&mut self, archive: &Archive, each: impl Fn(&Follower)) -> Result<bool, Error> {
+        self.recent.clear();
         let (before, mut segment) = (self.replica.last(), 0);
         let apply = |first_index, entry| {
             self.apply(archive, first_index, entry)?;
@@ -162,7 +209,10 @@ impl Follower {
             }
             Ok(())
         };
-        let reached = replay(archive, before, RecoveryTarget::Latest, apply).await?;
+        let (reached, newest) = replay_to_end(archive, before, apply).await?;
+        if reached.starts_chain.is_none() {
+            self.recent = newest;
+        }
         self.is_aligned |= reached.last != before;
         Ok(reached.starts_chain.is_some())
     }
@@ -185,5 +235,75 @@ impl Follower {
                 ApplyError::Disk(error) => Error::Local(error),
             }
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+    use object_store::memory::InMemory;
+
+    use super::*;
+    use crate::error::Access;
+    use crate::log::ship::{End, Step, step};
+    use crate::tests::entries::{Log, log};
+    use crate::tests::rig::{Fault, FaultyStore, backed_up, bucket_over, cut, lineage, ours};
+    use storage::codec::log_id;
+
+    #[tokio::test]
+    async fn the_requests_of_a_round_do_not_depend_on_the_length_of_the_log() {
+        let reads = Arc::new(AtomicUsize::new(0));
+        let counted = reads.clone();
+        let store = FaultyStore::new(Arc::new(InMemory::new()), move |access, _| {
+            counted.fetch_add((access == Access::Read).into(), Relaxed);
+            Fault::Fine
+        });
+        let (archive, dir) = (
+            ours(&bucket_over(store.clone())),
+            tempfile::tempdir().unwrap(),
+        );
+        let backup = backed_up(&archive.bucket, &cut("a", 0), "base").await;
+        let spec = StandbySpec {
+            primary: lineage().cluster_id,
+            own: lineage(),
+            namespaces: Default::default(),
+            dir: dir.path().into(),
+            log_budget_bytes: 1 << 30,
+        };
+        let reporter = ProgressReporter::default();
+        Follower::download(&spec.dir, &archive, &backup, &reporter)
+            .await
+            .unwrap();
+        let mut follower = Follower::replace(&spec).await.unwrap();
+
+        // A log starts with one of Raft's own entries, which changes no state.
+        let blank = |index| Entry {
+            log_id: log_id(backup.log_id.term, index),
+            ..log(3).entries.remove(0)
+        };
+        let log = Log {
+            entries: (1..=400).map(blank).collect(),
+            segment_entries: 1,
+            ..log(400)
+        };
+        let mut end = End::of_backup(backup.log_id, 0);
+        let mut round_at = async |index| {
+            log.committed.store(index, Relaxed);
+            while let Step::Shipped(next) = step(&archive, &end, &log).await.unwrap() {
+                end = next;
+            }
+            reads.store(0, Relaxed);
+            store.listed.store(0, Relaxed);
+            assert!(!follower.catch_up(&archive, |_| {}).await.unwrap());
+            assert_eq!(follower.replica.last().index, index);
+            (reads.load(Relaxed), store.listed.load(Relaxed))
+        };
+        round_at(30).await;
+        let young = round_at(31).await;
+        round_at(399).await;
+        assert_eq!(round_at(400).await, young);
+        assert!(young.0 <= 4 && young.1 <= 10, "{young:?}");
     }
 }

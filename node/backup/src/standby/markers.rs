@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! <prefix>/<cluster id>/successors/<number>.json     a standby that takes over; the first to create a number wins it
+//! <prefix>/<cluster id>/successors/<number>.failover that standby no longer waits for the drain
 //! <prefix>/<cluster id>/successors/write-test        shows a standby that it could create such a record
 //! <prefix>/<cluster id>/<incarnation>/primary.json   this incarnation may have served clients
 //! ```
@@ -13,18 +14,25 @@
 //! serves its namespaces, or the standby finds the incarnation. Neither object is ever removed.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use object_store::path::Path;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::bucket::Bucket;
-use crate::error::Error;
+use crate::error::{Access, Error};
 use crate::layout::Archive;
 use limits::BACKUP_CLAIM_BYTES_MAX;
 use state::State;
 use state::model::{Namespaces, Split};
+
+/// A request without a response is sent again after this time. The bucket's client would retry with growing pauses.
+const RESEND_AFTER: Duration = Duration::from_secs(5);
+const SENDS_MAX: u32 = 4;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SuccessorRecord {
@@ -74,29 +82,71 @@ pub(super) fn record_path(cluster_id: &str, number: u32) -> Path {
     successors(cluster_id).join(format!("{number:05}.json"))
 }
 
+fn failover_path(cluster_id: &str, number: u32) -> Path {
+    successors(cluster_id).join(format!("{number:05}.failover"))
+}
+
 fn marker_path(archive: &Archive) -> Path {
     archive.dir().join("primary.json")
 }
 
+/// Sends a request until one copy gets a response. Earlier copies stay open, so a slow bucket is not taken for a lost one.
+async fn hedged<T, F: Future<Output = Result<T, Error>>>(
+    bucket: &Bucket,
+    path: &Path,
+    request: impl Fn() -> F,
+) -> Result<T, Error> {
+    let mut open = FuturesUnordered::new();
+    for _ in 0..SENDS_MAX {
+        open.push(request());
+        if let Ok(Some(response)) = tokio::time::timeout(RESEND_AFTER, open.next()).await {
+            return response;
+        }
+    }
+    let reason = format!("no response within {:?}", RESEND_AFTER * SENDS_MAX);
+    Err(Error::unavailable(
+        Access::Read,
+        bucket.name_of(path),
+        reason,
+    ))
+}
+
 /// Returns `None` only if the bucket reports that there is no such object.
-async fn read<T: DeserializeOwned>(bucket: &Bucket, path: &Path) -> Result<Option<T>, Error> {
-    match bucket.get(path, BACKUP_CLAIM_BYTES_MAX).await {
+pub(super) async fn get(bucket: &Bucket, path: &Path) -> Result<Option<Bytes>, Error> {
+    match hedged(bucket, path, || bucket.get(path, BACKUP_CLAIM_BYTES_MAX)).await {
         Err(Error::Missing { .. }) => Ok(None),
-        read => serde_json::from_slice(&read?)
-            .map(Some)
-            .map_err(|error| Error::damaged(bucket.name_of(path), error.to_string())),
+        content => content.map(Some),
     }
 }
 
+pub(super) async fn create(bucket: &Bucket, path: &Path, content: Bytes) -> Result<(), Error> {
+    let created = hedged(bucket, path, || bucket.create(path, content.clone()));
+    created.await.map(drop)
+}
+
+async fn read<T: DeserializeOwned>(bucket: &Bucket, path: &Path) -> Result<Option<T>, Error> {
+    let content = get(bucket, path).await?;
+    let parsed = content.map(|it| serde_json::from_slice(&it)).transpose();
+    parsed.map_err(|error| Error::damaged(bucket.name_of(path), error.to_string()))
+}
+
+pub async fn successor(
+    bucket: &Bucket,
+    cluster_id: &str,
+    number: u32,
+) -> Result<Option<SuccessorRecord>, Error> {
+    read(bucket, &record_path(cluster_id, number)).await
+}
+
 /// Reads the successor records that follow this number, without a listing.
-pub async fn successors_after(
+async fn successors_after(
     bucket: &Bucket,
     cluster_id: &str,
     last: u32,
 ) -> Result<Successors, Error> {
     let mut successors = Successors::new();
     for number in last + 1.. {
-        match read(bucket, &record_path(cluster_id, number)).await? {
+        match successor(bucket, cluster_id, number).await? {
             Some(record) => successors.insert(number, record),
             None => break,
         };
@@ -122,26 +172,77 @@ pub(super) async fn list_successors(
     Ok(())
 }
 
-/// The primary's successor check, for a state that includes the successor records up to `last`. Returns the later ones. Unless
-/// one of them takes the whole store, the incarnation is marked, and may serve once it has sealed their namespaces.
-pub async fn check_and_mark(archive: &Archive, last: u32) -> Result<Successors, Error> {
-    let (bucket, cluster_id) = (&archive.bucket, &archive.lineage.cluster_id);
-    let is_marked = marker(archive).await?.is_some();
-    let successors = successors_after(bucket, cluster_id, last).await?;
-    if is_marked || successors.values().any(|it| it.namespaces.is_all()) {
-        return Ok(successors);
+/// Marks the incarnation, unless a standby takes the whole store. Returns whether it did. `last` is the last successor
+/// record that the state includes.
+pub async fn mark(archive: &Archive, last: u32) -> Result<bool, Error> {
+    let successors = successors_after(&archive.bucket, &archive.lineage.cluster_id, last).await?;
+    if successors.values().any(|it| it.namespaces.is_all()) {
+        return Ok(false);
     }
     let last_record = successors.keys().copied().fold(last, u32::max);
     let marker = json(&Marker { last_record });
-    bucket.create(&marker_path(archive), marker).await?;
-    successors_after(bucket, cluster_id, last).await
+    create(&archive.bucket, &marker_path(archive), marker).await?;
+    Ok(true)
+}
+
+/// Whether the bucket has the incarnation's marker, which shows that it is the one that a standby would write to. A
+/// recovered or restored store is marked here, if the bucket has an earlier incarnation of it.
+pub async fn is_marked(archive: &Archive, last: u32) -> Result<bool, Error> {
+    if marker(archive).await?.is_some() {
+        return Ok(true);
+    }
+    let (bucket, dir) = (
+        &archive.bucket,
+        Path::from(archive.lineage.cluster_id.as_str()),
+    );
+    let names = hedged(bucket, &dir, || bucket.dirs(&dir)).await?;
+    let mut incarnations = names.iter().filter_map(|name| name.parse::<u16>().ok());
+    Ok(incarnations.any(|it| it < archive.lineage.incarnation) && mark(archive, last).await?)
+}
+
+pub fn missing_marker(archive: &Archive) -> Error {
+    let reason = "it is missing, so this is not the bucket that takeover was allowed for; restore the bucket, or \
+                  withdraw the permission and allow it again";
+    Error::unavailable(Access::Read, archive.name_of(&marker_path(archive)), reason)
+}
+
+/// For a store whose cluster id is not unique. Another store's successor record would seal it for good.
+pub async fn require_no_successor(archive: &Archive, last: u32) -> Result<(), Error> {
+    let (bucket, cluster_id) = (&archive.bucket, &archive.lineage.cluster_id);
+    let Some(record) = successor(bucket, cluster_id, last + 1).await? else {
+        return Ok(());
+    };
+    Err(Error::Taken {
+        object: bucket.name_of(&record_path(cluster_id, last + 1)),
+        reason: format!(
+            "the store {} has taken over from a store with the same cluster id; use another url",
+            record.successor
+        ),
+    })
+}
+
+/// Whether all successors still wait for the drain of this record. The standby of a later record may not.
+pub async fn is_drain_awaited(archive: &Archive, number: u32) -> Result<bool, Error> {
+    let (bucket, cluster_id) = (&archive.bucket, &archive.lineage.cluster_id);
+    let failover = failover_path(cluster_id, number);
+    let (failover, later, own) = tokio::try_join!(
+        get(bucket, &failover),
+        successor(bucket, cluster_id, number + 1),
+        successor(bucket, cluster_id, number),
+    )?;
+    Ok(own.is_some() && failover.is_none() && later.is_none())
+}
+
+/// Makes the primary seal without finishing the drain of this record.
+pub(super) async fn end_drain(bucket: &Bucket, cluster_id: &str, number: u32) -> Result<(), Error> {
+    create(bucket, &failover_path(cluster_id, number), Bytes::new()).await
 }
 
 pub(super) async fn marker(archive: &Archive) -> Result<Option<Marker>, Error> {
     read(&archive.bucket, &marker_path(archive)).await
 }
 
-/// For an in-place restore: gives up the namespaces that have moved since the restored state.
+/// For a restore: gives up the namespaces that have moved since the restored state.
 pub async fn add_splits(bucket: &Bucket, cluster_id: &str, state: &mut State) -> Result<(), Error> {
     let successors = successors_after(bucket, cluster_id, state.last_successor_record()).await?;
     for (number, record) in successors {
@@ -169,7 +270,7 @@ pub(super) async fn test_write(bucket: &Bucket, cluster_id: &str) -> Result<(), 
     bucket.create(&path, Bytes::new()).await.map(drop)
 }
 
-fn json(value: &impl Serialize) -> Bytes {
+pub(super) fn json(value: &impl Serialize) -> Bytes {
     let json = serde_json::to_vec(value).expect("plain values are always valid JSON");
     json.into()
 }

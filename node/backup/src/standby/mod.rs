@@ -16,6 +16,7 @@ mod incarnations;
 pub mod markers;
 mod promotion;
 mod scan;
+pub mod seals;
 mod split;
 mod status;
 
@@ -31,6 +32,7 @@ use self::follower::Follower;
 use self::incarnations::Incarnations;
 use self::markers::{SuccessorRecord, Successors};
 use self::promotion::{Facts, Step, next_step};
+use self::scan::Reading;
 use self::status::StandbyError;
 pub use self::status::StatusReporter;
 use crate::bucket::Bucket;
@@ -105,7 +107,12 @@ pub struct Standby {
     can_write: bool,
     /// When the log last grew, or the backups were last compared with it.
     compared_at: Instant,
+    /// When this process first saw its record.
+    elected_at: Instant,
+    /// Since when the bucket shows that this is a failover.
     failover_at: Option<Instant>,
+    /// The state was loaded again, because it differed from the primary's at the seal.
+    has_reloaded: bool,
 }
 
 impl Standby {
@@ -121,7 +128,9 @@ impl Standby {
             scanned_at: None,
             can_write: false,
             compared_at: Instant::now(),
+            elected_at: Instant::now(),
             failover_at: None,
+            has_reloaded: false,
         }
     }
 
@@ -141,9 +150,12 @@ impl Standby {
                     Some(bucket) => bucket,
                     None => connect().await?,
                 };
-                let has_waited = self.read(&bucket, request).await?;
-                self.promote(connected.insert(bucket), request, has_waited)
-                    .await
+                let reading = self.read(&bucket, request).await?;
+                let promoted = self.promote(connected.insert(bucket), request, &reading);
+                match (promoted.await?, reading.problem) {
+                    (None, Some(problem)) => Err(problem.into()),
+                    (promoted, _) => Ok(promoted),
+                }
             };
             let (blocker, problem) = match round.await {
                 Ok(Some(promoted)) => return Ok(promoted),
@@ -188,7 +200,7 @@ impl Standby {
         &mut self,
         bucket: &Bucket,
         request: PromoteRequest,
-        has_waited: bool,
+        reading: &Reading,
     ) -> Result<Option<Promoted>, StandbyError> {
         let blocked = |blocker, problem: String| Err(StandbyError::Blocked(blocker, problem));
         let StandbySpec { primary, own, .. } = &self.spec;
@@ -216,7 +228,9 @@ impl Standby {
             entry_age_ms: now_ms.saturating_sub(state.wall_time_ms()),
             is_superseded: self.incarnations.marked > follower.base.lineage.incarnation,
             has_unmarked_later: self.incarnations.has_unmarked_later,
-            has_waited,
+            has_waited: reading.has_waited,
+            is_complete: reading.problem.is_none(),
+            is_seal_confirmed: reading.is_seal_confirmed,
         });
         if step != Step::NotAllowed && self.record.is_none() {
             let missing = follower.replica.missing_bytes(self.spec.log_budget_bytes);

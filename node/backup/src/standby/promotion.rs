@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use taskstore_proto::v1::{PromoteRequest, Promotion, TakeoverPhase};
 
-/// How long a failover waits for the seal, in addition to the drain. A primary that can reach the bucket needs a few
-/// seconds, and one that was away for half of this time checks the bucket before it serves again.
-const FAILOVER_WAIT: Duration = Duration::from_secs(30);
+/// How long a failover waits for the seal. A primary that can reach the bucket needs a few seconds, and one that was away
+/// for half of this time checks the bucket before it serves again.
+pub const FAILOVER_WAIT: Duration = Duration::from_secs(30);
 /// An idle primary logs a tick twice within this time.
 const SILENT_AFTER_MS: u64 = 60_000;
 
@@ -23,8 +23,12 @@ pub struct Facts {
     pub is_superseded: bool,
     /// A later incarnation than the followed one has backups, but has not allowed takeover.
     pub has_unmarked_later: bool,
-    /// The failover's wait ended before the bucket was last read in full.
+    /// The failover's wait ended before the bucket was last read.
     pub has_waited: bool,
+    /// The standby has read all that the bucket has.
+    pub is_complete: bool,
+    /// The state hash at the seal is the primary's, or the primary's feature level has no such hash.
+    pub is_seal_confirmed: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,27 +45,25 @@ pub enum Step {
     },
 }
 
-pub fn failover_wait(drain_ms: u64) -> Duration {
-    FAILOVER_WAIT + Duration::from_millis(drain_ms)
-}
-
 pub fn next_step(facts: Facts) -> Step {
     let is_silent = facts.entry_age_ms > SILENT_AFTER_MS;
     if facts.phase == TakeoverPhase::Unspecified || facts.has_unmarked_later && !facts.is_elected {
         return Step::NotAllowed;
     }
+    let is_sealed = facts.phase == TakeoverPhase::Sealed && !facts.is_superseded;
+    let lossy = Step::Finish { lossless: false };
     match (facts.is_elected, facts.request.promotion()) {
         (false, Promotion::Unspecified) => Step::Continue,
         (false, Promotion::Switchover) if is_silent => Step::PrimarySilent,
         (false, Promotion::Switchover) => Step::Elect {
             drain_ms: facts.request.drain_ms,
         },
-        (false, Promotion::Failover) => Step::Elect { drain_ms: 0 },
-        (true, _) if facts.phase == TakeoverPhase::Sealed && !facts.is_superseded => {
-            Step::Finish { lossless: true }
-        }
-        (true, Promotion::Failover) if facts.has_waited => Step::Finish { lossless: false },
-        (true, Promotion::Failover) => Step::Continue,
+        // Even with an incomplete log, so that the old primary is fenced.
+        (false, Promotion::Failover | Promotion::ForcedFailover) => Step::Elect { drain_ms: 0 },
+        (true, _) if is_sealed && facts.is_seal_confirmed => Step::Finish { lossless: true },
+        (true, Promotion::Failover) if facts.has_waited && facts.is_complete => lossy,
+        (true, Promotion::ForcedFailover) if facts.has_waited => lossy,
+        (true, Promotion::Failover | Promotion::ForcedFailover) => Step::Continue,
         (true, _) if is_silent => Step::PrimarySilent,
         (true, _) => Step::Continue,
     }
@@ -70,7 +72,7 @@ pub fn next_step(facts: Facts) -> Step {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use Promotion::{Failover, Switchover};
+    use Promotion::{Failover, ForcedFailover, Switchover};
 
     fn step(promotion: Promotion, change: impl FnOnce(&mut Facts)) -> Step {
         let mut facts = Facts {
@@ -84,6 +86,8 @@ mod tests {
             is_superseded: false,
             has_unmarked_later: false,
             has_waited: false,
+            is_complete: true,
+            is_seal_confirmed: true,
         };
         change(&mut facts);
         next_step(facts)
@@ -107,6 +111,40 @@ mod tests {
             facts.phase = TakeoverPhase::Unspecified;
         };
         assert_eq!(step(Failover, withdrawn), Step::NotAllowed);
+    }
+
+    #[test]
+    fn an_unreadable_log_is_fenced_at_once_but_given_up_only_by_force() {
+        let incomplete = |is_elected, has_waited| {
+            move |facts: &mut Facts| {
+                (facts.is_elected, facts.has_waited) = (is_elected, has_waited);
+                facts.is_complete = false;
+            }
+        };
+        let (elect, lossy) = (
+            Step::Elect { drain_ms: 0 },
+            Step::Finish { lossless: false },
+        );
+        assert_eq!(step(Failover, incomplete(false, false)), elect);
+        assert_eq!(step(Failover, incomplete(true, true)), Step::Continue);
+        assert_eq!(
+            step(ForcedFailover, incomplete(true, false)),
+            Step::Continue
+        );
+        assert_eq!(step(ForcedFailover, incomplete(true, true)), lossy);
+    }
+
+    #[test]
+    fn a_seal_is_lossless_only_once_its_hash_is_confirmed() {
+        let unconfirmed = |facts: &mut Facts| {
+            (facts.is_elected, facts.has_waited) = (true, true);
+            (facts.phase, facts.is_seal_confirmed) = (TakeoverPhase::Sealed, false);
+        };
+        assert_eq!(step(Switchover, unconfirmed), Step::Continue);
+        assert_eq!(
+            step(Failover, unconfirmed),
+            Step::Finish { lossless: false }
+        );
     }
 
     #[test]

@@ -1,6 +1,8 @@
 //! Brings a standby up to date with the bucket: by polling for the next segment, and now and then by a scan of
 //! successors, incarnations, gaps and backups.
 
+use std::time::Duration;
+
 use taskstore_proto::v1::{PromoteRequest, Promotion, StandbyPhase};
 use tokio::time::Instant;
 
@@ -8,30 +10,34 @@ use super::Standby;
 use super::follower::Follower;
 use super::incarnations::{self, newest_backup};
 use super::markers;
-use super::promotion::failover_wait;
+use super::promotion::FAILOVER_WAIT;
+use super::seals::{self, Comparison};
 use crate::bucket::Bucket;
 use crate::error::Error;
 use crate::layout::Archive;
 use crate::manifest::Manifest;
 use crate::restore::reservations::highest;
+use state::model::Feature;
+
+pub(super) struct Reading {
+    /// A failover's wait had ended before the bucket was read.
+    pub has_waited: bool,
+    pub is_seal_confirmed: bool,
+    /// Why the log could not be read to its end. Only a failover gets this far with one.
+    pub problem: Option<Error>,
+}
 
 impl Standby {
-    /// Reads to the end of the log. Returns whether a failover's wait had ended before.
+    /// Reads to the end of the log.
     pub(super) async fn read(
         &mut self,
         bucket: &Bucket,
         request: PromoteRequest,
-    ) -> Result<bool, Error> {
-        let now = Instant::now();
-        if let (Some((_, record)), Promotion::Failover) = (&self.record, request.promotion()) {
-            self.failover_at
-                .get_or_insert(now + failover_wait(record.drain_ms));
-        }
-        let has_waited = self.failover_at.is_some_and(|at| at <= now);
-        let before = self
-            .follower
-            .as_ref()
-            .map(|follower| follower.replica.last());
+    ) -> Result<Reading, Error> {
+        let is_failover = request.promotion() >= Promotion::Failover;
+        let has_waited = is_failover && self.wait_for_seal(bucket).await?;
+        let (now, last) = (Instant::now(), |it: &Follower| it.replica.last());
+        let before = self.follower.as_ref().map(last);
         let scanned_at = self.scanned_at.take();
         let scanned_at = scanned_at.filter(|at| !has_waited && now < *at + self.pace().scan);
         let read = match (&mut self.follower, scanned_at) {
@@ -39,33 +45,103 @@ impl Standby {
                 let each = |follower: &Follower| self.status.set_position(follower);
                 follower.poll(&archive_of(bucket, follower), each).await
             }
-            _ => self.scan(bucket, has_waited).await,
+            _ => {
+                self.scan_markers(bucket).await?;
+                self.scan_log(bucket, has_waited).await
+            }
         };
         if let Some(follower) = &self.follower {
             self.status.set_position(follower);
-            if before != Some(follower.replica.last()) {
+            if before != Some(last(follower)) {
                 self.compared_at = Instant::now();
             }
         }
-        if let Err(Error::Local(_)) = read {
-            self.follower = None;
+        let confirmed = match read {
+            Ok(()) => self.confirm_seal(bucket).await,
+            Err(error) => Err(error),
+        };
+        let is_seal_confirmed = matches!(confirmed, Ok(true));
+        match confirmed {
+            Ok(_) => self.scanned_at = scanned_at.or(Some(now)),
+            Err(error @ Error::Local(_)) => {
+                self.follower = None;
+                return Err(error);
+            }
+            Err(error @ Error::Newer { .. }) => return Err(error),
+            Err(error) if !is_failover || self.follower.is_none() => return Err(error),
+            Err(_) => {}
         }
-        read?;
-        self.scanned_at = scanned_at.or(Some(now));
-        Ok(has_waited)
+        Ok(Reading {
+            has_waited,
+            is_seal_confirmed,
+            problem: confirmed.err(),
+        })
     }
 
-    /// With `is_last`, the result includes every write that the bucket has.
-    async fn scan(&mut self, bucket: &Bucket, is_last: bool) -> Result<(), Error> {
+    /// Starts a failover's wait once the standby is elected. Returns whether it has ended.
+    async fn wait_for_seal(&mut self, bucket: &Bucket) -> Result<bool, Error> {
+        let Some((number, record)) = &self.record else {
+            return Ok(false);
+        };
+        if self.failover_at.is_none() && record.drain_ms > 0 {
+            markers::end_drain(bucket, &self.spec.primary, *number).await?;
+        }
+        let since = *self.failover_at.get_or_insert_with(Instant::now);
+        let level = self
+            .follower
+            .as_ref()
+            .map(|it| it.replica.state().feature_level());
+        let mut wait = FAILOVER_WAIT;
+        if !level.is_some_and(|level| level.has(Feature::FailoverEndsDrain)) {
+            let drained_at = self.elected_at + Duration::from_millis(record.drain_ms);
+            wait += drained_at.saturating_duration_since(since);
+        }
+        self.status
+            .update(|status| status.failover_wait_ms = wait.as_millis() as u64);
+        Ok(since.elapsed() >= wait)
+    }
+
+    /// Compares the state at the standby's own seal with the primary's. The first difference discards the state, which
+    /// may have come from another store with the same cluster id.
+    async fn confirm_seal(&mut self, bucket: &Bucket) -> Result<bool, Error> {
+        let (Some(follower), Some((number, _))) = (&self.follower, &self.record) else {
+            return Ok(false);
+        };
+        let seal = follower
+            .replica
+            .state()
+            .seals()
+            .find(|it| it.record == *number);
+        let Some(seal) = seal else {
+            return Ok(true);
+        };
+        match seals::compare(&archive_of(bucket, follower), seal).await? {
+            Comparison::Equal => Ok(true),
+            Comparison::NotPublished => Ok(false),
+            Comparison::Different(error) => {
+                if !std::mem::replace(&mut self.has_reloaded, true) {
+                    self.follower = None;
+                    Follower::discard(&self.spec)?;
+                }
+                Err(error)
+            }
+        }
+    }
+
+    async fn scan_markers(&mut self, bucket: &Bucket) -> Result<(), Error> {
         self.can_write = false;
         // The successor records must be read first: an incarnation that is marked later has found them.
         self.read_successors(bucket).await?;
         let own_record = self.record.as_ref().map(|(number, _)| *number);
         self.incarnations = incarnations::list(bucket, &self.spec.primary, own_record).await?;
-        self.check_incarnation(bucket).await?;
+        self.check_incarnation(bucket).await
+    }
+
+    /// With `is_last`, the result includes every write that the bucket has.
+    async fn scan_log(&mut self, bucket: &Bucket, is_last: bool) -> Result<(), Error> {
         if self.follower.is_none() {
             let opened = Follower::open(&self.spec).await;
-            self.follower = opened.filter(|own| own.base.lineage.cluster_id == self.spec.primary);
+            self.follower = opened.filter(|own| own.base.is_from(bucket, &self.spec.primary));
         }
         if let Some((archive, backup)) = self.later_incarnation().await? {
             self.load(&archive, &backup).await?;
@@ -76,7 +152,7 @@ impl Standby {
         {
             let (archive, before) = (archive_of(bucket, follower), follower.replica.last());
             let each = |follower: &Follower| self.status.set_position(follower);
-            let replayed = follower.replay(&archive, each).await;
+            let replayed = follower.catch_up(&archive, each).await;
             let last = follower.replica.last();
             let is_stalled = last == before && self.compared_at.elapsed() >= stall;
             match &replayed {
@@ -117,7 +193,17 @@ impl Standby {
                 reason: format!("the store {} has taken over", record.successor),
             });
         }
+        if record.namespaces != self.spec.namespaces {
+            return Err(Error::Taken {
+                object: bucket.name_of(&markers::record_path(&self.spec.primary, *number)),
+                reason: format!(
+                    "this standby has begun to take over {}; repeat those namespaces",
+                    record.namespaces
+                ),
+            });
+        }
         if self.record.replace((*number, record.clone())).is_none() {
+            self.elected_at = Instant::now();
             tracing::info!(number, ?record, "elected as a successor");
         }
         self.status.update(|status| {

@@ -228,7 +228,7 @@ def secure(tmp_path: Path) -> Iterator[Member]:
     apps = Authority(tls, "apps")
     apps.sign("app", ["basicConstraints=critical,CA:false", "extendedKeyUsage=clientAuth"])
     identity = [
-        "--cluster-id=dev",
+        f"--cluster-id={(tmp_path / 'data/cluster-id').read_text()}",
         "--incarnation=1",
         f"--member-id={1 << 32 | 1}",
         "--volume-uid=",

@@ -12,9 +12,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::Instant;
 
-pub use self::clearance::Clearance;
+pub use self::clearance::{Clearance, Moment};
 use self::ownership::OwnershipCache;
 pub use self::rule::{Facts, RequestClass, ServingState};
 use crate::error::unavailable;
@@ -97,7 +96,7 @@ impl Gate {
     fn lacks_clearance(&self, takeover: TakeoverSummary) -> bool {
         takeover.allows_takeover()
             && !takeover.is_sealed()
-            && !self.clearance.is_valid(Instant::now())
+            && !self.clearance.is_valid(Moment::now())
     }
 
     pub fn facts(&self) -> Facts {

@@ -1,11 +1,10 @@
 //! Tests that the gate rejects new requests and ends long polls.
 
-use std::time::Duration;
-
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::{A_WHILE_MS, CallResult, Cluster, Serving, claim, create, name, tasks};
+use crate::gate::Moment;
 use crate::request::{ChangesAfter, Error, LocalRequest, Origin, Request, UnavailableCause};
 use state::commands::Command;
 use state::model::{Encoded, Level};
@@ -80,14 +79,15 @@ async fn a_fence_rejects_new_and_waiting_requests_until_it_is_lifted() {
 async fn a_watch_ends_when_the_clearance_expires() {
     let (cluster, [_claiming, watching]) = waiting().await;
     let service = &cluster.member(1).application;
-    // Three seconds remain.
-    let asked_at = Instant::now() - Duration::from_secs(12);
-    service.gate().clearance().grant(asked_at);
+    service.gate().clearance().grant(Moment::now());
     let allow = Command::SetTakeover(Some(Box::new(Encoded::default())));
     service
         .propose(allow, Instant::now() + super::SOON)
         .await
         .unwrap();
+    assert!(!service.gate().awaits_check());
+    // Like an expiration, this is not an event.
+    service.gate().clearance().revoke();
     assert_not_ready(watching.await.unwrap(), "check the bucket");
     assert!(service.gate().awaits_check());
     assert_not_ready(cluster.call(1, watch()).await, "check the bucket");

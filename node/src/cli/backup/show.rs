@@ -36,10 +36,16 @@ pub fn restored(is_json: bool, facts: &RestoreSummary, data_dir: &Path) {
             facts.tasks,
             facts.state_hash
         );
-        println!(
+        let start = format!(
             "start it with: taskstore dev --data-dir {}",
             data_dir.display()
         );
+        match facts.had_access_rules {
+            true => println!(
+                "{start} --access FILE\nthe old store had access rules; without --access, this one is open to all"
+            ),
+            false => println!("{start}"),
+        }
     });
 }
 

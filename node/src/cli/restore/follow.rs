@@ -55,6 +55,8 @@ enum Promotion {
     Switchover,
     /// Wait 30 s for the seal, then take what the bucket has.
     Failover,
+    /// Fail over even if part of the log cannot be read. The writes in that part are lost.
+    ForcedFailover,
 }
 
 fn parse_drain(text: &str) -> anyhow::Result<Duration> {
@@ -85,6 +87,7 @@ pub async fn run(args: RestoreArgs) -> anyhow::Result<ExitCode> {
         None => v1::Promotion::Unspecified,
         Some(Promotion::Switchover) => v1::Promotion::Switchover,
         Some(Promotion::Failover) => v1::Promotion::Failover,
+        Some(Promotion::ForcedFailover) => v1::Promotion::ForcedFailover,
     };
     let (_, promotion) = watch::channel(v1::PromoteRequest {
         promotion: promotion.into(),
@@ -169,20 +172,29 @@ async fn primary(bucket_args: &BucketArgs) -> anyhow::Result<String> {
 
 /// Returns `None` while there is nothing to report.
 fn describe(status: v1::RestoreStatus) -> Option<String> {
-    use v1::StandbyBlocker::{AnotherSuccessor, NamespaceDeleted, NamespaceMoved, TooManySplits};
+    use v1::StandbyBlocker::*;
     let standby = status.standby?;
+    let wait_ms = standby.failover_wait_ms.next_multiple_of(1_000);
     let phase = match standby.phase() {
-        v1::StandbyPhase::Unspecified | v1::StandbyPhase::Following => "following",
-        v1::StandbyPhase::Promoting => "waiting for the seal",
-        v1::StandbyPhase::Finishing => "writing the store",
+        v1::StandbyPhase::Unspecified | v1::StandbyPhase::Following => "following".into(),
+        v1::StandbyPhase::Promoting if wait_ms > 0 => {
+            format!("waiting up to {} for the seal", duration::format(wait_ms))
+        }
+        v1::StandbyPhase::Promoting => "waiting for the seal".into(),
+        v1::StandbyPhase::Finishing => "writing the store".into(),
     };
+    let may_force = wait_ms > 0 && standby.requested() == v1::Promotion::Failover;
     let position = standby
         .log_id
         .map(|last| format!("{phase} at index {}", last.index));
     match (standby.blocker(), position) {
         // The command fails with this error.
         (AnotherSuccessor | NamespaceMoved | TooManySplits | NamespaceDeleted, _) => None,
-        (v1::StandbyBlocker::Unspecified, position) => position,
+        (Unspecified, position) => position,
+        (Unreadable | BucketUnavailable, Some(position)) if may_force => Some(format!(
+            "{position}; {}; to give up the log that cannot be read, use --promote forced-failover",
+            status.problem
+        )),
         (_, Some(position)) => Some(format!("{position}; {}", status.problem)),
         (_, None) => Some(status.problem),
     }

@@ -66,6 +66,17 @@ impl State {
         }
     }
 
+    /// For a restore to the entry that sealed a split: serves its namespaces again. That entry may also hold their last
+    /// writes, so the state before it is not enough.
+    pub fn undo_split_at(&mut self, index: u64) {
+        let mut row = self.ownership_or_all();
+        let is_own = row.last_record > 0;
+        let undone = row.splits.pop_if(|it| is_own && it.seal_index == index);
+        if undone.is_some() {
+            self.set_ownership(row);
+        }
+    }
+
     /// For the promoted standby of a split: deletes all that it does not take over. Reports no payload effects.
     pub fn keep_only(&mut self, successor: &str, namespaces: &Namespaces) {
         self.set_ownership(self.ownership_or_all().of_successor(successor, namespaces));

@@ -11,7 +11,8 @@ use taskstore_proto::v1;
 use super::Command;
 use crate::data::State;
 use crate::model::{
-    Encoded, Feature, LeaseTime, LogPosition, Namespaces, Split, TakeoverPhase, TakeoverRow,
+    Encoded, Feature, LeaseTime, LogPosition, Namespaces, SealRow, Split, TakeoverPhase,
+    TakeoverRow,
 };
 
 /// Starts the drain, or brings its deadline forward. Has no effect unless the store allows takeover, and has
@@ -64,6 +65,7 @@ impl State {
     /// For a new store that starts from another's state, even a sealed one.
     pub fn reset_takeover(&mut self) {
         self.tables.takeover = None;
+        self.tables.seals.clear();
     }
 
     pub(crate) fn drain(&mut self, drain: Drain) {
@@ -101,26 +103,40 @@ impl State {
 
     pub(crate) fn seal_if_drained(&mut self, at: LogPosition) {
         let now = self.now().lease_time_ms;
-        let is_drained = self.seals_at().is_some_and(|at| at <= now);
-        let Some(row) = self.tables.takeover.as_mut().filter(|_| is_drained) else {
+        if self.seals_at().is_none_or(|at| at > now) {
+            return;
+        }
+        let record = self.last_successor_record() + 1;
+        let Some(row) = self.tables.takeover.as_mut() else {
             return;
         };
         let phase = &mut Arc::make_mut(row).phase;
-        if let TakeoverPhase::Draining {
+        let TakeoverPhase::Draining {
             successor,
             namespaces,
             ..
         } = std::mem::replace(phase, TakeoverPhase::Allowed)
-        {
-            if namespaces.is_all() {
-                *phase = TakeoverPhase::Sealed { successor };
-                return;
-            }
+        else {
+            return;
+        };
+        let index = at.index();
+        if namespaces.is_all() {
+            *phase = TakeoverPhase::Sealed { successor };
+        } else {
             let split = Split {
-                seal_index: at.index(),
+                seal_index: index,
                 ..Split::new(successor, namespaces)
             };
-            self.add_split(self.last_successor_record() + 1, split);
+            self.add_split(record, split);
+        }
+        if self.feature_level().has(Feature::SealHashes) {
+            let state_hash = self.hash();
+            let seal = SealRow {
+                record,
+                index,
+                state_hash,
+            };
+            self.tables.seals.insert(record, seal);
         }
     }
 }

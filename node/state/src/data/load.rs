@@ -48,6 +48,11 @@ impl Loader {
                     bail_invalid!("the takeover row is duplicated");
                 }
             }
+            Row::Seal(row) => {
+                if state.tables.seals.insert(row.record, row).is_some() {
+                    bail_invalid!("the row of seal {} is duplicated", row.record);
+                }
+            }
             Row::AwaitsAccess => state.tables.awaits_access = true,
             Row::Ownership(_) if tables.ownership.is_some() => {
                 bail_invalid!("the ownership row is duplicated");

@@ -1,12 +1,17 @@
-//! Reads the takeover row.
+//! Reads the takeover and seal rows.
 
 use super::state::State;
-use crate::model::{NamespaceId, TakeoverPhase, TakeoverRow, TakeoverSummary};
+use crate::model::{NamespaceId, SealRow, TakeoverPhase, TakeoverRow, TakeoverSummary};
 
 impl State {
     /// `None` if the store does not allow takeover.
     pub fn takeover(&self) -> Option<&TakeoverRow> {
         self.tables.takeover.as_deref()
+    }
+
+    /// The seals of this store, oldest first. Those from before `Feature::SealHashes` are missing.
+    pub fn seals(&self) -> impl Iterator<Item = SealRow> {
+        self.tables.seals.values().copied()
     }
 
     pub fn takeover_summary(&self) -> TakeoverSummary {

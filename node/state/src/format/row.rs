@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::{
     AccessRow, DetailsRow, ErrorsRow, LinksRow, Name, NamespaceId, Ownership, ParentRow,
-    PayloadFacts, QueueRow, RecordRow, ScheduleRow, SettingsRow, TakeoverRow, TaskRow, TurnRow,
-    UniqueKeyRow, WriteRow, payload_hash,
+    PayloadFacts, QueueRow, RecordRow, ScheduleRow, SealRow, SettingsRow, TakeoverRow, TaskRow,
+    TurnRow, UniqueKeyRow, WriteRow, payload_hash,
 };
 
 /// Persisted as postcard: only append variants. Rows are loaded in variant order, and by key within a table.
@@ -41,6 +41,8 @@ pub enum Row<'a> {
     Takeover(Cow<'a, TakeoverRow>),
     AwaitsAccess,
     Ownership(Cow<'a, Ownership>),
+    /// From feature level 7 on.
+    Seal(SealRow),
 }
 
 impl Row<'_> {

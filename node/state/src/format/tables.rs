@@ -9,7 +9,7 @@ use imbl::OrdMap;
 use super::{RecordTables, Row, RowCounts, RowsHash, Table, TaskTable};
 use crate::model::{
     AccessRow, DetailsRow, ErrorsRow, LinksRow, Meta, Name, NamespaceId, Ownership, ParentRow,
-    PayloadFacts, QueueId, QueueRow, ScheduleRow, Seq, SettingsRow, TakeoverRow, TurnRow,
+    PayloadFacts, QueueId, QueueRow, ScheduleRow, SealRow, Seq, SettingsRow, TakeoverRow, TurnRow,
     UniqueKeyRow,
 };
 
@@ -44,6 +44,8 @@ pub struct Tables {
     pub awaits_access: bool,
     /// `None` if the store has never taken part in a split.
     pub ownership: Option<Arc<Ownership>>,
+    /// By the number of their successor record.
+    pub seals: OrdMap<u32, SealRow>,
 }
 
 impl Tables {
@@ -64,7 +66,7 @@ impl Tables {
             .chain(self.store_rows())
     }
 
-    /// The rows of which a store has at most one each.
+    /// The few rows that belong to the store as a whole.
     fn store_rows(&self) -> impl Iterator<Item = Row<'_>> {
         let access = self.access.as_deref().map(Cow::Borrowed);
         let takeover = self.takeover.as_deref().map(Cow::Borrowed);
@@ -75,7 +77,8 @@ impl Tables {
             self.awaits_access.then_some(Row::AwaitsAccess),
             ownership.map(Row::Ownership),
         ];
-        rows.into_iter().flatten()
+        let seals = self.seals.values().copied().map(Row::Seal);
+        rows.into_iter().flatten().chain(seals)
     }
 
     fn settings(&self) -> impl Iterator<Item = Row<'_>> {

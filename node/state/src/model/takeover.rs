@@ -54,6 +54,16 @@ impl TakeoverPhase {
     }
 }
 
+/// The state at a seal. Persisted as postcard: only append fields.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SealRow {
+    /// The number of the successor record.
+    pub record: u32,
+    pub index: u64,
+    /// The hash before this row was added.
+    pub state_hash: u128,
+}
+
 /// The part of the state that decides whether clients are served.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct TakeoverSummary {

@@ -106,6 +106,23 @@ fn a_seal_freezes_the_state_but_lets_members_be_replaced() {
 }
 
 #[test]
+fn a_seal_records_a_hash_that_differs_between_states() {
+    let seals = |level, id| {
+        let mut world = World::at_level(level, Limits::default());
+        world.create("q", vec![task(id)]);
+        world.apply(vec![allow("u"), drain(0)]);
+        let seals = Vec::from_iter(reload(&world.state).seals());
+        world.state.reset_takeover();
+        assert_eq!(world.state.seals().count(), 0);
+        seals
+    };
+    assert_eq!(seals(Feature::Takeover.level(), "a"), []);
+    let [a, again, b] = ["a", "a", "b"].map(|id| seals(Feature::SealHashes.level(), id)[0]);
+    assert_eq!((a, a.record), (again, 1));
+    assert_ne!(a.state_hash, b.state_hash);
+}
+
+#[test]
 fn a_withdrawn_permission_leaves_no_row_and_allows_no_drain() {
     let (mut world, _) = primary();
     world.apply(vec![Command::SetTakeover(None), drain(0)]);

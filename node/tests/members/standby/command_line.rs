@@ -12,14 +12,20 @@ use crate::support::{
     Store, TIMEOUT, claim, create, create_in, create_with, new_bucket, run_backup, run_restore,
 };
 
-fn start(dir: TempDir, bucket: &Bucket) -> (Store, TaskStoreClient) {
+pub fn start(dir: TempDir, bucket: &Bucket) -> (Store, TaskStoreClient) {
     let store = Store::spawn(dir, &["--allow-takeover", "--url", &bucket.url()]);
     let client = store.client();
     (store, client)
 }
 
-fn until_backed_up(store: &Store, bucket: &Bucket) {
+pub fn until_backed_up(store: &Store, bucket: &Bucket) {
     store.until(|| run_backup(bucket, &["list"]).out.contains("chain-"));
+}
+
+/// Returns the argument that selects this store in a bucket.
+fn selector(store: &Store) -> String {
+    let id = std::fs::read_to_string(store.dir.path().join("data/cluster-id"));
+    format!("--cluster-id={}", id.unwrap())
 }
 
 /// Sends a request that allows keep-alive.
@@ -84,7 +90,7 @@ async fn the_cli_moves_a_store_and_seals_the_old_one() {
     old.until(|| response(send(&old.health_address(), ready)).contains("the member is sealed"));
 
     let other = tempfile::tempdir().unwrap();
-    let second = run_restore(&bucket, &other, &["--follow", "--cluster-id=dev"]);
+    let second = run_restore(&bucket, &other, &["--follow", &selector(&old)]);
     assert!(
         second.code == Some(1) && second.err.contains("has taken over"),
         "{second:?}"
@@ -92,7 +98,7 @@ async fn the_cli_moves_a_store_and_seals_the_old_one() {
 
     // If the successor is lost too, an ordinary restore of the sealed log serves.
     let last = tempfile::tempdir().unwrap();
-    run_restore(&bucket, &last, &["--cluster-id=dev", "--incarnation=1"]).ok();
+    run_restore(&bucket, &last, &[&selector(&old), "--incarnation=1"]).ok();
     let own_bucket = new_bucket();
     let (_restored, client) = start(last, &own_bucket);
     assert!(client.create(create("first")).await.unwrap().existed);
@@ -143,7 +149,7 @@ async fn the_cli_splits_a_store_and_deletes_the_old_copy() {
 
     let other = tempfile::tempdir().unwrap();
     let restore =
-        |more: &[&str]| run_restore(&bucket, &other, &[&["--cluster-id=dev"], more].concat());
+        |more: &[&str]| run_restore(&bucket, &other, &[&[&*selector(&old)], more].concat());
     let again = restore(&split);
     assert!(again.err.contains("has already moved"), "{again:?}");
     let forgotten = restore(&split[..2]);

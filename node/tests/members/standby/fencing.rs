@@ -115,6 +115,33 @@ async fn a_primary_serves_through_a_bucket_outage_and_seals_when_it_ends() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_empty_bucket_does_not_pass_the_successor_check() {
+    let bucket = new_bucket();
+    let mut primary = Cluster::primary(&bucket, 1).await;
+    primary.kill(0);
+    std::fs::remove_dir_all(bucket.path().join(CLUSTER)).unwrap();
+    primary.start(0);
+    let checked = primary.until_takeover(0, |it| !it.awaits_check || !it.problem.is_empty());
+    let checked = checked.await;
+    assert!(
+        checked.awaits_check && checked.problem.contains("primary.json"),
+        "{checked:?}"
+    );
+    primary.assert_rejects(0, "NOT_READY").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_withdrawal_during_an_outage_still_finds_the_successor() {
+    let bucket = new_bucket();
+    let primary = Cluster::primary(&bucket, 1).await;
+    bucket.toggle_outage().unwrap();
+    elect(&bucket, "b", 0).await;
+    primary.set_takeover(None).await.unwrap();
+    bucket.toggle_outage().unwrap();
+    assert_eq!(primary.until_sealed(0).await.successor, "b");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn withdrawing_the_permission_ends_the_wait_for_the_bucket() {
     let bucket = new_bucket();
     let mut primary = Cluster::primary(&bucket, 1).await;

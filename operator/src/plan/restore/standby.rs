@@ -80,7 +80,16 @@ pub fn follow(draft: &mut Draft<'_>, member: MemberId, report: &StandbyReport) {
     let (state, reason, message) = match (&report.blocker, &report.applied) {
         (Some((blocker, problem)), _) => {
             let (reason, remedy) = explain(*blocker);
-            no(reason, format!("{problem}; {remedy}"))
+            let may_force = promote == Promote::Failover
+                && report.is_elected
+                && matches!(blocker, Blocker::Unreadable | Blocker::BucketUnavailable);
+            let force = match may_force {
+                true => {
+                    "; to give up the log that cannot be read, set source.follow.promote to ForcedFailover"
+                }
+                false => "",
+            };
+            no(reason, format!("{problem}; {remedy}{force}"))
         }
         (None, None) => no(Reason::Restoring, "loading the primary's newest backup"),
         (None, Some(_)) if promote == Promote::Never => {
@@ -91,7 +100,7 @@ pub fn follow(draft: &mut Draft<'_>, member: MemberId, report: &StandbyReport) {
                 format!("following cluster {cluster_id}{part}"),
             )
         }
-        (None, Some(_)) => yes(Reason::Promoting, promotion(promote, report.is_elected)),
+        (None, Some(_)) => yes(Reason::Promoting, promotion(promote, report)),
     };
     if is_rejected {
         let rejection = RestoreProgress::Rejected(message.clone());
@@ -102,11 +111,14 @@ pub fn follow(draft: &mut Draft<'_>, member: MemberId, report: &StandbyReport) {
     draft.plan.takeover = Some((state, reason, message));
 }
 
-fn promotion(promote: Promote, is_elected: bool) -> &'static str {
-    match (is_elected, promote) {
-        (false, _) => "catching up with the primary's log before the promotion",
-        (true, Promote::Failover) => "waiting up to 30 seconds for the primary's seal",
-        (true, _) => "waiting for the primary to drain and seal",
+fn promotion(promote: Promote, report: &StandbyReport) -> String {
+    match (report.is_elected, promote, report.failover_wait_seconds) {
+        (false, ..) => "catching up with the primary's log before the promotion".into(),
+        (true, Promote::Never | Promote::Switchover, _) => {
+            "waiting for the primary to drain and seal".into()
+        }
+        (true, _, 0) => "waiting for the primary's seal".into(),
+        (true, _, seconds) => format!("waiting up to {seconds} seconds for the primary's seal"),
     }
 }
 
@@ -158,7 +170,7 @@ fn explain(blocker: Blocker) -> (Reason, &'static str) {
         ),
         Blocker::NamespaceDeleted => (
             Reason::NamespaceDeleted,
-            "restore the primary's log into a new cluster, with upto.index just before the split's sealIndex",
+            "restore the primary's log into a new cluster, with the split's sealIndex as upto.index",
         ),
         Blocker::TooManySplits => (
             Reason::TooManySplits,

@@ -121,6 +121,7 @@ impl World {
             _ => *blocker,
         };
         (requested == Promote::Never || blocker.is_some()).then(|| StandbyReport {
+            failover_wait_seconds: 0,
             is_elected: false,
             requested,
             applied: Some(StandbyPosition {

@@ -161,8 +161,12 @@ fn promote(pair: &mut Pair) -> Checked {
         rows_kept += expected.len();
         prop_assert_eq!(rows(&new, namespace), expected);
     }
-    let store_wide =
-        |row: &Row<'_>| matches!(row, Row::Write(_) | Row::Takeover(_) | Row::Ownership(_));
+    let store_wide = |row: &Row<'_>| {
+        matches!(
+            row,
+            Row::Write(_) | Row::Takeover(_) | Row::Ownership(_) | Row::Seal(_)
+        )
+    };
     let all = new.tables().rows().filter(|row| !store_wide(row));
     prop_assert_eq!(all.count(), rows_kept, "no row is orphaned");
     prop_assert_eq!(&new.tables().records.writes, &old.tables().records.writes);
@@ -202,6 +206,7 @@ fn rows(state: &State, namespace: &str) -> Vec<Vec<u8>> {
         | Row::Access(_)
         | Row::Takeover(_)
         | Row::AwaitsAccess
+        | Row::Seal(_)
         | Row::Ownership(_) => false,
     });
     rows.map(|row| postcard::to_stdvec(&row).unwrap()).collect()

@@ -40,7 +40,7 @@ fn limits() -> Limits {
 }
 
 /// The frozen levels. A new one gets its log with its first release.
-const LOGS: [&[u8]; Level::LATEST.0 as usize] = [
+const LOGS: [&[u8]; Level::FROZEN.0 as usize] = [
     include_bytes!("level-1.log"),
     include_bytes!("level-2.log"),
     include_bytes!("level-3.log"),
