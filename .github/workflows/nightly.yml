@@ -22,3 +22,12 @@ jobs:
         with:
           name: soak-report
           path: target/soak
+  sim:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+      - run: cargo sim --minutes 120

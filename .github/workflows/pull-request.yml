@@ -17,3 +17,12 @@ jobs:
       - uses: ./.github/actions/setup
       # The local cluster needs root.
       - run: sudo --preserve-env env "PATH=$PATH" cargo verify --seed "$GITHUB_SHA"
+  sim:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+      - run: cargo sim --minutes 10

@@ -45,6 +45,38 @@ const IMPURE: &[&str] = &[
     "sled",
     "openraft",
 ];
+/// Code that `cargo sim` runs.
+const SIMULATED: &[&str] = &[
+    "node/backup/src",
+    "node/clients/rust/src",
+    "node/member/src",
+    "node/raft/src",
+    "node/server/src",
+    "node/service/src",
+    "node/src/app",
+    "node/storage/src",
+    "node/wire/src",
+    "operator/src",
+];
+const NOT_SIMULATED: &[&str] = &[
+    "node/backup/src/bucket",
+    "operator/src/bin",
+    "operator/src/plugin",
+    "operator/src/server.rs",
+];
+const BYPASSES_HOST: &[&str] = &[
+    "SystemTime::now",
+    "Timestamp::now",
+    "std::time::Instant",
+    "Uuid::now_v7",
+    "Uuid::new_v4",
+    "std::thread::spawn",
+    "std::thread::Builder",
+    "task::spawn_blocking",
+    "tokio::fs",
+    "tokio::net",
+    "process::exit",
+];
 const SEES_OPENRAFT: &[&str] = &["node/raft", "node/storage", "node/tests"];
 /// Markers of unfinished code or tests.
 const STUBS: &[&str] = &["todo!(", "unimplemented!(", "#[ignore"];
@@ -83,6 +115,24 @@ fn pure_code_has_no_side_effects() {
                 .iter()
                 .find(|word| has_word(code, word))
                 .map(|word| format!("line {line} uses {word}"))
+        })
+    });
+}
+
+#[test]
+fn simulated_code_reaches_the_system_through_host() {
+    check(|path, text| {
+        let is_test = path
+            .iter()
+            .any(|part| part == "tests" || part == "tests.rs" || part == "testing");
+        if !within(path, SIMULATED) || within(path, NOT_SIMULATED) || is_test {
+            return None;
+        }
+        code(text).find_map(|(line, code)| {
+            let word = BYPASSES_HOST.iter().find(|word| has_word(code, word))?;
+            Some(format!(
+                "line {line} uses {word}, which the simulator cannot control"
+            ))
         })
     });
 }

@@ -33,12 +33,41 @@
 - name: cancelled-claim-releases-tasks
   edits:
     - file: node/service/src/claims/grant.rs
-      find: self.call.update(|open| open.undelivered = tasks);
+      find: if !tasks.is_empty() && !self.call.is_repeat {
       replace: |
-        if BUG { return release(&self.call.calls.proposer, &tasks); }
-        self.call.update(|open| open.undelivered = tasks);
+        if BUG && !tasks.is_empty() {
+            release(&self.call.calls.proposer, &tasks);
+        } else if !tasks.is_empty() && !self.call.is_repeat {
 - name: proposal-to-a-full-log
   edits:
     - file: node/service/src/proposer.rs
       find: let may_start = has_slot && wait_for_log_space(bytes, &pipeline, &consensus).await;
       replace: let may_start = has_slot && (wait_for_log_space(bytes, &pipeline, &consensus).await || BUG);
+- name: drain-after-failover
+  edits:
+    - file: node/member/src/takeover/successor.rs
+      find: is_awaited.unwrap_or(false) &&
+      replace: (BUG || is_awaited.unwrap_or(false)) &&
+- name: slow-bucket-hides-successor
+  edits:
+    - file: node/member/src/takeover/successor.rs
+      find: match find(archive, last).await? {
+      replace: |
+        let limit = Duration::from_secs(if BUG { 5 } else { 3_600 });
+        match timeout(limit, find(archive, last)).await.map_err(std::io::Error::other)?? {
+- name: clearance-survives-suspend
+  edits:
+    - file: node/service/src/gate/clearance.rs
+      find: pub fn now() -> Moment {
+      replace: |
+        pub fn now() -> Moment {
+            static ORIGIN: std::sync::OnceLock<tokio::time::Instant> = std::sync::OnceLock::new();
+            if BUG {
+                let origin = ORIGIN.get_or_init(|| tokio::time::Instant::now() - Duration::from_hours(1));
+                return Moment { since_boot: origin.elapsed(), since_epoch: Duration::ZERO };
+            }
+- name: late-claim-revokes-lease
+  edits:
+    - file: node/service/src/claims.rs
+      find: waiter.call.is_repeat = held;
+      replace: waiter.call.is_repeat = held && !BUG;

@@ -7,6 +7,7 @@ mod go;
 pub mod operator;
 mod outbox;
 mod python;
+mod sim;
 mod soak;
 mod typescript;
 pub mod ui;

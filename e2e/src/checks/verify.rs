@@ -2,7 +2,7 @@
 
 use crate::build::cargo::{Build, NODE, OPERATOR, cargo, workspace};
 use crate::build::{baseline, tools};
-use crate::checks::{conformance, go, operator, outbox, python, soak, typescript, ui};
+use crate::checks::{conformance, go, operator, outbox, python, sim, soak, typescript, ui};
 use crate::cluster::local::{self, Startup};
 use crate::cluster::{Cluster, Kind};
 use crate::process::{output, program, succeeded};
@@ -20,7 +20,7 @@ use tokio::process::Command;
 /// The checks that `--no-cluster` skips.
 const NEED_ROOT: &[&str] = &["memory", "images", "release", "e2e"];
 /// The checks that run only with `--all` or by name.
-const SLOW: &[&str] = &["upgrade", "memory", "release"];
+const SLOW: &[&str] = &["upgrade", "memory", "sim", "planted", "release"];
 
 #[derive(Args, Debug)]
 pub struct Selection {
@@ -104,6 +104,8 @@ fn checks() -> Vec<Check> {
         "ipv6" "three members on the IPv6 loopback address" => |_| ipv6();
         "memory" "members under a real memory limit" => |_| memory();
         "soak" "one minute of the soak test; with --all, planted failures too" => soak;
+        "sim" "five minutes of deterministic simulation" => |_| sim::search("5");
+        "planted" "the simulator finds each planted bug" => |_| sim::find_planted_bugs();
         "workflow" "lints of the GitHub workflows" => |_| workflows();
         "charts" "Helm charts, alerts and charts/install.yaml" => |_| charts();
         "images" "both images contain only their binaries and run as non-root; with --all, their size" => image_contents;

@@ -35,6 +35,8 @@ pub struct Health {
     pub delay: Duration,
     /// Some responses are lost, and some writes are applied long after they were sent.
     pub is_flaky: bool,
+    /// Segments exist but cannot be read, as in a multi-region bucket that has lost a region.
+    pub is_log_unreadable: bool,
 }
 
 #[derive(Debug, Clone, derive_more::Display)]
@@ -102,7 +104,12 @@ impl ObjectStore for Connection {
 
     async fn get_opts(&self, path: &Path, how: GetOptions) -> Result<GetResult> {
         self.send().await?;
-        self.objects.content.get_opts(path, how).await
+        let found = self.objects.content.get_opts(path, how).await?;
+        if lock(&self.health).is_log_unreadable && path.extension() == Some("segment") {
+            sleep(RETRY_TIMEOUT).await;
+            return Err(failed("503 Service Unavailable"));
+        }
+        Ok(found)
     }
 
     fn delete_stream(

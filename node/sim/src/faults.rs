@@ -47,6 +47,7 @@ pub enum Fault {
     BucketOutage,
     SlowBucket,
     FlakyBucket,
+    UnreadableLog,
     KillOperator,
     PauseOperator,
     SlowApiServer,
@@ -136,8 +137,8 @@ impl Faults {
         let store = store.or(self.stores.iter().find(|it| !it.nodes().is_empty()))?;
         let mut nodes = store.nodes();
         let is_whole_site = match fault {
-            BucketOutage | SlowBucket | FlakyBucket | Scale | RollingRestart | Backup
-            | KillOperator | PauseOperator | SlowApiServer => true,
+            BucketOutage | SlowBucket | FlakyBucket | UnreadableLog | Scale | RollingRestart
+            | Backup | KillOperator | PauseOperator | SlowApiServer => true,
             _ => fastrand::u8(..3) == 0,
         };
         if !is_whole_site {
@@ -163,13 +164,13 @@ impl Faults {
         let Target { store, nodes, .. } = target;
         let lasting = self.healing.run_until_cancelled(sleep(target.duration));
         let machines = Vec::from_iter(nodes.iter().map(|node| node.machine));
-        let processes = self.of_pods(nodes, |pod| Some(pod.container.as_ref()?.process));
+        let processes = self.processes(nodes);
         let volumes = self.of_pods(nodes, |pod| Some(pod.volume.clone()));
         let site = &self.kubernetes.sites[store.name];
         let (bucket, api_server) = (&site.bucket.health, &site.server.health);
         let up_to_ms = |ms_max| Duration::from_millis(fastrand::u64(..ms_max));
         match fault {
-            Fault::Kill => processes.into_iter().for_each(Process::kill),
+            Fault::Kill => self.kill(nodes),
             Fault::KillAtFileStep => drop(trap(&volumes, true, lasting).await),
             Fault::DiskError => drop(trap(&volumes, false, lasting).await),
             Fault::PowerLossAtFileStep => {
@@ -250,6 +251,22 @@ impl Faults {
                 lasting.await;
                 lock(bucket).is_flaky = false;
             }
+            Fault::UnreadableLog => {
+                // The other site, since it reads what this one writes.
+                let others = self
+                    .kubernetes
+                    .sites
+                    .iter()
+                    .filter(|it| *it.0 != store.name);
+                let set = |is_unreadable| {
+                    for (_, other) in others.clone() {
+                        lock(&other.bucket.health).is_log_unreadable = is_unreadable;
+                    }
+                };
+                set(true);
+                lasting.await;
+                set(false);
+            }
             Fault::KillOperator => {
                 lock(api_server).crash_after_writes = Some(fastrand::u32(1..10));
                 lasting.await;
@@ -294,6 +311,14 @@ impl Faults {
         }
     }
 
+    pub fn kill(&self, nodes: &[Rc<Node>]) {
+        self.processes(nodes).into_iter().for_each(Process::kill);
+    }
+
+    fn processes(&self, nodes: &[Rc<Node>]) -> Vec<Process> {
+        self.of_pods(nodes, |pod| Some(pod.container.as_ref()?.process))
+    }
+
     fn of_pods<T>(&self, nodes: &[Rc<Node>], get: impl Fn(&Pod) -> Option<T>) -> Vec<T> {
         let pods = self.kubernetes.pods.borrow();
         let is_hit = |pod: &&Pod| nodes.iter().any(|node| Rc::ptr_eq(node, &pod.node));
@@ -304,7 +329,12 @@ impl Faults {
         let nodes = self.kubernetes.nodes.iter().map(|node| node.machine);
         let operators = self.kubernetes.sites.values().map(|it| it.operator_machine);
         let mut outside = Vec::from_iter(nodes.chain(operators));
-        outside.extend(self.stores.iter().flat_map(|it| it.client_machines));
+        // Clients that reach both sides can see whether a deposed leader still serves.
+        let (clients, has_clients) = (
+            self.stores.iter().flat_map(|it| it.client_machines),
+            fastrand::bool(),
+        );
+        outside.extend(clients.filter(|_| has_clients));
         match fault {
             Fault::PartialPartition => outside.retain(|_| fastrand::bool()),
             _ => outside.retain(|machine| !inside.contains(machine)),

@@ -139,7 +139,7 @@ impl Scenario {
         }
     }
 
-    fn client(&self, store: &Store, name: String) -> Option<impl FnOnce() -> Vec<Client> + use<>> {
+    fn client(&self, store: &Store, name: String) -> Option<impl Fn() -> Vec<Client> + use<>> {
         let (endpoints, store) = (store.endpoints()?, store.name);
         let (profile, finishing) = (self.profile, self.finishing.clone());
         Some(move || {
@@ -169,6 +169,7 @@ impl Scenario {
                 .expect("a ready store has a CA");
             net::assign(ip, *machine);
             let main = move || async move {
+                tokio::spawn(connect().remove(number).only_read());
                 join_all(connect().into_iter().map(Client::run)).await;
                 unreachable!("a worker never stops")
             };

@@ -60,12 +60,16 @@ macro_rules! say {
 }
 pub(crate) use say;
 
-/// The simulator's events up to this time, and the last log lines.
+/// The simulator's events up to this time, and the last log lines without their repetitions.
 pub fn until(end: Duration) -> Vec<String> {
-    let (lines, mut logs) = (lock(&LINES), 0);
+    let (lines, mut logs) = (lock(&LINES), BTreeSet::new());
     let shown = lines.iter().rev().filter(|line| {
-        logs += usize::from(line.is_log && line.at <= end);
-        line.at <= end && (!line.is_log || logs <= LOG_LINES)
+        let without_time = line
+            .text
+            .trim_start()
+            .split_once(' ')
+            .map(|it| it.1.to_owned());
+        line.at <= end && (!line.is_log || logs.len() < LOG_LINES && logs.insert(without_time))
     });
     let mut shown = Vec::from_iter(shown.map(|line| line.text.clone()));
     shown.reverse();

@@ -128,28 +128,22 @@ impl User<'_> {
         }
     }
 
-    /// Switches over or fails over. The user may also give up on a switchover, and fail over.
+    /// Starts with a switchover or a failover, and escalates whenever the user runs out of patience.
     async fn promote(&self, restore: &Key) {
-        let api = self.faults.kubernetes.api();
-        let request = |how: &str| {
+        let steps = [
+            ("Switchover", 2..15),
+            ("Failover", 30..90),
+            ("ForcedFailover", 0..1),
+        ];
+        for (how, patience) in steps.into_iter().skip(pick(&[0, 0, 1])) {
             say!("the user requests a {how}");
-            let _ = api.patch(
-                restore,
-                &json!({"spec": {"source": {"follow": {"promote": how}}}}),
-            );
-        };
-        if fastrand::u8(..3) > 0 {
-            request("Switchover");
-            let is_patient = fastrand::u8(..4) == 0;
-            if is_patient
-                || timeout(seconds(2..15), until(|| self.has_ended(restore)))
-                    .await
-                    .is_ok()
-            {
+            let patch = json!({"spec": {"source": {"follow": {"promote": how}}}});
+            let _ = self.faults.kubernetes.api().patch(restore, &patch);
+            let has_ended = until(|| self.has_ended(restore));
+            if fastrand::u8(..4) == 0 || timeout(seconds(patience), has_ended).await.is_ok() {
                 return;
             }
         }
-        request("Failover");
     }
 
     async fn destroy(&self, store: &Store) {
@@ -159,6 +153,8 @@ impl User<'_> {
         for pvc in api.list(PVCS) {
             let _ = api.delete(&Key::of(PVCS, &pvc), &Value::Null);
         }
+        // A suspended machine would otherwise bring its member back.
+        self.faults.kill(&store.nodes());
         self.faults
             .power_cycle(&store.nodes(), sleep(seconds(1..2)))
             .await;

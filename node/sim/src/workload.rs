@@ -59,6 +59,14 @@ impl Client {
         tokio::join!(self.finishing.run_until_cancelled(new_work), self.work());
     }
 
+    /// Without writes, which would fail and move it, a client stays with a member that has lost its quorum.
+    pub async fn only_read(self) {
+        while !self.finishing.is_cancelled() {
+            self.pause().await;
+            let _ = self.read(pick(&KEYS)).await;
+        }
+    }
+
     /// No task may be dead-lettered, so that every one ends up completed.
     async fn configure_queues(&self) -> Result<(), CallError> {
         for queue in QUEUES {

@@ -72,6 +72,7 @@ pub fn check(history: &History) -> Result<(), Violation> {
         ledger::check_order,
         leases::check,
         records::check,
+        records::check_freshness,
         ownership::check_single_owner,
         ownership::check_lossless,
     ];

@@ -23,6 +23,27 @@ pub fn check(history: &History) -> Result<(), Violation> {
     Ok(())
 }
 
+/// A read reports the store's revision, so any earlier response shows that it is stale, not only one for its record.
+pub fn check_freshness(history: &History) -> Result<(), Violation> {
+    // The calls that raised the highest revision of each incarnation, in the order in which they returned.
+    let mut raised = BTreeMap::<u16, Vec<&Call>>::new();
+    for call in &history.calls {
+        let raised = raised.entry(call.incarnation()).or_default();
+        let before = raised[..raised.partition_point(|it| it.returned < call.sent)].last();
+        if let Some(before) = before.filter(|it| !call.is_write() && it.revision > call.revision) {
+            let detail = format!("{call} is older than {before}");
+            return Err(Invariant::Linearizability.broken_at(call.returned, detail));
+        }
+        if raised
+            .last()
+            .is_none_or(|last| last.revision < call.revision)
+        {
+            raised.push(call);
+        }
+    }
+    Ok(())
+}
+
 /// The revision of the record that the call wrote or saw, and its value.
 fn version(call: &Call) -> (u64, &str) {
     match &call.result {

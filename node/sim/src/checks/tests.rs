@@ -138,6 +138,18 @@ fn records_never_go_back_skip_a_write_or_repeat_one() {
 }
 
 #[test]
+fn a_read_includes_every_earlier_response() {
+    let read_at = |second| {
+        history(vec![
+            (0, FIRST + 2, created("a", "")),
+            (second, FIRST + 1, read("", 0)),
+        ])
+    };
+    assert_eq!(broken(&read_at(1)), None);
+    assert_eq!(broken(&read_at(2)), Some(Invariant::Linearizability));
+}
+
+#[test]
 fn an_old_primary_may_serve_only_without_the_bucket() {
     let both = history(vec![
         (0, SECOND, created("a", "")),

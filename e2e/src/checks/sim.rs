@@ -1,0 +1,145 @@
+//! Runs the simulator, and tests the simulator itself: it must find each bug of `node/sim/planted.yaml`.
+
+use crate::build::cache;
+use crate::build::cargo::{cargo, workspace};
+use crate::process::{output, succeeded};
+use crate::progress::{say, step};
+use anyhow::{Context, Result, ensure};
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+const BUGS: &str = "node/sim/planted.yaml";
+/// Selects a bug in the copy of the workspace.
+const SELECTED_BUG: &str = "TASKSTORE_BUG";
+/// About ten CPU minutes.
+const SEEDS_PER_BUG: &str = "200";
+
+#[derive(Deserialize)]
+struct Bug {
+    name: String,
+    edits: Vec<Edit>,
+}
+
+#[derive(Deserialize)]
+struct Edit {
+    file: PathBuf,
+    find: String,
+    replace: String,
+}
+
+pub async fn search(minutes: &str) -> Result<()> {
+    succeeded(&mut cargo(&["sim", "--minutes", minutes])).await
+}
+
+pub async fn find_planted_bugs() -> Result<()> {
+    let bugs = read_bugs()?;
+    let copy = cache::root()?.join("planted");
+    copy_tree(workspace(), &copy, &plant(&bugs)?)?;
+    let sim = |arguments: &[&str]| {
+        let mut sim = cargo(&[&["sim"], arguments].concat());
+        sim.current_dir(&copy).env_remove("CARGO_TARGET_DIR");
+        sim
+    };
+    step(
+        "Build the simulator with the bugs",
+        output(&mut sim(&["--help"])),
+    )
+    .await?;
+    let mut missed = Vec::new();
+    for Bug { name, .. } in &bugs {
+        let mut search = sim(&["--seed=1", "--seeds", SEEDS_PER_BUG, "--fail-fast"]);
+        let report = search.env(SELECTED_BUG, name).output().await?.stdout;
+        let report = String::from_utf8_lossy(&report);
+        say(&format!(
+            "{name}: {}",
+            report.lines().last().unwrap_or_default()
+        ));
+        let failed = report
+            .lines()
+            .find_map(|line| line.split_once("cargo sim --seed "));
+        match failed {
+            Some((_, seed)) => {
+                let control = output(&mut sim(&["--seed", seed])).await;
+                control.with_context(|| format!("seed {seed} also fails without {name}"))?;
+            }
+            None => missed.push(name),
+        }
+    }
+    ensure!(missed.is_empty(), "the simulator missed {missed:?}");
+    Ok(())
+}
+
+fn read_bugs() -> Result<Vec<Bug>> {
+    let text = fs::read_to_string(workspace().join(BUGS))?;
+    serde_norway::from_str(&text).context(BUGS)
+}
+
+/// Returns the edited files by their absolute paths.
+fn plant(bugs: &[Bug]) -> Result<BTreeMap<PathBuf, String>> {
+    let mut files = BTreeMap::new();
+    for Bug { name, edits } in bugs {
+        let is_selected = format!("std::env::var({SELECTED_BUG:?}).is_ok_and(|it| it == {name:?})");
+        for Edit {
+            file,
+            find,
+            replace,
+        } in edits
+        {
+            let path = workspace().join(file);
+            let text = files
+                .remove(&path)
+                .map_or_else(|| fs::read_to_string(&path), Ok)?;
+            ensure!(
+                text.matches(find).count() == 1,
+                "{BUGS}: {name} needs exactly one {find:?} in {file:?}"
+            );
+            files.insert(
+                path,
+                text.replace(find, &replace.replace("BUG", &is_selected)),
+            );
+        }
+    }
+    Ok(files)
+}
+
+/// Writes only the files that differ, so that cargo rebuilds little.
+fn copy_tree(from: &Path, to: &Path, edited: &BTreeMap<PathBuf, String>) -> Result<()> {
+    let is_source = |name: &std::ffi::OsStr| {
+        ![".git", "target", "node_modules"]
+            .iter()
+            .any(|it| name == *it)
+    };
+    fs::create_dir_all(to)?;
+    for stale in fs::read_dir(to)? {
+        let stale = stale?;
+        if is_source(&stale.file_name()) && !from.join(stale.file_name()).exists() {
+            fs::remove_file(stale.path()).or_else(|_| fs::remove_dir_all(stale.path()))?;
+        }
+    }
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let (from, to, kind) = (entry.path(), to.join(entry.file_name()), entry.file_type()?);
+        if kind.is_dir() && is_source(&entry.file_name()) {
+            copy_tree(&from, &to, edited)?;
+        } else if kind.is_file() {
+            let content = edited.get(&from).map(|text| text.clone().into_bytes());
+            let content = content.map_or_else(|| fs::read(&from), Ok)?;
+            if fs::read(&to).ok().as_ref() != Some(&content) {
+                fs::write(to, content)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_bug_still_fits_the_code() {
+        assert!(!plant(&read_bugs().unwrap()).unwrap().is_empty());
+    }
+}
