@@ -2,7 +2,6 @@
 //! outcome: intact, torn and truncated, or damaged.
 
 #[path = "support/faults.rs"]
-#[allow(dead_code, reason = "the power cuts of a cluster use the rest")]
 mod faults;
 #[path = "support/log_model.rs"]
 mod log_model;

@@ -7,7 +7,7 @@ mod faults;
 #[path = "../support/tally.rs"]
 mod tally;
 #[path = "../support/volume.rs"]
-#[allow(dead_code, reason = "the power cuts use the rest")]
+#[allow(dead_code, reason = "the log's own tests use the rest")]
 mod volume;
 
 mod case;

@@ -6,7 +6,6 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use storage::log::disk::{Disk, SegmentFile};
 use storage::log::sector::SECTOR_BYTES;
@@ -66,8 +65,6 @@ struct Lost {
     slot: u32,
     offset: u64,
     before: Vec<u8>,
-    /// Whether a lying disk has already acknowledged an fsync for this sector.
-    is_promised: bool,
 }
 
 struct Inner {
@@ -81,9 +78,6 @@ struct Inner {
     cuts: Vec<Cut>,
     acked: usize,
     fail: Fail,
-    sync_takes_max: Duration,
-    is_lying: bool,
-    is_off: bool,
 }
 
 #[derive(Clone)]
@@ -101,25 +95,7 @@ impl FaultDisk {
             cuts: Vec::new(),
             acked: 0,
             fail: Fail::Never,
-            sync_takes_max: Duration::ZERO,
-            is_lying: false,
-            is_off: false,
         })))
-    }
-
-    /// Makes each fsync take a while, at most this long, so that the power can fail in the middle of it.
-    pub fn sync_takes(&self, at_most: Duration) {
-        self.0.lock().unwrap().sync_takes_max = at_most;
-    }
-
-    /// Makes each fsync return too early: its data is durable only after the next fsync.
-    pub fn lie(&self) {
-        self.0.lock().unwrap().is_lying = true;
-    }
-
-    /// Cuts the power: no later write reaches the disk. `cut_now` returns what the disk holds.
-    pub fn power_off(&self) {
-        self.0.lock().unwrap().is_off = true;
     }
 
     pub fn fail(&self, fail: Fail) {
@@ -149,22 +125,6 @@ impl FaultDisk {
 }
 
 impl Inner {
-    fn check_power(&self) -> io::Result<()> {
-        match self.is_off {
-            true => Err(io::Error::other("the power is off")),
-            false => Ok(()),
-        }
-    }
-
-    /// Notes that an fsync has brought this file's sectors to the disk.
-    fn synced(&mut self, slot: u32) {
-        let is_lying = self.is_lying;
-        self.unsynced
-            .retain(|lost| lost.slot != slot || (is_lying && !lost.is_promised));
-        let of_file = self.unsynced.iter_mut().filter(|lost| lost.slot == slot);
-        of_file.for_each(|lost| lost.is_promised = true);
-    }
-
     fn cut(&mut self, lost_share: f64) -> Cut {
         let lost: Vec<bool> = (0..self.unsynced.len())
             .map(|_| self.rng.f64() < lost_share)
@@ -231,7 +191,6 @@ impl Inner {
 impl Disk for FaultDisk {
     fn write_at(&self, file: &SegmentFile, bytes: &[u8], offset_bytes: u64) -> io::Result<()> {
         let mut inner = self.0.lock().unwrap();
-        inner.check_power()?;
         let fail = inner.count_down(false);
         if let Some(Fail::Panic(_)) = fail {
             drop(inner);
@@ -250,7 +209,6 @@ impl Disk for FaultDisk {
                         slot: file.slot,
                         offset,
                         before,
-                        is_promised: false,
                     }
                 }
             };
@@ -266,13 +224,7 @@ impl Disk for FaultDisk {
     }
 
     fn sync(&self, file: &SegmentFile) -> io::Result<()> {
-        let at_most = self.0.lock().unwrap().sync_takes_max;
-        if !at_most.is_zero() {
-            // The lock is free meanwhile, because the power may fail during the fsync.
-            std::thread::sleep(at_most.mul_f64(fastrand::f64()));
-        }
         let mut inner = self.0.lock().unwrap();
-        inner.check_power()?;
         for cut in 0..inner.cuts_at_each_sync {
             // The cuts lose everything, nothing, or some part.
             let lost = match cut {
@@ -300,7 +252,7 @@ impl Disk for FaultDisk {
             inner.lose(file.slot);
             return Err(io::Error::other("fsync failed"));
         }
-        inner.synced(file.slot);
+        inner.unsynced.retain(|lost| lost.slot != file.slot);
         Ok(())
     }
 

@@ -34,7 +34,6 @@ pub struct Opened<D: Disk> {
     pub log: LogStore<D>,
     pub store: Arc<SharedState>,
     pub base: Base,
-    pub torn_frames: u32,
     _volume: Volume,
 }
 
@@ -64,7 +63,6 @@ pub async fn open<D: Disk>(
         log: loaded.log,
         store: loaded.store,
         base: loaded.base,
-        torn_frames: loaded.torn_frames,
         _volume: volume,
     }))
 }
