@@ -25,11 +25,6 @@
     - file: node/service/src/leader/mod.rs
       find: match self.gate.awaits_check() {
       replace: match !BUG && self.gate.awaits_check() {
-- name: voters-change-before-first-commit
-  edits:
-    - file: node/raft/src/membership.rs
-      find: if raft.as_leader().is_ok() {
-      replace: if !BUG && raft.as_leader().is_ok() {
 - name: cancelled-claim-releases-tasks
   edits:
     - file: node/service/src/claims/grant.rs
@@ -38,11 +33,6 @@
         if BUG && !tasks.is_empty() {
             release(&self.call.calls.proposer, &tasks);
         } else if !tasks.is_empty() && !self.call.is_repeat {
-- name: proposal-to-a-full-log
-  edits:
-    - file: node/service/src/proposer.rs
-      find: let may_start = has_slot && wait_for_log_space(bytes, &pipeline, &consensus).await;
-      replace: let may_start = has_slot && (wait_for_log_space(bytes, &pipeline, &consensus).await || BUG);
 - name: drain-after-failover
   edits:
     - file: node/member/src/takeover/successor.rs

@@ -58,10 +58,12 @@ pub enum Fault {
 }
 
 /// The faults that can take a whole site out for long enough that the user steps in.
-const INCIDENTS: [Fault; 6] = [
+const INCIDENTS: [Fault; 8] = [
     Fault::BucketOutage,
     Fault::BucketOutage,
     Fault::SlowBucket,
+    Fault::Suspend,
+    Fault::Suspend,
     Fault::Suspend,
     Fault::Pause,
     Fault::PowerLoss,
@@ -104,7 +106,7 @@ impl Faults {
             store,
             nodes: store.nodes(),
             is_whole_site: true,
-            duration: Duration::from_secs(fastrand::u64(45..100)),
+            duration: Duration::from_secs(fastrand::u64(50..110)),
         };
         self.run(pick(&INCIDENTS), &target).await;
     }
@@ -190,10 +192,11 @@ impl Faults {
                 processes.iter().for_each(|it| it.resume());
             }
             Fault::Suspend => {
-                // A machine slows down before it freezes, so it freezes with requests in progress.
-                let delay = Duration::from_secs(fastrand::u64(..3));
+                // A machine slows down first, so it freezes with requests in progress.
+                let delay = Duration::from_secs(fastrand::u64(..4));
                 slow_down(&volumes, delay, sleep(delay)).await;
-                let has_clients = target.is_whole_site && fastrand::bool();
+                // Clients that freeze too, as sidecars do, still wait for those responses afterwards.
+                let has_clients = target.is_whole_site && fastrand::u8(..4) > 0;
                 let clients = store.client_machines.iter().filter(|_| has_clients);
                 let nodes = take_down(nodes, Machine::suspend);
                 clients.clone().for_each(|it| it.suspend());
