@@ -61,7 +61,10 @@ pub const COMPONENTS: [(&str, &[&str]); 15] = [
 ];
 
 /// Rust calls these functions of mimalloc.
-const ALLOCATIONS: [&str; 3] = [
+const ALLOCATIONS: [&str; 6] = [
+    "mi_malloc",
+    "mi_zalloc",
+    "mi_realloc",
     "mi_malloc_aligned",
     "mi_zalloc_aligned",
     "mi_realloc_aligned",
