@@ -88,7 +88,7 @@ class Cluster:
         )
         until(lambda: self._leader() is not None, "the leader")
         self.hosts = sorted(self._members())
-        (self.authority,) = directory.glob("*/ca.crt")
+        (self.authority,) = directory.glob("*/m1.tls/ca.crt")
         """Their certificates are for `localhost`."""
 
     def _members(self) -> dict[str, int]:
@@ -96,10 +96,10 @@ class Cluster:
         found = {}
         for directory in Path("/proc").glob("[0-9]*"):
             with suppress(OSError):
-                words = (directory / "cmdline").read_text().split("\0")
+                host = re.search(r"--listen-ip=([^\0]+)", (directory / "cmdline").read_text())
                 parent = re.search(r"^PPid:\s*(\d+)", (directory / "status").read_text(), re.MULTILINE)
-                if parent and int(parent[1]) == self._bench.pid and "--listen-ip" in words:
-                    found[words[words.index("--listen-ip") + 1]] = int(directory.name)
+                if parent and int(parent[1]) == self._bench.pid and host:
+                    found[host[1]] = int(directory.name)
         return found
 
     def _leader(self) -> int | None:
