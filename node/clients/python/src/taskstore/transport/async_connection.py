@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import ipaddress
 import time
 from typing import TYPE_CHECKING, cast
 from urllib.parse import urlsplit
@@ -42,7 +43,8 @@ class AsyncConnection(asyncio.Protocol):
             url.port or 0,
             ssl=ssl_context,
             server_hostname=(settings.server_name or url.hostname) if ssl_context else None,
-            happy_eyeballs_delay=HAPPY_EYEBALLS_SECONDS,
+            # A cancelled race leaves its socket to the garbage collector, so one address does not race.
+            happy_eyeballs_delay=None if _is_ip_address(url.hostname or "") else HAPPY_EYEBALLS_SECONDS,
         )
         seconds = min(CONNECT_SECONDS, attempt.timeout, attempt.end - time.monotonic())
         try:
@@ -153,3 +155,11 @@ class AsyncConnections:
         """Close idle connections now, and the others when their request ends."""
         self._idle.close()
         await asyncio.sleep(0)  # The event loop closes the sockets in its next iteration.
+
+
+def _is_ip_address(host: str) -> bool:
+    try:
+        ipaddress.ip_address(host)
+    except ValueError:
+        return False
+    return True
