@@ -114,3 +114,15 @@ async fn a_restore_to_the_seal_of_a_split_has_the_write_that_ended_the_drain() {
     let task = copy.client(&[0]).with_deadline(TIMEOUT).get(get("t")).await;
     assert_eq!(task.unwrap().state(), v1::TaskState::Completed);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_elected_split_cannot_change_its_namespaces() {
+    let bucket = new_bucket();
+    let (_primary, _) = busy_primary(&bucket).await;
+    let mut first = Cluster::standby("b", &bucket, &["shop"]);
+    first.elect(Promotion::Switchover, DRAIN_MS_MAX).await;
+    first.kill(0);
+    let mut again = Cluster::standby("b", &bucket, &["us"]);
+    let problem = again.until_restore(|it| it.refused).await.problem;
+    assert!(problem.contains("has begun to take over shop"), "{problem}");
+}
