@@ -19,7 +19,7 @@ pub fn start(dir: TempDir, bucket: &Bucket) -> (Store, TaskStoreClient) {
 }
 
 pub fn until_backed_up(store: &Store, bucket: &Bucket) {
-    store.until(|| run_backup(bucket, &["list"]).out.contains("chain-"));
+    store.until(|| run_backup(bucket, &["list"]).out.contains("complete"));
 }
 
 /// Returns the argument that selects this store in a bucket.

@@ -94,6 +94,8 @@ async fn a_primary_serves_through_a_bucket_outage_and_seals_when_it_ends() {
     bucket.toggle_outage().unwrap();
     let leader = primary.leader().await;
     primary.kill(leader);
+    // If the restarted member won the election, no leader could vouch for it.
+    primary.leader().await;
     primary.start(leader);
     primary.until_takeover(leader, is_cleared).await;
     elect(&bucket, "b", 0).await;
