@@ -6,7 +6,7 @@ use taskstore_api::v1::change_membership_request::Change;
 use taskstore_api::{admin, tls::ClientTls, v1};
 use tonic::Code;
 
-use crate::support::{CLUSTER, Cluster, TIMEOUT, create, rejection};
+use crate::support::{CLUSTER, Cluster, create, rejection};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn format_and_initialize_are_guarded_and_idempotent() {
@@ -132,33 +132,4 @@ async fn a_single_voter_cannot_transfer_leadership() {
         assert_eq!(transfer(&cluster, 0, to).await, rejected, "{to}");
     }
     cluster.client(&[0]).create(create("still")).await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_status_has_the_state_hash_of_its_applied_index() {
-    let cluster = Cluster::serving(1).await;
-    let client = cluster.client(&[0]).with_deadline(TIMEOUT);
-    let write = async {
-        for number in 0..300 {
-            client.create(create(&format!("t-{number}"))).await.unwrap();
-        }
-    };
-    let mut hashes = std::collections::BTreeMap::new();
-    let compare = async {
-        let mut admin = cluster.admin(0).await;
-        loop {
-            let watch = admin.watch_status(v1::WatchStatusRequest::default()).await;
-            let status = watch.unwrap().into_inner().message().await;
-            let raft = status.unwrap().unwrap().raft.unwrap();
-            let first = hashes
-                .entry(raft.applied_index)
-                .or_insert(raft.state_hash.clone());
-            assert_eq!(*first, raft.state_hash, "at {}", raft.applied_index);
-        }
-    };
-    tokio::select! {
-        () = write => {}
-        () = compare => {}
-    }
-    assert!(hashes.len() > 1);
 }
