@@ -182,7 +182,10 @@ impl User<'_> {
         }
         until(|| self.has_ended(key)).await;
         let status = &self.restore(key)["status"];
-        match status["phase"] == "Completed" {
+        // The operator refuses to roll a serving store back further than the user has asked for.
+        let is_refused = self.plan == Plan::RestoreInPlace
+            && text(status, "/message").contains("to accept that");
+        match status["phase"] == "Completed" || is_refused {
             true => Ok(()),
             false => {
                 Err(Invariant::Liveness
