@@ -23,8 +23,8 @@
 - name: clearance-not-checked-again
   edits:
     - file: node/service/src/leader/mod.rs
-      find: match self.gate.awaits_check() {
-      replace: match !BUG && self.gate.awaits_check() {
+      find: match self.gate.has_lost_clearance() {
+      replace: match !BUG && self.gate.has_lost_clearance() {
 - name: cancelled-claim-releases-tasks
   edits:
     - file: node/service/src/claims/grant.rs

@@ -89,6 +89,11 @@ impl Gate {
         self.lacks_clearance(takeover)
     }
 
+    /// Unlike `awaits_check`, this stays true after a seal: a write just before a late seal never reached the successor.
+    pub(crate) fn has_lost_clearance(&self) -> bool {
+        self.takeover.borrow().allows_takeover() && !self.clearance.is_valid(Moment::now())
+    }
+
     pub(crate) fn is_sealed(&self) -> bool {
         self.takeover.borrow().is_sealed()
     }

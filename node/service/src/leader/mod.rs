@@ -60,7 +60,7 @@ impl Leader {
             _ => self.handle(request, deadline).await,
         };
         // The clearance may have expired during the request, as it does in a process pause.
-        match self.gate.awaits_check() {
+        match self.gate.has_lost_clearance() {
             true => Err(AttemptError::Unknown(
                 "a standby may have taken over".into(),
             )),

@@ -6,7 +6,7 @@ use tokio::time::Instant;
 use super::{A_WHILE_MS, CallResult, Cluster, Serving, claim, create, name, tasks};
 use crate::gate::Moment;
 use crate::request::{ChangesAfter, Error, LocalRequest, Origin, Request, UnavailableCause};
-use state::commands::Command;
+use state::commands::{Command, Drain};
 use state::model::{Encoded, Level};
 
 fn watch() -> Request {
@@ -91,4 +91,31 @@ async fn a_watch_ends_when_the_clearance_expires() {
     assert_not_ready(watching.await.unwrap(), "check the bucket");
     assert!(service.gate().awaits_check());
     assert_not_ready(cluster.call(1, watch()).await, "check the bucket");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_write_just_before_a_late_seal_is_not_acknowledged() {
+    let cluster = Cluster::start(1).await;
+    let leader = cluster.serving_leader().await;
+    let service = &cluster.member(leader).application;
+    let propose = async |command| service.propose(command, Instant::now() + super::SOON).await;
+    propose(Command::SetLevel(Level::LATEST)).await.unwrap();
+    service.gate().clearance().grant(Moment::now());
+    propose(Command::SetTakeover(Some(Box::new(Encoded::default()))))
+        .await
+        .unwrap();
+
+    // The call goes on only when it is polled, so it is as if the process froze here.
+    let mut call = std::pin::pin!(cluster.call(leader, create("a")));
+    assert!(futures::poll!(&mut call).is_pending());
+    service.gate().clearance().revoke();
+    let seal = Command::Drain(Drain {
+        successor: "s".into(),
+        drain_ms: 0,
+        record: 1,
+        namespaces: Default::default(),
+    });
+    propose(seal).await.unwrap();
+    assert!(cluster.view(leader, "a").is_some());
+    call.await.unwrap_err();
 }
