@@ -103,7 +103,7 @@ async fn run(command: Command) -> Result<ExitCode> {
         Command::Artifacts(settings) => {
             println!("{}", artifacts::write(&settings).await?.display())
         }
-        Command::Baseline => println!("{}", baseline::binary().await?.display()),
+        Command::Baseline => println!("{}", baseline::OLDEST.binary().await?.display()),
         Command::Cluster(command) => cluster(command).await?,
         Command::Demo(settings) => return demo::main(&settings).await,
         Command::Operator(selection) => operator::main(&selection).await?,

@@ -23,7 +23,7 @@ const PURE: &[&str] = &[
     "operator/src/world",
     "crds/src",
 ];
-const NOT_PURE: &[&str] = &["crds/src/bin"];
+const NOT_PURE: &[&str] = &["crds/src/bin", "node/state/src/tests/capacity/floods.rs"];
 /// Pure code must not await, or use a clock, randomness, a Kubernetes client, a storage engine or Raft.
 const IMPURE: &[&str] = &[
     "async fn",

@@ -13,7 +13,7 @@ use rustls::server::WebPkiClientVerifier;
 use server::auth::origin_check::OriginCheck;
 use server::handlers::dispatch::Dispatcher;
 use server::health::Health;
-use server::net::listen::{Security, Settings, serve};
+use server::net::listen::{AtLimit, Security, Settings, serve};
 use server::net::tls::{CERTIFICATE_FILE, ClientTls, KEY_FILE, client_port_tls};
 use service::metrics::Metrics;
 use service::request::{Error, Request, Response};
@@ -92,7 +92,7 @@ async fn port(security: Security, connections_max: usize) -> Port {
     let settings = Settings {
         security,
         connections_max,
-        evict_oldest: false,
+        at_limit: AtLimit::Wait,
         connections: metrics.gauges.connections.clone(),
         connections_refused: metrics.connections_refused.clone(),
         grace: Duration::from_secs(10),
@@ -420,7 +420,7 @@ async fn the_health_port_reports_why_a_member_is_not_ready() {
     let settings = Settings {
         security: Security::Plain,
         connections_max: 4,
-        evict_oldest: true,
+        at_limit: AtLimit::CloseOldest,
         connections: Default::default(),
         connections_refused: Default::default(),
         grace: Duration::ZERO,

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 #[test]
 fn a_put_frees_the_memory_that_it_replaces() {
     let dir = TempDir::new().expect("a directory");
-    let spill = Spill::create(&dir.path().join("spill")).expect("created");
+    let spill = Spill::create(&dir.path().join("spill"), &Default::default()).expect("created");
     let put = |seqs: std::ops::Range<u64>| {
         let payloads: Vec<_> = seqs.map(|seq| (seq, Bytes::from(vec![7; 100]))).collect();
         spill.put(&payloads).expect("put");

@@ -4,6 +4,7 @@ pub mod advisories;
 mod conformance;
 mod examples;
 mod go;
+mod memory;
 pub mod operator;
 mod outbox;
 mod python;

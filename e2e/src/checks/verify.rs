@@ -2,7 +2,7 @@
 
 use crate::build::cargo::{Build, NODE, OPERATOR, cargo, workspace};
 use crate::build::{baseline, tools};
-use crate::checks::{conformance, go, operator, outbox, python, sim, soak, typescript, ui};
+use crate::checks::{conformance, go, memory, operator, outbox, python, sim, soak, typescript, ui};
 use crate::cluster::local::{self, Startup};
 use crate::cluster::{Cluster, Kind};
 use crate::process::{output, program, succeeded};
@@ -20,7 +20,7 @@ use tokio::process::Command;
 /// The checks that `--no-cluster` skips.
 const NEED_ROOT: &[&str] = &["memory", "images", "release", "e2e"];
 /// The checks that run only with `--all` or by name.
-const SLOW: &[&str] = &["upgrade", "memory", "sim", "planted", "release"];
+const SLOW: &[&str] = &["upgrade", "sim", "planted", "release"];
 
 #[derive(Args, Debug)]
 pub struct Selection {
@@ -47,7 +47,8 @@ impl Selection {
         if self.no_cluster && NEED_ROOT.contains(&name) {
             return Some(Skipped("it needs root"));
         }
-        let is_prebuilt = name == "upgrade" && std::env::var_os(baseline::OVERRIDE).is_some();
+        let is_prebuilt =
+            name == "upgrade" && std::env::var_os(baseline::OLDEST.variable).is_some();
         let is_wanted = self.all || !self.checks.is_empty() || is_prebuilt;
         (SLOW.contains(&name) && !is_wanted).then_some(Skipped("it runs with --all or by name"))
     }
@@ -102,7 +103,7 @@ fn checks() -> Vec<Check> {
         "azure" "backups against the Azure Storage emulator" => |_| azure();
         "upgrade" "a rolling update under load, from the oldest supported version" => |_| upgrade();
         "ipv6" "three members on the IPv6 loopback address" => |_| ipv6();
-        "memory" "members under a real memory limit" => |_| memory();
+        "memory" "overload of members under a real memory limit" => overload;
         "soak" "one minute of the soak test; with --all, planted failures too" => soak;
         "sim" "five minutes of deterministic simulation" => |_| sim::search("5");
         "planted" "the simulator finds each planted bug" => |_| sim::find_planted_bugs();
@@ -251,7 +252,7 @@ async fn azure() -> Result<()> {
 
 async fn upgrade() -> Result<()> {
     let mut test = cargo(&["quick-test", "--workspace", "--test", "members"]);
-    test.env(baseline::OVERRIDE, baseline::binary().await?);
+    test.env(baseline::OLDEST.variable, baseline::OLDEST.binary().await?);
     succeeded(test.args(["--", "--ignored", "upgrade::"])).await
 }
 
@@ -263,12 +264,11 @@ async fn ipv6() -> Result<()> {
     succeeded(test.args(["--", "--ignored", "ipv6::"])).await
 }
 
-async fn memory() -> Result<()> {
-    if !rustix::process::geteuid().is_root() {
-        bail!(Skipped("creating cgroups needs root"));
+async fn overload(coverage: Coverage) -> Result<()> {
+    match coverage {
+        Coverage::All => memory::check(None).await,
+        Coverage::Sample(seed) => memory::check(Some(seed)).await,
     }
-    let mut test = cargo(&["quick-test", "--workspace", "--test", "members"]);
-    succeeded(test.args(["--", "--ignored", "memory::"])).await
 }
 
 /// Names the files, because actionlint finds them by itself only in a git checkout.

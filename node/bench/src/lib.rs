@@ -36,6 +36,9 @@ pub struct Options {
     /// Directory for the members' data. Must be on a disk, not tmpfs.
     #[arg(long, default_value = "/var/tmp")]
     pub dir: PathBuf,
+    /// Number of members to start.
+    #[arg(long, default_value_t = store::MEMBERS_DEFAULT, value_parser = clap::value_parser!(u64).range(1..=3))]
+    pub members: u64,
     /// Duration of each scenario, in seconds.
     #[arg(long, default_value_t = 10)]
     pub seconds: u64,

@@ -86,7 +86,7 @@ pub async fn run(
 
 async fn start_store(options: &Options) -> anyhow::Result<Cluster> {
     let binary = std::env::current_exe().context("cannot find the current executable")?;
-    let mut store = store::start(&binary, &options.dir, options.rbac).await?;
+    let mut store = store::start(&binary, &options.dir, options.members, options.rbac).await?;
     if options.keep {
         store.dir.disable_cleanup(true);
         eprintln!("keeping {}", store.dir.path().display());
@@ -177,7 +177,7 @@ impl Runner {
             Some(_) => &[("create@leader", 0), ("create@follower", 1)],
             None => &[("create", 0)],
         };
-        for (workload, index) in targets {
+        for (workload, index) in targets.iter().take(whole.endpoints.len()) {
             let mut load = whole.clone();
             load.endpoints = vec![load.endpoints.swap_remove(*index)];
             self.measure(workload, load).await?;

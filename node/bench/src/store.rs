@@ -1,4 +1,4 @@
-//! Starts the three members that a benchmark runs against, with or without authorization.
+//! Starts the members that a benchmark runs against, with or without authorization.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 use crate::workload::NAMESPACE;
 
-const MEMBERS: u64 = 3;
+pub const MEMBERS_DEFAULT: u64 = 3;
 /// A member with a large backlog takes long to become ready.
 const TIMEOUT: Duration = Duration::from_secs(300);
 const ISSUER: &str = "https://issuer.example.com";
@@ -24,9 +24,14 @@ const ACCOUNT: &str = "bench";
 const TOKEN_TTL_SECONDS: u64 = 12 * 60 * 60;
 
 /// Starts members of this `taskstore` binary, in a new directory in `parent`.
-pub async fn start(binary: &Path, parent: &Path, has_rbac: bool) -> anyhow::Result<Cluster> {
+pub async fn start(
+    binary: &Path,
+    parent: &Path,
+    members: u64,
+    has_rbac: bool,
+) -> anyhow::Result<Cluster> {
     let mut cluster = without_members(binary, parent)?;
-    cluster.add_founders(MEMBERS)?;
+    cluster.add_founders(members)?;
     // Set the rules first: once two members elect a leader, the third no longer accepts initial rules.
     if has_rbac {
         let access = create_access(&token_file(&cluster))?;

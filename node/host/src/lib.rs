@@ -3,6 +3,7 @@
 //! Normally these are the real ones, at no cost. Under `--cfg simulation` they are those of the deterministic simulator
 //! in `node/sim`. Monotonic time needs no wrapper: use tokio's `Instant`.
 
+pub mod socket;
 #[cfg(not(simulation))]
 mod system;
 #[cfg(not(simulation))]

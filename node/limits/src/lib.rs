@@ -1,6 +1,11 @@
 //! The limits that a member's crates share, as constants. An error caused by a limit names it. Units are in the names:
 //! `_BYTES`, `_CHARS`, `_MS`.
 
+mod buffers;
+mod memory;
+
+pub use self::buffers::BufferPlan;
+pub use self::memory::MemoryPlan;
 /// Limits of single fields, generated from the `.proto` files.
 pub use taskstore_proto::v1::bounds::*;
 
@@ -43,6 +48,11 @@ pub const SCHEDULE_EVERY_MS_MIN: u64 = 1_000;
 /// Retry delay for a scheduled task that a full store could not create.
 pub const SCHEDULE_RETRY_MS: u64 = 10_000;
 pub const NAMESPACES_MAX: usize = 100_000;
+pub const QUOTA_PATTERNS_MAX: usize = 256;
+/// Half the largest backup.
+pub const STORAGE_BUDGET_BYTES_MAX: u64 = 32 << 30;
+/// Namespaces with their own metrics.
+pub const NAMESPACES_MEASURED_MAX: usize = 100;
 /// Nesting depth of plain JSON in a request or response. Keeps a whole response below the 64 levels that some clients
 /// accept.
 pub const JSON_DEPTH_MAX: usize = 50;
@@ -146,25 +156,9 @@ pub const ENTRY_COMMAND_BYTES_MAX: usize = scaled(1 << 20);
 pub const ENTRIES_IN_FLIGHT_MAX: usize = 3;
 /// Minimum number of commands for an entry to start while others are in flight.
 pub const PIPELINED_COMMANDS_MIN: usize = 8;
-/// Commands queued on the leader, and their size. Further commands get RESOURCE_EXHAUSTED.
+/// Commands queued on the leader. Further commands get RESOURCE_EXHAUSTED.
 pub const PROPOSALS_WAITING_MAX: usize = 16_384;
-pub const PROPOSALS_WAITING_BYTES_MAX: usize = 64 << 20;
-/// Waiting claims on the leader, and separately other long polls on one member.
-pub const WAITERS_MAX: usize = 16_384;
-/// Total size of the transactions waiting on the leader.
-pub const WAITERS_BYTES_MAX: usize = 64 << 20;
 pub const REQUEST_BYTES_MAX: usize = 8 << 20;
-/// Total body size of the client requests in flight on one member.
-pub const REQUESTS_BYTES_MAX: usize = 256 << 20;
-/// Payload bytes read from disk for responses in flight. Fits several of the largest responses.
-pub const PAYLOADS_READ_BYTES_MAX: usize = 64 << 20;
-/// Response bytes that clients have not read yet, per connection and in total. Fits several of the largest responses.
-pub const UNREAD_CONNECTION_BYTES_MAX: usize = 64 << 20;
-pub const UNREAD_BYTES_MAX: usize = 256 << 20;
-pub const CONNECTIONS_MAX: usize = 4_096;
-/// A member sends leader hints only while it has at most this many connections. Hinted clients also connect to the
-/// leader, which needs capacity for the clients of seven members.
-pub const CONNECTIONS_PASSED_ON_MAX: usize = CONNECTIONS_MAX / 8;
 /// Requests that one member forwards to the leader at a time.
 pub const FORWARDS_MAX: usize = 16_384;
 /// Size of the first frame on a peer connection, which is read before the sender is authenticated.
@@ -177,8 +171,6 @@ pub const CONTROL_CALLS_MAX: usize = 256;
 /// Append requests in flight to one follower.
 pub const APPENDS_IN_FLIGHT_MAX: usize = 64;
 
-/// Recent log entries cached in memory. Unflushed entries may take as much again.
-pub const LOG_RING_BYTES_MAX: usize = scaled(64 << 20);
 /// Idle time after which the log writes an empty frame to advance `synced_to`.
 pub const LOG_QUIET_MS: u64 = 20;
 /// How often the log records its last frame in the mark file under load.
@@ -197,13 +189,8 @@ pub const FREE_BYTES_MIN: u64 = 64 << 20;
 /// The smallest usable log: eight segments that each fit the largest entry.
 pub const LOG_BUDGET_BYTES_MIN: u64 = scaled(64 << 20) as u64;
 
-/// Payload bytes in memory at which the oldest are spilled to disk, and the size of one spill batch.
-pub const PAYLOADS_FRESH_BYTES_MAX: usize = scaled(32 << 20);
+/// Size of one batch of payloads that is spilled to disk.
 pub const PAYLOADS_SPILL_BYTES: usize = scaled(1 << 20);
-/// Payload bytes in memory at which apply blocks, if the disk is too full to spill.
-pub const PAYLOADS_MEMORY_BYTES_MAX: usize = 256 << 20;
-/// sled's cache for spilled payloads. sled may exceed it.
-pub const SPILL_CACHE_BYTES: u64 = 16 << 20;
 /// Payloads are not spilled while the volume has less free space.
 pub const SPILL_FREE_BYTES_MIN: u64 = 32 << 20;
 

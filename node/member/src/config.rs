@@ -11,7 +11,7 @@ use backup::bucket::destination::Destination;
 use backup::restore::RestoreSource;
 use limits::{LOG_BUDGET_BYTES_MIN, SHUTDOWN_DELAY_MS_MAX};
 use raft::config::Timings;
-use state::model::{AccessRow, Namespaces};
+use state::model::{AccessRow, Namespaces, Quotas};
 use storage::identity::Identity;
 use storage::types::{MemberId, MemberName};
 
@@ -104,6 +104,8 @@ pub struct Config {
     pub restore: Option<RestoreRequest>,
     /// Whether to format a blank volume and initialize a single-member cluster without the operator.
     pub standalone: bool,
+    /// The quotas of a standalone store, which replace those that it has.
+    pub standalone_quotas: Option<Quotas>,
     /// Where a standalone store ships its log, if it allows takeover.
     pub standalone_takeover: Option<Target>,
     /// Where it shipped when it last allowed takeover. It may still have to ship a seal or the withdrawal there.
@@ -138,6 +140,7 @@ impl Config {
             allow_takeover: None,
             restore: None,
             standalone: false,
+            standalone_quotas: None,
             standalone_takeover: None,
             former_takeover: None,
             shutdown_delay_ms: 0,

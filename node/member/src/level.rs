@@ -12,7 +12,7 @@ use super::Member;
 use super::running::{AdminError, Running, SILENT_FOR};
 use service::request::Error;
 use state::commands::Command;
-use state::model::{AccessRow, Level, Rejection};
+use state::model::{AccessRow, Feature, Level, Quotas, Rejection};
 use storage::types::MemberId;
 use storage::version::feature_level_known;
 
@@ -21,15 +21,32 @@ const INITIAL_LEVEL_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Running {
-    /// Waits until the leader has raised a new store to the highest feature level that all members support.
+    /// Waits until the leader has raised a new store to the highest feature level that all members support, and has set
+    /// its budgets.
     pub async fn wait_for_initial_level(&self) {
         let deadline = Instant::now() + INITIAL_LEVEL_TIMEOUT;
-        while let Err(reason) = self.try_initial_level().await {
+        while let Err(reason) = self
+            .try_initial_level()
+            .await
+            .and_then(|()| self.check_budgets())
+        {
             if Instant::now() >= deadline {
                 tracing::warn!(%reason, "the store is starting at a lower feature level");
                 return;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    fn check_budgets(&self) -> Result<(), AdminError> {
+        let are_due = self.state.read(|state| {
+            let may_have = state.feature_level().has(Feature::Budgets)
+                && !state.takeover_summary().is_sealed();
+            may_have && state.tables().capacity.is_none()
+        });
+        match are_due {
+            true => Err(AdminError::Rejected("no leader has set the budgets".into())),
+            false => Ok(()),
         }
     }
 
@@ -69,11 +86,21 @@ impl Running {
 
     /// Sets the access rules. Requires leadership and feature level 5.
     pub async fn set_access(&self, access: Option<AccessRow>) -> Result<(), AdminError> {
+        self.configure("access rules", Command::SetAccess(access.map(Box::new)))
+            .await
+    }
+
+    /// Replaces the quotas. Requires leadership and feature level 7.
+    pub async fn set_quotas(&self, quotas: Quotas) -> Result<(), AdminError> {
+        self.configure("quotas", Command::SetQuotas(quotas)).await
+    }
+
+    async fn configure(&self, what: &str, command: Command) -> Result<(), AdminError> {
         self.require_leader()?;
-        match self.propose(Command::SetAccess(access.map(Box::new))).await {
+        match self.propose(command).await {
             Ok(_) => Ok(()),
             Err(Error::Rejected(Rejection::FeatureNotActive { level })) => {
-                let reason = format!("access rules require feature level {level}");
+                let reason = format!("{what} require feature level {level}");
                 Err(AdminError::Rejected(reason))
             }
             Err(error) => Err(error.into()),

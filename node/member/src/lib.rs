@@ -36,11 +36,14 @@ use self::backups::Backups;
 pub use self::phase::{Phase, Readiness};
 use self::running::{AdminError, Running};
 use self::shipping::Shipping;
+use crate::cgroup::MemoryCgroup;
 use crate::config::Config;
+use limits::BufferPlan;
 use raft::transport::tls::TlsStore;
 use raft::transport::wire::MemberReport;
 use service::gate::RequestClass;
 use service::metrics::Metrics;
+use service::pool::Pool;
 use service::{Backend, Service};
 use state::model::AccessRow;
 use storage::identity::Identity;
@@ -53,6 +56,9 @@ const FORMAT_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub struct Member {
     pub config: Config,
+    /// Derived from the memory limit at startup.
+    pub buffers: BufferPlan,
+    pub pool: Arc<Pool>,
     pub tls: Arc<TlsStore>,
     pub backups: Backups,
     pub shipping: Shipping,
@@ -116,8 +122,13 @@ impl Member {
             feature_level_max: feature_level_known(),
             version: env!("CARGO_PKG_VERSION").into(),
         };
+        let of_cgroup = || MemoryCgroup::own()?.limit_bytes();
+        let limit_bytes = config.memory_limit_bytes.or_else(of_cgroup);
+        let buffers = BufferPlan::for_limit(limit_bytes.filter(|bytes| *bytes > 0));
         Member {
             config,
+            buffers,
+            pool: Pool::new(buffers.pool_bytes),
             tls,
             backups: Backups::default(),
             shipping: Shipping::default(),
@@ -359,6 +370,9 @@ impl Member {
             restore: self.restore_status(),
             stamped: inspected.and_then(|found| found.stamped.as_ref().map(identity_message)),
             unknown_key: self.unknown_key.borrow().clone(),
+            capacity: running
+                .as_ref()
+                .and_then(|running| running.service.capacity_status()),
             ownership: running
                 .as_ref()
                 .and_then(|running| running.state.read(|state| state.ownership_status())),

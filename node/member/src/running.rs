@@ -196,8 +196,10 @@ impl Running {
     pub fn raft_status(&self) -> v1::RaftStatus {
         let metrics = self.consensus.metrics();
         let leads = self.leads();
-        let of_state = |state: &State| (format!("{:032x}", state.hash()), state.feature_level());
-        let (applied, (state_hash, feature_level)) = self.state.read_at(of_state);
+        let of_state = |state: &State| (state.tables().clone(), state.feature_level());
+        let (applied, (tables, feature_level)) = self.state.read_at(of_state);
+        // The hash reads every queue, so it must not block apply.
+        let state_hash = format!("{:032x}", tables.hash());
         let last = self.log.last();
         let index = |log_id: &Option<LogId>| log_id.as_ref().map_or(0, |id| id.index());
         let heard = *self.heard_leader.borrow();

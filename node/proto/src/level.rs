@@ -122,4 +122,6 @@ features! {
 
     7 SealHashes             "A seal records the state hash, which the primary publishes for its successor to compare.";
     7 FailoverEndsDrain      "A failover ends the drain of an earlier switchover. Before, it waited for that drain.";
+    7 Budgets "Memory and storage budgets, and quotas, replace the fixed store-wide limits.";
+    7 LargeRecords           "A record's value may have 1 MiB. Before, 256 KiB.";
 }

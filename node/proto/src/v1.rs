@@ -62,6 +62,9 @@ pub struct MemberStatus {
     /// Set only if Raft is running and the store has taken part in a split, as far as this member has applied the log.
     #[prost(message, optional, tag = "18")]
     pub ownership: ::core::option::Option<Ownership>,
+    /// Set only if Raft is running and the store has budgets, which requires feature level 7. Up to a second old.
+    #[prost(message, optional, tag = "19")]
+    pub capacity: ::core::option::Option<CapacityStatus>,
 }
 impl ::prost::Name for MemberStatus {
     const NAME: &'static str = "MemberStatus";
@@ -71,6 +74,57 @@ impl ::prost::Name for MemberStatus {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/taskstore.v1.MemberStatus".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CapacityStatus {
+    #[prost(message, optional, tag = "1")]
+    pub memory: ::core::option::Option<BudgetStatus>,
+    #[prost(message, optional, tag = "2")]
+    pub storage: ::core::option::Option<BudgetStatus>,
+    /// Finished tasks, error texts and tombstones. They count against both budgets, and are evicted when space is needed.
+    #[prost(uint64, tag = "3")]
+    pub history_bytes: u64,
+    /// Number of namespaces that are at a limit, and so reject creates.
+    #[prost(uint32, tag = "4")]
+    pub full_namespaces: u32,
+    /// Cause and remedy for the fullest of them. Empty if there is none.
+    #[prost(string, tag = "5")]
+    pub full_message: ::prost::alloc::string::String,
+    /// Number of namespace patterns that have a quota.
+    #[prost(uint32, tag = "6")]
+    pub quota_patterns: u32,
+}
+impl ::prost::Name for CapacityStatus {
+    const NAME: &'static str = "CapacityStatus";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.CapacityStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.CapacityStatus".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BudgetStatus {
+    /// The lowest budget among the voters.
+    #[prost(uint64, tag = "1")]
+    pub budget_bytes: u64,
+    /// The voter that has this budget.
+    #[prost(uint64, tag = "2")]
+    pub member_id: u64,
+    /// Excludes history.
+    #[prost(uint64, tag = "3")]
+    pub used_bytes: u64,
+}
+impl ::prost::Name for BudgetStatus {
+    const NAME: &'static str = "BudgetStatus";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.BudgetStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.BudgetStatus".into()
     }
 }
 /// Progress of a restore. In the phase BLANK it is running or was rejected; in any later phase it is complete.
@@ -891,6 +945,56 @@ impl ::prost::Name for LogShipped {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/taskstore.v1.LogShipped".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SetQuotasRequest {
+    /// At most 256 patterns in all, each at most once. For each namespace, the most specific pattern applies.
+    #[prost(message, repeated, tag = "1")]
+    pub quotas: ::prost::alloc::vec::Vec<Quota>,
+}
+impl ::prost::Name for SetQuotasRequest {
+    const NAME: &'static str = "SetQuotasRequest";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.SetQuotasRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.SetQuotasRequest".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetQuotasResponse {}
+impl ::prost::Name for SetQuotasResponse {
+    const NAME: &'static str = "SetQuotasResponse";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.SetQuotasResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.SetQuotasResponse".into()
+    }
+}
+/// Limits each matching namespace separately. It reserves nothing.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Quota {
+    /// Names, or prefixes that end in `*`.
+    #[prost(string, repeated, tag = "1")]
+    pub namespaces: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// 0 means no limit.
+    #[prost(uint64, tag = "2")]
+    pub memory_bytes: u64,
+    #[prost(uint64, tag = "3")]
+    pub storage_bytes: u64,
+}
+impl ::prost::Name for Quota {
+    const NAME: &'static str = "Quota";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.Quota".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.Quota".into()
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2954,7 +3058,7 @@ pub struct PutRecordRequest {
     /// Record key: the rest of the path.
     #[prost(string, tag = "2")]
     pub key: ::prost::alloc::string::String,
-    /// At most 256 KiB.
+    /// At most 1 MiB.
     #[prost(bytes = "bytes", tag = "3")]
     pub value: ::prost::bytes::Bytes,
     /// Time to live (TTL); 0 means the record never expires.
@@ -3337,6 +3441,87 @@ impl ::prost::Name for DeleteNamespaceResponse {
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListNamespacesRequest {
+    /// Page size; 0 means 100. A page may be shorter.
+    ///
+    /// At most 1,000.
+    #[prost(uint32, tag = "1")]
+    pub page_size: u32,
+    /// The next_page_token of the previous page.
+    #[prost(string, tag = "2")]
+    pub page_token: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ListNamespacesRequest {
+    const NAME: &'static str = "ListNamespacesRequest";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.ListNamespacesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.ListNamespacesRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListNamespacesResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub namespaces: ::prost::alloc::vec::Vec<ListedNamespace>,
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ListNamespacesResponse {
+    const NAME: &'static str = "ListNamespacesResponse";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.ListNamespacesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.ListNamespacesResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListedNamespace {
+    #[prost(string, tag = "1")]
+    pub namespace: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub memory: ::core::option::Option<NamespaceUsage>,
+    #[prost(message, optional, tag = "3")]
+    pub storage: ::core::option::Option<NamespaceUsage>,
+    /// Finished tasks and error texts. They count against neither limit, and are evicted when the store needs space.
+    #[prost(uint64, tag = "4")]
+    pub history_bytes: u64,
+}
+impl ::prost::Name for ListedNamespace {
+    const NAME: &'static str = "ListedNamespace";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.ListedNamespace".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.ListedNamespace".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NamespaceUsage {
+    #[prost(uint64, tag = "1")]
+    pub used_bytes: u64,
+    /// The namespace's quota, or its share of the store's budget if that is less.
+    #[prost(uint64, tag = "2")]
+    pub limit_bytes: u64,
+    /// Cause and remedy, if the namespace is at this limit. Otherwise empty.
+    #[prost(string, tag = "3")]
+    pub full_message: ::prost::alloc::string::String,
+}
+impl ::prost::Name for NamespaceUsage {
+    const NAME: &'static str = "NamespaceUsage";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.NamespaceUsage".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.NamespaceUsage".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Record {
     /// 1 to 512 bytes of UTF-8, no control characters. Keys that start with $ are reserved.
     #[prost(string, tag = "1")]
@@ -3584,7 +3769,7 @@ impl ::prost::Name for Effect {
 pub struct Put {
     #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
-    /// At most 256 KiB.
+    /// At most 1 MiB.
     #[prost(bytes = "bytes", tag = "2")]
     pub value: ::prost::bytes::Bytes,
     /// Time to live (TTL); 0 means the record never expires.
@@ -4020,7 +4205,7 @@ pub mod bounds {
     pub const LIST_LABELS_BYTES_MAX: usize = 128;
     pub const LIST_QUEUES_PREFIX_BYTES_MAX: usize = 63;
     pub const LIST_QUEUES_PAGE_SIZE_MAX: u64 = 1000;
-    pub const PUT_RECORD_VALUE_BYTES_MAX: usize = 262144;
+    pub const PUT_RECORD_VALUE_BYTES_MAX: usize = 1048576;
     pub const PUT_RECORD_TTL_MS_MAX: u64 = 315360000000;
     pub const PUT_RECORD_REQUEST_ID_BYTES_MAX: usize = 128;
     pub const DELETE_RECORD_REQUEST_ID_BYTES_MAX: usize = 128;
@@ -4036,12 +4221,13 @@ pub mod bounds {
     pub const QUEUE_RULES_STARTS_PER_MS_MAX: u64 = 86400000;
     pub const QUEUE_RULES_KEEP_MS_MAX: u64 = 7776000000;
     pub const QUEUE_RULES_KEEP_TASKS_MAX: u64 = 1000000;
+    pub const LIST_NAMESPACES_PAGE_SIZE_MAX: u64 = 1000;
     pub const GET_RECORDS_KEYS_MAX: usize = 1000;
     pub const LIST_RECORDS_PREFIX_BYTES_MAX: usize = 512;
     pub const LIST_RECORDS_PAGE_SIZE_MAX: u64 = 1000;
     pub const WRITE_REQUEST_ID_BYTES_MAX: usize = 128;
     pub const WRITE_WAIT_MS_MAX: u64 = 60000;
-    pub const PUT_VALUE_BYTES_MAX: usize = 262144;
+    pub const PUT_VALUE_BYTES_MAX: usize = 1048576;
     pub const PUT_TTL_MS_MAX: u64 = 315360000000;
     pub const ADD_TTL_MS_MAX: u64 = 315360000000;
     pub const ACQUIRE_HOLDER_BYTES_MAX: usize = 128;

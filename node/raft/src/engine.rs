@@ -61,7 +61,16 @@ pub async fn keep_members(consensus: Consensus, peers: Arc<Peers>) {
     let mut watch = consensus.watch_server_metrics();
     let mut known = None;
     loop {
-        let membership = watch.current().membership_config;
+        let server = watch.current();
+        let membership = server.membership_config;
+        if server.state.is_leader() {
+            tracing::trace!(
+                target: crate::LEADING,
+                member = server.id.0,
+                term = server.vote.leader_id.term,
+                membership_term = membership.log_id().map_or(0, |id| id.leader_id.term),
+            );
+        }
         if known != *membership.log_id() {
             known = *membership.log_id();
             peers.keep(membership.nodes().map(|(id, name)| (*id, name)));

@@ -31,6 +31,9 @@ pub mod view;
 /// A log filter that hides the engine's messages for every step (info) and every lost heartbeat (warn).
 pub const QUIET: &str = "openraft=warn,openraft::core::heartbeat=error";
 
+/// The target of the trace event when a member becomes the leader, and when its membership changes while it leads.
+pub const LEADING: &str = "raft::leading";
+
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 #[cfg(test)]

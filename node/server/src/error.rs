@@ -8,6 +8,7 @@ use taskstore_wire::v1;
 use tonic::Code;
 
 use limits::KEY_BYTES_MAX;
+use service::pool::Exhausted;
 use service::request::{Error, UnavailableCause};
 use state::model::{LimitKind, QueueLimit, Rejection, TaskState};
 use state::validate::{Invalid, shortened};
@@ -185,11 +186,18 @@ pub(crate) const ACCEPT_ENCODING_KEY: &str = "accept_encoding";
 
 const DISK_RETRY_MS: u64 = 5_000;
 const FULL_RETRY_MS: u64 = 1_000;
+const POOL_RETRY_MS: u64 = 200;
 
 impl From<v1::ItemError> for Problem {
     fn from(error: v1::ItemError) -> Problem {
         let reason = Reason::parse(&error.reason).unwrap_or(Reason::Internal);
         Problem::new(reason, error.message)
+    }
+}
+
+impl From<Exhausted> for Problem {
+    fn from(exhausted: Exhausted) -> Problem {
+        Problem::new(Reason::Quota, exhausted.to_string()).retry_after_ms(POOL_RETRY_MS)
     }
 }
 
@@ -289,6 +297,16 @@ impl From<Rejection> for Problem {
                 .with("queue", queue)
                 .with("setting", setting)
                 .with_limit(limit.to_string()),
+            Rejection::NoSpace(shortage) => problem(match shortage.is_temporary {
+                true => Reason::Quota,
+                false => Reason::QueueFull,
+            })
+            .with("namespace", shortage.namespace)
+            .with("resource", shortage.resource)
+            .with("cause", shortage.cause)
+            .with("used", shortage.used_bytes)
+            .with("limit", shortage.limit_bytes)
+            .with_limit(format!("{} bytes", shortage.limit_bytes)),
             Rejection::PayloadOverQueueLimit { queue, limit, .. } => problem(Reason::TooLarge)
                 .with("queue", queue)
                 .with("setting", QueueLimit::Bytes)

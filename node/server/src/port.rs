@@ -1,5 +1,6 @@
 //! The state and the checks that all protocols on the client port share.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -11,9 +12,9 @@ use crate::auth::{Credentials, Token};
 use crate::error::{ApiResult, Problem, Reason};
 use crate::handlers::dispatch::Dispatcher;
 use crate::net::backpressure::ResponseBudget;
-use crate::net::body::RequestBudget;
 use crate::net::connection::ConnectionState;
 use limits::{CALL_MS_MAX, WAIT_MS_MAX};
+use service::pool::Pool;
 
 /// A backstop for a body that never ends or a stuck service.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(WAIT_MS_MAX + 2 * CALL_MS_MAX);
@@ -22,7 +23,9 @@ pub struct ClientPort {
     pub dispatcher: Dispatcher,
     pub incarnation: u16,
     pub origin_check: OriginCheck,
-    pub requests: RequestBudget,
+    pub pool: Arc<Pool>,
+    /// For partly received stream messages that `pool` rejects. Their priority is unknown, and a rejection ends the stream.
+    pub spare_pool: Arc<Pool>,
     pub responses: ResponseBudget,
     /// The timeout of a call on a stream. Only tests change it.
     pub call_timeout: Duration,
@@ -30,12 +33,14 @@ pub struct ClientPort {
 
 impl ClientPort {
     pub fn new(dispatcher: Dispatcher, incarnation: u16, origin_check: OriginCheck) -> ClientPort {
+        let pool = dispatcher.pool().clone();
         ClientPort {
             dispatcher,
             incarnation,
             origin_check,
-            requests: Default::default(),
-            responses: Default::default(),
+            spare_pool: Pool::new(pool.bytes_max() / 8),
+            responses: ResponseBudget(pool.clone()),
+            pool,
             call_timeout: REQUEST_TIMEOUT,
         }
     }
@@ -44,7 +49,7 @@ impl ClientPort {
 pub fn credentials(token: Option<Token>, connection: &ConnectionState) -> Credentials {
     Credentials {
         token,
-        certificate: connection.certificate.clone(),
+        certificate: connection.certificate.get().cloned(),
     }
 }
 

@@ -21,10 +21,12 @@ use crate::handlers::dispatch::Dispatcher;
 use crate::handlers::operations::Operation;
 use crate::http::routes::{RouteMatch, route};
 use crate::net::backpressure::ResponseBody;
+use crate::net::body::{self, MeteredBody, UNARY_BYTES};
 use crate::net::connection::ConnectionState;
 use crate::port::{self, ClientPort};
 use crate::{sqs, ui};
 use service::gate::RequestClass;
+use service::pool::Priority;
 
 /// Returns the service of the client port. `incarnation` is this member's.
 pub fn router(dispatcher: Dispatcher, incarnation: u16, origin_check: OriginCheck) -> axum::Router {
@@ -81,7 +83,7 @@ impl ClientPort {
         }
         // During shutdown, close an HTTP/1 connection with its next response: closing it while idle could race with a
         // new request. HTTP/2 gets a GOAWAY from the listener.
-        if is_http1 && (facts.is_stopping || facts.is_sealed) {
+        if is_http1 && (facts.is_stopping || connection.stop.is_cancelled()) {
             headers.insert(CONNECTION, HeaderValue::from_static("close"));
         }
         match is_head {
@@ -104,17 +106,38 @@ impl ClientPort {
             Target::Http(Err(_)) | Target::Sqs => None,
         };
         let connection = ConnectionState::of(&request);
-        self.responses.admit(
-            operation.is_some_and(|it| it.has_small_response),
-            &connection,
-        )?;
+        let _busy = connection.begin_request();
+        let priority = match &target {
+            Target::Sqs => sqs::priority(request.headers()),
+            _ => operation.map_or(Priority::Normal, |it| it.priority),
+        };
+        let head_bytes = body::head_bytes(request.headers());
+        let has_small_response = operation.is_some_and(|it| it.has_small_response);
+        let admitted = self.responses.admit(has_small_response, &connection);
+        let client = Some(&connection.client.usage);
+        let admitted =
+            admitted.and_then(|()| Ok(self.pool.reserve(client, head_bytes, priority)?));
+        let mut request_permit = match admitted {
+            Ok(permit) => permit,
+            Err(problem) => {
+                let body = request.into_body();
+                Box::pin(body::discard(body, connection.is_http1(), &self.pool)).await;
+                return Err(problem);
+            }
+        };
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD)
             || operation.is_some_and(|it| it.is_read);
         let (head, body) = request.into_parts();
-        let (body, request_permit) = self.requests.count(body);
+        let body = MeteredBody {
+            body,
+            permit: &mut request_permit,
+            head_bytes,
+            priority,
+        };
         let dispatcher = self
             .dispatcher
-            .for_client(|| port::credentials(Token::bearer(&head.headers), &connection));
+            .for_connection(&connection, UNARY_BYTES)
+            .with_credentials(|| port::credentials(Token::bearer(&head.headers), &connection));
         let request = Request::from_parts(head, body);
         let response = async {
             match target {
@@ -135,7 +158,7 @@ impl ClientPort {
             }
         };
         let result = port::with_timeout(response).await;
-        request_permit.check()?;
+        drop(request_permit);
         let (head, bytes) = result?.into_parts();
         let permit = self.responses.take(bytes.len(), is_read, &connection)?;
         let trailers = (protocol == Protocol::Grpc).then(|| grpc::trailers(&Status::ok("")));

@@ -1,6 +1,5 @@
 //! Serves the web UI: static files, embedded in the binary, that get all their data from the HTTP API.
 
-use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use http::header::{
     ACCEPT, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, LOCATION, REFERRER_POLICY, VARY,
@@ -27,7 +26,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /// Returns `None` if the request is not for the UI.
-pub fn serve(request: &Request<Body>) -> Option<ApiResult<Response>> {
+pub fn serve<B>(request: &Request<B>) -> Option<ApiResult<Response>> {
     let (method, path) = (request.method(), request.uri().path());
     let is_redirect = path == "/ui" || path == "/" && wants_html(request.headers());
     let found = FILES.iter().find(|(file_path, _, _)| *file_path == path);
@@ -49,7 +48,7 @@ pub fn serve(request: &Request<Body>) -> Option<ApiResult<Response>> {
                 // Otherwise browsers would keep the old UI after an upgrade.
                 (CACHE_CONTROL, "no-cache"),
             ];
-            (headers, Body::from(*text)).into_response()
+            (headers, *text).into_response()
         }
     }))
 }

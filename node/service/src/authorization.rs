@@ -173,9 +173,13 @@ impl Requirements {
                 self.require(permission, scope);
             }
             Request::Local(LocalRequest::Read { read, .. }) => self.of_request(read),
-            Request::ListMembers | Request::GetTime | Request::GetRevision => {
-                self.require(permission, Scope::Store)
+            Request::ListNamespaces { .. } => {
+                self.require(permission, Scope::Queues(None, String::new()))
             }
+            Request::ListMembers
+            | Request::GetTime
+            | Request::GetBudgets
+            | Request::GetRevision => self.require(permission, Scope::Store),
             Request::WithCaller { request, .. } => self.of_request(request),
         }
     }
@@ -230,6 +234,8 @@ impl Requirements {
             | Command::SetTakeover(_)
             | Command::Drain(_)
             | Command::Evict(_)
+            | Command::SetBudgets(_)
+            | Command::SetQuotas(_)
             | Command::Schedule(ScheduleChange::Tick(_) | ScheduleChange::TickAll(_)) => {
                 self.require(permission, Scope::Store)
             }

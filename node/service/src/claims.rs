@@ -43,12 +43,13 @@ use crate::error::{AttemptError, flatten, overloaded};
 use crate::fast_map::FastMap;
 use crate::proposer::Proposer;
 use crate::request::Error;
-use limits::WAITERS_MAX;
 use raft::consensus::Consensus;
 use state::commands::{Claim, Claimed, Command, Outcome};
 use state::model::Name;
 use storage::shared_state::SharedState;
 
+/// Claims and announced creates that the dispatcher has not seen yet.
+const ARRIVALS_MAX: usize = 16_384;
 /// How often disconnected waiters are removed and mispredicted queues are reset.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -71,15 +72,21 @@ pub struct Claims {
 }
 
 impl Claims {
-    pub fn start(consensus: Consensus, state: Arc<SharedState>, proposer: Proposer) -> Claims {
-        let (waiters, incoming) = mpsc::channel(WAITERS_MAX);
-        let (expected, expected_rx) = mpsc::channel(WAITERS_MAX);
+    pub fn start(
+        consensus: Consensus,
+        state: Arc<SharedState>,
+        proposer: Proposer,
+        parked_max: usize,
+    ) -> Claims {
+        let (waiters, incoming) = mpsc::channel(ARRIVALS_MAX);
+        let (expected, expected_rx) = mpsc::channel(ARRIVALS_MAX);
         let calls = Arc::new(Calls::new(proposer.clone()));
         let dispatcher = Dispatcher {
             consensus,
             state,
             proposer,
             parked: Parked::default(),
+            parked_max,
             reservations: Reservations::default(),
             in_flight: FuturesUnordered::new(),
             proposed: FastMap::default(),
@@ -112,13 +119,17 @@ impl Claims {
         }
     }
 
-    /// Submits a claim that waits until `deadline` at most. Fails if too many claims are waiting.
+    /// Submits a claim that waits until `deadline` at most. At the limit of waiting claims, the namespace with the
+    /// most loses its oldest.
     pub(super) fn enter(
         &self,
         claim: Claim,
         deadline: Instant,
     ) -> Result<oneshot::Receiver<ClaimResult>, Error> {
-        let permit = self.waiters.try_reserve().map_err(|_| too_many_waiters())?;
+        let permit = self
+            .waiters
+            .try_reserve()
+            .map_err(|_| too_many_waiters(ARRIVALS_MAX))?;
         let (reply, result) = oneshot::channel();
         let call = self.calls.begin(&claim);
         permit.send(Waiter {
@@ -131,8 +142,8 @@ impl Claims {
     }
 }
 
-fn too_many_waiters() -> Error {
-    overloaded(WAITERS_MAX, "waiting claims")
+fn too_many_waiters(limit: usize) -> Error {
+    overloaded(limit, "waiting claims")
 }
 
 impl Waiter {
@@ -159,6 +170,7 @@ struct Dispatcher {
     state: Arc<SharedState>,
     proposer: Proposer,
     parked: Parked,
+    parked_max: usize,
     reservations: Reservations,
     in_flight: FuturesUnordered<BoxFuture<'static, InFlight>>,
     /// The number of entries in flight for each claim id.
@@ -224,6 +236,8 @@ impl Dispatcher {
                 _ = sweeps.next(|cx| sweep.poll_tick(cx)) => {
                     self.parked.sweep();
                     self.reservations.reset_predictions();
+                    // No event tells when a full namespace has space for leases again.
+                    self.dispatch(self.parked.queues());
                 }
             }
             self.parked_count
@@ -263,10 +277,13 @@ impl Dispatcher {
             self.send(id, waiter, queue, (tasks, false));
         } else if waiter.deadline <= Instant::now() {
             waiter.respond(Vec::new(), false);
-        } else if self.parked.count() >= WAITERS_MAX {
-            waiter.reject(AttemptError::Final(too_many_waiters()));
         } else {
             self.parked.insert(id, waiter);
+            if self.parked.count() > self.parked_max
+                && let Some(evicted) = self.parked.take_from_fullest_namespace()
+            {
+                evicted.reject(AttemptError::Final(too_many_waiters(self.parked_max)));
+            }
         }
     }
 

@@ -36,7 +36,8 @@ pub fn of_request(request: &Request) -> Level {
         Request::ListQueues(_) | Request::ListMembers => Feature::ClusterLists.level(),
         Request::ListSchedules(_) => Feature::Schedules.level(),
         // Older members return a decoding error, which the sender tolerates.
-        Request::GetTime => Level::FIRST,
+        Request::GetTime | Request::GetBudgets => Level::FIRST,
+        Request::ListNamespaces { .. } => Feature::Budgets.level(),
         Request::GetRevision => Level::FIRST,
         Request::DeleteQueue { .. } => Feature::DeleteQueue.level(),
         Request::RunSchedule { .. } => Feature::RunSchedule.level(),
@@ -76,6 +77,7 @@ pub fn of_command(command: &Command) -> Level {
         Command::SetTakeover(_) | Command::Drain(_) | Command::DeleteNamespace(_) => {
             Feature::Takeover.level()
         }
+        Command::SetBudgets(_) | Command::SetQuotas(_) => Feature::Budgets.level(),
         Command::Evict(_) => Feature::Eviction.level(),
         Command::WithCaller(inner) => {
             of_command(&inner.command).max(Feature::Authorization.level())

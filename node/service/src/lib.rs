@@ -19,6 +19,7 @@
 
 pub mod authorization;
 mod backend;
+mod capacity;
 mod claims;
 pub mod clock;
 mod error;
@@ -30,13 +31,14 @@ mod local;
 mod lock;
 mod long_poll;
 mod members;
-pub mod memory;
 pub mod metrics;
 mod peer;
+pub mod pool;
 pub mod proposer;
 mod reader;
 pub mod recent_stats;
 pub mod request;
+pub mod resources;
 mod router;
 pub mod schedules;
 mod service;

@@ -50,13 +50,13 @@ impl LocalReads {
                             self.router.route(read, deadline).await?
                         }
                     };
-                    match &found {
+                    match found {
                         Response::Task(found)
                             if found.task.finished_ms == 0 && Instant::now() < until =>
                         {
                             self.long_polls.finished(found, until).await?;
                         }
-                        _ => return Ok(found),
+                        found => return Ok(found),
                     }
                 }
             }

@@ -22,7 +22,7 @@ pub use self::write_queues::Turn;
 use self::write_queues::WriteQueues;
 use crate::error::{AttemptError, overloaded, unavailable};
 use crate::request::{ChangesAfter, Error, UnavailableCause};
-use limits::{PAGE_SIZE_MAX, WAITERS_BYTES_MAX, WAITERS_MAX, WRITE_BYTES_MAX};
+use limits::{PAGE_SIZE_MAX, WRITE_BYTES_MAX};
 use raft::consensus::{Consensus, Role};
 use raft::transport::peers::{Awaiting, Peers};
 use state::commands::{Write, WriteForecast};
@@ -44,14 +44,13 @@ pub struct LongPolls {
     tasks: Topics<u64>,
     write_queues: Arc<WriteQueues>,
     slots: Arc<Semaphore>,
-    bytes: Arc<Semaphore>,
+    slots_max: usize,
     peers: Arc<Peers>,
 }
 
-/// One waiting request's share of the limits.
+/// One waiting request's slot.
 pub struct WaitPermit {
     _one: OwnedSemaphorePermit,
-    _bytes: OwnedSemaphorePermit,
     _awaiting: Awaiting,
 }
 
@@ -61,6 +60,7 @@ impl LongPolls {
         consensus: Consensus,
         state: Arc<SharedState>,
         peers: Arc<Peers>,
+        slots_max: usize,
     ) -> Arc<LongPolls> {
         let (leader, has_leader) = watch::channel(true);
         let long_polls = Arc::new(LongPolls {
@@ -69,8 +69,8 @@ impl LongPolls {
             prefixes: Prefixes::default(),
             tasks: Topics::default(),
             write_queues: Arc::new(WriteQueues::new(state.clone())),
-            slots: Arc::new(Semaphore::new(WAITERS_MAX)),
-            bytes: Arc::new(Semaphore::new(WAITERS_BYTES_MAX)),
+            slots: Arc::new(Semaphore::new(slots_max)),
+            slots_max,
             peers: peers.clone(),
             state,
         });
@@ -80,21 +80,25 @@ impl LongPolls {
     }
 
     pub fn waiting(&self) -> u64 {
-        (WAITERS_MAX - self.slots.available_permits()) as u64
+        (self.slots_max - self.slots.available_permits()) as u64
     }
 
-    /// Admits a request that is about to wait while holding `bytes` of memory.
-    pub(super) fn permit(&self, bytes: usize) -> Result<WaitPermit, Error> {
+    /// Admits a request that is about to wait.
+    pub(super) fn permit(&self) -> Result<WaitPermit, Error> {
         let one = self.slots.clone().try_acquire_owned();
-        let one = one.map_err(|_| overloaded(WAITERS_MAX, "waiting requests"))?;
-        let wanted = u32::try_from(bytes).unwrap_or(u32::MAX);
-        let bytes = self.bytes.clone().try_acquire_many_owned(wanted);
-        let bytes = bytes.map_err(|_| overloaded(WAITERS_BYTES_MAX, "bytes of waiting writes"))?;
+        let one = one.map_err(|_| overloaded(self.slots_max, "waiting requests"))?;
         Ok(WaitPermit {
             _one: one,
-            _bytes: bytes,
             _awaiting: self.peers.awaiting(),
         })
+    }
+
+    /// Transactions arrive from every member, so they must leave a third of the slots to this member's other requests.
+    pub(super) fn transaction_permit(&self) -> Result<WaitPermit, Error> {
+        match self.slots.available_permits() > self.slots_max / 3 {
+            true => self.permit(),
+            false => Err(overloaded(self.slots_max / 3 * 2, "waiting requests")),
+        }
     }
 
     /// Waits until this member has applied `revision`.
@@ -144,7 +148,7 @@ impl LongPolls {
                 return Ok(changes);
             }
             if permit.is_none() {
-                permit = Some(self.permit(0)?);
+                permit = Some(self.permit()?);
             }
             tokio::select! {
                 () = changed => {}
@@ -155,20 +159,23 @@ impl LongPolls {
     }
 
     /// Waits until this member has seen the task finish or be deleted, or until `until`.
-    pub async fn finished(&self, view: &TaskView, until: Instant) -> Result<(), Error> {
-        let topic = self.tasks.join(view.seq);
+    pub async fn finished(&self, view: Box<TaskView>, until: Instant) -> Result<(), Error> {
+        let (seq, revision) = (view.seq, view.task.revision);
+        // Its payload must not be held while waiting.
+        drop(view);
+        let topic = self.tasks.join(seq);
         let finished = topic.notified();
         let mut finished = std::pin::pin!(finished);
         finished.as_mut().enable();
-        let is_over = self.state.read(|state| match state.get_by_seq(view.seq) {
+        let is_over = self.state.read(|state| match state.get_by_seq(seq) {
             Some(now) => now.task.finished_ms > 0,
             // The task was deleted, unless this member has yet to apply its creation.
-            None => state.revision() >= view.task.revision,
+            None => state.revision() >= revision,
         });
         if is_over {
             return Ok(());
         }
-        let _permit = self.permit(0)?;
+        let _permit = self.permit()?;
         tokio::select! {
             () = finished => Ok(()),
             () = sleep_until(until) => Ok(()),

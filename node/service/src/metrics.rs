@@ -4,7 +4,7 @@
 mod queues;
 
 use std::sync::Mutex;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use prometheus_client::encoding::text;
@@ -13,11 +13,12 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge as AnyGauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
-use taskstore_proto::v1::ListedQueue;
+use taskstore_proto::v1::{ListedNamespace, ListedQueue};
 
 use self::queues::Queues;
 use crate::fast_map::FastMap;
 use crate::lock::lock;
+use state::model::{Evicted, Evictions, Resource};
 
 pub type Gauge = AnyGauge<u64, AtomicU64>;
 
@@ -71,9 +72,10 @@ gauges! {
     log_unshipped_ms: "log_unshipped_milliseconds", "Log shipping lag (the current RPO) by the store's clock; until the bucket responds, the whole log counts as unshipped";
     resident_bytes: "resident_bytes", "Resident memory of the process";
     memory_limit_bytes: "memory_limit_bytes", "Memory limit of this member; 0 if it has none";
-    memory_budget_bytes: "memory_budget_bytes", "Size of the data at which the store is full; 0 without a memory limit";
-    memory_data_bytes: "memory_data_bytes", "Estimated memory of tasks, records and schedules, excluding payloads";
-    memory_full: "memory_full", "1 while this member's memory is full; the leader then rejects creates";
+    memory_budget_bytes: "memory_budget_bytes", "Memory that tasks, records and schedules may use, including history";
+    storage_budget_bytes: "storage_budget_bytes", "Storage that they may use, including payloads; 0 below feature level 7";
+    memory_data_bytes: "memory_data_bytes", "Memory charged for tasks, records and schedules, including history";
+    memory_full: "memory_full", "1 while a namespace is at its memory limit, and so rejects creates";
     disk_high_water: "disk_high_water", "1 while this member's disk is nearly full";
     clock_jump_ignored_ms: "clock_step_refused_milliseconds", "Size of the forward jump of the system clock that this member is ignoring";
     feature_level: "feature_level", "Active feature level of the cluster";
@@ -88,6 +90,7 @@ macro_rules! metrics {
         pub struct Metrics {
             registry: Registry,
             queues: Queues,
+            scrape: Mutex<()>,
             /// The series of each operation and code. A lookup in their families would cost several times as much.
             request_series: Mutex<FastMap<[Address; 2], (Counter, Histogram)>>,
             pub gauges: Gauges,
@@ -99,6 +102,7 @@ macro_rules! metrics {
                 let mut metrics = Metrics {
                     registry: Registry::with_prefix("taskstore"),
                     queues: Queues::default(),
+                    scrape: Mutex::default(),
                     request_series: Mutex::default(),
                     gauges: Gauges::default(),
                     $($field: $new,)*
@@ -119,6 +123,9 @@ metrics! {
     admin_requests: Family<Labels<1, String>, Counter> = Family::default(), "admin_requests", "Admin API requests by method";
     tasks: Family<Labels<1>, Gauge> = Family::default(), "tasks", "Tasks by state, including retained finished tasks";
     standby_blocked: Family<Labels<1, String>, Gauge> = Family::default(), "standby_blocked", "1 for the reason why this standby cannot follow or be promoted";
+    namespace_used: Family<Labels<2, String>, Gauge> = Family::default(), "namespace_used_bytes", "What a namespace uses, excluding history; leader only";
+    namespace_limit: Family<Labels<2, String>, Gauge> = Family::default(), "namespace_limit_bytes", "A namespace's quota, or its share of the budget if that is less; leader only";
+    evicted: Family<Labels<1>, Counter> = Family::default(), "evicted", "History that the store has deleted, and progress that it has dropped, for lack of space";
     pub entry_commands: Histogram = Histogram::new(exponential_buckets(1.0, 2.0, 11)), "entry_commands", "Commands per Raft entry";
     pub commit_seconds: Histogram = latency(), "commit_seconds", "Latency from proposal to apply";
     pub log_flush_seconds: Histogram = latency(), "log_flush_seconds", "Latency of one log write and fdatasync";
@@ -174,9 +181,42 @@ impl Metrics {
         self.queues.set(queues);
     }
 
+    /// Sets the namespaces that have their own series.
+    pub fn set_namespaces(&self, namespaces: &[ListedNamespace]) {
+        // A scrape must not see the families while they are empty.
+        let _scrape = lock(&self.scrape);
+        self.namespace_used.clear();
+        self.namespace_limit.clear();
+        for listed in namespaces {
+            for (resource, usage) in Resource::ALL
+                .into_iter()
+                .zip([&listed.memory, &listed.storage])
+            {
+                let Some(usage) = usage else { continue };
+                let labels = [
+                    ("queue_namespace", listed.namespace.clone()),
+                    ("resource", resource.to_string()),
+                ];
+                self.namespace_used
+                    .get_or_create(&labels)
+                    .set(usage.used_bytes);
+                self.namespace_limit
+                    .get_or_create(&labels)
+                    .set(usage.limit_bytes);
+            }
+        }
+    }
+
+    pub fn set_evicted(&self, counts: Evictions) {
+        for (what, count) in Evicted::ALL.into_iter().zip(counts) {
+            let counter = self.evicted.get_or_create(&[("what", what.as_str())]);
+            counter.inner().store(count, Ordering::Relaxed);
+        }
+    }
+
     /// Encodes all metrics in the OpenMetrics text format.
     pub fn text(&self) -> String {
-        let mut out = String::new();
+        let (mut out, _scrape) = (String::new(), lock(&self.scrape));
         text::encode(&mut out, &self.registry).expect("writing to a String cannot fail");
         out
     }
@@ -221,6 +261,11 @@ mod tests {
             max_length: 1,
             max_bytes: 1,
             ..ListedQueue::default()
+        }]);
+        metrics.set_evicted(Evictions::default());
+        metrics.set_namespaces(&[ListedNamespace {
+            memory: Some(Default::default()),
+            ..ListedNamespace::default()
         }]);
         let exported = metrics.text();
         let chart = concat!(env!("CARGO_MANIFEST_DIR"), "/../../charts/taskstore");

@@ -9,17 +9,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot};
 
 use self::pipeline::Pipeline;
 use crate::clock::Clock;
 use crate::error::overloaded;
 use crate::level::{self, LevelGate};
 use crate::metrics::Metrics;
+use crate::pool::Pool;
 use crate::request::Error;
 use limits::{
-    COMMAND_BYTES_MAX, ENTRY_COMMAND_BYTES_MAX, ENTRY_COMMANDS_MAX, PROPOSALS_WAITING_BYTES_MAX,
-    PROPOSALS_WAITING_MAX,
+    COMMAND_BYTES_MAX, ENTRY_COMMAND_BYTES_MAX, ENTRY_COMMANDS_MAX, PROPOSALS_WAITING_MAX,
 };
 use raft::consensus::{Consensus, ProposeError};
 use state::commands::{Command, Entry, Outcome};
@@ -41,8 +41,8 @@ struct Proposal {
 #[derive(Clone)]
 pub struct Proposer {
     queue: mpsc::Sender<Proposal>,
-    /// Commands hold their share until they go into an entry.
-    byte_budget: Arc<Semaphore>,
+    /// Commands count against it until they go into an entry, even if their caller has gone.
+    pool: Arc<Pool>,
     level_gate: Arc<LevelGate>,
     pipeline: Arc<Pipeline>,
 }
@@ -53,14 +53,14 @@ impl Proposer {
         consensus: Consensus,
         clock: Clock,
         level_gate: Arc<LevelGate>,
+        pool: Arc<Pool>,
         metrics: Arc<Metrics>,
     ) -> Proposer {
         let (queue, waiting) = mpsc::channel(PROPOSALS_WAITING_MAX);
         let pipeline = Arc::<Pipeline>::default();
-        let byte_budget = Arc::new(Semaphore::new(PROPOSALS_WAITING_BYTES_MAX));
         tokio::spawn(run(
             waiting,
-            byte_budget.clone(),
+            pool.clone(),
             pipeline.clone(),
             consensus,
             clock,
@@ -68,7 +68,7 @@ impl Proposer {
         ));
         Proposer {
             queue,
-            byte_budget,
+            pool,
             level_gate,
             pipeline,
         }
@@ -94,18 +94,21 @@ impl Proposer {
 
     /// Queues a command that `encode` has returned.
     pub fn queue(&self, command: Bytes) -> Result<Receiver, Error> {
-        let share = self
-            .byte_budget
-            .try_acquire_many(command.len() as u32)
-            .map_err(|_| overloaded(PROPOSALS_WAITING_BYTES_MAX, "bytes of pending proposals"))?;
+        let slot = self.queue.try_reserve().map_err(|_| too_many_proposals())?;
         let (reply, outcome) = oneshot::channel();
-        self.queue
-            .try_send(Proposal { command, reply })
-            .map_err(|_| overloaded(PROPOSALS_WAITING_MAX, "pending proposals"))?;
-        share.forget();
+        self.pool.charge(command.len());
+        slot.send(Proposal { command, reply });
         // The proposer task holds one more command while it waits.
         self.pipeline.notify_waiting(self.waiting() + 1);
         Ok(outcome)
+    }
+
+    /// Rejects a command that grows the store while the queue is nearly full. The rest of it is for workers.
+    pub(crate) fn check_room_to_grow(&self) -> Result<(), Error> {
+        match self.waiting() < PROPOSALS_WAITING_MAX / 4 * 3 {
+            true => Ok(()),
+            false => Err(too_many_proposals()),
+        }
     }
 
     pub fn waiting(&self) -> usize {
@@ -113,9 +116,13 @@ impl Proposer {
     }
 }
 
+fn too_many_proposals() -> Error {
+    overloaded(PROPOSALS_WAITING_MAX, "pending proposals")
+}
+
 async fn run(
     mut waiting: mpsc::Receiver<Proposal>,
-    byte_budget: Arc<Semaphore>,
+    pool: Arc<Pool>,
     pipeline: Arc<Pipeline>,
     consensus: Consensus,
     clock: Clock,
@@ -141,7 +148,7 @@ async fn run(
             .map(|proposal| (proposal.command, proposal.reply))
             .unzip();
         let bytes = commands.iter().map(Bytes::len).sum();
-        byte_budget.add_permits(bytes);
+        pool.release(bytes);
         let may_start = has_slot && wait_for_log_space(bytes, &pipeline, &consensus).await;
         let (true, Some(stamp)) = (may_start, clock.stamp()) else {
             fail_all(replies, ProposeError::NotLeader);

@@ -11,11 +11,12 @@ use self::records::{get_records, list_records};
 use crate::clock::now_ms;
 use crate::error::{AttemptError, unavailable};
 use crate::gate::{Gate, RequestClass};
+use crate::pool::{Exhausted, Permit, Pool, Priority, RESPONSE_COPIES, SMALL_RESPONSE_BYTES};
 use crate::recent_stats::RecentStats;
 use crate::request::{
     Error, List, ListQueues, ListSchedules, Request, Response, Schedules, UnavailableCause,
 };
-use limits::BATCH_BYTES_MAX;
+use limits::{BATCH_BYTES_MAX, RESPONSE_ROW_BYTES};
 use state::State;
 use state::model::{Caller, Encoded, Permission, Rejection, TaskView};
 use state::query::QueuePage;
@@ -26,6 +27,7 @@ pub struct Reader {
     pub state: Arc<SharedState>,
     pub gate: Arc<Gate>,
     pub recent: Arc<RecentStats>,
+    pub pool: Arc<Pool>,
 }
 
 impl Reader {
@@ -82,9 +84,19 @@ impl Reader {
                 Ok(Response::Records(list_records(&self.state, list, by).await))
             }
             Request::ListSchedules(list) => Ok(Response::Schedules(self.list_schedules(list, by))),
+            Request::ListNamespaces { from, page_size } => {
+                let list = |state: &State| state.list_namespaces(by, from, *page_size as usize);
+                let (namespaces, next) = self.state.read(list);
+                Ok(Response::Namespaces(
+                    namespaces.into_iter().map(Encoded).collect(),
+                    next,
+                ))
+            }
             Request::GetRevision => Ok(Response::Revision(self.state.read(State::revision))),
             // Every member serves these itself.
-            Request::ListMembers | Request::GetTime => Err(AttemptError::NotLeader),
+            Request::ListMembers | Request::GetTime | Request::GetBudgets => {
+                Err(AttemptError::NotLeader)
+            }
             Request::Write(_)
             | Request::Claim { .. }
             | Request::WriteRecords { .. }
@@ -119,21 +131,45 @@ impl Reader {
         Ok(Response::Page(page))
     }
 
+    /// Reserves memory for a response with these tasks and their payloads, unless it is small.
+    pub fn reserve<'a>(
+        &self,
+        tasks: impl Iterator<Item = &'a TaskView>,
+        priority: Priority,
+    ) -> Result<Option<Permit>, Exhausted> {
+        let bytes_of = |TaskView { task, .. }: &TaskView| {
+            RESPONSE_ROW_BYTES + task.payload_bytes as usize + task.result.len()
+        };
+        let bytes: usize = tasks.map(bytes_of).sum();
+        let reserve = || self.pool.reserve(None, RESPONSE_COPIES * bytes, priority);
+        (bytes > SMALL_RESPONSE_BYTES).then(reserve).transpose()
+    }
+
+    /// The payloads hold `permit` until the response is encoded.
     pub async fn payloads<'a>(
         &self,
         tasks: impl ExactSizeIterator<Item = &'a TaskView>,
+        permit: Option<Permit>,
     ) -> Result<Vec<Option<Bytes>>, AttemptError> {
-        self.state.payloads(tasks).await.map_err(|error| {
+        let mut payloads = self.state.payloads(tasks).await.map_err(|error| {
             tracing::warn!(%error, "cannot read payloads");
             let reason = "cannot read payloads: the member's disk is full";
-            unavailable(UnavailableCause::NotReady, reason).into()
-        })
+            unavailable(UnavailableCause::NotReady, reason)
+        })?;
+        if let Some(permit) = permit
+            && let Some(first) = payloads.iter_mut().flatten().next()
+        {
+            *first = permit.attach(std::mem::take(first));
+        }
+        Ok(payloads)
     }
 
     /// A task whose payload is gone has finished in the meantime and is read again, so that an unfinished task is never
     /// returned without its payload.
     async fn attach_payloads(&self, tasks: &mut [TaskView]) -> Result<(), AttemptError> {
-        let payloads = self.payloads(tasks.iter()).await?;
+        let permit = self.reserve(tasks.iter(), Priority::Normal);
+        let permit = permit.map_err(Error::from)?;
+        let payloads = self.payloads(tasks.iter(), permit).await?;
         for (view, payload) in tasks.iter_mut().zip(payloads) {
             if let Some(payload) = payload {
                 view.task.payload = payload;

@@ -5,7 +5,9 @@ use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
 use state::commands::{Claim, Claimed, Command, Outcome, Write, WriteResult};
-use state::model::{Caller, Carried, Encoded, Key, Name, Rejection, ScheduleRow, TaskId, TaskView};
+use state::model::{
+    ByResource, Caller, Carried, Encoded, Key, Name, Rejection, ScheduleRow, TaskId, TaskView,
+};
 use state::query::{QueueCursor, QueueFilter, Record, RecordChanges, Selection, TaskPage};
 use storage::types::MemberId;
 
@@ -73,6 +75,14 @@ pub enum Request {
     WithCaller {
         by: Caller,
         request: Box<Request>,
+    },
+    // From feature level 7 on:
+    /// Reads a member's own budgets. Only peers send it.
+    GetBudgets,
+    ListNamespaces {
+        /// The page starts at the first name that is not less than this.
+        from: String,
+        page_size: u32,
     },
     /// Reads the store's revision. Peers send it in another form, so this variant has no encoding and stays the last.
     #[serde(skip)]
@@ -180,6 +190,8 @@ impl Request {
             | Request::WriteEach(_)
             | Request::ListMembers
             | Request::GetTime
+            | Request::GetBudgets
+            | Request::ListNamespaces { .. }
             | Request::GetRevision => None,
         }
     }
@@ -239,6 +251,10 @@ pub enum Response {
         unix_ms: u64,
     },
     Revision(u64),
+    /// `None` until the member has measured its resources.
+    Budgets(Option<ByResource<u64>>),
+    /// A page of namespaces, and the first name of the next page.
+    Namespaces(Vec<Encoded<v1::ListedNamespace>>, Option<Name>),
 }
 
 // A response is copied several times on its way, so rare, large variants are boxed.

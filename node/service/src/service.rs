@@ -1,15 +1,17 @@
 //! Connects the parts of the service, and hands each request to one of them.
 
 use std::future::ready;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use taskstore_proto::v1;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::backend::{AccessRules, Backend};
+use crate::capacity;
 use crate::claims::Claims;
 use crate::clock::{self, Clock};
 use crate::error::{AttemptError, unavailable};
@@ -19,12 +21,14 @@ use crate::level::{self, LevelGate};
 use crate::local::LocalReads;
 use crate::long_poll::LongPolls;
 use crate::members::Members;
-use crate::memory::MemoryGuard;
 use crate::metrics::Metrics;
+use crate::peer::admission::Admission;
+use crate::pool::Pool;
 use crate::proposer::Proposer;
 use crate::reader::Reader;
 use crate::recent_stats::{self, RecentStats};
 use crate::request::{Error, Origin, Request, Response, UnavailableCause};
+use crate::resources::{Capacity, Resources};
 use crate::router::Router;
 use crate::{peer, ticker};
 use raft::consensus::{Consensus, Role};
@@ -42,6 +46,7 @@ pub struct Service {
     pub(crate) leader: Arc<Leader>,
     local: LocalReads,
     members: Members,
+    pool: Arc<Pool>,
 }
 
 impl Service {
@@ -52,6 +57,8 @@ impl Service {
         peers: Arc<Peers>,
         own_report: watch::Receiver<MemberReport>,
         metrics: Arc<Metrics>,
+        pool: Arc<Pool>,
+        long_polls_max: usize,
     ) -> Service {
         let clock = Clock::start(
             consensus.clone(),
@@ -64,10 +71,22 @@ impl Service {
             consensus.clone(),
             clock.clone(),
             level_gate.clone(),
+            pool.clone(),
             metrics,
         );
-        let claims = Claims::start(consensus.clone(), state.clone(), proposer.clone());
-        let long_polls = LongPolls::start(consensus.clone(), state.clone(), peers.clone());
+        let claims = Claims::start(
+            consensus.clone(),
+            state.clone(),
+            proposer.clone(),
+            long_polls_max,
+        );
+        // The client port limits its own long polls. The leader also holds those that followers forward.
+        let long_polls = LongPolls::start(
+            consensus.clone(),
+            state.clone(),
+            peers.clone(),
+            3 * long_polls_max,
+        );
         let recent = Arc::new(RecentStats::default());
         tokio::spawn(recent_stats::run(
             Arc::downgrade(&recent),
@@ -85,8 +104,8 @@ impl Service {
             state: state.clone(),
             gate: gate.clone(),
             recent,
+            pool: pool.clone(),
         };
-        let memory = MemoryGuard::new(state.clone(), clock.clone(), proposer.clone());
         let leader = Arc::new(Leader {
             consensus: consensus.clone(),
             state: state.clone(),
@@ -96,7 +115,7 @@ impl Service {
             proposer,
             claims,
             long_polls: long_polls.clone(),
-            memory: Arc::new(memory),
+            capacity: Capacity::default(),
             reader: reader.clone(),
             own_report: own_report.clone(),
             peers: peers.clone(),
@@ -109,6 +128,7 @@ impl Service {
             leader: leader.clone(),
         });
         Service {
+            pool,
             gate,
             level_gate,
             access_rules: state.rules(),
@@ -137,8 +157,19 @@ impl Service {
         &self.leader.proposer
     }
 
-    pub fn memory_guard(&self) -> Weak<MemoryGuard> {
-        Arc::downgrade(&self.leader.memory)
+    /// Keeps the store's budgets and the capacity metrics up to date, until the service is dropped.
+    pub fn monitor_capacity(
+        &self,
+        metrics: Arc<Metrics>,
+        measure: impl FnMut() -> Option<Resources> + Send + 'static,
+    ) {
+        let leader = Arc::downgrade(&self.leader);
+        tokio::spawn(async move { capacity::run(leader, &metrics, measure).await });
+    }
+
+    /// Up to a second old. `None` while the store has no budgets.
+    pub fn capacity_status(&self) -> Option<v1::CapacityStatus> {
+        self.leader.capacity.status()
     }
 
     pub fn waiters(&self) -> u64 {
@@ -180,13 +211,27 @@ impl Service {
 
     /// Decodes and serves a forwarded request, and encodes the response.
     pub async fn serve_peer(&self, body: Bytes, deadline: Instant) -> Bytes {
-        let response = match peer::decode_request(&body) {
-            Ok((request, None)) => self.serve(request, Origin::Peer, deadline),
-            Ok((write, command)) => self.dispatch(write, command, Origin::Peer, deadline),
-            Err(error) => Box::pin(ready(Err(error))),
+        let encode = |response| peer::encode_response(response, self.level_gate.level());
+        let (response, admission) = match self.start_forwarded(body, deadline) {
+            Ok(started) => started,
+            Err(error) => return encode(Err(error)),
         };
-        let response = response.await;
-        peer::encode_response(response, self.level_gate.level())
+        let response = admission.respond(&self.pool, encode(response.await));
+        response.unwrap_or_else(|exhausted| encode(Err(exhausted.into())))
+    }
+
+    fn start_forwarded(
+        &self,
+        body: Bytes,
+        deadline: Instant,
+    ) -> Result<(BoxFuture<'_, Result<Response, Error>>, Admission), Error> {
+        let (mut request, command) = peer::decode_request(&body)?;
+        let admission = Admission::of(&self.pool, &mut request, body.len())?;
+        let response = match command {
+            None => self.serve(request, Origin::Peer, deadline),
+            command => self.dispatch(request, command, Origin::Peer, deadline),
+        };
+        Ok((response, admission))
     }
 
     pub fn serve(
@@ -233,6 +278,10 @@ impl Service {
             (Request::GetTime, _) => {
                 let unix_ms = clock::now_ms();
                 Box::pin(ready(Ok(Response::Time { unix_ms })))
+            }
+            (Request::GetBudgets, _) => {
+                let budgets = self.leader.capacity.own_budgets();
+                Box::pin(ready(Ok(Response::Budgets(budgets))))
             }
             (Request::Local(local), _) => Box::pin(self.local.serve(local, deadline)),
             (request, Origin::Client) => Box::pin(self.router.route(request, deadline)),

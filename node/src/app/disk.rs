@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 
-use limits::SPILL_FREE_BYTES_MIN;
+use limits::{BufferPlan, SPILL_FREE_BYTES_MIN};
 use member::config::Config;
 use member::{Member, Phase};
 use service::metrics::Metrics;
@@ -87,7 +87,10 @@ async fn open_disk(member: &Arc<Member>, metrics: &Arc<Metrics>) -> Result<Disk,
     };
     let flush_seconds = metrics.log_flush_seconds.clone();
     let options = StartOptions {
-        log: LogOptions::default(),
+        log: LogOptions {
+            ring_bytes_max: member.buffers.log_ring_bytes,
+            ..LogOptions::default()
+        },
         disk: SystemDisk,
         hooks: LogHooks {
             purged: Some(purge_hook(home.snapshots_directory())),
@@ -97,7 +100,7 @@ async fn open_disk(member: &Arc<Member>, metrics: &Arc<Metrics>) -> Result<Disk,
             ..LogHooks::only_fatal(end_process())
         },
     };
-    let mut loaded = load(&home, identity, options).await?;
+    let mut loaded = load(&home, identity, options, member.buffers).await?;
     finish_switch(&volume, &home).await?;
     if loaded.torn_frames > 0 {
         metrics.log_torn_frames.inc_by(loaded.torn_frames.into());
@@ -127,6 +130,7 @@ pub async fn load<D: log::disk::Disk>(
     home: &StoreDir,
     identity: &Identity,
     options: StartOptions<D>,
+    buffers: BufferPlan,
 ) -> Result<Loaded<D>, StartError> {
     let read = read_log(home, options.disk.clone()).await?;
     let chosen = match choose(home, identity, &read, Verification::HeaderOnly).await {
@@ -145,7 +149,8 @@ pub async fn load<D: log::disk::Disk>(
     let (lineage, stamped) = (identity.lineage(), home.clone());
     let store = blocking(move || {
         let snapshots = Snapshots::open(&dir, lineage, chosen.scanned)?;
-        let scratch = Scratch::open(&scratch, SPILL_FREE_BYTES_MIN)?;
+        let mut scratch = Scratch::open(&scratch, SPILL_FREE_BYTES_MIN)?;
+        scratch.buffers = buffers;
         let store = SharedState::with(snapshots, scratch, chosen.applied, bounds(), fatal)?;
         if clear {
             store.snapshots().clear_installing()?;

@@ -153,12 +153,13 @@ async fn run_lifecycle(
         peers.clone(),
         member.watch_own(),
         metrics.clone(),
+        member.pool.clone(),
+        member.buffers.long_polls,
     ));
-    tokio::spawn(crate::background::memory::run(
-        service.memory_guard(),
-        member.config.memory_limit_bytes,
+    service.monitor_capacity(
         metrics.clone(),
-    ));
+        crate::background::capacity::measure(&member.config, &log),
+    );
     if let Some(client_tls) = ports.client_tls.clone() {
         tokio::spawn(access::run(opened.store.rules(), client_tls));
     }
@@ -301,6 +302,14 @@ async fn catch_up(member: Arc<Member>, running: Arc<Running>, is_new_store: bool
         if is_new_store {
             running.wait_for_initial_level().await;
             running.wait_for_initial_access(&member).await;
+            if let Some(quotas) = &member.config.standalone_quotas
+                && running
+                    .state
+                    .read(|state| *state.tables().quotas != *quotas)
+                && let Err(error) = running.set_quotas(quotas.clone()).await
+            {
+                fatal("cannot set the quotas", error);
+            }
             if member.config.standalone
                 && let Err(error) = member.set_standalone_takeover(&running).await
             {

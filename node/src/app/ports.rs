@@ -13,7 +13,7 @@ use taskstore_api::v1::admin_server::AdminServer;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use limits::{ADMIN_CONNECTIONS_MAX, CONNECTIONS_MAX, HEALTH_CONNECTIONS_MAX};
+use limits::{ADMIN_CONNECTIONS_MAX, HEALTH_CONNECTIONS_MAX};
 use member::Member;
 use member::config::Config;
 use server::admin;
@@ -22,7 +22,8 @@ use server::auth::Authenticator;
 use server::auth::origin_check::OriginCheck;
 use server::handlers::dispatch::Dispatcher;
 use server::health::{self, Health};
-use server::net::listen::{self, Security, Settings};
+use server::net::client::Clients;
+use server::net::listen::{self, AtLimit, Security, Settings};
 use server::net::tls::ClientTls;
 use service::Backend;
 use service::metrics::{Gauge, Metrics};
@@ -31,6 +32,8 @@ use service::metrics::{Gauge, Metrics};
 const GRACE: Duration = Duration::from_secs(1);
 /// Longer for clients, whose in-flight requests finish first.
 const CLIENT_GRACE: Duration = Duration::from_secs(4);
+/// Connections that wait to be accepted, as when all clients of a failed member reconnect at once.
+const BACKLOG: i32 = 4_096;
 
 pub struct Ports {
     pub client_tls: Option<Arc<ClientTls>>,
@@ -56,7 +59,7 @@ impl Ports {
         let plain = |connections_max| Settings {
             security: Security::Plain,
             connections_max,
-            evict_oldest: false,
+            at_limit: AtLimit::Wait,
             connections: Gauge::default(),
             connections_refused: Counter::default(),
             grace: GRACE,
@@ -88,7 +91,8 @@ impl Ports {
             connections: metrics.gauges.connections.clone(),
             connections_refused: metrics.connections_refused.clone(),
             grace: CLIENT_GRACE,
-            ..plain(CONNECTIONS_MAX)
+            at_limit: AtLimit::EvictFairly(Clients::new(member.buffers.long_polls)),
+            ..plain(member.buffers.connections)
         };
         let admin_member = member.clone();
         let cluster_id = config.member.cluster_id.clone();
@@ -109,6 +113,7 @@ impl Ports {
             ..plain(ADMIN_CONNECTIONS_MAX)
         };
         let dispatcher = Dispatcher::new(member.clone(), metrics.clone())
+            .with_limits(member.pool.clone(), member.buffers.connections)
             .with_authenticator(authenticator.clone());
         let origin_check = match config.client_tls {
             true => OriginCheck::Https,
@@ -126,7 +131,7 @@ impl Ports {
         ));
         // Other callers must not be able to starve the kubelet's probes.
         let health_settings = Settings {
-            evict_oldest: true,
+            at_limit: AtLimit::CloseOldest,
             ..plain(HEALTH_CONNECTIONS_MAX)
         };
         let others = vec![
@@ -183,6 +188,7 @@ async fn bind(ip: IpAddr, port: u16, name: &str) -> anyhow::Result<TcpListener> 
         }
         bound => bound,
     };
+    let bound = bound.and_then(|it| host::socket::set_backlog(&it, BACKLOG).map(|()| it));
     bound.with_context(|| format!("{name} port {address}"))
 }
 

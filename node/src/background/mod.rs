@@ -2,10 +2,10 @@
 //! loss, and transfer leadership away from a fenced or lagging member.
 
 pub mod access;
+pub mod capacity;
 pub mod disk_usage;
 pub mod fence;
 pub mod lagging_leader;
 pub mod lost_log;
-pub mod memory;
 pub mod reload;
 pub mod removal;

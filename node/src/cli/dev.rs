@@ -2,6 +2,7 @@
 
 mod access;
 mod copy;
+mod quotas;
 mod takeover;
 
 use std::fs::File;
@@ -72,6 +73,8 @@ pub fn run(args: DevArgs) -> anyhow::Result<ExitCode> {
     if let Some(file) = &args.access {
         (config.access, config.tokens_dir) = access::read(file)?;
     }
+    let quotas = args.quotas.as_deref().map(quotas::read).transpose()?;
+    config.standalone_quotas = Some(quotas.unwrap_or_default());
     takeover::configure(&mut config, &args, is_copy)?;
     let banner = banner(&args, &config.member.cluster_id, is_copy);
     // Keep running if stdout is closed.

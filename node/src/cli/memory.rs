@@ -9,8 +9,8 @@ const LIMIT_BYTES_MIN: u64 = 64 << 20;
 
 #[derive(Debug, Clone, Args)]
 pub struct MemoryLimit {
-    /// Memory limit, such as 2GiB. The store rejects creates before it would exceed it. Defaults to the limit of the
-    /// cgroup; 0 means no limit.
+    /// Memory limit, such as 2GiB. The store's capacity follows from it; see docs/capacity.md. Defaults to the limit
+    /// of the cgroup. With 0, or without a cgroup limit, 4GiB is assumed.
     #[arg(long, env = "TASKSTORE_MEMORY_LIMIT", value_name = "SIZE", value_parser = parse)]
     pub memory_limit: Option<u64>,
 }

@@ -265,6 +265,9 @@ pub struct DevArgs {
     /// YAML file with access rules (RBAC); see docs/access.md. Without it, authorization is disabled.
     #[arg(long, value_name = "FILE")]
     pub access: Option<PathBuf>,
+    /// YAML file with namespace quotas; see docs/capacity.md. Without it, the store has none.
+    #[arg(long, value_name = "FILE")]
+    pub quotas: Option<PathBuf>,
     #[command(flatten)]
     pub memory: memory::MemoryLimit,
     /// Client port (gRPC and HTTP).

@@ -1,4 +1,4 @@
-//! `taskstore namespace`: shows each namespace's share of the load, and deletes namespaces that have moved.
+//! `taskstore namespace`: shows each namespace's share of the load and of the capacity, and deletes namespaces that have moved.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
@@ -13,12 +13,22 @@ use super::output::print_json_or;
 use super::output::table::print_table;
 use super::queue::task_count;
 
-const COLUMNS: [&str; 6] = ["namespace", "queues", "tasks", "bytes", "events/s", "share"];
+const COLUMNS: [&str; 9] = [
+    "namespace",
+    "queues",
+    "tasks",
+    "bytes",
+    "events/s",
+    "share",
+    "memory",
+    "storage",
+    "history",
+];
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum Action {
-    /// List the namespaces that have queues, busiest first. An event is a task that is created, completed or failed;
-    /// records and reads are not counted.
+    /// List the namespaces, busiest first, with what they use of their memory and storage limits. An event is a task
+    /// that is created, completed or failed; records and reads are not counted.
     List {
         /// How long to count events.
         #[arg(long, default_value = "2s", value_parser = duration::parse, value_name = "DURATION")]
@@ -37,7 +47,7 @@ pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
             let (began, before) = (Instant::now(), queues(store).await?);
             tokio::time::sleep(interval).await;
             let (elapsed, after) = (began.elapsed(), queues(store).await?);
-            let usages = usages(&before, &after, elapsed);
+            let usages = usages(&before, &after, elapsed, namespaces(store).await?);
             print_json_or(store.is_json, &usages, || print(&usages));
         }
         Action::Delete { name } => {
@@ -69,6 +79,22 @@ async fn queues(store: &Session) -> Result<Queues, CallError> {
     Ok(queues)
 }
 
+/// Empty if the store is below feature level 7.
+async fn namespaces(store: &Session) -> Result<Vec<v1::ListedNamespace>, CallError> {
+    let request = v1::ListNamespacesRequest {
+        page_size: PAGE_SIZE,
+        ..Default::default()
+    };
+    let mut namespaces = Vec::new();
+    let read = |page: v1::ListNamespacesResponse| namespaces.extend(page.namespaces);
+    match store.client.pages(request, read).await {
+        Err(error) if !matches!(error.reason(), "FEATURE_NOT_ACTIVE" | "PATH_NOT_FOUND") => {
+            Err(error)
+        }
+        _ => Ok(namespaces),
+    }
+}
+
 #[derive(Debug, Default, Serialize)]
 struct Usage {
     namespace: String,
@@ -78,14 +104,50 @@ struct Usage {
     events_per_second: f64,
     /// Of all listed events, from 0 to 1.
     share: f64,
+    memory: Option<Space>,
+    storage: Option<Space>,
+    history_bytes: u64,
 }
 
-fn usages(before: &Queues, after: &Queues, elapsed: Duration) -> Vec<Usage> {
+#[derive(Debug, Serialize)]
+struct Space {
+    used_bytes: u64,
+    limit_bytes: u64,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    full_message: String,
+}
+
+impl From<v1::NamespaceUsage> for Space {
+    fn from(usage: v1::NamespaceUsage) -> Space {
+        Space {
+            used_bytes: usage.used_bytes,
+            limit_bytes: usage.limit_bytes,
+            full_message: usage.full_message,
+        }
+    }
+}
+
+fn usages(
+    before: &Queues,
+    after: &Queues,
+    elapsed: Duration,
+    listed: Vec<v1::ListedNamespace>,
+) -> Vec<Usage> {
     let events =
         |it: &v1::QueueStatsResponse| it.created_total + it.completed_total + it.failed_total;
-    let mut by_name = BTreeMap::<&str, Usage>::new();
+    let listed = listed.into_iter().map(|it| {
+        let usage = Usage {
+            namespace: it.namespace.clone(),
+            memory: it.memory.map(Space::from),
+            storage: it.storage.map(Space::from),
+            history_bytes: it.history_bytes,
+            ..Usage::default()
+        };
+        (it.namespace, usage)
+    });
+    let mut by_name: BTreeMap<String, Usage> = listed.collect();
     for (key @ (namespace, _), stats) in after {
-        let usage = by_name.entry(namespace).or_insert_with(|| Usage {
+        let usage = by_name.entry(namespace.clone()).or_insert_with(|| Usage {
             namespace: namespace.clone(),
             ..Usage::default()
         });
@@ -106,6 +168,11 @@ fn usages(before: &Queues, after: &Queues, elapsed: Duration) -> Vec<Usage> {
 }
 
 fn print(usages: &[Usage]) {
+    let mib = |bytes: u64| format!("{:.1}", bytes as f64 / f64::from(1 << 20));
+    let of_limit = |usage: &Option<Space>| match usage {
+        Some(it) => format!("{}/{}MiB", mib(it.used_bytes), mib(it.limit_bytes)),
+        None => String::new(),
+    };
     let row = |it: &Usage| {
         let cells = [
             it.namespace.clone(),
@@ -114,12 +181,21 @@ fn print(usages: &[Usage]) {
             size::format(it.payload_bytes),
             format!("{:.1}", it.events_per_second),
             format!("{:.0}%", 100.0 * it.share),
+            of_limit(&it.memory),
+            of_limit(&it.storage),
+            format!("{}MiB", mib(it.history_bytes)),
         ];
         COLUMNS.map(str::to_owned).into_iter().zip(cells).collect()
     };
     match usages {
         [] => eprintln!("no queues in any namespace"),
         _ => print_table(usages.iter().map(row), &COLUMNS),
+    }
+    let all = usages
+        .iter()
+        .flat_map(|it| it.memory.iter().chain(&it.storage));
+    for usage in all.filter(|it| !it.full_message.is_empty()) {
+        eprintln!("{}", usage.full_message);
     }
 }
 
@@ -142,7 +218,7 @@ mod tests {
     fn shares_count_only_the_interval_and_include_new_queues() {
         let before = queues(&[("a", "old", 900), ("b", "recreated", 50)]);
         let after = queues(&[("a", "old", 902), ("b", "recreated", 4), ("b", "new", 2)]);
-        let usages = usages(&before, &after, Duration::from_secs(2));
+        let usages = usages(&before, &after, Duration::from_secs(2), Vec::new());
         let rates = usages
             .iter()
             .map(|it| (&*it.namespace, it.events_per_second, it.share));

@@ -208,6 +208,16 @@ pub fn free_bytes(path: &Path) -> io::Result<u64> {
     Ok(volume.f_bavail * volume.f_frsize)
 }
 
+/// The size of the file system that holds `path`.
+pub fn volume_bytes(path: &Path) -> io::Result<u64> {
+    #[cfg(simulation)]
+    if let Some(disk) = host::provided::<super::step::simulated::Disk>() {
+        return Ok(disk.volume_bytes);
+    }
+    let volume = statvfs(path)?;
+    Ok(volume.f_blocks * volume.f_frsize)
+}
+
 /// Returns an error for corrupt data, which `is_damage` recognizes.
 pub fn corrupt(reason: impl Into<Box<dyn Error + Send + Sync>>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)

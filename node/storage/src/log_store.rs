@@ -27,13 +27,12 @@ use super::log::writer::{OnDisk, Writer};
 use super::log::{FatalHook, LogError, LogHooks};
 use super::types::{Entry, LogId, TypeConfig, Vote};
 use limits::{
-    APPEND_BYTES_MAX, FREE_BYTES_MIN, LOG_HIGH_WATER_PERCENT, LOG_MARK_MS, LOG_QUIET_MS,
-    LOG_RING_BYTES_MAX,
+    APPEND_BYTES_MAX, BufferPlan, FREE_BYTES_MIN, LOG_HIGH_WATER_PERCENT, LOG_MARK_MS, LOG_QUIET_MS,
 };
 
 #[derive(Debug, Clone, Copy)]
 pub struct LogOptions {
-    /// Bytes of recent entries kept in memory. Entries not flushed yet may take the same amount again.
+    /// Bytes of recent entries kept in memory. Appends wait while as many are not flushed.
     pub ring_bytes_max: usize,
     /// Idle time after which an empty frame advances `synced_to`.
     pub quiet: Duration,
@@ -44,7 +43,7 @@ pub struct LogOptions {
 impl Default for LogOptions {
     fn default() -> LogOptions {
         LogOptions {
-            ring_bytes_max: LOG_RING_BYTES_MAX,
+            ring_bytes_max: BufferPlan::default().log_ring_bytes,
             quiet: Duration::from_millis(LOG_QUIET_MS),
             mark_every: Duration::from_millis(LOG_MARK_MS),
         }

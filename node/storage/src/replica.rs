@@ -121,7 +121,7 @@ impl Replica {
 
     fn spill(&mut self) -> io::Result<()> {
         let payloads = &mut self.data.payloads;
-        while let Some(excess) = payloads.excess() {
+        while let Some(excess) = payloads.excess(&self.scratch.buffers) {
             self.snapshots
                 .or_without_ballast(|| self.scratch.check_space())?;
             let spill = match payloads.cold.newest_spill() {

@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use openraft::alias::SnapshotMetaOf;
 use openraft::storage::SnapshotMeta;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Notify, watch};
 
 mod applied;
 mod install;
@@ -31,7 +31,6 @@ use super::snapshot::{Header, Position, Snapshots};
 use super::spill::Scratch;
 use super::types::{LogId, Membership, StoredMembership, TypeConfig};
 use crate::background::{Worker, lower_priority};
-use limits::PAYLOADS_READ_BYTES_MAX;
 use state::commands::{Deadlines, Outcome};
 use state::model::{AccessRow, Level, Limits, Name, TakeoverSummary};
 use state::{State, commands};
@@ -39,7 +38,7 @@ use state::{State, commands};
 pub struct SharedState {
     // The thread must end before the data that it writes is dropped.
     snapshot_thread: Worker,
-    /// Held while a snapshot is being taken.
+    /// Held while a snapshot is being taken or installed.
     snapshot_lock: tokio::sync::Mutex<()>,
     shared: Arc<Shared>,
 }
@@ -52,13 +51,14 @@ struct Shared {
     fatal: FatalHook,
     /// Aborts a snapshot in progress.
     is_closing: AtomicBool,
+    /// Also aborts it, while an install waits for `snapshot_lock`.
+    is_superseded: AtomicBool,
+    superseded: Notify,
     progress: watch::Sender<Progress>,
     rules: watch::Sender<Option<Arc<AccessRow>>>,
     takeover: watch::Sender<TakeoverSummary>,
     gained: watch::Sender<BTreeSet<(Name, Name)>>,
     touched: watch::Sender<Touched>,
-    /// Limits the payload bytes that were read from disk for responses still in flight.
-    payload_room: Arc<Semaphore>,
     /// The directory whose stamp gets a new feature level before any data of that level is written.
     store_dir: OnceLock<StoreDir>,
 }
@@ -105,9 +105,10 @@ impl SharedState {
                 limits,
                 fatal,
                 is_closing: AtomicBool::default(),
+                is_superseded: AtomicBool::default(),
+                superseded: Notify::new(),
                 gained: watch::Sender::default(),
                 touched: watch::Sender::default(),
-                payload_room: Arc::new(Semaphore::new(PAYLOADS_READ_BYTES_MAX)),
                 store_dir: OnceLock::new(),
             }),
         }))

@@ -1,30 +1,28 @@
 //! Payloads that do not fit in memory and are not yet in a snapshot. This is the only module that uses sled.
 //!
 //! A spill is scratch data: its directory is removed with its last user, and a restart reads the same payloads from the
-//! log. So nothing is synced, and files from an earlier process are never opened. The layout follows from these
-//! measurements, with 1M payloads of 1 KiB, sled 0.34.7 and 2 cores:
+//! log. So nothing is synced, and files from an earlier process are never opened.
 //!
-//! - Single inserts reach 99K/s. Batches of 1,000 reach 49K/s and block all reads.
-//! - A leaf (up to 16 values) larger than a quarter of a segment gets its own file, and on a full disk the next flush
-//!   then hangs. So segments have 2 MiB and payloads are split into pieces.
+//! Payloads are appended to one file, and sled holds their positions. With large values, sled 0.34.7 exceeds its cache
+//! size many times over. Two more of its traits shape `put`:
+//!
 //! - After a failed write, every call fails except reads of flushed data. So each `put` ends with a flush.
-//! - sled frees a little replaced memory on every 128th call, and at 15K tasks/s a member grew by 2.8 GiB a minute. So
-//!   each `put` frees what it replaced.
+//! - sled frees a little replaced memory on every 128th call, which is too slow under load. So each `put` frees what it
+//!   replaced.
 
+use std::fs::File;
 use std::io;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 
-use super::files::{free_bytes, remove_tree_if_exists};
+use super::files::{corrupt, free_bytes, remove_tree_if_exists};
 use super::step::Step;
-use limits::SPILL_CACHE_BYTES;
+use limits::BufferPlan;
 
-/// Size of sled's segments. sled requires a power of two.
-const SEGMENT_BYTES: usize = 2 << 20;
-const PIECE_BYTES: usize = 16 << 10;
 /// Limit on garbage collection rounds per `put`, of up to 512 pages each. Memory still in use by a reader is left for
 /// the next `put`.
 const COLLECTS_MAX: usize = 4_096;
@@ -35,6 +33,8 @@ pub struct Scratch {
     /// Nothing is written while the file system has less free space.
     free_bytes_min: u64,
     spills: AtomicU64,
+    /// Sets when payloads are spilled, and the size of the caches.
+    pub buffers: BufferPlan,
 }
 
 impl Scratch {
@@ -45,6 +45,7 @@ impl Scratch {
             dir: dir.to_owned(),
             free_bytes_min,
             spills: AtomicU64::default(),
+            buffers: BufferPlan::default(),
         })
     }
 
@@ -61,55 +62,62 @@ impl Scratch {
 
     pub fn spill(&self) -> io::Result<Spill> {
         let number = self.spills.fetch_add(1, Ordering::Relaxed);
-        Spill::create(&self.dir.join(number.to_string()))
+        Spill::create(&self.dir.join(number.to_string()), &self.buffers)
     }
 }
 
 pub struct Spill {
-    db: sled::Db,
+    payloads: File,
+    end: AtomicU64,
+    /// The offset and length of each payload, by task number.
+    positions: sled::Db,
 }
 
 impl Spill {
     /// Creates an empty spill. Its directory must not exist yet.
-    pub fn create(dir: &Path) -> io::Result<Spill> {
+    pub fn create(dir: &Path, buffers: &BufferPlan) -> io::Result<Spill> {
         let config = sled::Config::new()
             .path(dir)
             .temporary(true)
-            .cache_capacity(SPILL_CACHE_BYTES)
-            .segment_size(SEGMENT_BYTES)
+            .cache_capacity(buffers.spill_cache_bytes as u64)
             .flush_every_ms(None);
-        Ok(Spill { db: config.open()? })
+        let positions = config.open()?;
+        Ok(Spill {
+            payloads: File::create_new(dir.join("payloads"))?,
+            end: AtomicU64::default(),
+            positions,
+        })
     }
 
     /// Stores payloads by task number. After an error, earlier payloads remain readable.
     pub fn put(&self, payloads: &[(u64, Bytes)]) -> io::Result<()> {
+        let parts: Vec<&[u8]> = payloads.iter().map(|(_, payload)| &payload[..]).collect();
+        let joined = parts.concat();
+        let mut offset = self.end.fetch_add(joined.len() as u64, Ordering::Relaxed);
+        self.payloads.write_all_at(&joined, offset)?;
         for (seq, payload) in payloads {
-            // A payload that fills its last piece is followed by an empty piece, so that the last piece is always
-            // short.
-            for number in 0..=payload.len() / PIECE_BYTES {
-                let from = number * PIECE_BYTES;
-                let piece = &payload[from..payload.len().min(from + PIECE_BYTES)];
-                self.db.insert(key(*seq, number), piece)?;
-            }
+            let length = payload.len() as u64;
+            let position = [offset, length].map(u64::to_be_bytes);
+            self.positions
+                .insert(seq.to_be_bytes(), position.as_flattened())?;
+            offset += length;
         }
         collect();
-        self.db.flush()?;
+        self.positions.flush()?;
         Ok(())
     }
 
     pub fn payload(&self, seq: u64) -> io::Result<Option<Bytes>> {
-        let mut payload = BytesMut::new();
-        for number in 0.. {
-            let piece = self.db.get(key(seq, number))?;
-            let Some(piece) = piece else {
-                return Ok(None);
-            };
-            payload.extend_from_slice(&piece);
-            if piece.len() < PIECE_BYTES {
-                break;
-            }
-        }
-        Ok(Some(payload.freeze()))
+        let Some(position) = self.positions.get(seq.to_be_bytes())? else {
+            return Ok(None);
+        };
+        let ([offset, length], []) = position.as_chunks() else {
+            return Err(corrupt(format!("the position of payload {seq} is damaged")));
+        };
+        let mut payload = vec![0; u64::from_be_bytes(*length) as usize];
+        self.payloads
+            .read_exact_at(&mut payload, u64::from_be_bytes(*offset))?;
+        Ok(Some(payload.into()))
     }
 }
 
@@ -126,13 +134,6 @@ fn collect() {
     }
 }
 
-fn key(seq: u64, number: usize) -> [u8; 10] {
-    let mut key = [0; 10];
-    key[..8].copy_from_slice(&seq.to_be_bytes());
-    key[8..].copy_from_slice(&(number as u16).to_be_bytes());
-    key
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -141,12 +142,14 @@ mod tests {
     fn payloads_of_every_size_round_trip_and_the_last_user_removes_the_directory() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("spill");
-        let spill = Arc::new(Spill::create(&path).expect("created"));
-        let sizes = [0, 5, 16_383, 16_384, 16_385, 32_768, 100_000];
+        let spill = Arc::new(Spill::create(&path, &BufferPlan::default()).expect("created"));
+        let sizes = [0, 5, 100_000, 0, 16_384];
         let payloads: Vec<_> = (1..)
-            .zip(sizes.map(|size| Bytes::from(vec![7; size])))
+            .zip(sizes.map(|size| Bytes::from(vec![size as u8 ^ 7; size])))
             .collect();
-        spill.put(&payloads).expect("put");
+        for batch in payloads.chunks(3) {
+            spill.put(batch).expect("put");
+        }
         let reader = spill.clone();
         drop(spill);
         for (seq, payload) in payloads {

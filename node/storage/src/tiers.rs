@@ -3,7 +3,7 @@
 //! | Task created | Payload |
 //! |---|---|
 //! | before the newest snapshot | in the snapshot file |
-//! | after it | in memory; beyond `PAYLOADS_FRESH_BYTES_MAX`, the oldest move to a spill |
+//! | after it | in memory; beyond a limit, the oldest move to a spill |
 //!
 //! A finished task has no payload, but its bytes may stay in a file until the next snapshot.
 
@@ -16,7 +16,7 @@ use bytes::Bytes;
 use super::files::corrupt;
 use super::snapshot::{PayloadSource, SnapshotHandle};
 use super::spill::Spill;
-use limits::{PAYLOADS_FRESH_BYTES_MAX, PAYLOADS_MEMORY_BYTES_MAX, PAYLOADS_SPILL_BYTES};
+use limits::{BufferPlan, PAYLOADS_SPILL_BYTES};
 use state::data::PayloadEffect;
 use state::model::PayloadFacts;
 
@@ -78,8 +78,8 @@ impl Tiers {
 
     /// Returns the oldest payloads to spill, if memory holds too many. Those that are also in the snapshot are just
     /// dropped.
-    pub fn excess(&mut self) -> Option<Vec<(u64, Bytes)>> {
-        let bytes_max = PAYLOADS_FRESH_BYTES_MAX + PAYLOADS_SPILL_BYTES;
+    pub fn excess(&mut self, buffers: &BufferPlan) -> Option<Vec<(u64, Bytes)>> {
+        let bytes_max = buffers.fresh_payload_bytes + PAYLOADS_SPILL_BYTES;
         while self.fresh_bytes >= bytes_max
             && let Some((seq, _)) = self.fresh.first_key_value()
             && self.cold.snapshot_of(*seq).is_some()
@@ -101,8 +101,8 @@ impl Tiers {
     }
 
     /// Whether memory holds its limit of payloads, so that apply has to wait.
-    pub fn are_full(&self) -> bool {
-        self.fresh_bytes >= PAYLOADS_MEMORY_BYTES_MAX
+    pub fn are_full(&self, buffers: &BufferPlan) -> bool {
+        self.fresh_bytes >= buffers.unspilled_payload_bytes
     }
 
     /// Drops payloads from memory after they were spilled.

@@ -1,7 +1,7 @@
 //! Tests a client that does not read its responses.
 
 use bytes::Bytes;
-use limits::{PAYLOAD_BYTES_MAX, UNREAD_CONNECTION_BYTES_MAX};
+use limits::{BufferPlan, PAYLOAD_BYTES_MAX};
 use reqwest::StatusCode;
 use service::request::{Request, Response};
 
@@ -25,7 +25,7 @@ async fn a_connection_is_throttled_until_it_reads_its_responses() {
     let client = client.unwrap();
     let url = format!("{address}/v1/namespaces/n/tasks/a?view=FULL");
     let send = || async { client.get(&url).send().await.unwrap() };
-    let fit = UNREAD_CONNECTION_BYTES_MAX / PAYLOAD_BYTES_MAX;
+    let fit = BufferPlan::default().pool_bytes / 4 / PAYLOAD_BYTES_MAX;
     let mut unread = Vec::new();
     let rejected = loop {
         let response = send().await;

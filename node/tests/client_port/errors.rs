@@ -1,17 +1,12 @@
 //! Tests that service errors and unroutable requests mean the same over HTTP and gRPC.
 
-use std::convert::Infallible;
-
 use axum::body::Body;
-use futures::StreamExt;
 use http::Method;
-use limits::{REQUEST_BYTES_MAX, REQUESTS_BYTES_MAX};
 use serde_json::{Value, json};
 use service::request::{Error, Response, UnavailableCause};
 use state::commands::Outcome;
 use state::model::{Rejection, TaskId};
 use taskstore_api::v1;
-use tokio::task::JoinSet;
 use tonic::Code;
 use tonic_types::StatusExt;
 use tower::ServiceExt;
@@ -167,37 +162,6 @@ async fn a_client_that_has_seen_a_later_incarnation_is_rejected() {
     let details = rejected.get_error_details();
     assert_eq!(details.error_info().unwrap().reason, "WRONG_INCARNATION");
     assert_eq!(rejected.metadata().get(header).unwrap(), "2");
-}
-
-/// Builds a request that sends this many bytes and then never ends.
-fn endless(bytes: usize) -> http::Request<Body> {
-    let started = futures::stream::once(async move { Ok::<_, Infallible>(vec![b' '; bytes]) });
-    let body = started.chain(futures::stream::pending());
-    http::Request::post(TASKS)
-        .body(Body::from_stream(body))
-        .unwrap()
-}
-
-#[tokio::test]
-async fn endless_requests_use_limited_memory() {
-    let port = Port::new(|request| Ok(success(request)));
-    let router = port.router();
-    let each = REQUEST_BYTES_MAX / 2;
-    let mut started = JoinSet::new();
-    for _ in 0..REQUESTS_BYTES_MAX / each {
-        started.spawn(router.clone().oneshot(endless(each)));
-    }
-    let task = || {
-        let body = json!({"kind": "k"}).to_string();
-        let request = http::Request::post(TASKS).body(Body::from(body));
-        router.clone().oneshot(request.unwrap())
-    };
-    // The budget is exhausted only after the server has read all the endless requests.
-    while task().await.unwrap().status() != 429 {
-        tokio::task::yield_now().await;
-    }
-    started.shutdown().await;
-    assert_eq!(task().await.unwrap().status(), 201);
 }
 
 /// gRPC clients retry with an encoding that the response lists.

@@ -14,7 +14,7 @@ use serde_json::Value;
 use server::auth::Authenticator;
 use server::auth::origin_check::OriginCheck;
 use server::handlers::dispatch::Dispatcher;
-use server::net::listen::{Security, Settings, serve};
+use server::net::listen::{AtLimit, Security, Settings, serve};
 use service::AccessRules;
 use service::metrics::Metrics;
 use service::request::{Error, LocalRequest, MemberView, Records, Request, Response, Schedules};
@@ -136,12 +136,20 @@ impl Port {
 
 /// Serves on a socket until the test's runtime ends, and returns its URL.
 pub async fn listen(router: axum::Router) -> String {
+    listen_with(router, 1, AtLimit::Wait).await
+}
+
+pub async fn listen_with(
+    router: axum::Router,
+    connections_max: usize,
+    at_limit: AtLimit,
+) -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let settings = Settings {
         security: Security::Plain,
-        connections_max: 1,
-        evict_oldest: false,
+        connections_max,
+        at_limit,
         connections: Default::default(),
         connections_refused: Default::default(),
         grace: Duration::ZERO,
@@ -321,6 +329,8 @@ pub fn success(request: &Request) -> Response {
         }),
         Request::WithCaller { request, .. } => success(request),
         Request::GetTime => Response::Time { unix_ms: 1 },
+        Request::GetBudgets => Response::Budgets(None),
+        Request::ListNamespaces { .. } => Response::Namespaces(Vec::new(), None),
         Request::GetRevision => Response::Revision(1),
         Request::GetRecords { .. } | Request::ListRecords(_) => Response::Records(Records {
             records: vec![record("a/b")],

@@ -7,6 +7,7 @@ mod fixture;
 mod json;
 mod openapi;
 mod operations;
+mod overload;
 mod pass_through;
 mod permissions;
 mod schedules;

@@ -98,7 +98,7 @@ fn needs(operation: &str, path: &str) -> Needs {
         "get" | "get_schedule" | "list_schedules" => &[("Read", Resource::SomeQueue)],
         "list" | "queue_stats" | "get_queue" => &[("Read", Resource::Queue)],
         "list_queues" if path.contains("{namespace}") => &[("Read", Resource::SomeQueue)],
-        "list_queues" => &[("Read", Resource::QueuesOfAllNamespaces)],
+        "list_queues" | "list_namespaces" => &[("Read", Resource::QueuesOfAllNamespaces)],
         "list_members" => &[("Read", Resource::Store)],
         "set_queue" | "pause_queue" | "resume_queue" | "delete_queue" => {
             &[("Manage", Resource::Queue)]

@@ -328,9 +328,10 @@ async fn a_thousand_watchers_are_notified_promptly() {
     let follower = (leader + 1) % 3;
     let writer = records(cluster.client(&[leader]));
     let revision = writer.put("revoked/0", &0).await.unwrap();
-    let watcher = cluster.client(&[follower]);
+    // One client has at most 256 long polls in flight.
+    let clients = [(); 4].map(|()| cluster.client(&[follower]));
     let mut watching = JoinSet::new();
-    for _ in 0..WATCHERS {
+    for watcher in clients.iter().cycle().take(WATCHERS) {
         let (watcher, wait_ms) = (watcher.clone(), 60_000);
         let request = v1::ChangesRequest {
             namespace: "shop".into(),

@@ -57,7 +57,7 @@ pub async fn open<D: Disk>(
             ..LogHooks::only_fatal(fatal)
         },
     };
-    let loaded = load(&home, identity, options).await?;
+    let loaded = load(&home, identity, options, Default::default()).await?;
     Ok(Some(Opened {
         home,
         log: loaded.log,

@@ -451,6 +451,31 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("taskstore.v1.Admin", "SetAccess"));
             self.inner.unary(req, path, codec).await
         }
+        /// Replaces the namespace quotas. Leader only. Requires feature level 7. Idempotent.
+        pub async fn set_quotas(
+            &mut self,
+            request: impl tonic::IntoRequest<crate::v1::SetQuotasRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::SetQuotasResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/taskstore.v1.Admin/SetQuotas",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("taskstore.v1.Admin", "SetQuotas"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Allows a standby to take over from this store, or withdraws the permission. Leader only. Requires feature level 6.
         /// Once a takeover has begun, the permission and its URL are fixed. Idempotent.
         pub async fn set_takeover(
@@ -649,6 +674,14 @@ pub mod admin_server {
             request: tonic::Request<crate::v1::SetAccessRequest>,
         ) -> std::result::Result<
             tonic::Response<crate::v1::SetAccessResponse>,
+            tonic::Status,
+        >;
+        /// Replaces the namespace quotas. Leader only. Requires feature level 7. Idempotent.
+        async fn set_quotas(
+            &self,
+            request: tonic::Request<crate::v1::SetQuotasRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::SetQuotasResponse>,
             tonic::Status,
         >;
         /// Allows a standby to take over from this store, or withdraws the permission. Leader only. Requires feature level 6.
@@ -1363,6 +1396,51 @@ pub mod admin_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetAccessSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/taskstore.v1.Admin/SetQuotas" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetQuotasSvc<T: Admin>(pub Arc<T>);
+                    impl<
+                        T: Admin,
+                    > tonic::server::UnaryService<crate::v1::SetQuotasRequest>
+                    for SetQuotasSvc<T> {
+                        type Response = crate::v1::SetQuotasResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<crate::v1::SetQuotasRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::set_quotas(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetQuotasSvc(inner);
                         let codec = crate::codec::BoundedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -3552,6 +3630,32 @@ pub mod queues_client {
                 .insert(GrpcMethod::new("taskstore.v1.Queues", "DeleteNamespace"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the namespaces in which the caller may read something, with their use of memory and storage. Requires feature
+        /// level 7.
+        pub async fn list_namespaces(
+            &mut self,
+            request: impl tonic::IntoRequest<crate::v1::ListNamespacesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::ListNamespacesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/taskstore.v1.Queues/ListNamespaces",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("taskstore.v1.Queues", "ListNamespaces"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -3602,6 +3706,15 @@ pub mod queues_server {
             request: tonic::Request<crate::v1::DeleteNamespaceRequest>,
         ) -> std::result::Result<
             tonic::Response<crate::v1::DeleteNamespaceResponse>,
+            tonic::Status,
+        >;
+        /// Lists the namespaces in which the caller may read something, with their use of memory and storage. Requires feature
+        /// level 7.
+        async fn list_namespaces(
+            &self,
+            request: tonic::Request<crate::v1::ListNamespacesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::ListNamespacesResponse>,
             tonic::Status,
         >;
     }
@@ -3937,6 +4050,51 @@ pub mod queues_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeleteNamespaceSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/taskstore.v1.Queues/ListNamespaces" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListNamespacesSvc<T: Queues>(pub Arc<T>);
+                    impl<
+                        T: Queues,
+                    > tonic::server::UnaryService<crate::v1::ListNamespacesRequest>
+                    for ListNamespacesSvc<T> {
+                        type Response = crate::v1::ListNamespacesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<crate::v1::ListNamespacesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Queues>::list_namespaces(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListNamespacesSvc(inner);
                         let codec = crate::codec::BoundedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -26,7 +26,7 @@ use crate::transport::server::RaftHandler;
 use crate::transport::tls::TlsStore;
 use crate::transport::wire::MemberReport;
 use crate::transport::{LocalMember, Options};
-use limits::PAYLOADS_MEMORY_BYTES_MAX;
+use limits::BufferPlan;
 use state::commands::Command;
 use state::legacy::LegacyCreate;
 use state::model::{Limits, NewTask};
@@ -161,7 +161,7 @@ fn creates(index: u64) -> Entry {
 /// The replay soon waits forever, because memory is full, too.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_on_a_full_disk_votes_and_stops_while_it_replays() {
-    let entries = (PAYLOADS_MEMORY_BYTES_MAX / (3 * PAYLOAD_BYTES)) as u64 + 5;
+    let entries = (BufferPlan::default().unspilled_payload_bytes / (3 * PAYLOAD_BYTES)) as u64 + 5;
     let log = Geometry::for_budget(448 << 20);
     let mut member = Member::new(log, SystemDisk).await;
     member.append(vec![founded(id(1))]).await;

@@ -24,7 +24,7 @@ use limits::APPENDS_IN_FLIGHT_MAX;
 use storage::types::TypeConfig;
 
 /// Backpressure: stop reading the log once this many bytes are queued on the connection.
-const QUEUED_BYTES_MAX: usize = 4 << 20;
+const QUEUED_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum AppendError {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use tokio::sync::mpsc::error::TrySendError;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -21,7 +21,10 @@ use super::wire::Lane;
 use super::{Conn, backoff_delays};
 
 /// Backpressure: further calls wait once this many bytes are queued on the connection.
-const QUEUED_BYTES_MAX: usize = 4 << 20;
+const QUEUED_BYTES_MAX: usize = 1 << 20;
+/// Backpressure: the connection is not read while callers hold this many large replies.
+const LARGE_REPLIES_MAX: usize = 4;
+const LARGE_REPLY_BYTES: usize = 64 << 10;
 const PINGS_LOST_MAX: u32 = 3;
 /// Delay between connection attempts while no call is waiting.
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
@@ -109,7 +112,8 @@ impl Mux {
         }
     }
 
-    /// Sends a call and returns its reply. `head` precedes `body` in the frame.
+    /// Sends a call and returns its reply. `head` precedes `body` in the frame. The caller must drop a large reply
+    /// promptly, because it holds up later ones.
     pub async fn call(
         &self,
         tag: Tag,
@@ -245,6 +249,7 @@ impl Task {
             conn,
             in_flight: BTreeMap::new(),
             pings_lost: 0,
+            large_replies: Arc::new(Semaphore::new(LARGE_REPLIES_MAX)),
         };
         let ended = self.session(&mut session).await;
         let reason = match &ended {
@@ -274,7 +279,12 @@ impl Task {
                 biased;
                 written = session.conn.writer.drive(), if session.conn.writer.has_work() => written?,
                 frame = session.conn.reader.next() => {
-                    let Some(frame) = frame? else { return Ok(Ended::ByPeer) };
+                    let Some(mut frame) = frame? else { return Ok(Ended::ByPeer) };
+                    if frame.body.len() >= LARGE_REPLY_BYTES
+                        && let Ok(_permit) = session.large_replies.clone().acquire_owned().await
+                    {
+                        frame.body = Bytes::from_owner(LargeReply { body: frame.body, _permit });
+                    }
                     ping_at = Instant::now() + keep_alive;
                     session.pings_lost = 0;
                     session.receive(frame)?;
@@ -310,6 +320,18 @@ struct Session {
     conn: Conn,
     in_flight: BTreeMap<u64, oneshot::Sender<Result<Bytes, CallError>>>,
     pings_lost: u32,
+    large_replies: Arc<Semaphore>,
+}
+
+struct LargeReply {
+    body: Bytes,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl AsRef<[u8]> for LargeReply {
+    fn as_ref(&self) -> &[u8] {
+        &self.body
+    }
 }
 
 impl Session {

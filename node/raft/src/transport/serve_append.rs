@@ -16,6 +16,8 @@ use super::wire::{AppendOutcome, AppendReply, VERSION_OF_COMMIT_WANTED};
 use super::{COMMIT_WANTED_FOR, Conn};
 use limits::APPENDS_IN_FLIGHT_MAX;
 
+/// Backpressure: stop reading once this many bytes of requests are not yet flushed.
+const UNFLUSHED_BYTES_MAX: usize = 4 << 20;
 /// Polling interval while the log is full.
 const LOG_FULL_RETRY: Duration = Duration::from_millis(20);
 
@@ -39,6 +41,7 @@ pub(super) async fn serve<R: RaftHandler>(
     let (mut awaiting, mut ask_at) = (peers.watch_awaiting(), Instant::now());
     loop {
         let awaits = *awaiting.borrow_and_update() > 0;
+        let has_room = replies.len() < APPENDS_IN_FLIGHT_MAX && coming < UNFLUSHED_BYTES_MAX;
         tokio::select! {
             biased;
             written = conn.writer.drive(), if conn.writer.has_work() => written?,
@@ -58,7 +61,7 @@ pub(super) async fn serve<R: RaftHandler>(
                     coming = 0;
                 }
             }
-            frame = conn.reader.next(), if next.is_none() && replies.len() < APPENDS_IN_FLIGHT_MAX => {
+            frame = conn.reader.next(), if next.is_none() && has_room => {
                 let Some(frame) = frame? else { return Ok(()) };
                 if frame.tag != Tag::Append {
                     return Err(FrameError::Unexpected(frame.tag));

@@ -110,6 +110,8 @@ pub(super) async fn serve_forward<F: Forwarded>(
     .await
 }
 
+/// Further replies stay with their calls, which hold memory for them, once this many bytes are queued on the connection.
+const QUEUED_BYTES_MAX: usize = 1 << 20;
 /// Cap on the deadline of a forwarded request. A claim waits at most a minute.
 const DEADLINE_MS_MAX: u64 = 3_600_000;
 
@@ -134,15 +136,17 @@ where
 {
     let mut running = Running::default();
     let mut silent_at = Instant::now() + idle;
+    let has_room = |conn: &Conn| conn.writer.queued_bytes() < QUEUED_BYTES_MAX;
     loop {
+        let may_reply = !running.tasks.is_empty() && has_room(conn);
         tokio::select! {
             biased;
             written = conn.writer.drive(), if conn.writer.has_work() => written?,
-            Some(done) = running.tasks.join_next(), if !running.tasks.is_empty() => {
+            Some(done) = running.tasks.join_next(), if may_reply => {
                 running.reply(conn, done)?;
                 // Coalesce replies that are ready into one write.
                 yield_now().await;
-                while let Some(done) = running.tasks.try_join_next() {
+                while has_room(conn) && let Some(done) = running.tasks.try_join_next() {
                     running.reply(conn, done)?;
                 }
             }

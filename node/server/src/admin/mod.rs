@@ -261,6 +261,17 @@ impl Admin for AdminService {
         Ok(Response::new(v1::SetAccessResponse {}))
     }
 
+    async fn set_quotas(
+        &self,
+        request: Request<v1::SetQuotasRequest>,
+    ) -> RpcResult<v1::SetQuotasResponse> {
+        let quotas = state::model::Quotas::parse(&request.into_inner().quotas);
+        let quotas = quotas.map_err(|malformed| Status::invalid_argument(malformed.0))?;
+        let set = self.running()?.set_quotas(quotas).await;
+        set.map_err(request_status)?;
+        Ok(Response::new(v1::SetQuotasResponse {}))
+    }
+
     async fn set_takeover(
         &self,
         request: Request<v1::SetTakeoverRequest>,

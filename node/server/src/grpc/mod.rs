@@ -5,7 +5,6 @@ pub mod stream;
 
 use std::time::Duration;
 
-use axum::body::Body;
 use bytes::{Bytes, BytesMut};
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Request, Response};
@@ -15,7 +14,7 @@ use tonic::Status;
 use crate::error::{ApiResult, Problem, Reason};
 use crate::handlers::dispatch::{Deadline, Dispatcher};
 use crate::handlers::operations::Operation;
-use crate::net::body::read_body;
+use crate::net::body::MeteredBody;
 use limits::REQUEST_BYTES_MAX;
 
 pub const MEDIA_TYPE: HeaderValue = HeaderValue::from_static("application/grpc");
@@ -60,12 +59,12 @@ fn client_timeout(headers: &HeaderMap) -> ApiResult<Option<Duration>> {
 pub async fn serve(
     dispatcher: &Dispatcher,
     operation: Option<&'static Operation>,
-    request: Request<Body>,
+    request: Request<MeteredBody<'_>>,
 ) -> ApiResult<Response<Bytes>> {
     let operation = require_operation(operation)?;
     let (head, body) = request.into_parts();
     let deadline = client_timeout(&head.headers).map(Deadline::new);
-    let body = read_body("message", frames::HEAD_BYTES + REQUEST_BYTES_MAX, body).await;
+    let body = body.read_message().await;
     dispatcher.authenticate(Some(operation))?;
     reject_idempotency_key(&head.headers)?;
     reject_compression(&head.headers)?;
@@ -74,7 +73,7 @@ pub async fn serve(
         .serve(operation, message(body?)?, deadline)
         .await?;
     let mut framed = BytesMut::new();
-    frames::put_bytes(&encoded, &mut framed);
+    frames::put_bytes(&encoded.bytes, &mut framed);
     let mut response = Response::new(framed.freeze());
     response.headers_mut().insert(CONTENT_TYPE, MEDIA_TYPE);
     Ok(response)

@@ -1,7 +1,10 @@
 //! Runs an operation for any protocol: authenticates, validates, authorizes, calls the service and records metrics.
 
 use std::borrow::Cow;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,10 +20,12 @@ use super::unknown_fields::RawTask;
 use crate::auth::sigv4::Signature;
 use crate::auth::{Authenticator, Credentials};
 use crate::error::{ApiResult, Problem, Reason};
-use limits::{CALL_MS_MAX, CONNECTIONS_PASSED_ON_MAX};
+use crate::net::connection::ConnectionState;
+use limits::{BufferPlan, CALL_MS_MAX};
 use service::clock::now_ms;
 use service::gate::Facts;
 use service::metrics::Metrics;
+use service::pool::{Permit, Pool, Priority, RESPONSE_COPIES, SMALL_RESPONSE_BYTES};
 use service::request::{Request, Response};
 use service::{AccessRules, Backend, authorization};
 use state::commands::Outcome;
@@ -31,6 +36,7 @@ const RESPONSE_MARGIN_MS: u64 = 200;
 /// Larger requests get their own task, so that they do not block their connection.
 const INLINE_BYTES_MAX: usize = 64 << 10;
 const RULES_RETRY_MS: u64 = 50;
+const EVICTED_RETRY_MS: u64 = 1_000;
 
 #[derive(Clone)]
 pub struct Dispatcher {
@@ -39,6 +45,18 @@ pub struct Dispatcher {
     authenticator: Arc<Authenticator>,
     /// `None` if the store had no access rules when the request arrived.
     credentials: Option<Credentials>,
+    pool: Arc<Pool>,
+    connections_max: usize,
+    /// `None` for requests that the member makes itself.
+    connection: Option<Arc<ConnectionState>>,
+    /// What each call has reserved besides its request.
+    call_bytes: usize,
+}
+
+pub struct EncodedResponse {
+    pub bytes: Vec<u8>,
+    /// Covers a large response and its copies, until it is queued on its connection.
+    pub permit: Option<Permit>,
 }
 
 /// When a call started, and the client's timeout, if it sent one.
@@ -74,12 +92,75 @@ impl Deadline {
 
 impl Dispatcher {
     pub fn new(backend: Arc<dyn Backend>, metrics: Arc<Metrics>) -> Dispatcher {
+        let buffers = BufferPlan::default();
         Dispatcher {
             backend,
             metrics,
             authenticator: Arc::default(),
             credentials: None,
+            pool: Pool::new(buffers.pool_bytes),
+            connections_max: buffers.connections,
+            connection: None,
+            call_bytes: 0,
         }
+    }
+
+    pub fn with_limits(self, pool: Arc<Pool>, connections_max: usize) -> Dispatcher {
+        Dispatcher {
+            pool,
+            connections_max,
+            ..self
+        }
+    }
+
+    pub fn pool(&self) -> &Arc<Pool> {
+        &self.pool
+    }
+
+    /// Returns a dispatcher whose long polls count against the connection's client.
+    pub(crate) fn for_connection(
+        &self,
+        connection: &Arc<ConnectionState>,
+        call_bytes: usize,
+    ) -> Dispatcher {
+        Dispatcher {
+            connection: Some(connection.clone()),
+            call_bytes,
+            ..self.clone()
+        }
+    }
+
+    /// Returns a dispatcher that may outlive the connection.
+    pub fn detached(&self) -> Dispatcher {
+        Dispatcher {
+            connection: None,
+            ..self.clone()
+        }
+    }
+
+    /// Like `for_client`, without a copy.
+    pub fn with_credentials(mut self, credentials: impl FnOnce() -> Credentials) -> Dispatcher {
+        self.credentials = self.has_access_rules().then(credentials);
+        self
+    }
+
+    fn has_access_rules(&self) -> bool {
+        let rules = self.backend.access_rules();
+        rules.is_some_and(|rules| rules.borrow().is_some())
+    }
+
+    /// Reserves memory to encode a response. Only that of a read can be rejected.
+    pub(super) fn reserve_response(
+        &self,
+        bytes: usize,
+        is_read: bool,
+    ) -> ApiResult<Option<Permit>> {
+        let copies = RESPONSE_COPIES * bytes;
+        Ok(match bytes {
+            ..=SMALL_RESPONSE_BYTES => None,
+            _ if is_read => Some(self.pool.reserve(None, copies, Priority::Normal)?),
+            _ => Some(self.pool.permit(None).force(copies)),
+        })
     }
 
     pub fn with_authenticator(self, authenticator: Arc<Authenticator>) -> Dispatcher {
@@ -91,8 +172,7 @@ impl Dispatcher {
 
     /// Returns the dispatcher for one request. `credentials` is called only if the store has access rules.
     pub fn for_client(&self, credentials: impl FnOnce() -> Credentials) -> Cow<'_, Dispatcher> {
-        let rules = self.backend.access_rules();
-        match rules.is_some_and(|rules| rules.borrow().is_some()) {
+        match self.has_access_rules() {
             false => Cow::Borrowed(self),
             true => Cow::Owned(Dispatcher {
                 credentials: Some(credentials()),
@@ -168,7 +248,8 @@ impl Dispatcher {
     /// hand over.
     pub fn leader(&self) -> Option<String> {
         let connections = self.metrics.gauges.connections.get();
-        let are_few = connections <= CONNECTIONS_PASSED_ON_MAX as u64;
+        // The leader needs room for the clients of seven members.
+        let are_few = connections <= self.connections_max as u64 / 8;
         are_few.then(|| self.backend.leader()).flatten()
     }
 
@@ -183,7 +264,7 @@ impl Dispatcher {
         operation: &'static Operation,
         request: Bytes,
         deadline: Deadline,
-    ) -> BoxFuture<'_, ApiResult<Vec<u8>>> {
+    ) -> BoxFuture<'_, ApiResult<EncodedResponse>> {
         if !operation.is_read && request.len() <= INLINE_BYTES_MAX {
             return (operation.serve)(self, request, deadline);
         }
@@ -247,11 +328,17 @@ impl Dispatcher {
             *wait_ms
         });
         let deadline = deadline.instant(wait_ms);
+        let waits_on = self.connection.as_deref().filter(|_| wait_ms > 0);
+        let may_write = matches!(request, Request::WriteRecords { .. });
         let rules = self.backend.access_rules();
         if let (Some(rules), Some(credentials)) = (rules, &self.credentials) {
             let call =
                 self.dispatch_authorized(rules.clone(), credentials, permission, request, deadline);
-            return Ok(Either::Left(Box::pin(call)));
+            let call: BoxFuture<'_, _> = match waits_on {
+                Some(connection) => Box::pin(self.long_poll(connection, may_write, call)),
+                None => Box::pin(call),
+            };
+            return Ok(Either::Left(call));
         }
         let check_open = || match rules.is_some_and(|rules| rules.borrow().is_some()) {
             true => Err(authorization_just_enabled()),
@@ -263,7 +350,37 @@ impl Dispatcher {
             // The backend notices only the changes that follow the call.
             check_open()?;
         }
-        Ok(Either::Right(response.err_into::<Problem>()))
+        let response = response.err_into::<Problem>();
+        Ok(match waits_on {
+            Some(connection) => {
+                Either::Left(Box::pin(self.long_poll(connection, may_write, response)))
+            }
+            None => Either::Right(response),
+        })
+    }
+
+    /// Runs a long poll until it ends or is evicted.
+    async fn long_poll(
+        &self,
+        connection: &ConnectionState,
+        may_write: bool,
+        response: impl Future<Output = ApiResult<Response>>,
+    ) -> ApiResult<Response> {
+        let mut slot = connection.begin_long_poll();
+        let client = Some(&connection.client.usage);
+        // Long polls are limited by their number, so that they do not keep other requests out.
+        let _refund = self.pool.permit(client).refund(self.call_bytes);
+        let mut response = pin!(response);
+        let ended = poll_fn(|cx| match response.as_mut().poll(cx) {
+            Poll::Ready(response) => Poll::Ready(Some(response)),
+            Poll::Pending => slot.poll_evicted(cx).map(|()| None),
+        });
+        ended.await.unwrap_or_else(|| {
+            if connection.is_http1() {
+                connection.stop.cancel();
+            }
+            Err(evicted(may_write))
+        })
     }
 
     /// Authorizes and sends a request. A long poll that a change of the access rules has ended is sent again, so it
@@ -310,6 +427,16 @@ impl Dispatcher {
             }
         }
     }
+}
+
+/// A claim's tasks are released, but a transaction may have been proposed.
+fn evicted(may_write: bool) -> Problem {
+    let reason = match may_write {
+        true => Reason::OutcomeUnknown,
+        false => Reason::Quota,
+    };
+    let detail = "limit exceeded: the long poll was ended to make room for other requests";
+    Problem::new(reason, detail).retry_after_ms(EVICTED_RETRY_MS)
 }
 
 /// The request arrived before authorization was enabled, so its credentials were not read.

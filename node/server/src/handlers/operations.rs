@@ -10,14 +10,14 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 use foldhash::fast::RandomState;
-use futures::TryFutureExt;
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::Method;
 use prost::{Message as _, Name};
 use taskstore_wire::{frames, v1};
 
 use super::create;
-use super::dispatch::{Deadline, Dispatcher};
+use super::dispatch::{Deadline, Dispatcher, EncodedResponse};
 use super::namespaces;
 use super::queues;
 use super::records::{self, single};
@@ -27,6 +27,7 @@ use super::unknown_fields;
 use super::{RequestContext, local_read, tasks};
 use crate::error::{ApiResult, Problem};
 use crate::protocol::{self, Kind};
+use service::pool::Priority;
 use service::request::{Request, Response};
 use state::commands::Action;
 use state::model::Permission;
@@ -154,6 +155,9 @@ operations! {
     DeleteNamespaceRequest -> DeleteNamespaceResponse, Manage,
         DELETE "/v1/namespaces/{namespace}"
         => |request, _| (namespaces::delete(&request)?, namespaces::deleted);
+    ListNamespacesRequest -> ListNamespacesResponse, Read,
+        GET "/v1/namespaces"
+        => |request, _| (namespaces::list(&request)?, namespaces::listed);
     GetRecordsRequest -> GetRecordsResponse, Read,
         POST "/v1/namespaces/{namespace}/records:get"
         => |request, _| records::get(request)?;
@@ -233,6 +237,7 @@ pub struct Operation {
     /// Takes an encoded request and returns the encoded response.
     pub serve: Serve,
     pub is_read: bool,
+    pub priority: Priority,
     /// Whether this is a write whose response is only a few bytes.
     pub has_small_response: bool,
     /// Whether the request must be scanned for unknown fields.
@@ -266,7 +271,8 @@ impl Route {
     }
 }
 
-type Serve = for<'a> fn(&'a Dispatcher, Bytes, Deadline) -> BoxFuture<'a, ApiResult<Vec<u8>>>;
+type Serve =
+    for<'a> fn(&'a Dispatcher, Bytes, Deadline) -> BoxFuture<'a, ApiResult<EncodedResponse>>;
 
 impl Operation {
     fn new<Q: Call>(routes: Vec<Route>) -> Operation {
@@ -285,6 +291,10 @@ impl Operation {
             routes,
             serve: serve::<Q>,
             is_read,
+            priority: match Q::PERMISSION {
+                Permission::Work => Priority::Worker,
+                _ => Priority::Normal,
+            },
             has_small_response: !is_read && response.fields.iter().all(is_small),
             needs_scan: unknown_fields::needs_scan(protocol::message(Q::NAME)),
         }
@@ -308,7 +318,7 @@ fn serve<Q: Call>(
     dispatcher: &Dispatcher,
     request: Bytes,
     deadline: Deadline,
-) -> BoxFuture<'_, ApiResult<Vec<u8>>> {
+) -> BoxFuture<'_, ApiResult<EncodedResponse>> {
     let operation = Q::operation();
     let start = || -> ApiResult<_> {
         let decoded = frames::decode::<Q>(request.clone())
@@ -320,8 +330,14 @@ fn serve<Q: Call>(
         Ok(dispatcher.call(decoded, &sent, deadline))
     };
     match start() {
-        Ok(call) => Box::pin(call.map_ok(move |(response, carried)| {
-            unknown_fields::restore_carried(operation.response, response.encode_to_vec(), &carried)
+        Ok(call) => Box::pin(call.map(move |result| {
+            let (response, carried) = result?;
+            let length = response.encoded_len();
+            let permit = dispatcher.reserve_response(length, operation.is_read)?;
+            let mut bytes = Vec::with_capacity(length);
+            response.encode_raw(&mut bytes);
+            let bytes = unknown_fields::restore_carried(operation.response, bytes, &carried);
+            Ok(EncodedResponse { bytes, permit })
         })),
         Err(problem) => Box::pin(ready(Err(problem))),
     }

@@ -12,6 +12,7 @@ use state::query::{QueueCursor, QueueFilter};
 
 const VERSION: u8 = 1;
 const CHECKSUM_BYTES: usize = 8;
+const NAMESPACES_SCOPE: &str = "namespaces";
 
 pub fn encode_tasks(after_seq: u64, list: &List) -> String {
     encode(&after_seq.to_be_bytes(), tasks_scope(list))
@@ -54,6 +55,14 @@ pub fn encode_schedules(name: &Name, namespace: &Name) -> String {
 
 pub fn decode_schedules(token: &str, namespace: &Name) -> ApiResult<String> {
     decode_text(token, schedules_scope(namespace)).ok_or_else(|| invalid("namespace"))
+}
+
+pub fn encode_namespaces(name: &Name) -> String {
+    encode(name.as_str().as_bytes(), NAMESPACES_SCOPE.into())
+}
+
+pub fn decode_namespaces(token: &str) -> ApiResult<String> {
+    decode_text(token, NAMESPACES_SCOPE.into()).ok_or_else(|| invalid("method"))
 }
 
 fn invalid(same: &str) -> Problem {

@@ -18,14 +18,13 @@ use crate::error::{ApiResult, Problem, Reason};
 use crate::handlers::dispatch::{Deadline, Dispatcher};
 use crate::handlers::operations::{Content, Operation, Route};
 use crate::json::{self, JsonMessage};
-use crate::net::body::read_body;
+use crate::net::body::MeteredBody;
 use crate::protocol::Field;
-use limits::REQUEST_BYTES_MAX;
 
 pub async fn serve(
     dispatcher: &Dispatcher,
     matched: ApiResult<RouteMatch>,
-    request: http::Request<Body>,
+    request: http::Request<MeteredBody<'_>>,
 ) -> ApiResult<Response> {
     let deadline = Deadline::new(None);
     let (head, body) = request.into_parts();
@@ -42,7 +41,7 @@ pub async fn serve(
         matched => matched,
     };
     // A client that is still sending may see a connection reset instead of the 401, so read the body first.
-    let body = read_body("body", REQUEST_BYTES_MAX, body).await;
+    let body = body.read().await;
     dispatcher.authenticate(matched.as_ref().ok().map(|matched| matched.operation))?;
     let RouteMatch {
         operation,
@@ -69,22 +68,23 @@ pub async fn serve(
     // Only the FULL view has payloads and results.
     let view = operation.request.field("view").map(number);
     let with_bytes = view.is_none_or(|view| view == v1::View::Full as u64);
-    let encoded = (operation.serve)(dispatcher, message.into(), deadline).await?;
+    let response = (operation.serve)(dispatcher, message.into(), deadline).await?;
+    let encoded = response.bytes.as_slice();
     let render = || match operation.response.field("value").filter(|_| is_raw) {
         Some(value) => {
-            let value = json::last_bytes(&encoded, value.number).to_vec();
+            let value = json::last_bytes(encoded, value.number).to_vec();
             respond(StatusCode::OK, "application/octet-stream", value.into())
         }
         None => {
-            let json = JsonMessage::new(operation.response, &encoded, with_bytes);
+            let json = JsonMessage::new(operation.response, encoded, with_bytes);
             let json = serde_json::to_vec(&json).expect("responses serialize to JSON");
-            respond(status(operation, &encoded), "application/json", json.into())
+            respond(status(operation, encoded), "application/json", json.into())
         }
     };
     let Some(revision) = revision_of_record(operation, route) else {
         return Ok(render());
     };
-    let revision = json::last_number(&encoded, revision.number);
+    let revision = json::last_number(encoded, revision.number);
     // The JSON form includes the lease, which changes without a new revision.
     let is_weak = !is_raw && operation.response.field("lease_ms").is_some();
     let etag = headers::etag(revision, is_weak);

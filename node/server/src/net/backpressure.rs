@@ -1,11 +1,11 @@
-//! Backpressure for clients that do not read their responses. Limits the memory of unread responses per connection and
-//! in total. Otherwise a client could pipeline a thousand requests and make the member buffer every response.
+//! Backpressure for clients that do not read their responses. Limits the memory of unread responses per connection, and
+//! counts it against the pool. Otherwise a client could pipeline a thousand requests and make the member buffer every response.
 
 use std::borrow::Borrow;
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -15,24 +15,21 @@ use http_body::{Frame, SizeHint};
 
 use super::connection::ConnectionState;
 use crate::error::{ApiResult, Problem, Reason};
-use limits::{UNREAD_BYTES_MAX, UNREAD_CONNECTION_BYTES_MAX};
+use service::pool::{Permit, Pool, Priority, SMALL_RESPONSE_BYTES};
 
 /// A connection that reads nothing of its pending responses for this long is closed.
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Responses are sent in chunks, so that progress is visible.
 pub const CHUNK_BYTES: usize = 64 << 10;
-/// A response up to this size is always sent, because it may be the client's only proof that a write was applied.
-const SMALL_BYTES: usize = 16 << 10;
 const RETRY_MS: u64 = 1_000;
 
-/// The bytes of all unread responses on a port.
-#[derive(Clone, Default)]
-pub struct ResponseBudget(Arc<AtomicUsize>);
+/// The pool, as responses use it.
+pub struct ResponseBudget(pub Arc<Pool>);
 
 /// One response's share of the budget. Its chunks share a buffer, so it is released with the last chunk.
 pub struct ResponsePermit {
     bytes: usize,
-    all: ResponseBudget,
+    of_pool: Permit,
     connection: Arc<ConnectionState>,
 }
 
@@ -40,6 +37,7 @@ impl ResponsePermit {
     /// Merges the permit of another response on the same connection.
     pub fn join(&mut self, mut other: ResponsePermit) {
         self.bytes += std::mem::take(&mut other.bytes);
+        self.of_pool.merge(&mut other.of_pool);
     }
 
     /// Returns a short response as one chunk, which holds the permit until it is sent.
@@ -53,7 +51,6 @@ impl ResponsePermit {
 
 impl Drop for ResponsePermit {
     fn drop(&mut self) {
-        self.all.0.fetch_sub(self.bytes, Ordering::Relaxed);
         let per_connection = &self.connection.unread_bytes;
         per_connection.fetch_sub(self.bytes, Ordering::Relaxed);
     }
@@ -131,14 +128,11 @@ impl http_body::Body for ResponseBody {
 }
 
 impl ResponseBudget {
-    /// Rejects a request while the budget is exhausted, unless its response is small. So a client that never reads
-    /// cannot keep others from settling tasks.
+    /// Rejects a request while its connection has too many unread responses, unless its own response is small.
     pub fn admit(&self, has_small_response: bool, connection: &ConnectionState) -> ApiResult<()> {
-        let is_available = self.0.load(Ordering::Relaxed) < UNREAD_BYTES_MAX
-            && connection.unread_bytes.load(Ordering::Relaxed) < UNREAD_CONNECTION_BYTES_MAX;
-        match has_small_response || is_available {
+        match has_small_response || self.has_room(connection) {
             true => Ok(()),
-            false => Err(limit_exceeded(Reason::Quota)),
+            false => Err(self.limit_exceeded()),
         }
     }
 
@@ -150,29 +144,48 @@ impl ResponseBudget {
         is_read: bool,
         connection: &Arc<ConnectionState>,
     ) -> ApiResult<ResponsePermit> {
-        let total = self.0.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        let per_connection = connection.unread_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        let permit = ResponsePermit {
-            bytes,
-            all: self.clone(),
-            connection: connection.clone(),
+        let client = Some(&connection.client.usage);
+        let of_pool = match bytes {
+            ..=SMALL_RESPONSE_BYTES => Ok(self.0.permit(client).force(bytes)),
+            _ if !self.has_room(connection) => Err(self.limit_exceeded()),
+            _ if is_read => self
+                .0
+                .reserve(client, bytes, Priority::Normal)
+                .map_err(Problem::from),
+            _ => self
+                .0
+                .reserve(client, bytes, Priority::Worker)
+                .map_err(Problem::from),
         };
-        let fits = total <= UNREAD_BYTES_MAX && per_connection <= UNREAD_CONNECTION_BYTES_MAX;
-        let permit = (fits || bytes <= SMALL_BYTES).then_some(permit);
+        let of_pool = of_pool.map_err(|problem| match is_read {
+            true => problem,
+            false => Problem {
+                reason: Reason::OutcomeUnknown,
+                ..problem
+            },
+        })?;
+        connection.unread_bytes.fetch_add(bytes, Ordering::Relaxed);
         connection.response_queued.notify_one();
-        permit.ok_or_else(|| match is_read {
-            true => limit_exceeded(Reason::Quota),
-            false => limit_exceeded(Reason::OutcomeUnknown),
+        Ok(ResponsePermit {
+            bytes,
+            of_pool,
+            connection: connection.clone(),
         })
     }
-}
 
-fn limit_exceeded(reason: Reason) -> Problem {
-    let detail = format!(
-        "limit exceeded: {UNREAD_CONNECTION_BYTES_MAX} bytes of unread responses per connection, \
-         {UNREAD_BYTES_MAX} in total"
-    );
-    Problem::new(reason, detail).retry_after_ms(RETRY_MS)
+    fn connection_bytes_max(&self) -> usize {
+        self.0.bytes_max() / 4
+    }
+
+    fn has_room(&self, connection: &ConnectionState) -> bool {
+        connection.unread_bytes.load(Ordering::Relaxed) < self.connection_bytes_max()
+    }
+
+    fn limit_exceeded(&self) -> Problem {
+        let bytes = self.connection_bytes_max();
+        let detail = format!("limit exceeded: {bytes} bytes of unread responses per connection");
+        Problem::new(Reason::Quota, detail).retry_after_ms(RETRY_MS)
+    }
 }
 
 #[cfg(test)]
@@ -182,7 +195,7 @@ mod tests {
     #[tokio::test]
     async fn a_connection_that_reads_nothing_is_stalled() {
         let (all, connection) = (
-            ResponseBudget::default(),
+            ResponseBudget(Pool::new(64 << 20)),
             Arc::new(ConnectionState::default()),
         );
         let permit = all.take(2 * CHUNK_BYTES, true, &connection).expect("fits");
@@ -196,9 +209,9 @@ mod tests {
         assert!(futures::poll!(&mut stalled).is_pending());
         stalled.await;
         // The chunks share one buffer, so sending one frees nothing.
-        assert_eq!(all.0.load(Ordering::Relaxed), 2 * CHUNK_BYTES);
+        assert_eq!(all.0.used_bytes(), 2 * CHUNK_BYTES);
         drop(response);
-        assert_eq!(all.0.load(Ordering::Relaxed), 0);
+        assert_eq!(all.0.used_bytes(), 0);
         connection.response_queued.notify_one();
         let mut idle = Box::pin(connection.stalled(Duration::ZERO));
         assert!(futures::poll!(&mut idle).is_pending());
@@ -208,13 +221,10 @@ mod tests {
 
     #[test]
     fn the_total_limit_applies_across_connections() {
-        let all = ResponseBudget::default();
-        let hold = || {
-            all.take(UNREAD_CONNECTION_BYTES_MAX, true, &Arc::default())
-                .ok()
-        };
+        let all = ResponseBudget(Pool::new(64 << 20));
+        let hold = || all.take(1 << 20, true, &Arc::default()).ok();
         let held: Vec<ResponsePermit> = std::iter::from_fn(hold).take(100).collect();
-        assert_eq!(held.len(), UNREAD_BYTES_MAX / UNREAD_CONNECTION_BYTES_MAX);
+        assert_eq!(held.len(), 39);
         drop(held);
         assert!(hold().is_some());
     }

@@ -1,148 +1,134 @@
-//! Reads request bodies, and limits the total memory of requests from their first byte until their response.
+//! Reads request bodies. A request holds memory of the pool from its headers until its response.
+//!
+//! A request never waits for memory, because h2 would buffer its body meanwhile. The body of a rejected request is read
+//! and discarded, because a client that is still sending would see a connection reset instead of the error.
 
-use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use axum::body::Body;
-use bytes::Bytes;
-use http_body::{Body as _, Frame};
-use http_body_util::{BodyExt, LengthLimitError, Limited};
+use bytes::{Bytes, BytesMut};
+use http::HeaderMap;
+use http_body::Body as _;
+use http_body_util::BodyExt;
+use taskstore_wire::frames::HEAD_BYTES;
+use tokio::time::timeout;
 
 use crate::error::{ApiResult, Problem, Reason};
-use limits::{CALL_MS_MAX, REQUEST_BYTES_MAX, REQUESTS_BYTES_MAX};
+use limits::{CALL_MS_MAX, REQUEST_BYTES_MAX};
+use service::pool::{CALL_BYTES, Permit, Pool, Priority, REQUEST_COPIES};
 
+/// How long headers, a body, or a message on a stream may take to arrive.
+pub const ARRIVAL_TIMEOUT: Duration = Duration::from_millis(CALL_MS_MAX);
+/// A call, plus its HTTP request and stream.
+pub const UNARY_BYTES: usize = 2 * CALL_BYTES;
 const RETRY_MS: u64 = 1_000;
+/// Must be free for a discard to start. This counts as large, so the last of the pool is left to settles.
+const DISCARD_BYTES: usize = (64 << 10) + 1;
 
-/// The bytes still available to all requests on a port.
-#[derive(Clone)]
-pub struct RequestBudget(Arc<AtomicUsize>);
-
-impl Default for RequestBudget {
-    fn default() -> RequestBudget {
-        RequestBudget(Arc::new(AtomicUsize::new(REQUESTS_BYTES_MAX)))
-    }
+/// What a request needs besides its body.
+pub fn head_bytes(headers: &HeaderMap) -> usize {
+    UNARY_BYTES + headers.values().map(|value| value.len()).sum::<usize>()
 }
 
-/// One request's share of the budget, released on drop.
-pub struct RequestPermit {
-    available: Arc<AtomicUsize>,
-    bytes: AtomicUsize,
-    is_exhausted: AtomicBool,
+pub fn too_slow(what: &str) -> Problem {
+    let detail = format!("limit exceeded: the {what} must arrive within {CALL_MS_MAX} ms");
+    Problem::new(Reason::Quota, detail).retry_after_ms(RETRY_MS)
 }
 
-impl RequestPermit {
-    /// Fails if the budget ran out while the request was read.
-    pub fn check(&self) -> ApiResult<()> {
-        if !self.is_exhausted.load(Ordering::Relaxed) {
-            return Ok(());
-        }
-        let detail = format!("limit exceeded: {REQUESTS_BYTES_MAX} bytes of requests in flight");
-        Err(Problem::new(Reason::Quota, detail).retry_after_ms(RETRY_MS))
-    }
-
-    pub fn bytes(&self) -> usize {
-        self.bytes.load(Ordering::Relaxed)
-    }
-
-    fn take(&self, bytes: usize) -> bool {
-        let take = |available: usize| available.checked_sub(bytes);
-        let taken = self
-            .available
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, take);
-        if taken.is_err() {
-            self.is_exhausted.store(true, Ordering::Relaxed);
-            return false;
-        }
-        self.bytes.fetch_add(bytes, Ordering::Relaxed);
-        true
-    }
+/// A body, and the permit that grows with it.
+pub struct MeteredBody<'a> {
+    pub body: Body,
+    pub permit: &'a mut Permit,
+    /// What the permit holds so far.
+    pub head_bytes: usize,
+    pub priority: Priority,
 }
 
-impl Drop for RequestPermit {
-    fn drop(&mut self) {
-        self.available.fetch_add(self.bytes(), Ordering::Relaxed);
+impl MeteredBody<'_> {
+    pub async fn read(self) -> ApiResult<Bytes> {
+        self.read_within_limits("body", REQUEST_BYTES_MAX, |_| None)
+            .await
     }
-}
 
-struct MeteredBody {
-    body: Body,
-    permit: Arc<RequestPermit>,
-}
-
-impl http_body::Body for MeteredBody {
-    type Data = Bytes;
-    type Error = axum::Error;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
-        let frame = ready!(Pin::new(&mut self.body).poll_frame(cx));
-        let bytes = match &frame {
-            Some(Ok(frame)) => frame.data_ref().map_or(0, Bytes::len),
-            _ => 0,
+    /// Reads a gRPC message with its prefix, which has its length.
+    pub async fn read_message(self) -> ApiResult<Bytes> {
+        let length = |first: &[u8]| {
+            let [_, length @ ..] = first.first_chunk::<HEAD_BYTES>()?;
+            Some(HEAD_BYTES + u32::from_be_bytes(*length) as usize)
         };
-        Poll::Ready(match self.permit.take(bytes) {
-            true => frame,
-            false => Some(Err(axum::Error::new("request memory limit exceeded"))),
-        })
+        self.read_within_limits("message", HEAD_BYTES + REQUEST_BYTES_MAX, length)
+            .await
     }
 
-    fn size_hint(&self) -> http_body::SizeHint {
-        self.body.size_hint()
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-}
-
-impl RequestBudget {
-    fn empty_permit(&self) -> RequestPermit {
-        RequestPermit {
-            available: self.0.clone(),
-            bytes: AtomicUsize::new(0),
-            is_exhausted: AtomicBool::new(false),
+    /// Memory for the whole body is reserved as soon as its length is known. Otherwise concurrent bodies would each get
+    /// a part, and none would finish. `name` is the field name for errors.
+    async fn read_within_limits(
+        mut self,
+        name: &str,
+        bytes_max: usize,
+        length_in_first_chunk: fn(&[u8]) -> Option<usize>,
+    ) -> ApiResult<Bytes> {
+        let too_large =
+            || Problem::too_large(name, format!("must be at most {REQUEST_BYTES_MAX} bytes"));
+        // Reject an oversized `Content-Length` without reading the body.
+        if self.body.size_hint().lower() > bytes_max as u64 {
+            return Err(too_large());
         }
-    }
-
-    /// Reserves memory for a request that has fully arrived.
-    pub fn hold(&self, bytes: usize) -> ApiResult<RequestPermit> {
-        let permit = self.empty_permit();
-        permit.take(bytes);
-        permit.check().map(|()| permit)
-    }
-
-    /// Reserves memory for each chunk as it arrives. The body fails if the budget runs out.
-    pub fn count(&self, body: Body) -> (Body, Arc<RequestPermit>) {
-        let permit = Arc::new(self.empty_permit());
-        let metered = MeteredBody {
-            body,
-            permit: permit.clone(),
+        let read = async {
+            let mut expected = self.body.size_hint().lower() as usize;
+            // Most bodies are one chunk, which is not copied.
+            let (mut first, mut joined) = (Bytes::new(), BytesMut::new());
+            let (mut received, mut reserved) = (0, self.reserve(expected));
+            while let Some(frame) = self.body.frame().await {
+                let unreadable =
+                    |error| Problem::field(name, format!("could not be read: {error}"));
+                let chunk = frame.map_err(unreadable)?.into_data().unwrap_or_default();
+                let is_first = received == 0;
+                if is_first {
+                    let announced = length_in_first_chunk(&chunk).filter(|it| *it <= bytes_max);
+                    expected = expected.max(announced.unwrap_or(0));
+                }
+                received += chunk.len();
+                if received > bytes_max {
+                    return Err(too_large());
+                }
+                expected = expected.max(received);
+                reserved = reserved.and_then(|()| self.reserve(expected));
+                if reserved.is_err() {
+                    (first, joined) = Default::default();
+                } else if is_first {
+                    first = chunk;
+                } else if !chunk.is_empty() {
+                    joined.reserve(expected - joined.len());
+                    joined.extend_from_slice(&std::mem::take(&mut first));
+                    joined.extend_from_slice(&chunk);
+                }
+            }
+            reserved?;
+            Ok(if joined.is_empty() {
+                first
+            } else {
+                joined.freeze()
+            })
         };
-        (Body::new(metered), permit)
+        let read = timeout(ARRIVAL_TIMEOUT, read).await;
+        read.unwrap_or_else(|_| Err(too_slow(name)))
+    }
+
+    fn reserve(&mut self, body_bytes: usize) -> ApiResult<()> {
+        let bytes = self.head_bytes + REQUEST_COPIES * body_bytes;
+        Ok(self.permit.grow_to(bytes, self.priority)?)
     }
 }
 
-/// `name` is the field name for errors.
-pub async fn read_body(name: &str, bytes_max: usize, body: Body) -> ApiResult<Bytes> {
-    let too_large =
-        || Problem::too_large(name, format!("must be at most {REQUEST_BYTES_MAX} bytes"));
-    // Reject an oversized `Content-Length` without reading the body.
-    if body.size_hint().lower() > bytes_max as u64 {
-        return Err(too_large());
+/// Discards the body of a request that was rejected by its headers. An HTTP/2 stream is reset instead if the pool
+/// cannot hold even that.
+pub async fn discard(mut body: Body, is_http1: bool, pool: &Arc<Pool>) {
+    if !is_http1 && pool.reserve(None, DISCARD_BYTES, Priority::Worker).is_err() {
+        return;
     }
-    let read = Limited::new(body, bytes_max).collect();
-    match tokio::time::timeout(Duration::from_millis(CALL_MS_MAX), read).await {
-        Ok(Ok(collected)) => Ok(collected.to_bytes()),
-        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(too_large()),
-        Ok(Err(error)) => Err(Problem::field(name, format!("could not be read: {error}"))),
-        Err(_) => Err(Problem::field(
-            name,
-            format!("must arrive within {CALL_MS_MAX} ms"),
-        )),
-    }
+    let _permit = (!is_http1).then(|| pool.permit(None).force(UNARY_BYTES));
+    let read = async { while let Some(Ok(_)) = body.frame().await {} };
+    let _ = timeout(ARRIVAL_TIMEOUT, read).await;
 }

@@ -6,8 +6,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use http::Version;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
+
+use super::head_timer::HeadTimer;
 
 /// Larger writes bypass the buffer.
 const BUFFER_BYTES_MAX: usize = 16 << 10;
@@ -21,6 +24,7 @@ struct Inner<S> {
     /// Bytes that were already read from `stream`.
     unread: Bytes,
     last_read_at: Instant,
+    head_timer: HeadTimer,
     buffer: Vec<u8>,
     /// How much of `buffer` is written.
     written: usize,
@@ -36,11 +40,17 @@ impl<S> Clone for Coalescing<S> {
 
 impl<S> Coalescing<S> {
     /// Reads return `unread` first.
-    pub fn new(stream: S, unread: Bytes) -> Coalescing<S> {
+    pub fn new(stream: S, unread: Bytes, version: Version) -> Coalescing<S> {
+        let mut head_timer = match version {
+            Version::HTTP_2 => HeadTimer::http2(),
+            _ => HeadTimer::http1(),
+        };
+        head_timer.read(&unread, Instant::now());
         Coalescing(Arc::new(Mutex::new(Inner {
             stream,
             unread,
             last_read_at: Instant::now(),
+            head_timer,
             buffer: Vec::new(),
             written: 0,
             is_unflushed: false,
@@ -49,6 +59,16 @@ impl<S> Coalescing<S> {
 
     pub fn last_read_at(&self) -> Instant {
         self.lock().last_read_at
+    }
+
+    /// When the headers that are still arriving began.
+    pub fn headers_since(&self) -> Option<Instant> {
+        self.lock().head_timer.since()
+    }
+
+    /// For HTTP/1: whether a request is between its headers and its response.
+    pub fn set_serving(&self, is_serving: bool) {
+        self.lock().head_timer.set_serving(is_serving);
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner<S>> {
@@ -101,8 +121,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Coalescing<S> {
             buffer.put_slice(&inner.unread.split_to(length));
             return Poll::Ready(Ok(()));
         }
+        let before = buffer.filled().len();
         ready!(Pin::new(&mut inner.stream).poll_read(cx, buffer))?;
-        inner.last_read_at = Instant::now();
+        let now = Instant::now();
+        inner.last_read_at = now;
+        inner.head_timer.read(&buffer.filled()[before..], now);
         Poll::Ready(Ok(()))
     }
 }
@@ -164,7 +187,7 @@ mod tests {
     #[tokio::test]
     async fn small_writes_are_buffered_and_large_ones_are_not() {
         let (near, mut far) = tokio::io::duplex(1 << 20);
-        let mut stream = Coalescing::new(near, Bytes::new());
+        let mut stream = Coalescing::new(near, Bytes::new(), Version::HTTP_11);
         let mut received = vec![0; 1 << 20];
         stream.write_all(b"head").await.unwrap();
         stream.flush().await.unwrap();

@@ -3,6 +3,7 @@
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -18,10 +19,9 @@ use tower::ServiceExt;
 use super::coalesce::Coalescing;
 use super::connection::ConnectionState;
 
-/// Also the idle timeout between requests.
-const HEADERS_TIMEOUT: Duration = Duration::from_secs(75);
-/// Must be large enough for the headers.
-const BUFFER_BYTES: usize = 64 << 10;
+const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
+/// Must be large enough for the headers. A connection keeps its buffer after a large body.
+const BUFFER_BYTES: usize = 32 << 10;
 
 /// Serves until the client disconnects, or until the last response after `state.stop`.
 pub async fn serve<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
@@ -29,13 +29,17 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
     router: axum::Router,
     state: &Arc<ConnectionState>,
 ) -> Result<(), hyper::Error> {
+    state.is_http1.store(true, Ordering::Relaxed);
     let service = service_fn(|mut request: Request<Incoming>| {
         request.extensions_mut().insert(state.clone());
-        router.clone().oneshot(request)
+        let stream = stream.clone();
+        stream.set_serving(true);
+        let response = router.clone().oneshot(request);
+        response.inspect(move |_| stream.set_serving(false))
     });
     let connection = Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(HEADERS_TIMEOUT)
+        .header_read_timeout(IDLE_TIMEOUT)
         .max_buf_size(BUFFER_BYTES)
         .serve_connection(TokioIo::new(stream.clone()), service);
     let mut connection = pin!(connection);

@@ -15,14 +15,19 @@ use taskstore_wire::quiet::until_quiet;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
 use super::backpressure::STALL_TIMEOUT;
+use super::body::ARRIVAL_TIMEOUT;
+use super::client::Clients;
 use super::coalesce::Coalescing;
 use super::connection::ConnectionState;
+use super::eviction::{OpenConnections, Registration};
 use super::http2::KeepAlive;
 use super::{http1, http2, preface};
+use limits::CALL_MS_MAX;
 use service::metrics::Gauge;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -30,6 +35,12 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 const PREFACE_TIMEOUT: Duration = Duration::from_secs(20);
 /// `accept` mostly fails for lack of file descriptors, so an immediate retry would spin.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
+/// How long a new connection waits for an evicted one to close, before another is evicted.
+const EVICTION_PAUSE: Duration = Duration::from_millis(50);
+/// How long an evicted connection has for its last requests.
+const EVICTION_GRACE: Duration = ARRIVAL_TIMEOUT.saturating_add(Duration::from_millis(CALL_MS_MAX));
+/// Keeps unread responses in the pool, where they are limited and time out. cgroup v2 charges socket buffers.
+const UNSENT_BYTES_MAX: u32 = 32 << 10;
 
 /// Called for each handshake, so that renewed certificates need no restart. Cancelling the token closes the connections
 /// that were accepted with this configuration.
@@ -42,12 +53,20 @@ pub enum Security {
     Plain,
 }
 
+/// What happens to a new connection at `connections_max`.
+#[derive(Clone)]
+pub enum AtLimit {
+    Wait,
+    CloseOldest,
+    /// The client with the most connections loses one.
+    EvictFairly(Arc<Clients>),
+}
+
 #[derive(Clone)]
 pub struct Settings {
     pub security: Security,
     pub connections_max: usize,
-    /// At `connections_max`, whether to close the oldest connection. Otherwise new ones wait.
-    pub evict_oldest: bool,
+    pub at_limit: AtLimit,
     pub connections: Gauge,
     pub connections_refused: Counter,
     /// How long in-flight requests may take to finish after `stop`.
@@ -64,22 +83,15 @@ pub async fn serve(
     let permits = Arc::new(Semaphore::new(settings.connections_max));
     let mut connections = JoinSet::new();
     let mut oldest_first = VecDeque::new();
+    let open = Arc::<OpenConnections>::default();
+    let clients = match &settings.at_limit {
+        AtLimit::EvictFairly(clients) => clients.clone(),
+        AtLimit::Wait | AtLimit::CloseOldest => Clients::unlimited(),
+    };
     loop {
-        oldest_first.retain(|one: &AbortHandle| !one.is_finished());
-        if settings.evict_oldest
-            && permits.available_permits() == 0
-            && let Some(oldest) = oldest_first.pop_front()
-        {
-            oldest.abort();
-        }
-        // At the limit, new connections wait in the listen backlog.
-        let permit = tokio::select! {
-            permit = permits.clone().acquire_owned() => permit.expect("the semaphore is never closed"),
-            () = stop.cancelled() => break,
-        };
-        let socket = tokio::select! {
+        let (socket, address) = tokio::select! {
             accepted = listener.accept() => match accepted {
-                Ok((socket, _)) => socket,
+                Ok(accepted) => accepted,
                 Err(error) => {
                     tracing::warn!(%error, "failed to accept a connection");
                     tokio::time::sleep(ACCEPT_BACKOFF).await;
@@ -88,15 +100,29 @@ pub async fn serve(
             },
             () = stop.cancelled() => break,
         };
+        oldest_first.retain(|one: &AbortHandle| !one.is_finished());
+        let make_room = || match settings.at_limit {
+            AtLimit::Wait => {}
+            AtLimit::CloseOldest => oldest_first.pop_front().iter().for_each(AbortHandle::abort),
+            AtLimit::EvictFairly(_) => open.evict(tokio::time::Instant::now()),
+        };
+        // Meanwhile, further connections wait in the listen backlog.
+        let permit = tokio::select! {
+            permit = acquire(&permits, make_room) => permit,
+            () = stop.cancelled() => break,
+        };
+        let client = clients.client(address.ip().to_canonical());
+        let state = Arc::new(ConnectionState::new(client, stop.child_token()));
         let connection = Connection {
             router: router.clone(),
             settings: settings.clone(),
+            registration: open.register(&state),
+            state,
             open: GaugeGuard::new(settings.connections.clone()),
             permit,
-            stop: stop.child_token(),
         };
         let connection = connections.spawn(connection.serve(socket));
-        if settings.evict_oldest {
+        if matches!(settings.at_limit, AtLimit::CloseOldest) {
             oldest_first.push_back(connection);
         }
         while connections.try_join_next().is_some() {}
@@ -109,6 +135,18 @@ pub async fn serve(
             connections = connections.len(),
             "in-flight requests did not finish within the grace period"
         );
+    }
+}
+
+async fn acquire(permits: &Arc<Semaphore>, mut make_room: impl FnMut()) -> OwnedSemaphorePermit {
+    loop {
+        if permits.available_permits() == 0 {
+            make_room();
+        }
+        let permit = tokio::time::timeout(EVICTION_PAUSE, permits.clone().acquire_owned());
+        if let Ok(permit) = permit.await {
+            return permit.expect("the semaphore is never closed");
+        }
     }
 }
 
@@ -131,9 +169,10 @@ impl Drop for GaugeGuard {
 struct Connection {
     router: axum::Router,
     settings: Settings,
+    state: Arc<ConnectionState>,
+    registration: Registration,
     open: GaugeGuard,
     permit: OwnedSemaphorePermit,
-    stop: CancellationToken,
 }
 
 impl Connection {
@@ -142,12 +181,21 @@ impl Connection {
             tracing::debug!(%error, "failed to set TCP_NODELAY");
             return;
         }
+        // Some sandboxes lack the option.
+        if let Err(error) = host::socket::limit_unsent(&socket, UNSENT_BYTES_MAX) {
+            tracing::debug!(%error, "failed to set TCP_NOTSENT_LOWAT");
+        }
         match &self.settings.security {
             Security::Plain => self.http(socket, None).await,
             Security::Tls(provider) => {
                 let (config, trust) = provider();
                 let handshake = TlsAcceptor::from(config).accept(socket);
-                match tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await {
+                let handshake = tokio::select! {
+                    biased;
+                    () = self.state.evicted.cancelled() => return,
+                    handshake = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake) => handshake,
+                };
+                match handshake {
                     Ok(Ok(stream)) => {
                         // This also aborts in-flight requests, because their client may no longer be trusted.
                         let certificates = stream.get_ref().1.peer_certificates();
@@ -177,7 +225,21 @@ impl Connection {
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
         certificate: Option<String>,
     ) {
-        let state = Arc::new(ConnectionState::new(self.stop, certificate));
+        let state = self.state;
+        if let Some(name) = certificate {
+            state.certificate.get_or_init(|| name);
+        }
+        let unresponsive = async {
+            let grace = async {
+                state.evicted.cancelled().await;
+                tokio::time::sleep(EVICTION_GRACE).await;
+            };
+            tokio::select! {
+                biased;
+                () = state.stalled(STALL_TIMEOUT) => "does not read its responses",
+                () = grace => "was evicted",
+            }
+        };
         tokio::select! {
             biased;
             ended = serve_http(stream, self.router, &state) => {
@@ -185,9 +247,9 @@ impl Connection {
                     tracing::debug!(%error, "connection closed with an error");
                 }
             }
-            () = until_quiet(state.stalled(STALL_TIMEOUT)) => tracing::debug!("closing a connection that does not read its responses"),
+            reason = until_quiet(unresponsive) => tracing::debug!("closing a connection that {reason}"),
         }
-        drop((self.open, self.permit));
+        drop((self.registration, self.open, self.permit));
     }
 }
 
@@ -201,10 +263,34 @@ async fn serve_http(
         detected = preface::detect(&mut stream, PREFACE_TIMEOUT) => detected?,
         () = state.stop.cancelled() => return Ok(()),
     };
-    let stream = Coalescing::new(stream, unread);
-    match version {
-        Version::HTTP_2 => Ok(http2::serve(stream, router, state, KeepAlive::DEFAULT).await?),
-        _ => Ok(http1::serve(stream, router, state).await?),
+    let stream = Coalescing::new(stream, unread, version);
+    let served = async {
+        match version {
+            Version::HTTP_2 => {
+                Ok(http2::serve(stream.clone(), router, state, KeepAlive::DEFAULT).await?)
+            }
+            _ => Ok(http1::serve(stream.clone(), router, state).await?),
+        }
+    };
+    tokio::select! {
+        biased;
+        served = served => served,
+        () = until_quiet(headers_timed_out(&stream, state)) => Err("headers timed out".into()),
+    }
+}
+
+async fn headers_timed_out<S>(stream: &Coalescing<S>, state: &ConnectionState) {
+    loop {
+        let since = stream.headers_since();
+        tokio::time::sleep_until(since.unwrap_or_else(Instant::now) + ARRIVAL_TIMEOUT).await;
+        if since.is_none() || stream.headers_since() != since {
+            continue;
+        }
+        // A pipelined request is not read until the previous response is sent.
+        if !state.is_http1() || !state.is_busy() {
+            return;
+        }
+        tokio::time::sleep(ARRIVAL_TIMEOUT).await;
     }
 }
 

@@ -2,8 +2,11 @@
 
 pub(crate) mod backpressure;
 pub(crate) mod body;
+pub mod client;
 mod coalesce;
 pub(crate) mod connection;
+mod eviction;
+mod head_timer;
 mod http1;
 pub(crate) mod http2;
 pub mod listen;

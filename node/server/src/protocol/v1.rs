@@ -302,7 +302,7 @@ pub static MESSAGES: &[Message] = &[
     Message { name: "PutRecordRequest", is_choice: false, about: "Stores the request body under a key, unchanged and regardless of its content type.", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "key", camel_name: "key", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Record key: the rest of the path." },
-        Field { name: "value", camel_name: "value", number: 3, within: None, kind: Kind::Bytes { plain: "json" }, is_list: false, is_optional: false, is_required: false, bounds: &[("maxLength", 349528)], about: "At most 256 KiB." },
+        Field { name: "value", camel_name: "value", number: 3, within: None, kind: Kind::Bytes { plain: "json" }, is_list: false, is_optional: false, is_required: false, bounds: &[("maxLength", 1398104)], about: "At most 1 MiB." },
         Field { name: "ttl_ms", camel_name: "ttlMs", number: 4, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[("maximum", 315360000000)], about: "Time to live (TTL); 0 means the record never expires. At most 3,650 days." },
         Field { name: "lease_token", camel_name: "leaseToken", number: 5, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Your lease token. Only the holder can change a leased record." },
         Field { name: "if_revision", camel_name: "ifRevision", number: 6, within: None, kind: Kind::Token, is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Compare-and-swap: put only if the record has this revision; 0 means only if it doesn't exist. Equivalent to the If-Match and If-None-Match: * headers." },
@@ -386,6 +386,25 @@ pub static MESSAGES: &[Message] = &[
     Message { name: "DeleteNamespaceResponse", is_choice: false, about: "", fields: &[
         Field { name: "done", camel_name: "done", number: 1, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Whether nothing is left. A request deletes at most 10,000 rows, so repeat it until this is set." },
     ] },
+    Message { name: "ListNamespacesRequest", is_choice: false, about: "", fields: &[
+        Field { name: "page_size", camel_name: "pageSize", number: 1, within: None, kind: Kind::Number { max: u32::MAX as u64 }, is_list: false, is_optional: false, is_required: false, bounds: &[("maximum", 1000)], about: "Page size; 0 means 100. A page may be shorter. At most 1,000." },
+        Field { name: "page_token", camel_name: "pageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The next_page_token of the previous page." },
+    ] },
+    Message { name: "ListNamespacesResponse", is_choice: false, about: "", fields: &[
+        Field { name: "namespaces", camel_name: "namespaces", number: 1, within: None, kind: Kind::Message(60), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "next_page_token", camel_name: "nextPageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+    ] },
+    Message { name: "ListedNamespace", is_choice: false, about: "", fields: &[
+        Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "memory", camel_name: "memory", number: 2, within: None, kind: Kind::Message(61), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "storage", camel_name: "storage", number: 3, within: None, kind: Kind::Message(61), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "history_bytes", camel_name: "historyBytes", number: 4, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Finished tasks and error texts. They count against neither limit, and are evicted when the store needs space." },
+    ] },
+    Message { name: "NamespaceUsage", is_choice: false, about: "", fields: &[
+        Field { name: "used_bytes", camel_name: "usedBytes", number: 1, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "limit_bytes", camel_name: "limitBytes", number: 2, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The namespace's quota, or its share of the store's budget if that is less." },
+        Field { name: "full_message", camel_name: "fullMessage", number: 3, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Cause and remedy, if the namespace is at this limit. Otherwise empty." },
+    ] },
     Message { name: "Record", is_choice: false, about: "", fields: &[
         Field { name: "key", camel_name: "key", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "1 to 512 bytes of UTF-8, no control characters. Keys that start with $ are reserved." },
         Field { name: "value", camel_name: "value", number: 2, within: None, kind: Kind::Bytes { plain: "json" }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
@@ -401,7 +420,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "min_revision", camel_name: "minRevision", number: 3, within: None, kind: Kind::Token, is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Follower read: the member that receives the request serves it as soon as it has applied this revision. If unset, the leader serves the latest state." },
     ] },
     Message { name: "GetRecordsResponse", is_choice: false, about: "", fields: &[
-        Field { name: "records", camel_name: "records", number: 1, within: None, kind: Kind::Message(58), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The records, in request order." },
+        Field { name: "records", camel_name: "records", number: 1, within: None, kind: Kind::Message(62), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The records, in request order." },
         Field { name: "revision", camel_name: "revision", number: 2, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Store revision of the snapshot." },
     ] },
     Message { name: "ListRecordsRequest", is_choice: false, about: "", fields: &[
@@ -413,19 +432,19 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "min_revision", camel_name: "minRevision", number: 6, within: None, kind: Kind::Token, is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Follower read: the member that receives the request serves it as soon as it has applied this revision. If unset, the leader serves the latest state." },
     ] },
     Message { name: "ListRecordsResponse", is_choice: false, about: "", fields: &[
-        Field { name: "records", camel_name: "records", number: 1, within: None, kind: Kind::Message(58), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "records", camel_name: "records", number: 1, within: None, kind: Kind::Message(62), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "next_page_token", camel_name: "nextPageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Empty on the last page." },
         Field { name: "revision", camel_name: "revision", number: 3, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Store revision at which this page was read. To watch the records, request changes after the first page's revision." },
     ] },
     Message { name: "WriteRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "request_id", camel_name: "requestId", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[("maxLength", 128)], about: "Idempotency key: a retry with the same id within three minutes is applied once and gets the same response. Without one, a retry is a new transaction. At most 128 bytes, no control characters." },
-        Field { name: "conditions", camel_name: "conditions", number: 3, within: None, kind: Kind::Message(64), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Preconditions, which must all hold." },
-        Field { name: "effects", camel_name: "effects", number: 4, within: None, kind: Kind::Message(66), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Operations to apply, at most 1,000 including the conditions. No two may change the same record or task. Queue limits apply to the net effect on each queue." },
+        Field { name: "conditions", camel_name: "conditions", number: 3, within: None, kind: Kind::Message(68), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Preconditions, which must all hold." },
+        Field { name: "effects", camel_name: "effects", number: 4, within: None, kind: Kind::Message(70), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Operations to apply, at most 1,000 including the conditions. No two may change the same record or task. Queue limits apply to the net effect on each queue." },
         Field { name: "wait_ms", camel_name: "waitMs", number: 5, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[("maximum", 60000)], about: "How long to wait until the transaction can commit; 0 means respond immediately. At most 60,000 ms." },
     ] },
     Message { name: "Condition", is_choice: true, about: "", fields: &[
-        Field { name: "record", camel_name: "record", number: 1, within: None, kind: Kind::Message(65), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Compare-and-swap: the record has this revision, or does not exist." },
+        Field { name: "record", camel_name: "record", number: 1, within: None, kind: Kind::Message(69), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Compare-and-swap: the record has this revision, or does not exist." },
         Field { name: "lease", camel_name: "lease", number: 2, within: None, kind: Kind::Message(12), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "The lease on a task or record is still held. Required to change a leased record." },
     ] },
     Message { name: "RecordIs", is_choice: false, about: "", fields: &[
@@ -433,16 +452,16 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "revision", camel_name: "revision", number: 2, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Expected revision; 0 means that the record must not exist." },
     ] },
     Message { name: "Effect", is_choice: true, about: "", fields: &[
-        Field { name: "put", camel_name: "put", number: 1, within: None, kind: Kind::Message(67), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
-        Field { name: "delete", camel_name: "delete", number: 2, within: None, kind: Kind::Message(68), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
-        Field { name: "add", camel_name: "add", number: 3, within: None, kind: Kind::Message(69), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
-        Field { name: "acquire", camel_name: "acquire", number: 4, within: None, kind: Kind::Message(70), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
-        Field { name: "create", camel_name: "create", number: 5, within: None, kind: Kind::Message(71), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "put", camel_name: "put", number: 1, within: None, kind: Kind::Message(71), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "delete", camel_name: "delete", number: 2, within: None, kind: Kind::Message(72), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "add", camel_name: "add", number: 3, within: None, kind: Kind::Message(73), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "acquire", camel_name: "acquire", number: 4, within: None, kind: Kind::Message(74), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "create", camel_name: "create", number: 5, within: None, kind: Kind::Message(75), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
         Field { name: "settle", camel_name: "settle", number: 6, within: None, kind: Kind::Message(19), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Settles a task, or extends or releases a lease. From feature level 6, an extend can report progress, which commits a checkpoint atomically with the other effects." },
     ] },
     Message { name: "Put", is_choice: false, about: "Sets a record's value. The store keeps values in memory.", fields: &[
         Field { name: "key", camel_name: "key", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "value", camel_name: "value", number: 2, within: None, kind: Kind::Bytes { plain: "json" }, is_list: false, is_optional: false, is_required: false, bounds: &[("maxLength", 349528)], about: "At most 256 KiB." },
+        Field { name: "value", camel_name: "value", number: 2, within: None, kind: Kind::Bytes { plain: "json" }, is_list: false, is_optional: false, is_required: false, bounds: &[("maxLength", 1398104)], about: "At most 1 MiB." },
         Field { name: "ttl_ms", camel_name: "ttlMs", number: 3, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[("maximum", 315360000000)], about: "Time to live (TTL); 0 means the record never expires. At most 3,650 days." },
     ] },
     Message { name: "Delete", is_choice: false, about: "Deletes a record if it exists.", fields: &[
@@ -468,7 +487,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "done", camel_name: "done", number: 1, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Whether the transaction committed. If not, nothing changed: a condition failed, a record was leased by another holder, or a counter would have exceeded its limit." },
         Field { name: "revision", camel_name: "revision", number: 2, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Revision of everything that the transaction changed, and the token of each lease that it acquired." },
         Field { name: "added", camel_name: "added", number: 3, within: None, kind: Kind::Signed, is_list: true, is_optional: false, is_required: false, bounds: &[], about: "New value of each counter." },
-        Field { name: "found", camel_name: "found", number: 4, within: None, kind: Kind::Message(58), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The conflicting records, if they exist." },
+        Field { name: "found", camel_name: "found", number: 4, within: None, kind: Kind::Message(62), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The conflicting records, if they exist." },
     ] },
     Message { name: "ChangesRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
@@ -478,13 +497,13 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "after_key", camel_name: "afterKey", number: 5, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The last_key from the previous response." },
     ] },
     Message { name: "ChangesResponse", is_choice: false, about: "", fields: &[
-        Field { name: "changes", camel_name: "changes", number: 1, within: None, kind: Kind::Message(75), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The changes, in revision order." },
+        Field { name: "changes", camel_name: "changes", number: 1, within: None, kind: Kind::Message(79), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The changes, in revision order." },
         Field { name: "revision", camel_name: "revision", number: 2, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The after_revision for the next request." },
         Field { name: "more", camel_name: "more", number: 3, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Whether more changes are already available." },
         Field { name: "last_key", camel_name: "lastKey", number: 4, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Set if the response ends between two changes with the same revision." },
     ] },
     Message { name: "Change", is_choice: false, about: "", fields: &[
-        Field { name: "record", camel_name: "record", number: 1, within: None, kind: Kind::Message(58), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "The record. A deleted one is a tombstone, with only its key and the revision of the deletion." },
+        Field { name: "record", camel_name: "record", number: 1, within: None, kind: Kind::Message(62), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "The record. A deleted one is a tombstone, with only its key and the revision of the deletion." },
         Field { name: "removed", camel_name: "removed", number: 2, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
     ] },
     Message { name: "Schedule", is_choice: false, about: "", fields: &[
@@ -532,7 +551,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "page_token", camel_name: "pageToken", number: 3, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The next_page_token of the previous page." },
     ] },
     Message { name: "ListSchedulesResponse", is_choice: false, about: "", fields: &[
-        Field { name: "schedules", camel_name: "schedules", number: 1, within: None, kind: Kind::Message(76), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "schedules", camel_name: "schedules", number: 1, within: None, kind: Kind::Message(80), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "next_page_token", camel_name: "nextPageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
     ] },
 ];
@@ -561,6 +580,7 @@ pub static METHODS: &[Method] = &[
     Method { service: "Queues", path: "/taskstore.v1.Queues/Resume", request: "ResumeQueueRequest", is_read: false, about: "Resumes a paused queue." },
     Method { service: "Queues", path: "/taskstore.v1.Queues/Delete", request: "DeleteQueueRequest", is_read: false, about: "Deletes a queue with its settings and finished tasks. An interrupted delete keeps the settings and the pause; repeat it to finish. A queue without settings is removed automatically when it is empty." },
     Method { service: "Queues", path: "/taskstore.v1.Queues/DeleteNamespace", request: "DeleteNamespaceRequest", is_read: false, about: "Deletes this store's copy of a namespace that a split has moved to another store: its tasks, queues, records and schedules. Rejected with WRONG_STATE for any other namespace. Requires Manage on the whole namespace." },
+    Method { service: "Queues", path: "/taskstore.v1.Queues/ListNamespaces", request: "ListNamespacesRequest", is_read: true, about: "Lists the namespaces in which the caller may read something, with their use of memory and storage. Requires feature level 7." },
     Method { service: "Records", path: "/taskstore.v1.Records/Get", request: "GetRecordsRequest", is_read: true, about: "Returns the records with these keys, from one consistent snapshot. Missing keys are omitted." },
     Method { service: "Records", path: "/taskstore.v1.Records/List", request: "ListRecordsRequest", is_read: true, about: "Lists records by key prefix, sorted by key. Paginated." },
     Method { service: "Records", path: "/taskstore.v1.Records/Write", request: "WriteRequest", is_read: false, about: "Transaction: checks conditions, then changes records and tasks atomically." },

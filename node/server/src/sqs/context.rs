@@ -86,7 +86,7 @@ impl<'a> Context<'a> {
 impl Detached {
     pub fn new(ctx: &Context<'_>) -> Detached {
         Detached {
-            dispatcher: ctx.dispatcher.clone(),
+            dispatcher: ctx.dispatcher.detached(),
             address: ctx.address.clone(),
         }
     }

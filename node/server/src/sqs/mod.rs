@@ -24,7 +24,6 @@ mod send;
 mod settings;
 mod settle;
 
-use axum::body::Body;
 use axum::response::Response;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue};
@@ -36,8 +35,8 @@ use self::error::{ErrorCode, SqsError, SqsResult};
 pub use self::queue_record::KEYS as QUEUE_KEYS;
 use crate::error::{ApiResult, Problem};
 use crate::handlers::dispatch::Dispatcher;
-use crate::net::body::read_body;
-use limits::REQUEST_BYTES_MAX;
+use crate::net::body::MeteredBody;
+use service::pool::Priority;
 
 const TARGET: &str = "x-amz-target";
 const SERVICE: &str = "AmazonSQS.";
@@ -51,13 +50,21 @@ fn action(headers: &HeaderMap) -> Option<&str> {
     headers.get(TARGET)?.to_str().ok()?.strip_prefix(SERVICE)
 }
 
+pub fn priority(headers: &HeaderMap) -> Priority {
+    let of_workers = ["ReceiveMessage", "DeleteMessage", "ChangeMessageVisibility"];
+    match action(headers).is_some_and(|it| of_workers.contains(&it.trim_end_matches("Batch"))) {
+        true => Priority::Worker,
+        false => Priority::Normal,
+    }
+}
+
 pub async fn serve(
     dispatcher: &Dispatcher,
     is_https: bool,
-    request: http::Request<Body>,
+    request: http::Request<MeteredBody<'_>>,
 ) -> ApiResult<Response> {
     let (head, body) = request.into_parts();
-    let body = read_body("body", REQUEST_BYTES_MAX, body).await;
+    let body = body.read().await;
     let Some(action) = action(&head.headers) else {
         return Ok(query::unsupported());
     };

@@ -1,4 +1,4 @@
-//! Parked claims, indexed by arrival, queue and deadline.
+//! Parked claims, indexed by arrival, namespace, queue and deadline.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,13 +6,20 @@ use tokio::time::Instant;
 
 use super::grant::ClaimKey;
 use super::{QueueKey, Waiter};
+use state::model::Name;
 
 #[derive(Default)]
 pub struct Parked {
     /// Keyed by arrival order.
     waiters: BTreeMap<u64, Waiter>,
-    by_queue: BTreeMap<QueueKey, BTreeSet<u64>>,
+    by_namespace: BTreeMap<Name, Namespace>,
     by_deadline: BTreeSet<(Instant, u64)>,
+}
+
+#[derive(Default)]
+struct Namespace {
+    waiters: usize,
+    by_queue: BTreeMap<Name, BTreeSet<u64>>,
 }
 
 impl Parked {
@@ -21,9 +28,15 @@ impl Parked {
     }
 
     pub fn insert(&mut self, id: u64, waiter: Waiter) {
+        let namespace = self.by_namespace.entry(waiter.claim.namespace.clone());
+        let namespace = namespace.or_default();
+        namespace.waiters += 1;
         for queue in &waiter.claim.queues {
-            let key = (waiter.claim.namespace.clone(), queue.clone());
-            self.by_queue.entry(key).or_default().insert(id);
+            namespace
+                .by_queue
+                .entry(queue.clone())
+                .or_default()
+                .insert(id);
         }
         self.by_deadline.insert((waiter.deadline, id));
         self.waiters.insert(id, waiter);
@@ -32,12 +45,17 @@ impl Parked {
     pub fn remove(&mut self, id: u64) -> Option<Waiter> {
         let waiter = self.waiters.remove(&id)?;
         self.by_deadline.remove(&(waiter.deadline, id));
+        let namespace = self.by_namespace.get_mut(&waiter.claim.namespace)?;
+        namespace.waiters -= 1;
+        if namespace.waiters == 0 {
+            self.by_namespace.remove(&waiter.claim.namespace);
+            return Some(waiter);
+        }
         for queue in &waiter.claim.queues {
-            let key = (waiter.claim.namespace.clone(), queue.clone());
-            if let Some(ids) = self.by_queue.get_mut(&key) {
+            if let Some(ids) = namespace.by_queue.get_mut(queue) {
                 ids.remove(&id);
                 if ids.is_empty() {
-                    self.by_queue.remove(&key);
+                    namespace.by_queue.remove(queue);
                 }
             }
         }
@@ -45,9 +63,34 @@ impl Parked {
     }
 
     /// Removes the claim that has waited longest for a queue.
-    pub fn take_first(&mut self, queue: &QueueKey) -> Option<(u64, Waiter)> {
-        let id = *self.by_queue.get(queue)?.first()?;
+    pub fn take_first(&mut self, (namespace, queue): &QueueKey) -> Option<(u64, Waiter)> {
+        let id = *self
+            .by_namespace
+            .get(namespace)?
+            .by_queue
+            .get(queue)?
+            .first()?;
         Some((id, self.remove(id)?))
+    }
+
+    pub fn queues(&self) -> Vec<QueueKey> {
+        let namespaces = self.by_namespace.iter();
+        let keys = namespaces.flat_map(|(namespace, waiting)| {
+            let queues = waiting.by_queue.keys();
+            queues.map(|queue| (namespace.clone(), queue.clone()))
+        });
+        keys.collect()
+    }
+
+    /// Removes the oldest claim of the namespace with the most.
+    pub fn take_from_fullest_namespace(&mut self) -> Option<Waiter> {
+        let fullest = self.by_namespace.values().max_by_key(|one| one.waiters)?;
+        let id = *fullest
+            .by_queue
+            .values()
+            .filter_map(BTreeSet::first)
+            .min()?;
+        self.remove(id)
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {

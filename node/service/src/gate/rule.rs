@@ -146,7 +146,7 @@ impl RequestClass {
     /// The class of a request when it reaches the service.
     pub(crate) fn of(request: &Request, origin: Origin) -> RequestClass {
         match (request, origin) {
-            (Request::GetTime, _) | (Request::ListMembers, Origin::Peer) => {
+            (Request::GetTime | Request::GetBudgets, _) | (Request::ListMembers, Origin::Peer) => {
                 RequestClass::PeerStatus
             }
             (Request::ListMembers, Origin::Client) => RequestClass::MemberList,

@@ -16,10 +16,10 @@ use crate::error::AttemptError;
 use crate::gate::{Gate, RequestClass};
 use crate::level::LevelGate;
 use crate::long_poll::LongPolls;
-use crate::memory::MemoryGuard;
 use crate::proposer::Proposer;
 use crate::reader::Reader;
 use crate::request::{Request, Response};
+use crate::resources::Capacity;
 use raft::consensus::Consensus;
 use raft::transport::peers::Peers;
 use raft::transport::wire::MemberReport;
@@ -36,7 +36,7 @@ pub struct Leader {
     pub proposer: Proposer,
     pub claims: Claims,
     pub long_polls: Arc<LongPolls>,
-    pub memory: Arc<MemoryGuard>,
+    pub(crate) capacity: Capacity,
     pub reader: Reader,
     /// This member and its peers report whether their disks are nearly full.
     pub own_report: watch::Receiver<MemberReport>,

@@ -36,8 +36,7 @@ impl Leader {
             };
             if let WriteForecast::Waits(records) = forecast {
                 if permit.is_none() {
-                    let bytes = Command::Write(write.clone()).encode().len();
-                    permit = Some(self.long_polls.permit(bytes)?);
+                    permit = Some(self.long_polls.transaction_permit()?);
                 }
                 let waits = self
                     .long_polls

@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use super::{Leader, with_caller};
 use crate::clock::now_ms;
 use crate::error::{AttemptError, RETRY_AFTER, commit_timeout, flatten, stopping};
+use crate::pool::Priority;
 use crate::proposer::Receiver;
 use crate::request::{Error, Response};
 use state::State;
@@ -23,6 +24,9 @@ const COMMIT_MARGIN: Duration = Duration::from_secs(1);
 pub(crate) const ACT_MARGIN: Duration = Duration::from_secs(2);
 /// How long a peer's report of a nearly full disk stays valid.
 const DISK_REPORT_TTL: Duration = Duration::from_secs(5);
+/// How long a claim that has tasks waits for memory for their payloads, and how often it checks.
+const MEMORY_WAIT: Duration = Duration::from_millis(500);
+const MEMORY_RETRY: Duration = Duration::from_millis(20);
 
 impl Leader {
     pub async fn write(
@@ -56,8 +60,11 @@ impl Leader {
         if may_grow && self.disk_high_water() {
             return Err(AttemptError::Final(Error::DiskHighWater));
         }
-        if may_grow && self.memory.is_full() {
-            Box::pin(self.memory.admit_while_full(command, deadline)).await?;
+        if may_grow && self.capacity.guard.is_full() {
+            Box::pin(self.admit_while_full(command, deadline)).await?;
+        }
+        if may_grow {
+            self.proposer.check_room_to_grow()?;
         }
         let encoded = self.proposer.encode(command, encoded)?;
         if may_grow && !self.consensus.budget().try_acquire(encoded.len()) {
@@ -70,7 +77,7 @@ impl Leader {
 
     /// Waits for the log's rate limiter, which slows creates until a snapshot frees space. Settles are never throttled.
     async fn throttle(&self, bytes: usize, deadline: Instant) -> Result<(), AttemptError> {
-        let _permit = self.long_polls.permit(bytes)?;
+        let _permit = self.long_polls.permit()?;
         let until = deadline.checked_sub(COMMIT_MARGIN).unwrap_or(deadline);
         tokio::select! {
             biased;
@@ -102,7 +109,10 @@ impl Leader {
                     next_after_seq: next,
                 }) => (tasks, next_after_seq) = (tasks + more, next),
                 // Returning the error would claim that nothing was applied.
-                Err(_) if next_after_seq != 0 => break,
+                Ok(Outcome::ActRejected(_)) | Err(_) if next_after_seq != 0 => break,
+                Ok(Outcome::ActRejected(rejection)) => {
+                    return Err(Error::Rejected(rejection).into());
+                }
                 result => return result,
             }
             if next_after_seq == 0 || Instant::now() + ACT_MARGIN >= deadline {
@@ -190,14 +200,29 @@ impl Leader {
             // A newer leader may have tasks that this member has not seen.
             Box::pin(self.confirm(deadline)).await?;
         }
-        let mut tasks = Vec::with_capacity(grant.tasks().len());
-        self.state
-            .read(|state| tasks.extend(grant.tasks().filter_map(|one| state.view_claimed(one))));
-        // `grant` holds the tasks until their payloads are read, so they are released if the caller disconnects first.
-        let payloads = self
-            .reader
-            .payloads(tasks.iter().map(|one| &one.task))
-            .await?;
+        // `grant` holds the tasks until their payloads are read, so they are released if the caller disconnects first,
+        // or if memory stays short.
+        let mut waited = Duration::ZERO;
+        let (mut tasks, permit) = loop {
+            let mut tasks = Vec::with_capacity(grant.tasks().len());
+            self.state.read(|state| {
+                tasks.extend(grant.tasks().filter_map(|one| state.view_claimed(one)))
+            });
+            let views = tasks.iter().map(|one| &one.task);
+            match self.reader.reserve(views, Priority::Worker) {
+                Ok(permit) => break (tasks, permit),
+                Err(error)
+                    if waited >= MEMORY_WAIT || Instant::now() + MEMORY_RETRY >= deadline =>
+                {
+                    return Err(Error::from(error).into());
+                }
+                Err(_) => drop(tasks),
+            }
+            Box::pin(tokio::time::sleep(MEMORY_RETRY)).await;
+            waited += MEMORY_RETRY;
+        };
+        let views = tasks.iter().map(|one| &one.task);
+        let payloads = self.reader.payloads(views, permit).await?;
         grant.take();
         let mut payloads = payloads.into_iter();
         tasks.retain_mut(|one| {

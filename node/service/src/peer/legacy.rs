@@ -111,6 +111,8 @@ pub fn read(response: PeerResponse) -> Result<Response, DecodeError> {
         PeerResponse::Schedules(schedules) => Response::Schedules(schedules),
         PeerResponse::Members(members) => Response::Members(members),
         PeerResponse::Time { unix_ms } => Response::Time { unix_ms },
+        PeerResponse::Budgets(budgets) => Response::Budgets(budgets),
+        PeerResponse::Namespaces(namespaces, next) => Response::Namespaces(namespaces, next),
     })
 }
 

@@ -1,5 +1,6 @@
 //! The encoding of requests and responses between members. No other module sees these formats.
 
+pub(crate) mod admission;
 pub(crate) mod legacy;
 pub(crate) mod response;
 

@@ -7,7 +7,7 @@ use taskstore_proto::v1;
 use crate::request::{MemberView, Records, Response, Schedules};
 use state::commands::{Claimed, Outcome, WriteResult};
 use state::legacy::{LegacyCounters, LegacyTask};
-use state::model::{Encoded, TaskView};
+use state::model::{ByResource, Encoded, Name, TaskView};
 use state::query::{QueueCursor, RecordChanges, TaskPage};
 
 pub type Task = (LegacyTask, Bytes);
@@ -46,6 +46,9 @@ pub enum PeerResponse {
         written: WriteResult,
         lease_ms: u64,
     },
+    // From feature level 7 on:
+    Budgets(Option<ByResource<u64>>),
+    Namespaces(Vec<Encoded<v1::ListedNamespace>>, Option<Name>),
 }
 
 /// The format from feature level 5 on.
@@ -65,6 +68,8 @@ impl From<Response> for PeerResponse {
             Response::Schedules(schedules) => Self::Schedules(schedules),
             Response::Members(members) => Self::Members(members),
             Response::Time { unix_ms } => Self::Time { unix_ms },
+            Response::Budgets(budgets) => Self::Budgets(budgets),
+            Response::Namespaces(namespaces, next) => Self::Namespaces(namespaces, next),
             Response::Revision(revision) => Self::Page(revision_page(revision)),
         }
     }

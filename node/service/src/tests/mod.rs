@@ -18,14 +18,12 @@ use tokio::time::Instant;
 use crate::claims::Grant;
 use crate::error::AttemptError;
 use crate::metrics::Metrics;
+use crate::pool::{Pool, Priority};
 use crate::request::{
     ChangesAfter, Error, List, LocalRequest, Request, Response, UnavailableCause,
 };
 use crate::{Origin, Service};
-use limits::{
-    BATCH_ITEMS_MAX, COMMAND_BYTES_MAX, PIPELINED_COMMANDS_MIN, PROPOSALS_WAITING_BYTES_MAX,
-    RESPONSE_BYTES_MAX, WAITERS_MAX,
-};
+use limits::{BATCH_ITEMS_MAX, COMMAND_BYTES_MAX, PIPELINED_COMMANDS_MIN, RESPONSE_BYTES_MAX};
 use raft::consensus::Consensus;
 use raft::testing::cluster::{Application, ClusterOf, id};
 use raft::transport::peers::Peers;
@@ -46,6 +44,8 @@ type CallResult = Result<Response, Error>;
 
 const SOON: Duration = Duration::from_secs(60);
 const A_WHILE_MS: u64 = 50_000;
+const POOL_BYTES: usize = 256 << 20;
+const WAITERS_MAX: usize = 4_096;
 
 impl Application for Service {
     fn start(
@@ -54,7 +54,15 @@ impl Application for Service {
         peers: Arc<Peers>,
         own: watch::Receiver<MemberReport>,
     ) -> Service {
-        Service::new(consensus, store, peers, own, Arc::new(Metrics::default()))
+        Service::new(
+            consensus,
+            store,
+            peers,
+            own,
+            Arc::new(Metrics::default()),
+            Pool::new(POOL_BYTES),
+            WAITERS_MAX,
+        )
     }
 
     async fn respond(&self, request: Bytes, deadline: Instant) -> Bytes {
@@ -589,7 +597,7 @@ async fn queued_commands_fail_without_being_appended_after_quorum_loss() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn pending_proposals_are_limited_in_bytes() {
+async fn abandoned_proposals_count_against_the_pool() {
     let mut cluster = Cluster::start(3).await;
     let leader = cluster.leader_alone().await;
     let proposer = cluster.member(leader).application.proposer();
@@ -607,37 +615,55 @@ async fn pending_proposals_are_limited_in_bytes() {
         }
     }
     let large = create_with(&["b".to_owned()], 60_000, &vec![7; 1 << 20]);
-    let most = PROPOSALS_WAITING_BYTES_MAX >> 20;
-    let mut waiting = Vec::new();
-    for _ in 0..most - 1 {
-        waiting.push(proposer.propose(large.clone()).unwrap());
+    for _ in 0..8 {
+        drop(proposer.propose(large.clone()).unwrap());
     }
-    let rejected = [large.clone(), large].map(|command| proposer.propose(command).err());
-    assert!(
-        matches!(rejected[1], Some(Error::Overloaded { .. })),
-        "{rejected:?}"
-    );
+    let pool = &cluster.member(leader).application.leader.reader.pool;
+    assert!(pool.used_bytes() > 8 << 20);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn claims_over_the_waiter_limit_are_rejected() {
+async fn a_leader_without_memory_rejects_forwarded_creates_and_then_releases_large_claims() {
+    let cluster = Cluster::start(3).await;
+    let leader = cluster.serving_leader().await;
+    let follower = cluster.follower(leader);
+    let large = |id: &str| Request::Write(create_with(&[id.into()], 60_000, &vec![7; 100_000]));
+    for id in ["a", "b"] {
+        cluster.call(follower, large(id)).await.unwrap();
+    }
+    let pool = &cluster.member(leader).application.leader.reader.pool;
+    let fill = |priority| {
+        std::iter::from_fn(|| pool.reserve(None, 70_000, priority).ok()).collect::<Vec<_>>()
+    };
+    let is_overloaded = |result: CallResult| matches!(result, Err(Error::Overloaded { .. }));
+    let _producers = fill(Priority::Normal);
+    assert!(is_overloaded(cluster.call(follower, large("c")).await));
+    let workers = fill(Priority::Worker);
+    assert!(is_overloaded(cluster.call(follower, claim("x", 0)).await));
+    drop(workers);
+    let claimed = tasks(cluster.call(follower, claim("y", A_WHILE_MS)).await);
+    assert_eq!(claimed[0].task.task.attempts, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn at_the_waiter_limit_the_namespace_with_the_most_loses_its_oldest_claim() {
     let cluster = Cluster::start(1).await;
     let leader = cluster.serving_leader().await;
     let claims = &cluster.member(leader).application.leader.claims;
     let until = Instant::now() + SOON;
-    let mut waiting = Vec::new();
-    for n in 0..WAITERS_MAX {
-        let Request::Claim { claim, .. } = claim(&format!("c{n}"), 0) else {
+    let enter = |n: usize| {
+        let Request::Claim { mut claim, .. } = claim(&format!("c{n}"), 0) else {
             unreachable!()
         };
-        waiting.push(claims.enter(claim, until).unwrap());
-    }
+        if [0, WAITERS_MAX].contains(&n) {
+            claim.namespace = name("bystander");
+        }
+        claims.enter(claim, until).unwrap()
+    };
+    let mut waiting: Vec<_> = (0..=WAITERS_MAX).map(enter).collect();
+    let evicted = waiting.remove(1).await.unwrap().err().unwrap();
+    assert!(matches!(evicted.into_error(), Error::Overloaded { .. }));
     cluster.parked(leader, WAITERS_MAX as u64).await;
-    let rejected = cluster.call(leader, claim("more", A_WHILE_MS)).await;
-    assert!(
-        matches!(rejected, Err(Error::Overloaded { .. })),
-        "{rejected:?}"
-    );
     assert!(tasks(cluster.call(leader, claim("no wait", 0)).await).is_empty());
 }
 
@@ -689,7 +715,7 @@ async fn waiting_for_a_deleted_task_returns_immediately() {
     });
     cluster.call(leader, Request::Write(delete)).await.unwrap();
     let waits = &cluster.member(leader).application.leader.long_polls;
-    let ended = waits.finished(&seen, Instant::now() + SOON);
+    let ended = waits.finished(Box::new(seen), Instant::now() + SOON);
     let ended = tokio::time::timeout(SOON / 2, ended).await;
     ended.expect("not only when its time is over").unwrap();
 }

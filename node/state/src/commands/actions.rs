@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::outcome::{Outcome, Settled};
-use crate::data::State;
+use crate::data::{State, Tier};
 use crate::model::{Caller, Name, Permission, Phase, Rejection, Seq, TaskId, TaskRow, TaskState};
 use crate::query::Selection;
 use limits::LIST_SCAN_ROWS_MAX;
@@ -69,6 +69,17 @@ enum ActionPlan {
 }
 
 impl ActionPlan {
+    /// Returns the task that does not fit, if any.
+    fn check_space(&self, state: &State, namespace: &Name) -> Result<(), (Seq, Rejection)> {
+        let ActionPlan::Run { seq, reset: true } = *self else {
+            return Ok(());
+        };
+        let row = state.tables.tasks.get(seq);
+        let demand = row.map(|row| state.demand_of_redrive(row));
+        let checked = state.check_space(namespace, demand.unwrap_or_default(), Tier::Worker);
+        checked.map_err(|rejection| (seq, rejection))
+    }
+
     fn act(self, state: &mut State) -> Settled {
         let now = state.now();
         let revision = state.revision();
@@ -141,14 +152,26 @@ impl State {
     ) -> Result<Settled, Rejection> {
         let row = self.task(namespace, &id);
         let row = row.ok_or(Rejection::TaskNotFound { id })?;
-        Ok(plan(row, action)?.act(self))
+        let plan = plan(row, action)?;
+        plan.check_space(self, namespace)
+            .map_err(|(_, rejection)| rejection)?;
+        Ok(plan.act(self))
     }
 
     fn act_on_all(&mut self, namespace: &Name, filter: &TaskFilter, action: Action) -> Outcome {
-        let (plans, next_after_seq) = self.plan_all(namespace, filter, action);
-        let tasks = plans.len() as u64;
+        let (plans, mut next_after_seq) = self.plan_all(namespace, filter, action);
+        let mut tasks = 0;
         for plan in plans {
-            plan.act(self);
+            match plan.check_space(self, namespace) {
+                Ok(()) => _ = plan.act(self),
+                Err((_, rejection)) if tasks == 0 => return Outcome::ActRejected(rejection),
+                // The caller resumes at this task, and gets the rejection then.
+                Err((seq, _)) => {
+                    next_after_seq = seq.0 - 1;
+                    break;
+                }
+            }
+            tasks += 1;
         }
         Outcome::ActedOnAll {
             tasks,

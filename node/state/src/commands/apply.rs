@@ -1,5 +1,7 @@
 //! Applies a log entry: advances the clocks, then executes each command.
 
+use std::sync::Arc;
+
 use super::{Command, Entry, Lease, Outcome, Settle};
 use crate::data::{PayloadEffect, State};
 use crate::model::{
@@ -47,6 +49,7 @@ impl State {
             });
             // The command may have created a task that has already expired.
             self.expire_tasks(&mut expirations_left);
+            self.enforce_budgets();
         }
         self.seal_if_drained(at);
         self.new_token = Token::default();
@@ -70,6 +73,7 @@ impl State {
                     self.check_owner(namespace)?;
                     self.check_task(by, Permission::Work, namespace, id)?;
                     let plan = settle.check(self)?;
+                    self.check_result_space(&plan)?;
                     Ok(Settle::act(self, plan))
                 });
                 Outcome::Settled(settled.collect())
@@ -109,6 +113,14 @@ impl State {
             }
             Command::Evict(evict) => {
                 self.evict(evict);
+                Outcome::Done
+            }
+            Command::SetBudgets(budgets) => {
+                self.set_budgets(budgets);
+                Outcome::Done
+            }
+            Command::SetQuotas(quotas) => {
+                self.tables.quotas = Arc::new(quotas);
                 Outcome::Done
             }
             Command::Drain(drain) => {

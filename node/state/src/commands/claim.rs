@@ -99,6 +99,7 @@ impl State {
     /// Returns the tasks to lease, and the expired tasks found along the way.
     fn choose(&self, namespace: NamespaceId, claim: &Claim) -> (Vec<Seq>, Vec<Seq>) {
         let tasks_max = (claim.tasks_max.max(1) as usize).min(BATCH_ITEMS_MAX);
+        let tasks_max = (tasks_max as u64).min(self.lease_capacity(namespace)) as usize;
         let (mut bytes, mut response_bytes) = (0, 0);
         let (mut chosen, mut expired) = (Vec::new(), Vec::new());
         let mut seen: Vec<QueueId> = Vec::new();

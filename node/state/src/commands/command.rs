@@ -10,8 +10,8 @@ use super::{
 use crate::format::encode_into;
 use crate::legacy::{LegacyCreate, LegacyCreateCommand};
 use crate::model::{
-    AccessRow, Caller, CreateTasks, Creation, Encoded, Feature, Level, Links, Name, NewTask,
-    TaskOptions, UniqueKey,
+    AccessRow, Budget, ByResource, Caller, CreateTasks, Creation, Encoded, Feature, Level, Links,
+    Name, NewTask, Quotas, TaskOptions, UniqueKey,
 };
 
 /// Enough for most commands, excluding payloads.
@@ -90,6 +90,9 @@ pub enum Command {
     /// Deletes some rows of a namespace that has moved.
     DeleteNamespace(Name),
     Evict(super::Evict),
+    // From feature level 7 on:
+    SetBudgets(ByResource<Budget>),
+    SetQuotas(Quotas),
 }
 
 impl Command {

@@ -4,7 +4,7 @@ use uuid::Variant;
 
 use super::length_limits::Growth;
 use super::outcome::Created;
-use crate::data::{Footprint, OtherEffects, PayloadEffect, State, check_accepts_children};
+use crate::data::{Footprint, OtherEffects, PayloadEffect, State, Tier, check_accepts_children};
 use crate::model::{
     Caller, CreateTasks, Creation, DetailsRow, Feature, InitialPhase, Name, NewTask, Phase,
     QueueId, Rejection, Seq, TaskId, TaskOptions, TaskRow, TaskState, UniqueKeyRow, WallTime,
@@ -194,7 +194,7 @@ impl State {
         let created = create.tasks.into_iter().map(|new| {
             let Creation { task, options, .. } = new;
             self.check_parent(by, &create.namespace, options.links.parent.as_ref())?;
-            let create = CreateRequest {
+            let request = CreateRequest {
                 namespace: &create.namespace,
                 queue: &create.queue,
                 task,
@@ -202,10 +202,15 @@ impl State {
                 ignores_options,
                 other_effects: &OtherEffects::default(),
             };
-            let plan = create.check(self)?;
+            let plan = request.check(self)?;
             if let Some((queue, growth)) = Growth::of_create(self, &plan) {
                 self.check_queue_limits(queue, growth)?;
             }
+            self.check_space(
+                &create.namespace,
+                self.demand_of_create(&plan),
+                Tier::Producer,
+            )?;
             Ok(CreateRequest::act(self, plan))
         });
         created.collect()

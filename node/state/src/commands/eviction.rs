@@ -1,52 +1,129 @@
-//! Frees memory at the leader's request, by deleting finished tasks and tombstones early. The command carries its
-//! cutoffs, so every member deletes the same rows, whatever its own memory use.
+//! Evicts history when the store is above a budget: from the namespace that has most, and there from the queue that has
+//! most. All tombstones together count as one namespace.
 
-use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
 
 use crate::data::State;
 use crate::index::first_until;
-use crate::model::{Seq, WallTime};
+use crate::model::charge::ERROR_BYTES_KEPT;
+use crate::model::{Evicted, NamespaceId, QueueId, Resource, Seq, WallTime};
 
-/// Tasks that one command deletes, and likewise tombstones. Changing it requires a new feature level.
-const ROWS_MAX: usize = 2_000;
+/// A round scans all queues, so it frees this much more than it must.
+const SLACK_BYTES_MAX: u64 = 1 << 20;
+/// Limits how long a round blocks apply. The next command continues it.
+const ROUND_ROWS_MAX: usize = 20_000;
+const ELLIPSIS: &str = "…";
 
-/// Spares dead letters that can be retried, and results that an unfinished parent may read.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Evict {
-    /// Tasks that finished at or before this wall time are deleted, oldest first.
-    pub finished_until_ms: u64,
-    /// The memory that the newest tombstones may keep.
-    pub tombstone_bytes_max: u64,
-}
+/// Largest first. Ties go to the lowest id, so that all members agree.
+type Ranking<T> = BinaryHeap<(u64, Reverse<T>)>;
 
 impl State {
-    /// Whether the command would delete anything.
-    pub fn can_evict(&self, evict: Evict) -> bool {
-        self.next_to_evict(evict).is_some() || self.has_excess_tombstones(evict)
-    }
-
-    pub(crate) fn evict(&mut self, evict: Evict) {
-        for _ in 0..ROWS_MAX {
-            let Some(seq) = self.next_to_evict(evict) else {
-                break;
+    /// Runs after each command.
+    #[inline]
+    pub(crate) fn enforce_budgets(&mut self) {
+        let totals = Resource::ALL.map(|resource| self.total_bytes(resource));
+        let Some(row) = &mut self.tables.capacity else {
+            return;
+        };
+        let smaller_bytes = row.budgets.memory.bytes.min(row.budgets.storage.bytes);
+        let slack_bytes = SLACK_BYTES_MAX.min(smaller_bytes / 64);
+        let mut excess_bytes = 0;
+        for (resource, total) in Resource::ALL.into_iter().zip(totals) {
+            let (budget, inherited) = (
+                row.budgets[resource].bytes,
+                &mut row.inherited_bytes[resource],
+            );
+            *inherited = if total > budget {
+                total.min(*inherited)
+            } else {
+                0
             };
-            self.delete(seq);
+            // Each round on an inherited size lowers it by the slack, so the store shrinks as fast as it is written.
+            if total > budget.max(*inherited + slack_bytes) {
+                excess_bytes = excess_bytes.max(total - budget.max(*inherited));
+            }
         }
-        for _ in 0..ROWS_MAX {
-            let oldest = self.record_index.tombstones.first().cloned();
-            let Some(oldest) = oldest.filter(|_| self.has_excess_tombstones(evict)) else {
-                break;
+        // History always keeps a sixteenth, so that results stay readable while a full store drains.
+        let (history_bytes, kept_bytes) = (self.index.accounts.total.history(), smaller_bytes / 16);
+        if excess_bytes > 0 && history_bytes > kept_bytes + slack_bytes {
+            let wanted_bytes = history_bytes.saturating_sub(excess_bytes + slack_bytes);
+            self.evict_down_to(wanted_bytes.max(kept_bytes));
+        }
+    }
+
+    fn evict_down_to(&mut self, history_bytes: u64) {
+        let mut queues: BTreeMap<NamespaceId, Ranking<QueueId>> = BTreeMap::new();
+        for (id, queue) in (0..).map(QueueId).zip(&self.index.queues) {
+            if queue.history_bytes > 0 {
+                let ranking = queues.entry(queue.namespace).or_default();
+                ranking.push((queue.history_bytes, Reverse(id)));
+            }
+        }
+        let rank =
+            |state: &State, owner| (state.index.accounts.get(owner).history(), Reverse(owner));
+        let owners = queues.keys().copied().map(Some).chain([None]);
+        let mut owners: Ranking<_> = owners.map(|owner| rank(self, owner)).collect();
+        for _ in 0..ROUND_ROWS_MAX {
+            let is_done = self.index.accounts.total.history() <= history_bytes;
+            let Some((_, Reverse(owner))) = owners.pop().filter(|_| !is_done) else {
+                return;
             };
-            self.take_row(&oldest);
-            self.set_compacted(oldest.namespace, oldest.revision);
+            let evicted = match owner.and_then(|id| queues.get_mut(&id)) {
+                Some(queues) => self.evict_from_first(queues),
+                None => {
+                    self.drop_oldest_tombstone();
+                    Some(Evicted::Tombstones)
+                }
+            };
+            if let Some(what) = evicted {
+                self.count_eviction(owner, what);
+                owners.push(rank(self, owner));
+            }
         }
     }
 
-    fn next_to_evict(&self, evict: Evict) -> Option<Seq> {
-        first_until(&self.index.finished, WallTime(evict.finished_until_ms))
+    fn evict_from_first(&mut self, queues: &mut Ranking<QueueId>) -> Option<Evicted> {
+        let (_, Reverse(id)) = queues.pop()?;
+        let evicted = self.evict_from(id);
+        // A queue is removed with its last task.
+        let queue = self.index.queues.get(id.0 as usize);
+        if let Some(bytes @ 1..) = queue.map(|queue| queue.history_bytes) {
+            queues.push((bytes, Reverse(id)));
+        }
+        evicted
     }
 
-    fn has_excess_tombstones(&self, evict: Evict) -> bool {
-        self.record_index.tombstone_bytes > evict.tombstone_bytes_max
+    /// Tasks that finished in the last minute go last, because a caller that lost a response retries and must find the
+    /// result.
+    fn evict_from(&mut self, id: QueueId) -> Option<Evicted> {
+        let queue = &self.index.queues[id];
+        let minute_ago = self
+            .wall_time_ms()
+            .saturating_sub(self.limits.finished_age_ms_min);
+        if first_until(&queue.finished, WallTime(minute_ago)).is_none() {
+            let with_history = queue.error_histories.after(0).next();
+            let with_long_error = queue.long_errors.after(0).next();
+            if let Some(seq) = with_history {
+                self.take_errors(id, seq);
+                return Some(Evicted::Errors);
+            }
+            if let Some(seq) = with_long_error {
+                self.truncate_error(seq);
+                return Some(Evicted::Errors);
+            }
+        }
+        let (_, oldest) = *queue.finished.first()?;
+        self.delete(oldest);
+        Some(Evicted::Tasks)
+    }
+
+    fn truncate_error(&mut self, seq: Seq) {
+        self.update(seq, |row| {
+            if let Some(error) = &mut row.history_mut().error {
+                let end = error.floor_char_boundary(ERROR_BYTES_KEPT - ELLIPSIS.len());
+                *error = [&error[..end], ELLIPSIS].concat().into();
+            }
+        });
     }
 }

@@ -33,6 +33,8 @@ pub enum Outcome {
     Sealed,
     /// Whether nothing is left of the namespace.
     NamespaceDeleted(Result<bool, Rejection>),
+    /// The first task matching a filter could not be changed. Never sent to another member.
+    ActRejected(Rejection),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

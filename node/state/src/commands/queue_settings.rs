@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1::{self, Queue};
 
-use crate::data::{Footprint, State};
-use crate::model::{Encoded, Name, Rejection, SettingsRow};
+use crate::data::{Demand, Footprint, State, Tier};
+use crate::model::{Encoded, Name, Rejection, SettingsRow, charge};
 
 /// Creates the queue if it does not exist.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -39,6 +39,15 @@ impl State {
             return Err(Rejection::QueueInUse { queue, tasks });
         }
         if row != before {
+            let (queue_bytes, tier) = match queue {
+                Some(_) => (0, Tier::Worker),
+                None => (charge::queue(&set.queue), Tier::Producer),
+            };
+            let demand = Demand::of_change(
+                charge::settings(&before),
+                queue_bytes + charge::settings(&row),
+            );
+            self.check_space(&set.namespace, demand, tier)?;
             row.queue = match queue {
                 Some(queue) => queue,
                 None => {

@@ -1,4 +1,5 @@
-//! Deletes finished tasks when their retention ends, or earlier if the store is nearly full.
+//! Deletes finished tasks when their retention ends. A store without budgets also deletes them when it is close to its
+//! fixed limits.
 
 use crate::data::State;
 use crate::index::first_until;

@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
 use super::{Action, Outcome};
-use crate::data::State;
+use crate::data::{Demand, State, Tier};
 use crate::legacy::ticks;
 use crate::model::{
     DelayTime, Feature, LimitKind, Name, NewTask, Rejection, ScheduleRow, ScheduleTick, TaskId,
-    TaskState, WallTime,
+    TaskState, WallTime, charge,
 };
 use limits::SCHEDULE_RETRY_MS;
 
@@ -112,6 +112,12 @@ impl State {
         if new > old && self.tables.schedules.bytes() - old + new > max {
             return Err(self.at_limit(LimitKind::ScheduleBytes, max));
         }
+        if before.is_none() {
+            let limit = (LimitKind::NamespaceSchedules, limits.schedules_max);
+            self.check_share(namespace, limit, 1, |it| it.schedules)?;
+        }
+        let demand = Demand::of_change(before.map_or(0, charge::schedule), charge::schedule(row));
+        self.check_space(namespace, demand, Tier::Producer)?;
         self.check_namespace_capacity(namespace)
     }
 

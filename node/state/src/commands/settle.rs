@@ -7,10 +7,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::outcome::Settled;
-use crate::data::State;
+use crate::data::{State, Tier};
 use crate::model::{
-    Backoff, Caller, Completion, Feature, LastSettle, Name, Now, Permission, Phase, Rejection,
-    RunningLease, Seq, SettleKind, TaskId, TaskRow, TaskState, Token,
+    Backoff, Caller, Completion, Evicted, Feature, LastSettle, Name, Now, Permission, Phase,
+    Rejection, RunningLease, Seq, SettleKind, TaskId, TaskRow, TaskState, Token,
 };
 use limits::{DISCARDED_ERROR_BYTES_LOW_MEMORY, ERROR_BYTES_LOW_MEMORY, NOT_BEFORE_AHEAD_MS_MAX};
 
@@ -207,11 +207,39 @@ impl State {
     ) -> Result<u64, Rejection> {
         let Lease { namespace, id, .. } = &extend.lease;
         self.check_task(by, Permission::Work, namespace, id)?;
-        let plan = ExtendPlan {
+        let namespace = namespace.clone();
+        let mut plan = ExtendPlan {
             progress,
             ..extend.check(self)?
         };
+        // The lease matters more than the progress.
+        if self
+            .check_space(&namespace, self.demand_of_extend(&plan), Tier::Worker)
+            .is_err()
+        {
+            plan.progress.clear();
+            self.count_eviction(self.index.namespace(&namespace), Evicted::Progress);
+        }
         Ok(Extend::act(self, plan))
+    }
+
+    /// Rejects a complete whose result a parent awaits, if it does not fit. Other results are history.
+    pub(super) fn check_result_space(&self, plan: &SettlePlan) -> Result<(), Rejection> {
+        let SettlePlan::New { seq, .. } = plan else {
+            return Ok(());
+        };
+        let parent = self.awaiting_parent(*seq);
+        let parent = parent.and_then(|parent| self.tables.tasks.get(parent));
+        let Some((parent, (namespace, _))) =
+            parent.and_then(|row| Some((row, self.queue_names(row.queue)?)))
+        else {
+            return Ok(());
+        };
+        let mut checked = self.check_space(&namespace, self.demand_of_settle(plan), Tier::Worker);
+        if let Err(Rejection::NoSpace(shortage)) = &mut checked {
+            shortage.parent = Some(parent.id.clone());
+        }
+        checked
     }
 
     fn leased(&self, lease: &Lease) -> Result<&TaskRow, Rejection> {

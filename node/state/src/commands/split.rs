@@ -33,6 +33,8 @@ impl Command {
             | Command::Drain(_)
             | Command::DeleteNamespace(_)
             | Command::Evict(_)
+            | Command::SetBudgets(_)
+            | Command::SetQuotas(_)
             | Command::Schedule(ScheduleChange::Tick(_) | ScheduleChange::TickAll(_)) => {
                 return Ok(());
             }

@@ -37,6 +37,7 @@ impl Command {
                 | Command::SetLevel(_)
                 | Command::SetAccess(_)
                 | Command::SetTakeover(_)
+                | Command::SetQuotas(_)
         )
     }
 }

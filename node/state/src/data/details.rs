@@ -40,7 +40,9 @@ impl State {
     }
 
     pub(crate) fn set_details(&mut self, row: DetailsRow) {
-        self.tables.details.set(row, &mut self.scratch);
+        let (seq, after) = (row.seq, row.charge());
+        let before = self.tables.details.set(row, &mut self.scratch);
+        self.recharge(seq, before.map_or(0, |row| row.charge()), after);
     }
 
     /// Starts the attempt's timeout, and returns its deadline.

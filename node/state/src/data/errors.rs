@@ -1,7 +1,7 @@
 //! Keeps the errors of the last attempts of each task.
 
 use super::state::State;
-use crate::model::{AttemptError, ErrorsRow, Feature, Seq, WallTime};
+use crate::model::{AttemptError, Direction, ErrorsRow, Feature, Part, QueueId, Seq, WallTime};
 use limits::{EARLIER_ERROR_BYTES_MAX, ERRORS_MAX};
 
 impl State {
@@ -31,14 +31,38 @@ impl State {
         }
         errors.drain(..errors.len().saturating_sub(ERRORS_MAX));
         let errors = errors.into();
-        let tables = &mut self.tables;
-        tables
-            .errors
-            .set(ErrorsRow { seq, errors }, &mut self.scratch);
-        while tables.errors.bytes() > self.limits.errors_bytes_max
-            && let Some(oldest) = tables.errors.get_min().map(|(seq, _)| *seq)
+        self.set_errors(ErrorsRow { seq, errors });
+        while self.tables.errors.bytes() > self.limits.errors_bytes_max
+            && let Some((oldest, _)) = self.tables.errors.get_min()
+            && let Some(task) = self.tables.tasks.get(*oldest)
         {
-            tables.errors.take(&oldest, &mut self.scratch);
+            self.take_errors(task.queue, task.seq);
+        }
+    }
+
+    /// The task must exist.
+    pub(super) fn set_errors(&mut self, row: ErrorsRow) {
+        let Some(queue) = self.tables.tasks.get(row.seq).map(|task| task.queue) else {
+            return;
+        };
+        self.index.queues[queue]
+            .error_histories
+            .track(Direction::Add, row.seq);
+        self.index
+            .charge(Direction::Add, queue, Part::History, row.bytes());
+        if let Some(before) = self.tables.errors.set(row, &mut self.scratch) {
+            self.index
+                .charge(Direction::Remove, queue, Part::History, before.bytes());
+        }
+    }
+
+    pub(crate) fn take_errors(&mut self, queue: QueueId, seq: Seq) {
+        if let Some(row) = self.tables.errors.take(&seq, &mut self.scratch) {
+            self.index.queues[queue]
+                .error_histories
+                .track(Direction::Remove, seq);
+            self.index
+                .charge(Direction::Remove, queue, Part::History, row.bytes());
         }
     }
 }

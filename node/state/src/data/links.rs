@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::state::State;
 use crate::model::{
-    Direction, Feature, Links, LinksRow, ParentRow, Phase, QueueId, Rejection, Seq, TaskId,
-    TaskRow, TaskState, Turn, TurnRow,
+    Direction, Feature, Links, LinksRow, ParentRow, Part, Phase, QueueId, Rejection, Seq, TaskId,
+    TaskRow, TaskState, Turn, TurnRow, charge,
 };
 
 /// What the other effects of a transaction do, as seen by one of its creates.
@@ -70,14 +70,22 @@ impl State {
     pub(crate) fn set_links(&mut self, mut row: LinksRow) {
         let seq = row.seq;
         let before = self.group(seq).cloned();
-        if let Some(task) = self.tables.tasks.get(seq) {
-            let groups = &self.index.queues[task.queue].groups;
-            let known = row.group.as_ref().and_then(|name| groups.name(name));
-            row.group = known.cloned().or(row.group);
-            self.index.track(Direction::Remove, task, before.as_ref());
-            self.index.track(Direction::Add, task, row.group.as_ref());
-        }
+        let Some(task) = self.tables.tasks.get(seq).cloned() else {
+            return;
+        };
+        let groups = &self.index.queues[task.queue].groups;
+        let known = row.group.as_ref().and_then(|name| groups.name(name));
+        row.group = known.cloned().or(row.group);
+        let group = row.group.clone();
+        self.index.track(
+            Direction::Remove,
+            &task,
+            before.as_ref(),
+            self.extra_bytes(seq),
+        );
         self.tables.links.set(row, &mut self.scratch);
+        self.index
+            .track(Direction::Add, &task, group.as_ref(), self.extra_bytes(seq));
         self.retain_result(seq);
     }
 
@@ -135,6 +143,8 @@ impl State {
             (false, true) => {
                 self.tables.turns.take(&key, &mut self.scratch);
                 self.index.queues[queue].groups.remove(group);
+                self.index
+                    .charge(Direction::Remove, queue, Part::Tasks, charge::group(group));
             }
             _ => {}
         }
@@ -144,7 +154,10 @@ impl State {
         let index = &mut self.index.queues[row.queue];
         let settings = index.settings.group_settings();
         index.groups.set_turn(&row.group, row.turn, settings);
-        self.tables.turns.set(row, &mut self.scratch);
+        let (queue, bytes) = (row.queue, charge::group(&row.group));
+        if self.tables.turns.set(row, &mut self.scratch).is_none() {
+            self.index.charge(Direction::Add, queue, Part::Tasks, bytes);
+        }
     }
 
     /// `had_failed` is set if the child was counted as failed before.
@@ -224,7 +237,9 @@ impl State {
     }
 
     pub(crate) fn set_parent(&mut self, row: ParentRow) {
-        self.tables.parents.set(row, &mut self.scratch);
+        if self.tables.parents.set(row, &mut self.scratch).is_none() {
+            self.recharge(row.seq, 0, charge::PARENT_BYTES);
+        }
     }
 }
 

@@ -40,6 +40,17 @@ impl Loader {
             Row::Record(row) => return self.record(row.into_owned()),
             Row::Compacted(namespace, revision) => return self.compacted(namespace, revision),
             Row::Write(row) => return self.write(row.into_owned()),
+            Row::NamespaceWrite(namespace, row) => {
+                return self.write(WriteRow {
+                    namespace: Some(namespace),
+                    ..row.into_owned()
+                });
+            }
+            Row::Capacity(_) if tables.capacity.is_some() => {
+                bail_invalid!("the capacity row is duplicated");
+            }
+            Row::Capacity(row) => state.set_capacity(row),
+            Row::Quotas(row) => state.tables.quotas = Arc::new(row.into_owned()),
             Row::Settings(row) => return self.settings(row.into_owned()),
             Row::Access(row) => return self.access(row.into_owned()),
             Row::Takeover(row) => {
@@ -83,8 +94,7 @@ impl Loader {
             }
             Row::Errors(row) => {
                 tables.errors.check_next(&row, has_task(row.seq))?;
-                let (tables, scratch) = (&mut state.tables, &mut state.scratch);
-                tables.errors.set(row.into_owned(), scratch);
+                state.set_errors(row.into_owned());
             }
             Row::Details(row) => {
                 tables.details.check_next(&row, has_task(row.seq))?;
@@ -183,8 +193,16 @@ impl Loader {
     fn write(&mut self, row: WriteRow) -> Result<(), InvalidSnapshot> {
         let before = self.state.tables.records.writes.back();
         let is_newer = before.is_none_or(|before| before.revision < row.revision);
-        if !is_newer || row.revision > self.state.revision() {
-            bail_invalid!("write {} is out of order", row.revision);
+        // The namespace itself may have been removed.
+        let namespaces_max = self.state.limits.namespaces_max;
+        let is_possible = row
+            .namespace
+            .is_none_or(|id| (id.0 as usize) < namespaces_max);
+        if !is_newer || !is_possible || row.revision > self.state.revision() {
+            bail_invalid!(
+                "write {} is out of order or has an invalid namespace",
+                row.revision
+            );
         }
         self.state.add_recent_write(row);
         Ok(())

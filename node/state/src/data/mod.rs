@@ -1,10 +1,12 @@
 //! `State`, and the primitive changes that keep its tables, indexes and hash consistent. Commands are built from these.
 
 mod access;
-mod capacity;
+mod admission;
+mod charges;
 mod details;
 mod errors;
 mod expiration;
+mod fixed_limits;
 mod links;
 mod load;
 mod namespaces;
@@ -20,7 +22,8 @@ mod takeover;
 mod tasks;
 mod unique_keys;
 
-pub use self::capacity::*;
+pub(crate) use self::admission::*;
+pub use self::fixed_limits::*;
 pub use self::links::*;
 pub use self::load::*;
 pub use self::state::*;

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use super::state::State;
-use crate::model::{QueueId, QueueSettings, Seq, SettingsRow, TaskRow, TaskState};
+use crate::model::{
+    Direction, Part, QueueId, QueueSettings, Seq, SettingsRow, TaskRow, TaskState, charge,
+};
 
 impl State {
     /// A row with only default values is not stored.
@@ -14,10 +16,21 @@ impl State {
             queue,
             ..SettingsRow::default()
         } == row;
-        match is_default {
+        let before = match is_default {
             true => self.tables.settings.remove(&queue),
-            false => self.tables.settings.insert(queue, Arc::new(row)),
+            false => {
+                self.index.charge(
+                    Direction::Add,
+                    queue,
+                    Part::Definitions,
+                    charge::settings(&row),
+                );
+                self.tables.settings.insert(queue, Arc::new(row))
+            }
         };
+        let before = before.map_or(0, |row| charge::settings(&row));
+        self.index
+            .charge(Direction::Remove, queue, Part::Definitions, before);
         self.index.set_settings(queue, Arc::new(settings));
         self.update_overfull(queue);
         self.index_rate_limit(queue);
@@ -58,8 +71,9 @@ impl State {
         let in_group = group.map_or(0, |group| group.running);
         let settings = &queue.settings;
         let group_max = settings.group_running_max.min(settings.fifo_running_max);
+        let leases = self.lease_capacity(queue.namespace);
         (
-            settings.running_max.saturating_sub(in_queue),
+            settings.running_max.saturating_sub(in_queue).min(leases),
             group_max.saturating_sub(in_group),
         )
     }

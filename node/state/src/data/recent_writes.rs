@@ -1,10 +1,8 @@
 //! Keeps the outcomes of recent transactions, so that a retry gets the outcome of the first attempt.
 
-use std::borrow::Cow;
-
 use super::state::State;
-use crate::format::Row;
-use crate::model::{LeaseTime, WriteRow};
+use crate::index::recent_writes;
+use crate::model::{Direction, LeaseTime, Part, WriteRow, charge};
 use limits::WRITE_RETENTION_MS;
 
 impl State {
@@ -15,7 +13,8 @@ impl State {
 
     /// The row must be newer than all others.
     pub(crate) fn add_recent_write(&mut self, row: WriteRow) {
-        self.change_hash(&Row::Write(Cow::Borrowed(&row)), u128::wrapping_add);
+        self.change_hash(&row.row(), u128::wrapping_add);
+        self.charge_write(Direction::Add, &row);
         let records = &mut self.tables.records;
         self.record_index
             .recent_writes
@@ -32,9 +31,17 @@ impl State {
             let Some(row) = self.tables.records.writes.pop_front() else {
                 return;
             };
-            self.change_hash(&Row::Write(Cow::Borrowed(&row)), u128::wrapping_sub);
+            self.change_hash(&row.row(), u128::wrapping_sub);
+            self.charge_write(Direction::Remove, &row);
             self.record_index.recent_writes.remove_first(&row);
         }
+    }
+
+    fn charge_write(&mut self, direction: Direction, row: &WriteRow) {
+        let bytes = charge::OUTCOME_BYTES + recent_writes::bytes(row);
+        self.index
+            .accounts
+            .charge(direction, row.namespace, Part::Outcomes, bytes);
     }
 
     /// When the newest outcome expires, so that an idle store drops all of them with one entry. On a busy store,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::state::State;
 use crate::format::{ByKey, RecordOrder, Row, SortKey, row_hash};
-use crate::model::{Direction, Key, Name, NamespaceId, RecordRow};
+use crate::model::{Direction, Key, Name, NamespaceId, Part, RecordRow, charge};
 
 impl State {
     /// The record with this key, unless it has expired.
@@ -103,7 +103,7 @@ impl State {
     pub(crate) fn add_row(&mut self, row: RecordRow) {
         self.change_hash(&Row::Record(Cow::Borrowed(&row)), u128::wrapping_add);
         let row = Arc::new(row);
-        self.record_index.track(Direction::Add, &row);
+        self.track_record(Direction::Add, &row);
         match row.removed {
             true => self.tables.records.tombstones.insert(&row),
             false => self.tables.records.live.insert(&row),
@@ -114,9 +114,20 @@ impl State {
         let records = &mut self.tables.records;
         let row = records.live.remove(of_key);
         let row = row.or_else(|| records.tombstones.remove(of_key))?;
-        self.record_index.track(Direction::Remove, &row);
+        self.track_record(Direction::Remove, &row);
         self.change_hash(&Row::Record(Cow::Borrowed(&row)), u128::wrapping_sub);
         Some(row)
+    }
+
+    fn track_record(&mut self, direction: Direction, row: &Arc<RecordRow>) {
+        self.record_index.track(direction, row);
+        let (owner, part) = match row.removed {
+            true => (None, Part::History),
+            false => (Some(row.namespace), Part::Records),
+        };
+        self.index
+            .accounts
+            .charge(direction, owner, part, charge::record(row));
     }
 
     fn compact_tombstones(&mut self) {
@@ -124,9 +135,12 @@ impl State {
         while self.record_index.tombstones.len() > rows_max
             || self.record_index.tombstone_bytes > bytes_max
         {
-            let Some(oldest) = self.record_index.tombstones.first().cloned() else {
-                return;
-            };
+            self.drop_oldest_tombstone();
+        }
+    }
+
+    pub(crate) fn drop_oldest_tombstone(&mut self) {
+        if let Some(oldest) = self.record_index.tombstones.first().cloned() {
             self.take_row(&oldest);
             self.set_compacted(oldest.namespace, oldest.revision);
         }

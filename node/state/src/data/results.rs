@@ -17,7 +17,8 @@ impl State {
         }
         self.index.results.insert((parent, seq));
         if self.is_unfinished(parent) {
-            self.index.track_retention(Direction::Remove, row);
+            self.index
+                .track_retention(Direction::Remove, row, self.extra_bytes(seq));
         }
     }
 
@@ -32,7 +33,8 @@ impl State {
         let results: Vec<Seq> = results.map(|(_, seq)| *seq).collect();
         for seq in results {
             if let Some(row) = self.tables.tasks.get(seq) {
-                self.index.track_retention(direction, row);
+                self.index
+                    .track_retention(direction, row, self.extra_bytes(seq));
                 self.update_overfull(row.queue);
             }
         }
@@ -46,7 +48,7 @@ impl State {
         }
     }
 
-    fn is_unfinished(&self, seq: Seq) -> bool {
+    pub(crate) fn is_unfinished(&self, seq: Seq) -> bool {
         let row = self.tables.tasks.get(seq);
         row.is_some_and(|row| row.finished_ms().is_none())
     }

@@ -4,7 +4,9 @@ use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use super::state::State;
-use crate::model::{DelayTime, Name, NamespaceId, ScheduleRow, WallTime, queue_of_schedule};
+use crate::model::{
+    DelayTime, Direction, Name, NamespaceId, Part, ScheduleRow, WallTime, charge, queue_of_schedule,
+};
 
 impl State {
     pub(crate) fn first_schedule(&self, namespace: NamespaceId) -> Option<&Name> {
@@ -21,6 +23,7 @@ impl State {
     /// Inserts or replaces a schedule.
     pub(crate) fn put_schedule(&mut self, row: ScheduleRow) {
         self.take_schedule(row.namespace, &row.name);
+        self.charge_schedule(Direction::Add, &row);
         let index = &mut self.schedule_index;
         if row.next_ms != WallTime::NONE {
             index.due.insert(due_entry(&row));
@@ -46,6 +49,7 @@ impl State {
     ) -> Option<Arc<ScheduleRow>> {
         let key = (namespace, name.clone());
         let row = self.tables.schedules.take(&key, &mut self.scratch)?;
+        self.charge_schedule(Direction::Remove, &row);
         let index = &mut self.schedule_index;
         index.due.remove(&due_entry(&row));
         if let Some(queue) = queue_of_schedule(&row.definition)
@@ -57,6 +61,12 @@ impl State {
             }
         }
         Some(row)
+    }
+
+    fn charge_schedule(&mut self, direction: Direction, row: &ScheduleRow) {
+        let (accounts, owner) = (&mut self.index.accounts, Some(row.namespace));
+        accounts.charge(direction, owner, Part::Definitions, charge::schedule(row));
+        accounts.count(direction, owner, 1, |account| &mut account.schedules);
     }
 }
 

@@ -1,13 +1,16 @@
 //! `State`: the replicated tables and the indexes derived from them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use crate::format::Tables;
 use crate::index::{RecordIndex, ScheduleIndex, TaskIndex};
-use crate::model::{Level, Limits, Name, Now, QueueId, QueueSettings, SettingsRow, Token};
+use crate::model::{
+    CapacityRow, Evictions, Level, Limits, Name, NamespaceId, Now, QueueId, QueueSettings,
+    SettingsRow, Token,
+};
 
 #[derive(Default)]
 pub struct State {
@@ -20,6 +23,8 @@ pub struct State {
     pub(crate) overfull: BTreeSet<QueueId>,
     /// Tasks that finished or were deleted since the last `take_finished`.
     pub(crate) newly_finished: Vec<u64>,
+    /// What each account has lost since this state was loaded. Only logged.
+    pub(crate) evictions: BTreeMap<Option<NamespaceId>, Evictions>,
     /// The lease token of the entry being applied. No worker can know it yet.
     pub(crate) new_token: Token,
     /// The payload changes of the entry being applied.
@@ -40,6 +45,11 @@ impl State {
         };
         state.index.default_settings = default_settings;
         state
+    }
+
+    pub(crate) fn set_capacity(&mut self, row: CapacityRow) {
+        self.tables.capacity = Some(row);
+        self.limits = self.limits.with_budgets();
     }
 
     /// The revision of the last applied command.

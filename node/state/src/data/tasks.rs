@@ -34,12 +34,12 @@ impl State {
         seq: Seq,
         change: impl FnOnce(&mut TaskRow) -> T,
     ) -> Option<T> {
-        let revision = self.revision();
+        let (revision, extra_bytes) = (self.revision(), self.extra_bytes(seq));
         let shared = self.tables.tasks.get_mut(seq)?;
         let links = self.tables.links.get(&seq).cloned();
         let group = links.as_ref().and_then(|links| links.group.as_ref());
         let row = Arc::make_mut(shared);
-        self.index.track(Direction::Remove, row, group);
+        self.index.track(Direction::Remove, row, group, extra_bytes);
         let before = u128::from_le_bytes(row.hash);
         let (was_finished, state_before) = (row.finished_ms().is_some(), row.state());
         let had_payload = row.payload().is_some();
@@ -47,7 +47,7 @@ impl State {
         let changed = change(row);
         row.revision = revision;
         let hash = row.rehash(&mut self.scratch);
-        self.index.track(Direction::Add, row, group);
+        self.index.track(Direction::Add, row, group, extra_bytes);
         let (queue, task_state) = (row.queue, row.state());
         let is_finished = row.finished_ms().is_some();
         let can_expire = row.can_expire();
@@ -97,10 +97,11 @@ impl State {
         }
         let hash = u128::from_le_bytes(row.hash);
         self.tables.tasks_hash = self.tables.tasks_hash.wrapping_sub(hash);
-        self.index.remove(&row, self.group(seq).cloned().as_ref());
+        let (group, extra_bytes) = (self.group(seq).cloned(), self.extra_bytes(seq));
+        self.index.remove(&row, group.as_ref(), extra_bytes);
         self.delete_key(&row);
         self.delete_links(&row);
-        self.tables.errors.take(&seq, &mut self.scratch);
+        self.take_errors(row.queue, seq);
         self.index_expiration(seq);
         self.tables.details.take(&seq, &mut self.scratch);
         self.update_overfull(row.queue);

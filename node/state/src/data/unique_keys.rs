@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::{OtherEffects, State};
-use crate::model::{Feature, QueueId, Seq, TaskRow, TaskState, UniqueKey, UniqueKeyRow};
+use crate::model::{Feature, QueueId, Seq, TaskRow, TaskState, UniqueKey, UniqueKeyRow, charge};
 
 impl State {
     /// Whether the task was created with the same unique key, or likewise without one. Always true up to feature level
@@ -41,6 +41,7 @@ impl State {
     /// The task must exist.
     pub(crate) fn insert_key(&mut self, row: UniqueKeyRow) {
         let seq = row.seq;
+        self.recharge(seq, 0, charge::unique_key(&row.key));
         self.tables.keys.set(row, &mut self.scratch);
         self.index_key(seq);
     }

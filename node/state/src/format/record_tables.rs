@@ -27,6 +27,6 @@ impl RecordTables {
         records
             .map(|row| Row::Record(Cow::Borrowed(row)))
             .chain(compacted.map(|(namespace, revision)| Row::Compacted(*namespace, *revision)))
-            .chain(writes.map(|row| Row::Write(Cow::Borrowed(row))))
+            .chain(writes.map(WriteRow::row))
     }
 }

@@ -7,9 +7,9 @@ use std::io;
 use serde::{Deserialize, Serialize};
 
 use crate::model::{
-    AccessRow, DetailsRow, ErrorsRow, LinksRow, Name, NamespaceId, Ownership, ParentRow,
-    PayloadFacts, QueueRow, RecordRow, ScheduleRow, SealRow, SettingsRow, TakeoverRow, TaskRow,
-    TurnRow, UniqueKeyRow, WriteRow, payload_hash,
+    AccessRow, CapacityRow, DetailsRow, ErrorsRow, LinksRow, Name, NamespaceId, Ownership,
+    ParentRow, PayloadFacts, QueueRow, Quotas, RecordRow, ScheduleRow, SealRow, SettingsRow,
+    TakeoverRow, TaskRow, TurnRow, UniqueKeyRow, WriteRow, payload_hash,
 };
 
 /// Persisted as postcard: only append variants. Rows are loaded in variant order, and by key within a table.
@@ -41,8 +41,21 @@ pub enum Row<'a> {
     Takeover(Cow<'a, TakeoverRow>),
     AwaitsAccess,
     Ownership(Cow<'a, Ownership>),
-    /// From feature level 7 on.
+    // From feature level 7 on:
     Seal(SealRow),
+    /// Loaded in one sequence with `Write`.
+    NamespaceWrite(NamespaceId, Cow<'a, WriteRow>),
+    Capacity(CapacityRow),
+    Quotas(Cow<'a, Quotas>),
+}
+
+impl WriteRow {
+    pub(crate) fn row(&self) -> Row<'_> {
+        match self.namespace {
+            Some(namespace) => Row::NamespaceWrite(namespace, Cow::Borrowed(self)),
+            None => Row::Write(Cow::Borrowed(self)),
+        }
+    }
 }
 
 impl Row<'_> {

@@ -8,9 +8,9 @@ use imbl::OrdMap;
 
 use super::{RecordTables, Row, RowCounts, RowsHash, Table, TaskTable};
 use crate::model::{
-    AccessRow, DetailsRow, ErrorsRow, LinksRow, Meta, Name, NamespaceId, Ownership, ParentRow,
-    PayloadFacts, QueueId, QueueRow, ScheduleRow, SealRow, Seq, SettingsRow, TakeoverRow, TurnRow,
-    UniqueKeyRow,
+    AccessRow, CapacityRow, DetailsRow, ErrorsRow, LinksRow, Meta, Name, NamespaceId, Ownership,
+    ParentRow, PayloadFacts, QueueId, QueueRow, Quotas, ScheduleRow, SealRow, Seq, SettingsRow,
+    TakeoverRow, TurnRow, UniqueKeyRow,
 };
 
 #[derive(Debug, Clone, Default)]
@@ -46,6 +46,9 @@ pub struct Tables {
     pub ownership: Option<Arc<Ownership>>,
     /// By the number of their successor record.
     pub seals: OrdMap<u32, SealRow>,
+    /// `None` until the leader has set the budgets. The fixed limits apply until then.
+    pub capacity: Option<CapacityRow>,
+    pub quotas: Arc<Quotas>,
 }
 
 impl Tables {
@@ -78,7 +81,10 @@ impl Tables {
             ownership.map(Row::Ownership),
         ];
         let seals = self.seals.values().copied().map(Row::Seal);
-        rows.into_iter().flatten().chain(seals)
+        let quotas = (self.quotas.patterns() > 0).then(|| Cow::Borrowed(&*self.quotas));
+        let capacity = [self.capacity.map(Row::Capacity), quotas.map(Row::Quotas)];
+        let rows = rows.into_iter().flatten().chain(seals);
+        rows.chain(capacity.into_iter().flatten())
     }
 
     fn settings(&self) -> impl Iterator<Item = Row<'_>> {

@@ -1,12 +1,14 @@
 //! Store-wide indexes. They are rebuilt from the rows on load, and are neither hashed nor persisted.
 
+mod accounts;
 mod id_allocator;
-mod recent_writes;
+pub(crate) mod recent_writes;
 mod records;
 mod schedules;
 mod task_ids;
 mod tasks;
 
+pub(crate) use self::accounts::*;
 pub(crate) use self::id_allocator::*;
 pub(crate) use self::records::*;
 pub(crate) use self::schedules::*;

@@ -13,6 +13,8 @@ const REJECTION_BYTES: usize = 40;
 
 const ADDED_BYTES: usize = 8;
 
+const SHORTAGE_BYTES: usize = 200;
+
 #[derive(Default)]
 pub struct RecentWrites {
     /// The first half of each id, and the row's position among all transactions ever stored.
@@ -57,7 +59,7 @@ fn id_prefix(id: &[u8; 16]) -> u64 {
     (u128::from_be_bytes(*id) >> 64) as u64
 }
 
-fn bytes(row: &WriteRow) -> u64 {
+pub(crate) fn bytes(row: &WriteRow) -> u64 {
     let extra = match &row.outcome {
         WriteOutcome::Done(added) => ADDED_BYTES * added.len(),
         WriteOutcome::NotDone => 0,
@@ -85,6 +87,7 @@ fn text_bytes(rejection: &Rejection) -> usize {
         Rejection::ChangedTwice {
             what: Changed::UniqueKey(key),
         } => key.len(),
+        Rejection::NoSpace(_) => SHORTAGE_BYTES,
         Rejection::FeatureNotActive { .. }
         | Rejection::AlreadyEnded { .. }
         | Rejection::WrongState { .. }

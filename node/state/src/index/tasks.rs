@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{IdAllocator, TaskIdIndex};
+use super::{Accounts, IdAllocator, TaskIdIndex};
 use crate::format::TaskTable;
 use crate::model::{
-    DelayTime, Direction, LeaseTime, Name, NamespaceId, Phase, QueueId, QueueSettings, Seq, TaskId,
-    TaskRow, WallTime,
+    DelayTime, Direction, LeaseTime, Name, NamespaceId, Part, Phase, QueueId, QueueSettings, Seq,
+    TaskId, TaskRow, WallTime, charge,
 };
 use crate::queue::QueueIndex;
 
@@ -66,6 +66,7 @@ pub(crate) struct TaskIndex {
     /// The total size of stored payloads, and of results and last errors.
     pub payload_bytes: u64,
     pub result_bytes: u64,
+    pub accounts: Accounts,
 }
 
 impl TaskIndex {
@@ -107,6 +108,7 @@ impl TaskIndex {
 
     pub fn add_queue(&mut self, id: QueueId, namespace: NamespaceId, name: Name) {
         self.queue_allocator.take(id.0);
+        self.charge_queue(Direction::Add, namespace, &name);
         self.queue_ids.insert((namespace, name), id);
         let settings = &self.default_settings;
         let end = self.queue_allocator.end() as usize;
@@ -118,6 +120,7 @@ impl TaskIndex {
     /// The queue must have no tasks and no settings.
     pub fn remove_queue(&mut self, id: QueueId, namespace: NamespaceId, name: &Name) {
         self.ready_queues.remove(&id);
+        self.charge_queue(Direction::Remove, namespace, name);
         self.queue_allocator.release(id.0);
         self.queue_ids.remove(&(namespace, name.clone()));
         self.queues[id] = QueueIndex::none(self.default_settings.clone());
@@ -181,20 +184,33 @@ impl TaskIndex {
         let queue = &mut self.queues[row.queue];
         queue.tasks.track(Direction::Add, row.seq);
         self.ids.insert(queue.namespace, &row.id, row.seq);
-        self.track(Direction::Add, row, None);
+        self.track(Direction::Add, row, None, 0);
     }
 
-    pub fn remove(&mut self, row: &TaskRow, group: Option<&Arc<str>>) {
-        self.track(Direction::Remove, row, group);
+    pub fn remove(&mut self, row: &TaskRow, group: Option<&Arc<str>>, extra_bytes: u64) {
+        self.track(Direction::Remove, row, group, extra_bytes);
         let queue = &mut self.queues[row.queue];
         queue.tasks.track(Direction::Remove, row.seq);
         self.ids.remove(queue.namespace, &row.id, row.seq);
     }
 
     /// Adds a row to all indexes, or removes it. To change a row, remove it, change it and add it again.
-    pub fn track(&mut self, direction: Direction, row: &TaskRow, group: Option<&Arc<str>>) {
+    /// `extra_bytes` is the charge of the task's rows in other tables.
+    pub fn track(
+        &mut self,
+        direction: Direction,
+        row: &TaskRow,
+        group: Option<&Arc<str>>,
+        extra_bytes: u64,
+    ) {
         let seq = row.seq;
+        if let error_bytes @ 1.. = charge::long_error(row) {
+            self.queues[row.queue].long_errors.track(direction, seq);
+            self.charge(direction, row.queue, Part::History, error_bytes);
+        }
+        let bytes = charge::task(row) + extra_bytes;
         let queue = &mut self.queues[row.queue];
+        let (namespace, mut part) = (queue.namespace, Part::Tasks);
         direction.count(&mut queue.counts[row.state() as usize], 1);
         if let Some(group) = group {
             let startable = queue.groups.startable();
@@ -231,6 +247,12 @@ impl TaskIndex {
                 let claim_id = ClaimId::new(running.holder.claim_id.clone());
                 let claim = (queue.namespace, claim_id, running.position, seq);
                 direction.entry(&mut self.claims, claim);
+                self.accounts.charge(
+                    direction,
+                    Some(namespace),
+                    Part::Leases,
+                    charge::LEASE_BYTES,
+                );
             }
             Phase::Scheduled => direction.entry(&mut self.due, (row.not_before_ms, seq)),
             Phase::Retryable { due_ms } => direction.entry(&mut self.due, (*due_ms, seq)),
@@ -243,32 +265,82 @@ impl TaskIndex {
             } => {
                 direction.entry(&mut self.ended_with_payload, (*finished_ms, seq));
                 direction.count(&mut self.ended_payload_bytes, payload_bytes);
+                part = Part::DeadLetters;
             }
             Phase::Completed(_)
             | Phase::Discarded { .. }
             | Phase::Cancelled { .. }
             | Phase::Replaced { .. } => {
-                self.track_retention(direction, row);
-                return;
+                let is_history = self.set_retention(direction, row);
+                let part = if is_history {
+                    Part::History
+                } else {
+                    Part::Results
+                };
+                return self.charge(direction, row.queue, part, bytes);
             }
         }
         direction.count(&mut queue.payload_bytes, payload_bytes);
         direction.count(&mut self.payload_bytes, payload_bytes);
+        self.accounts
+            .charge(direction, Some(namespace), part, bytes);
+        self.accounts
+            .charge_payload(direction, namespace, part, payload_bytes);
     }
 
-    /// Makes a finished task subject to retention, or exempts it.
-    pub fn track_retention(&mut self, direction: Direction, row: &TaskRow) {
+    /// The part of its namespace's account that a task is charged to.
+    pub fn part_of(&self, row: &TaskRow) -> Part {
+        match row.finished_ms() {
+            None => Part::Tasks,
+            Some(_) if row.payload().is_some() => Part::DeadLetters,
+            Some(at) if self.queues[row.queue].finished.contains(&(at, row.seq)) => Part::History,
+            Some(_) => Part::Results,
+        }
+    }
+
+    pub fn charge(&mut self, direction: Direction, id: QueueId, part: Part, bytes: u64) {
+        let queue = &mut self.queues[id];
+        if part == Part::History {
+            direction.count(&mut queue.history_bytes, bytes);
+        }
+        self.accounts
+            .charge(direction, Some(queue.namespace), part, bytes);
+    }
+
+    fn charge_queue(&mut self, direction: Direction, namespace: NamespaceId, name: &Name) {
+        let (accounts, owner) = (&mut self.accounts, Some(namespace));
+        accounts.charge(direction, owner, Part::Definitions, charge::queue(name));
+        accounts.count(direction, owner, 1, |account| &mut account.queues);
+    }
+
+    /// Makes a completed task subject to retention and eviction, or exempts it.
+    pub fn track_retention(&mut self, direction: Direction, row: &TaskRow, extra_bytes: u64) {
+        if self.set_retention(direction, row) {
+            let (from, to) = match direction {
+                Direction::Add => (Part::Results, Part::History),
+                Direction::Remove => (Part::History, Part::Results),
+            };
+            let bytes = charge::task(row) + extra_bytes;
+            self.charge(Direction::Remove, row.queue, from, bytes);
+            self.charge(Direction::Add, row.queue, to, bytes);
+        }
+    }
+
+    /// Returns whether that changed anything.
+    fn set_retention(&mut self, direction: Direction, row: &TaskRow) -> bool {
         let queue = &mut self.queues[row.queue];
         let before = queue.finished.first().copied();
-        if let Some(finished_ms) = row.finished_ms() {
-            direction.entry(&mut queue.finished, (finished_ms, row.seq));
-        }
+        let is_changed = row.finished_ms().is_some_and(|at| match direction {
+            Direction::Add => queue.finished.insert((at, row.seq)),
+            Direction::Remove => queue.finished.remove(&(at, row.seq)),
+        });
         let after = queue.finished.first().copied();
         if before != after {
             before.map(|oldest| self.finished.remove(&oldest));
             self.finished.extend(after);
         }
         self.index_retention(row.queue);
+        is_changed
     }
 
     /// Updates when the retention of the queue's oldest finished task ends.

@@ -151,6 +151,14 @@ impl TaskId {
         }
     }
 
+    /// `None` for a UUID, which is stored inline.
+    pub(crate) fn allocated_text(&self) -> Option<&str> {
+        match &self.0 {
+            IdRepr::Uuid(_) => None,
+            IdRepr::Text(text) => Some(text),
+        }
+    }
+
     /// Like `to_string`, but cheaper.
     pub fn to_text(&self) -> String {
         self.with_text(str::to_owned)

@@ -40,3 +40,21 @@ limits! {
     schedules_max: usize = limits::SCHEDULES_MAX;
     schedules_bytes_max: u64 = limits::SCHEDULES_BYTES_MAX;
 }
+
+impl Limits {
+    /// Lifts the limits that budgets replace.
+    pub(crate) fn with_budgets(self) -> Limits {
+        Limits {
+            task_rows_max: u64::MAX,
+            payloads_bytes_max: u64::MAX,
+            results_bytes_max: u64::MAX,
+            errors_bytes_max: u64::MAX,
+            details_bytes_max: u64::MAX,
+            records_max: u64::MAX,
+            records_bytes_max: u64::MAX,
+            writes_bytes_max: u64::MAX,
+            schedules_bytes_max: u64::MAX,
+            ..self
+        }
+    }
+}

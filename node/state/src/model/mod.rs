@@ -1,6 +1,8 @@
 //! The values and rows that make up the state. Nothing here depends on `State`.
 
 mod access;
+mod capacity;
+pub(crate) mod charge;
 mod clocks;
 mod direction;
 pub mod encoded;
@@ -15,10 +17,12 @@ mod rate_limit;
 mod record;
 mod rejection;
 mod schedule;
+mod shortage;
 mod takeover;
 mod task;
 
 pub use self::access::*;
+pub use self::capacity::*;
 pub use self::clocks::*;
 pub(crate) use self::direction::*;
 pub use self::encoded::Encoded;
@@ -33,6 +37,7 @@ pub use self::rate_limit::*;
 pub use self::record::*;
 pub use self::rejection::*;
 pub use self::schedule::*;
+pub use self::shortage::*;
 pub use self::takeover::*;
 pub use self::task::*;
 pub use taskstore_proto::level::{Feature, Level};

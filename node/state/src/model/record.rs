@@ -127,6 +127,9 @@ pub struct WriteRow {
     /// When the transaction was applied.
     pub lease_time_ms: LeaseTime,
     pub outcome: WriteOutcome,
+    /// The namespace that is charged for the row, if it exists and the store has budgets. `Row` persists it.
+    #[serde(skip)]
+    pub namespace: Option<NamespaceId>,
 }
 
 /// Persisted as postcard: only append variants.

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Denial, Key, Level, Name, TaskId, TaskState};
+use super::{Denial, Key, Level, Name, Shortage, TaskId, TaskState};
 
 /// A rejected command changes nothing. The `Display` texts are not part of the state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -84,6 +84,9 @@ pub enum Rejection {
     NamespaceNotServed { namespace: Name },
     #[error("namespace {namespace} has not moved to another store, so it cannot be deleted")]
     NamespaceNotMoved { namespace: Name },
+    /// From feature level 7 on.
+    #[error("{0}")]
+    NoSpace(Box<Shortage>),
 }
 
 impl Rejection {
@@ -95,7 +98,13 @@ impl Rejection {
                 | Rejection::AtLimit { .. }
                 | Rejection::QueueFull { .. }
                 | Rejection::PayloadOverQueueLimit { .. }
+                | Rejection::NoSpace(_)
         )
+    }
+
+    /// Whether clients retry the request unchanged.
+    pub fn is_temporary(&self) -> bool {
+        matches!(self, Rejection::NoSpace(shortage) if shortage.is_temporary)
     }
 }
 
@@ -126,6 +135,9 @@ pub enum LimitKind {
     WriteBytes,
     /// The size of all labels, traces and progress.
     DetailsBytes,
+    // From feature level 7 on:
+    NamespaceQueues,
+    NamespaceSchedules,
 }
 
 impl LimitKind {
@@ -145,6 +157,10 @@ impl LimitKind {
             LimitKind::MemberNumber => "as the highest number of a member",
             LimitKind::WriteBytes => "bytes for the writes of the last minutes",
             LimitKind::DetailsBytes => "bytes of labels, traces and progress in the store",
+            LimitKind::NamespaceQueues => "queues, which is this namespace's share; delete some",
+            LimitKind::NamespaceSchedules => {
+                "schedules, which is this namespace's share; delete some"
+            }
         }
     }
 }

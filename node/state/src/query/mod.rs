@@ -1,7 +1,8 @@
 //! Reads: get, list, watch and statistics. Nothing here changes the state.
 
 mod authorization;
-mod memory;
+mod capacity;
+mod legacy_memory;
 mod ownership;
 mod queues;
 mod records;

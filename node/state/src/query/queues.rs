@@ -138,7 +138,7 @@ impl State {
     }
 
     /// The namespaces at or after `first` in which the caller may read something.
-    fn namespaces_for<'a>(
+    pub(super) fn namespaces_for<'a>(
         &'a self,
         caller: Option<&'a Caller>,
         first: &'a str,

@@ -81,8 +81,11 @@ impl State {
     /// How many of the queue's tasks could be claimed now.
     pub fn available(&self, namespace: &Name, queue: &Name) -> u64 {
         self.queue_id(namespace, queue).map_or(0, |id| {
-            let startable = self.index.queues[id].startable();
-            startable.min(self.start_capacity(id))
+            let queue = &self.index.queues[id];
+            match queue.startable().min(self.start_capacity(id)) {
+                0 => 0,
+                tasks => tasks.min(self.lease_capacity(queue.namespace)),
+            }
         })
     }
 

@@ -35,6 +35,10 @@ pub(crate) struct QueueIndex {
     pub counts: [u64; TaskState::COUNT],
     pub payload_bytes: u64,
     pub unfinished_bytes: u64,
+    /// The charge of the tasks in `finished`, and of the error texts of the tasks in the two sets below.
+    pub history_bytes: u64,
+    pub long_errors: SeqSet,
+    pub error_histories: SeqSet,
     /// The kinds and content types of recent creates. Most tasks of a queue share a few.
     pub texts: Vec<Arc<TaskTexts>>,
 }

@@ -2,7 +2,7 @@
 
 use hashbrown::HashTable;
 
-use crate::index::{RecordIndex, TaskIdIndex, TaskIndex};
+use crate::index::{Account, RecordIndex, TaskIdIndex, TaskIndex};
 use crate::model::RecordRow;
 
 impl<S> TaskIdIndex<S> {
@@ -29,7 +29,12 @@ impl TaskIndex {
                     queue.namespace,
                     lists,
                     queue.counts,
-                    (queue.payload_bytes, queue.unfinished_bytes),
+                    (
+                        queue.payload_bytes,
+                        queue.unfinished_bytes,
+                        queue.history_bytes,
+                    ),
+                    (queue.long_errors.clone(), queue.error_histories.clone()),
                 )
             })
             .collect();
@@ -49,8 +54,15 @@ impl TaskIndex {
             (self.empty.clone(), self.results.clone()),
             self.expirations.clone(),
         );
+        let accounts = self.accounts.namespaces.iter().cloned().enumerate();
+        let accounts: Vec<_> = accounts.filter(|(_, it)| it != Account::EMPTY).collect();
         (
             queues,
+            (
+                accounts,
+                self.accounts.shared.clone(),
+                self.accounts.total.clone(),
+            ),
             self.ids.len(),
             lists,
             (self.payload_bytes, self.ended_payload_bytes),

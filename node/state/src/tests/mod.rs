@@ -17,6 +17,7 @@ use crate::testing::*;
 
 mod access;
 mod cancels;
+mod capacity;
 mod claims;
 mod clocks;
 mod combinations;

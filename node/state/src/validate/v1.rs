@@ -260,6 +260,13 @@ impl Bounded for v1::DeleteNamespaceRequest {
     }
 }
 
+impl Bounded for v1::ListNamespacesRequest {
+    fn check(&self, at: Fields) -> Result<(), Invalid> {
+        at.at_most("page_size", self.page_size, LIST_NAMESPACES_PAGE_SIZE_MAX)?;
+        Ok(())
+    }
+}
+
 impl Bounded for v1::GetRecordsRequest {
     fn check(&self, at: Fields) -> Result<(), Invalid> {
         at.items("keys", self.keys.len(), GET_RECORDS_KEYS_MAX)?;

@@ -68,7 +68,11 @@ impl Budget {
         let (used, waiting) = (log.head.used_bytes(self.geometry), log.waiting_bytes);
         drop(log);
         let next = worst_case_bytes(waiting + bytes) + OTHER_FRAMES_BYTES;
-        used + next <= self.geometry.usable_bytes()
+        let has_room = used + next <= self.geometry.usable_bytes();
+        if !has_room {
+            tracing::trace!(target: crate::LOG_FULL, used, bytes);
+        }
+        has_room
     }
 
     /// Sets the rate limit for creates. `None` removes it.

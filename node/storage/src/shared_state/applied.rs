@@ -71,6 +71,8 @@ impl AppliedState {
             term = step.log_id.leader_id.term,
             revision = self.state.revision(),
             hash = self.state.hash(),
+            evicted_tasks = (self.state.tables().capacity)
+                .map_or(0, |row| row.evicted[state::model::Evicted::Tasks as usize]),
         );
         Ok(outcomes)
     }

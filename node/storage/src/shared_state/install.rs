@@ -17,6 +17,8 @@ impl SharedState {
         meta: SnapshotMetaOf<TypeConfig>,
         handle: SnapshotHandle,
     ) -> io::Result<()> {
+        // A snapshot in progress holds a copy of the state, and memory has room for only two.
+        let _alone = self.abort_snapshot().await;
         let shared = self.shared.clone();
         let installed = blocking(move || {
             let handle = shared.snapshots.adopt(&handle)?;

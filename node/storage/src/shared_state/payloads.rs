@@ -1,5 +1,4 @@
-//! Reads payloads for responses and spills them to disk, without holding the state lock. Reads wait while too many
-//! bytes are in responses still in flight.
+//! Reads payloads for responses and spills them to disk, without holding the state lock.
 
 use std::io;
 use std::sync::Arc;
@@ -7,28 +6,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use host::thread::spawn_blocking;
-use tokio::sync::OwnedSemaphorePermit;
 
 use super::{Shared, SharedState};
-use limits::PAYLOADS_READ_BYTES_MAX;
 use state::model::TaskView;
 
 /// A call into sled that takes longer is considered hung, and the process exits.
 const HANG_TIMEOUT: Duration = Duration::from_secs(120);
 /// Retry interval while the disk is full.
 const SPACE_RETRY: Duration = Duration::from_secs(1);
-
-/// A payload read from disk. It counts towards the limit until it is dropped.
-struct PayloadRead {
-    payload: Bytes,
-    _room: Arc<OwnedSemaphorePermit>,
-}
-
-impl AsRef<[u8]> for PayloadRead {
-    fn as_ref(&self) -> &[u8] {
-        &self.payload
-    }
-}
 
 impl SharedState {
     /// Returns the payloads of these tasks in order, with `None` for tasks that have finished meanwhile.
@@ -56,17 +41,12 @@ impl SharedState {
         }
         // Boxed, because this future would otherwise be moved with that of every claim.
         Box::pin(async move {
-            let bytes = wanted.iter().map(|(_, payload)| payload.bytes).sum();
-            let bytes = PAYLOADS_READ_BYTES_MAX.min(bytes) as u32;
-            let room = self.shared.payload_room.clone().acquire_many_owned(bytes);
-            let room = Arc::new(room.await.map_err(io::Error::other)?);
             let read = self.shared.on_disk("reading a payload", move || {
                 let read = |(index, payload)| Ok((index, cold.payload(&payload)?));
                 wanted.into_iter().map(read).collect::<io::Result<Vec<_>>>()
             });
             for (index, payload) in read.await? {
-                let _room = room.clone();
-                payloads[index] = Some(Bytes::from_owner(PayloadRead { payload, _room }));
+                payloads[index] = Some(payload);
             }
             Ok(payloads)
         })
@@ -76,8 +56,9 @@ impl SharedState {
     /// Spills the oldest payloads while memory holds too many. If the disk is full they stay in memory, and once that
     /// is full too, this waits for disk space.
     pub(crate) async fn spill(&self) -> io::Result<()> {
+        let buffers = &self.shared.scratch.buffers;
         loop {
-            let excess = self.shared.data_mut().payloads.excess();
+            let excess = self.shared.data_mut().payloads.excess(buffers);
             let Some(excess) = excess else {
                 return Ok(());
             };
@@ -86,7 +67,7 @@ impl SharedState {
             let put = self.shared.on_disk(doing, move || shared.put(excess));
             match put.await? {
                 Some(moved) => self.shared.data_mut().payloads.spilled(&moved),
-                None if self.shared.data().payloads.are_full() => {
+                None if self.shared.data().payloads.are_full(buffers) => {
                     tracing::warn!(
                         "the disk is full; not applying entries until space is available"
                     );

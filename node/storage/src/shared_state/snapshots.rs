@@ -2,9 +2,10 @@
 //! snapshot is written from a copy of the state.
 
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use tokio::sync::MutexGuard;
 
 use super::{Shared, SharedState};
 use crate::snapshot::{Frozen, PayloadSource, SnapshotHandle};
@@ -13,9 +14,10 @@ use crate::types::LogId;
 use state::model::PayloadFacts;
 
 impl SharedState {
-    /// Takes a snapshot of the current state. Returns `None` before the first entry, or if the newest snapshot is up to
-    /// date. An error leaves older snapshots intact. `flushed(log_id)` must wait until the local log is durable up to
-    /// that entry, because a snapshot must never contain an entry that the log could still lose.
+    /// Takes a snapshot of the current state. Returns `None` before the first entry, if the newest snapshot is up to
+    /// date, or if an install aborts it. An error leaves older snapshots intact. `flushed(log_id)` must wait until the
+    /// local log is durable up to that entry, because a snapshot must never contain an entry that the log could still
+    /// lose.
     pub async fn take_snapshot<F: Future<Output = io::Result<()>> + Send>(
         &self,
         flushed: impl Fn(LogId) -> F,
@@ -25,17 +27,18 @@ impl SharedState {
         let Some((applied, frozen, payloads)) = self.shared.freeze() else {
             return Ok(None);
         };
-        let is_there = || {
-            let newest = self.shared.snapshots.newest();
-            newest.is_some_and(|newest| newest.position() >= frozen.position)
-        };
-        if is_there() {
+        let newest = self.shared.snapshots.newest();
+        if newest.is_some_and(|newest| newest.position() >= frozen.position) {
             return Ok(None);
         }
-        flushed(applied).await?;
-        // A newer snapshot of the leader may have been installed meanwhile.
-        if is_there() {
+        let superseded = self.shared.superseded.notified();
+        if self.shared.is_superseded() {
             return Ok(None);
+        }
+        tokio::select! {
+            biased;
+            () = superseded => return Ok(None),
+            flushed = flushed(applied) => flushed?,
         }
         let shared = self.shared.clone();
         let cut = self.snapshot_thread.run(move || {
@@ -45,7 +48,19 @@ impl SharedState {
             drop(unneeded);
             Ok(published)
         });
-        cut.await.map(Some)
+        match cut.await {
+            Err(_) if self.shared.is_superseded() => Ok(None),
+            cut => cut.map(Some),
+        }
+    }
+
+    /// Aborts a snapshot in progress. No other starts while the guard is held.
+    pub(super) async fn abort_snapshot(&self) -> MutexGuard<'_, ()> {
+        self.shared.is_superseded.store(true, Ordering::SeqCst);
+        self.shared.superseded.notify_waiters();
+        let alone = self.snapshot_lock.lock().await;
+        self.shared.is_superseded.store(false, Ordering::SeqCst);
+        alone
     }
 
     /// Takes a snapshot of the state before the first entry. It is never published.
@@ -59,6 +74,10 @@ impl SharedState {
 }
 
 impl Shared {
+    pub(super) fn is_superseded(&self) -> bool {
+        self.is_superseded.load(Ordering::SeqCst)
+    }
+
     fn freeze(&self) -> Option<(LogId, Frozen, Tiers)> {
         let data = self.data();
         let applied = data.applied?;
@@ -69,7 +88,7 @@ impl Shared {
     fn cut(&self, frozen: &Frozen, payloads: Tiers) -> io::Result<SnapshotHandle> {
         let mut source = Source {
             payloads,
-            is_closing: &self.is_closing,
+            shared: self,
             failed: false,
         };
         let cut = self.snapshots.write(frozen, &mut source);
@@ -84,15 +103,22 @@ impl Shared {
 /// Distinguishes failed payload reads, which exit the process, from failed writes, which only delay the snapshot.
 struct Source<'a> {
     payloads: Tiers,
-    is_closing: &'a AtomicBool,
+    shared: &'a Shared,
     failed: bool,
 }
 
 impl PayloadSource for Source<'_> {
-    fn payload(&mut self, wanted: &PayloadFacts) -> io::Result<Bytes> {
-        if self.is_closing.load(Ordering::Relaxed) {
+    fn check_wanted(&self) -> io::Result<()> {
+        if self.shared.is_closing.load(Ordering::Relaxed) {
             return Err(io::Error::other("the store is shutting down"));
         }
+        match self.shared.is_superseded() {
+            true => Err(io::Error::other("a newer snapshot is being installed")),
+            false => Ok(()),
+        }
+    }
+
+    fn payload(&mut self, wanted: &PayloadFacts) -> io::Result<Bytes> {
         let found = self.payloads.payload(wanted);
         self.failed |= found.is_err();
         found

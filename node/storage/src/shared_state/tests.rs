@@ -16,7 +16,7 @@ use crate::machine::with_meta;
 use crate::snapshot::{SnapshotHandle, Verification, scan};
 use crate::step::watch::{Watcher, Watching, watch as watch_steps};
 use crate::step::{FileOp, Step as DiskStep};
-use limits::{PAYLOADS_FRESH_BYTES_MAX, PAYLOADS_MEMORY_BYTES_MAX};
+use limits::BufferPlan;
 use state::commands::{Claim, Command, Entry, Lease, Settle};
 use state::legacy::LegacyCreate;
 use state::model::{NewTask, TaskId, TaskState, TaskView, Token, payload_hash};
@@ -177,7 +177,7 @@ fn payload(n: usize, bytes: usize) -> Bytes {
 
 #[tokio::test]
 async fn payloads_spill_to_disk_and_leave_the_spill_once_a_snapshot_has_them() {
-    let many = PAYLOADS_FRESH_BYTES_MAX / LARGE + 5;
+    let many = BufferPlan::default().fresh_payload_bytes / LARGE + 5;
     let mut member = Member::new();
     member.create(0..5, LARGE).await;
     assert_eq!(member.spills(), 0, "memory has room for them");
@@ -204,7 +204,7 @@ async fn payloads_spill_to_disk_and_leave_the_spill_once_a_snapshot_has_them() {
 #[tokio::test]
 async fn on_a_full_disk_payloads_stay_in_memory_until_that_is_full_too() {
     let mut member = Member::on(tempfile::tempdir().expect("a directory"), u64::MAX);
-    let room = PAYLOADS_MEMORY_BYTES_MAX / LARGE;
+    let room = BufferPlan::default().unspilled_payload_bytes / LARGE;
     member.create(0..room - 1, LARGE).await;
     assert_eq!(member.spills(), 0);
     member.has_payloads(0..1, LARGE).await;
@@ -305,28 +305,22 @@ async fn a_snapshot_is_unaffected_by_changes_while_it_is_written() {
     assert_eq!(busy.fatal(), [""; 0]);
 }
 
-/// Reads this payload of `LARGE` bytes until no other read has room, and returns the unread responses.
-async fn crowded(member: &Member, n: usize) -> Vec<Vec<Option<Bytes>>> {
-    let quarter = vec![member.view(n); PAYLOADS_READ_BYTES_MAX / 4 / LARGE];
-    let mut responses = Vec::new();
-    for _ in 0..4 {
-        responses.push(member.store.payloads(quarter.iter()).await.expect("read"));
-    }
-    responses
-}
-
 #[tokio::test]
-async fn payload_reads_are_limited_by_unfinished_responses() {
-    let mut member = Member::new();
-    member.create(0..1, LARGE).await;
-    member.cut().await.expect("cut");
-    let member = member.restart();
-    let mut responses = crowded(&member, 0).await;
-    let mut waits = Box::pin(member.payload(0));
-    let early = tokio::time::timeout(Duration::from_millis(200), &mut waits);
-    assert!(early.await.is_err(), "there was no room for it");
-    responses.pop();
-    assert_eq!(waits.await.expect("read"), Some(payload(0, LARGE)));
+async fn an_install_first_aborts_a_local_snapshot() {
+    let (mut leader, mut member) = (Member::new(), Member::new());
+    for member in [&mut leader, &mut member] {
+        member.create(0..100, 5_000).await;
+    }
+    leader.finish(10).await;
+    let sent = leader.cut().await.expect("cut");
+    let under_way = UnderWay::of(&member).await;
+    let meta = with_meta(sent.clone()).expect("whole").meta;
+    let mut installed = Box::pin(member.store.install(meta, sent));
+    assert!(futures::poll!(&mut installed).is_pending());
+    assert!(under_way.end().await.expect("no error").is_none());
+    installed.await.expect("installed");
+    member.has_payloads(10..100, 5_000).await;
+    assert_eq!(member.fatal(), [""; 0]);
 }
 
 #[tokio::test]
@@ -340,13 +334,14 @@ async fn a_payload_requested_before_an_install_can_be_read_after_it() {
     let member = member.restart();
     leader.finish(10).await;
     let sent = leader.cut().await.expect("cut");
-    let responses = crowded(&member, 0).await;
-    let mut asked = Box::pin(member.payload(9));
-    assert!(futures::poll!(&mut asked).is_pending(), "there is no room");
+    let (cold, wanted) = {
+        let data = member.store.shared.data();
+        let wanted = data.state.tables().payloads().nth(9);
+        (data.payloads.cold.clone(), wanted.expect("unfinished"))
+    };
     let meta = with_meta(sent.clone()).expect("whole").meta;
     member.store.install(meta, sent).await.expect("installed");
-    drop(responses);
-    assert_eq!(asked.await.expect("read"), Some(payload(9, 50)));
+    assert_eq!(cold.payload(&wanted).expect("read"), payload(9, 50));
     assert_eq!(member.payload(9).await.expect("read"), None);
     member.has_payloads(10..20, 50).await;
     assert_eq!(member.fatal(), [""; 0]);

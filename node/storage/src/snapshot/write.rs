@@ -42,6 +42,11 @@ impl Frozen {
 /// Supplies the payloads of a snapshot's tasks, in the order of their numbers.
 pub trait PayloadSource {
     fn payload(&mut self, wanted: &PayloadFacts) -> io::Result<Bytes>;
+
+    /// Called before each row. An error aborts the snapshot.
+    fn check_wanted(&self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// Writes a snapshot and returns its payload offsets. After an error, the file fails verification.
@@ -71,6 +76,7 @@ pub fn encode(
     let mut out = Blocks::begin(BufWriter::with_capacity(BLOCK_BYTES, file), &header)?;
     let mut payload_offsets = PayloadOffsets::default();
     for row in tables.rows() {
+        payloads.check_wanted()?;
         let wanted = row.payload();
         let payload = wanted.map(|wanted| payloads.payload(&wanted)).transpose()?;
         let end = out.record(&Record {

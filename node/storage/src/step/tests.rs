@@ -30,9 +30,12 @@ const CHANGES: [&str; 20] = [
     "ftruncate(",
     "DirBuilder",
 ];
-/// How often a file may use a raw operation: to open a file that is written through steps, or inside a
-/// step.
-const THROUGH_STEPS: [(&str, &str, usize); 3] = [
+/// How often a file may use a raw operation.
+const EXCEPTIONS: [(&str, &str, usize); 5] = [
+    // A restart deletes spills unread, so a crash cannot leave them in a state that matters.
+    ("spill.rs", "File::create", 1),
+    ("spill.rs", ".write_all_at(", 1),
+    // These open a file that is written through steps, or run inside a step.
     ("log/segment.rs", ".write(true)", 1),
     ("log/segment.rs", "disk.write_at(", 1),
     ("log/segment.rs", "disk.sync(", 1),
@@ -72,7 +75,7 @@ fn every_change_of_a_file_is_a_step() {
         }
         for word in words.clone() {
             let is_it = |(of, what, _): &&(&str, &str, usize)| *of == path && *what == word;
-            let allowed = THROUGH_STEPS.iter().find(is_it);
+            let allowed = EXCEPTIONS.iter().find(is_it);
             let found = text.matches(word).count();
             assert_eq!(
                 found,

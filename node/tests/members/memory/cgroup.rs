@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use member::cgroup::{MemoryCgroup, Version};
 
@@ -31,6 +30,11 @@ impl Cgroup {
         if swap.exists() {
             fs::write(swap, "0").unwrap();
         }
+        if cgroup.version == Version::V1 {
+            // v1 counts socket buffers only once they have a limit.
+            let file = cgroup.directory.join("memory.kmem.tcp.limit_in_bytes");
+            fs::write(file, (1_u64 << 40).to_string()).unwrap();
+        }
         cgroup
     }
 
@@ -39,21 +43,29 @@ impl Cgroup {
         fs::write(file, bytes.to_string()).unwrap();
     }
 
-    /// Returns a command that runs its arguments in this cgroup.
-    pub fn command(&self) -> Command {
-        let mut command = Command::new("sh");
-        command
-            .args(["-c", r#"echo $$ > "$0" && exec "$@""#])
-            .arg(self.directory.join("cgroup.procs"));
-        command
+    /// A process joins the cgroup by writing its id to this file.
+    pub fn processes_file(&self) -> PathBuf {
+        self.directory.join("cgroup.procs")
     }
 
     pub fn oom_kills(&self) -> u64 {
-        let events = fs::read_to_string(self.file("memory.oom_control", "memory.events")).unwrap();
-        let kills = events
-            .lines()
-            .find_map(|line| line.strip_prefix("oom_kill "));
-        kills.unwrap().parse().unwrap()
+        sum(
+            &self.file("memory.oom_control", "memory.events"),
+            &["oom_kill"],
+        )
+    }
+
+    /// Anonymous memory and socket buffers. The kernel can reclaim the page cache.
+    pub fn unreclaimable_bytes(&self) -> u64 {
+        let stat = self.directory.join("memory.stat");
+        match self.version {
+            Version::V1 => {
+                let sockets = self.directory.join("memory.kmem.tcp.usage_in_bytes");
+                let sockets = fs::read_to_string(sockets).unwrap();
+                sum(&stat, &["rss"]) + sockets.trim().parse::<u64>().unwrap()
+            }
+            Version::V2 => sum(&stat, &["anon", "sock"]),
+        }
     }
 
     fn file(&self, v1: &str, v2: &str) -> PathBuf {
@@ -62,6 +74,16 @@ impl Cgroup {
             Version::V2 => v2,
         })
     }
+}
+
+fn sum(file: &Path, keys: &[&str]) -> u64 {
+    let text = fs::read_to_string(file).unwrap();
+    let value = |key: &&str| {
+        let mut lines = text.lines();
+        let value = lines.find_map(|line| line.strip_prefix(key)?.strip_prefix(' '));
+        value.unwrap().parse::<u64>().unwrap()
+    };
+    keys.iter().map(value).sum()
 }
 
 impl Drop for Cgroup {

@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use cluster::Bucket;
-use limits::{PAYLOAD_BYTES_MAX, PAYLOADS_FRESH_BYTES_MAX};
+use limits::{BufferPlan, PAYLOAD_BYTES_MAX};
 use taskstore_api::{TaskStoreClient, v1};
 use tempfile::TempDir;
 
@@ -50,7 +50,7 @@ async fn the_cli_moves_a_store_and_seals_the_old_one() {
     client.create(create("first")).await.unwrap();
     until_backed_up(&old, &bucket);
     // More than the standby keeps in memory.
-    let large_tasks = PAYLOADS_FRESH_BYTES_MAX / PAYLOAD_BYTES_MAX + 4;
+    let large_tasks = BufferPlan::default().fresh_payload_bytes / PAYLOAD_BYTES_MAX + 4;
     for number in 0..large_tasks {
         let large = create_with(
             &format!("t-{number}"),

@@ -98,7 +98,8 @@ impl Load {
     }
 
     async fn cluster(binary: &Path, dir: &Path, bench: &mut Command) -> Result<Load> {
-        let cluster = bench::store::start(binary, dir, false).await?;
+        let cluster =
+            bench::store::start(binary, dir, bench::store::MEMBERS_DEFAULT, false).await?;
         bench.envs(cluster.environment().await?);
         let (leader, pids) = (cluster.leader().await?, cluster.pids());
         let follower = (leader + 1) % pids.len();

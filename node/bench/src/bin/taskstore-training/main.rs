@@ -45,7 +45,7 @@ async fn main() -> Result<()> {
     let Arguments { binary } = Arguments::parse();
     let dir = Path::new("/var/tmp");
 
-    let cluster = store::start(&binary, dir, false).await?;
+    let cluster = store::start(&binary, dir, store::MEMBERS_DEFAULT, false).await?;
     for arguments in BENCHMARKS {
         benchmark(&cluster, arguments).await?;
     }
@@ -55,7 +55,7 @@ async fn main() -> Result<()> {
     cluster.snapshot(cluster.leader().await?).await?;
     stop(cluster).await?;
 
-    let cluster = store::start(&binary, dir, true).await?;
+    let cluster = store::start(&binary, dir, store::MEMBERS_DEFAULT, true).await?;
     benchmark(&cluster, BENCHMARK_WITH_RBAC).await?;
     stop(cluster).await
 }

@@ -11,16 +11,17 @@ use futures::future::BoxFuture;
 use tokio::time::Instant;
 
 use crate::error::ApiResult;
-use crate::net::body::RequestPermit;
+use crate::handlers::dispatch::EncodedResponse;
 use crate::net::connection::Slot;
+use service::pool::Permit;
 
 pub struct Call<'a> {
     pub number: u64,
     pub times_out_at: Instant,
     pub is_read: bool,
-    pub response: BoxFuture<'a, ApiResult<Vec<u8>>>,
+    pub response: BoxFuture<'a, ApiResult<EncodedResponse>>,
     pub slot: Slot,
-    pub _request: RequestPermit,
+    pub _request: Permit,
 }
 
 #[derive(Default)]
@@ -123,7 +124,7 @@ impl<'a> InFlight<'a> {
     }
 
     /// Polls the calls that are due, in order, until one finishes.
-    pub fn next_finished(&mut self) -> Option<(Call<'a>, ApiResult<Vec<u8>>)> {
+    pub fn next_finished(&mut self) -> Option<(Call<'a>, ApiResult<EncodedResponse>)> {
         while let Some(position) = self.due.pop_front() {
             if let Entry {
                 call: Some(call),

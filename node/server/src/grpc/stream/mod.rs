@@ -33,14 +33,15 @@ use self::in_flight::{Call, InFlight};
 use self::send_buffer::SendBuffer;
 use crate::auth::Token;
 use crate::error::{ApiResult, Problem, Reason};
-use crate::handlers::dispatch::Deadline;
+use crate::handlers::dispatch::{Deadline, Dispatcher, EncodedResponse};
 use crate::handlers::operations::Operation;
-use crate::net::body::RequestPermit;
+use crate::net::body::{ARRIVAL_TIMEOUT, too_slow};
 use crate::net::connection::ConnectionState;
-use crate::net::http2::streaming_response;
+use crate::net::http2::{STREAM_WINDOW_BYTES, streaming_response};
 use crate::port::{self, ClientPort};
 use limits::{STREAM_CALLS_MAX, STREAM_REQUEST_BYTES_MAX, STREAMS_MAX};
 use service::gate::RequestClass;
+use service::pool::{CALL_BYTES, Permit, Priority, REQUEST_COPIES};
 
 /// A request plus its `CallRequest` envelope.
 const MESSAGE_BYTES_MAX: usize = STREAM_REQUEST_BYTES_MAX + (1 << 10);
@@ -69,14 +70,17 @@ pub fn connect(
     let port = port.clone();
     let mut response = streaming_response(move |writer| async move {
         let _slot = slot;
+        let dispatcher = port.dispatcher.for_connection(&connection, CALL_BYTES);
         let session = Session {
             port: &port,
+            dispatcher: &dispatcher,
             connection: &connection,
             has_incarnation,
             requests: request.into_body(),
             arrivals: Branch::default(),
             frames: Frames::new(MESSAGE_BYTES_MAX),
             partial: None,
+            paused: None,
             token: None,
             calls: InFlight::default(),
             send_buffer: SendBuffer::new(writer),
@@ -101,8 +105,16 @@ enum Phase {
     Ending(Status),
 }
 
+/// A partly received request.
+struct Partial {
+    bytes: usize,
+    since: Instant,
+    _permit: Permit,
+}
+
 struct Session<'a> {
     port: &'a ClientPort,
+    dispatcher: &'a Dispatcher,
     connection: &'a Arc<ConnectionState>,
     /// Whether the response headers carried the incarnation.
     has_incarnation: bool,
@@ -110,8 +122,9 @@ struct Session<'a> {
     /// Polls `requests`.
     arrivals: Branch,
     frames: Frames,
-    /// Memory reserved for a partly received request.
-    partial: Option<RequestPermit>,
+    partial: Option<Partial>,
+    /// Covers what h2 buffers while the stream is not read.
+    paused: Option<Permit>,
     /// A token applies to all later calls, until the next one.
     token: Option<Token>,
     calls: InFlight<'a>,
@@ -122,8 +135,8 @@ struct Session<'a> {
 impl<'a> Session<'a> {
     async fn run(mut self) -> Result<(), h2::Error> {
         let mut stopped = pin!(self.connection.stop.cancelled().fuse());
-        // One timer serves all calls. It fires no later than the timeout of the oldest.
-        let mut timeout = pin!(sleep(self.port.call_timeout));
+        // One timer serves all calls. It fires no later than the timeout of the oldest, or of a partial request.
+        let mut timeout = pin!(sleep(self.arrival_timeout()));
         let [mut stops, mut timer]: [Branch; 2] = Default::default();
         poll_fn(|cx| {
             let is_stopped = stops.poll(cx, |cx| stopped.as_mut().poll(cx)).is_ready();
@@ -157,7 +170,11 @@ impl<'a> Session<'a> {
                 return Poll::Ready(Ok(()));
             }
             // Backpressure: read calls only while the client reads their responses.
-            ready!(self.send_buffer.poll_ready(cx))?;
+            if self.send_buffer.poll_ready(cx)?.is_pending() {
+                self.pause();
+                return Poll::Pending;
+            }
+            self.paused = None;
             if matches!(self.phase, Phase::Ending(_)) {
                 return Poll::Pending;
             }
@@ -173,9 +190,38 @@ impl<'a> Session<'a> {
                 }
             }
             if let Err(problem) = self.read_calls() {
-                self.phase = Phase::Ending(problem.into());
+                self.end(problem);
             }
         }
+    }
+
+    #[cold]
+    fn pause(&mut self) {
+        if self.paused.is_some() || matches!(self.phase, Phase::Ending(_)) {
+            return;
+        }
+        let client = Some(&self.connection.client.usage);
+        match self
+            .port
+            .pool
+            .reserve(client, STREAM_WINDOW_BYTES as usize, Priority::Worker)
+        {
+            Ok(permit) => self.paused = Some(permit),
+            Err(exhausted) => self.end(exhausted.into()),
+        }
+    }
+
+    /// Stops reading, and frees what was received.
+    #[cold]
+    fn end(&mut self, problem: Problem) {
+        if problem.reason == Reason::Quota {
+            // The client sees the error only after the last call has finished.
+            self.connection.evict_long_polls();
+        }
+        self.requests = Body::empty();
+        self.frames = Frames::new(MESSAGE_BYTES_MAX);
+        (self.partial, self.paused) = (None, None);
+        self.phase = Phase::Ending(problem.into());
     }
 
     /// Starts the calls that have arrived. An error ends the stream.
@@ -204,9 +250,16 @@ impl<'a> Session<'a> {
             }
         }
         let incomplete = self.frames.incomplete_bytes();
-        if incomplete != self.partial.as_ref().map_or(0, RequestPermit::bytes) {
-            self.partial = None;
-            self.partial = Some(self.port.requests.hold(incomplete)?);
+        if incomplete != self.partial.as_ref().map_or(0, |partial| partial.bytes) {
+            let since = self.partial.take().map_or_else(Instant::now, |it| it.since);
+            let (port, client) = (self.port, Some(&self.connection.client.usage));
+            let permit = port.pool.reserve(client, incomplete, Priority::Normal);
+            let spare = |_| port.spare_pool.reserve(None, incomplete, Priority::Worker);
+            self.partial = Some(Partial {
+                bytes: incomplete,
+                since,
+                _permit: permit.or_else(spare)?,
+            });
         }
         Ok(())
     }
@@ -225,12 +278,15 @@ impl<'a> Session<'a> {
         let operation = super::require_operation(Operation::by_grpc_path(call.method))?;
         port.responses
             .admit(operation.has_small_response, connection)?;
-        let permit = port.requests.hold(request.len())?;
+        let bytes = CALL_BYTES + REQUEST_COPIES * request.len();
+        let permit =
+            port.pool
+                .reserve(Some(&connection.client.usage), bytes, operation.priority)?;
         let started = Instant::now();
         let timeout = Some(call.timeout_ms).filter(|ms| *ms > 0);
         let deadline = Deadline::since(started, timeout.map(Duration::from_millis));
         let credentials = || port::credentials(self.token.clone(), connection);
-        let response = match port.dispatcher.for_client(credentials) {
+        let response = match self.dispatcher.for_client(credentials) {
             // The store has no access rules.
             Cow::Borrowed(shared) => shared.serve(operation, request, deadline),
             Cow::Owned(own) => {
@@ -262,20 +318,37 @@ impl<'a> Session<'a> {
         Ok(facts.check(RequestClass::Port)?)
     }
 
-    /// Fails the calls that have timed out, and returns when the next one may.
+    /// Fails the calls that have timed out or take too long to arrive, and returns when the next one may.
     fn expire(&mut self) -> Instant {
         let now = Instant::now();
         for number in self.calls.remove_expired(now) {
             self.reject(number, port::timed_out());
         }
-        self.calls
-            .next_timeout()
-            .unwrap_or(now + self.port.call_timeout)
+        // A stream that is not read cannot complete its request.
+        if let (Some(partial), Some(_)) = (&mut self.partial, &self.paused) {
+            partial.since = now;
+        }
+        if self
+            .partial
+            .as_ref()
+            .is_some_and(|it| it.since + self.arrival_timeout() <= now)
+        {
+            self.end(too_slow("message"));
+        }
+        let arrival = self.partial.as_ref().map_or(now, |it| it.since) + self.arrival_timeout();
+        let next_call = self.calls.next_timeout();
+        arrival.min(next_call.unwrap_or(now + self.port.call_timeout))
     }
 
-    fn respond(&mut self, call: Call, result: ApiResult<Vec<u8>>) {
+    fn arrival_timeout(&self) -> Duration {
+        self.port.call_timeout.min(ARRIVAL_TIMEOUT)
+    }
+
+    fn respond(&mut self, call: Call, result: ApiResult<EncodedResponse>) {
         let budget = &self.port.responses;
-        let admitted = result.and_then(|message| {
+        let admitted = result.and_then(|response| {
+            drop(response.permit);
+            let message = response.bytes;
             Ok((
                 budget.take(message.len(), call.is_read, self.connection)?,
                 message,

@@ -16,6 +16,7 @@ use crate::auth::origin_check::OriginCheck;
 use crate::handlers::dispatch::Dispatcher;
 use crate::net::backpressure::CHUNK_BYTES;
 use crate::net::http2::testing::Client;
+use service::pool::Pool;
 use service::request;
 use service::testing::FakeBackend;
 use storage::types::MemberId;
@@ -272,20 +273,39 @@ async fn a_call_that_times_out_is_dropped_and_its_outcome_is_unknown() {
     }
 }
 
-#[tokio::test]
-async fn a_request_that_arrives_in_parts_is_charged_once() {
-    let (slow, port) = slow_port();
-    let (budget, mut call) = (port.requests.clone(), encode([1], CREATE));
-    let (available, last_byte) = (call.len(), call.split_off(call.len() - 1));
-    let _others = budget.hold(limits::REQUESTS_BYTES_MAX - available).unwrap();
+/// Opens a stream and sends all but the last byte of a call, which is returned.
+async fn begin_call(slow: Arc<Slow>, port: ClientPort, pool: &Pool) -> (Stream, Bytes) {
+    let mut call = encode([1], CREATE);
+    let last_byte = call.split_off(call.len() - 1);
     let mut stream = Stream::open_on(slow, port).await;
     stream.calls.send_data(call, false).unwrap();
-    while budget.hold(available).is_ok() {
+    while pool.used_bytes() == 0 {
         tokio::task::yield_now().await;
     }
+    (stream, last_byte)
+}
+
+#[tokio::test]
+async fn a_stream_survives_a_partial_request_while_producers_fill_the_pool() {
+    let (slow, port) = slow_port();
+    let (pool, spare) = (port.pool.clone(), port.spare_pool.clone());
+    let _producers = pool.permit(None).force(pool.bytes_max() / 4 * 3);
+    let (mut stream, last_byte) = begin_call(slow, port, &spare).await;
     stream.calls.send_data(last_byte, false).unwrap();
-    stream.slow.finish.add_permits(1);
-    stream.expect(1, "DISK_HIGH_WATER").await;
+    stream.expect(1, "QUOTA").await;
+    assert_eq!(spare.used_bytes(), 0);
+    stream.send([2], "/taskstore.v1.Tasks/Complete");
+    stream.expect(2, "INVALID_FIELD").await;
+}
+
+#[tokio::test]
+async fn a_partial_request_times_out() {
+    let (slow, mut port) = slow_port();
+    port.call_timeout = Duration::from_millis(200);
+    let pool = port.pool.clone();
+    let (mut stream, _) = begin_call(slow, port, &pool).await;
+    stream.expect_end(tonic::Code::ResourceExhausted).await;
+    assert_eq!(pool.used_bytes(), 0);
 }
 
 #[test]
@@ -299,7 +319,7 @@ fn only_calls_that_have_timed_out_expire() {
             is_read: false,
             response: Box::pin(std::future::pending()),
             slot: connection.begin_call().unwrap(),
-            _request: crate::net::body::RequestBudget::default().hold(0).unwrap(),
+            _request: Pool::new(0).permit(None),
         });
     }
     assert_eq!(calls.remove_expired(now), [2]);

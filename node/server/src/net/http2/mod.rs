@@ -31,9 +31,10 @@ use crate::protocol;
 use limits::{CONNECTION_REQUESTS_MAX, REQUEST_HEADER_BYTES_MAX};
 
 /// With the default of 64 KiB, a 1 MiB payload would take sixteen round trips.
-const STREAM_WINDOW_BYTES: u32 = 2 << 20;
+pub const STREAM_WINDOW_BYTES: u32 = 2 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
-const FRAME_BYTES_MAX: u32 = 128 << 10;
+/// A connection keeps a buffer for its largest frame.
+const FRAME_BYTES_MAX: u32 = 32 << 10;
 const SEND_BUFFER_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Copy)]
@@ -103,6 +104,8 @@ fn builder() -> Builder {
         .max_frame_size(FRAME_BYTES_MAX)
         .max_send_buffer_size(SEND_BUFFER_BYTES)
         .max_header_list_size(REQUEST_HEADER_BYTES_MAX as u32)
+        // After a stall, all of a client's calls may have expired.
+        .max_pending_accept_reset_streams(CONNECTION_REQUESTS_MAX as usize)
         .max_concurrent_streams(CONNECTION_REQUESTS_MAX);
     builder
 }

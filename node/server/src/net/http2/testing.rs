@@ -21,7 +21,10 @@ impl Client {
     pub async fn connect(router: axum::Router) -> Client {
         let (near, far) = tokio::io::duplex(1 << 20);
         let state = Arc::<ConnectionState>::default();
-        let (stream, shared) = (Coalescing::new(far, Bytes::new()), state.clone());
+        let (stream, shared) = (
+            Coalescing::new(far, Bytes::new(), http::Version::HTTP_2),
+            state.clone(),
+        );
         let server =
             tokio::spawn(async move { serve(stream, router, &shared, KeepAlive::DEFAULT).await });
         let (requests, connection) = h2::client::handshake(near).await.unwrap();

@@ -166,7 +166,10 @@ async fn empty_data_frames_do_not_close_the_connection() {
 async fn pinged(timeout: Duration) -> (DuplexStream, JoinHandle<Result<(), h2::Error>>) {
     let (mut client, server) = tokio::io::duplex(1 << 10);
     client.write_all(HTTP2_PREFACE).await.unwrap();
-    let (stream, state) = (Coalescing::new(server, Bytes::new()), Arc::default());
+    let (stream, state) = (
+        Coalescing::new(server, Bytes::new(), http::Version::HTTP_2),
+        Arc::default(),
+    );
     let interval = Duration::from_millis(1);
     let keep_alive = KeepAlive { interval, timeout };
     let server = async move { serve(stream, axum::Router::new(), &state, keep_alive).await };
@@ -201,4 +204,35 @@ async fn an_idle_client_that_responds_to_pings_stays_connected() {
         }
     }
     assert!(!server.is_finished());
+}
+
+#[tokio::test]
+async fn many_cancelled_requests_do_not_close_the_connection() {
+    const GET: [u8; 6] = [0x82, 0x86, 0x84, 0x01, 1, b'x'];
+    let frame = |kind: u8, flags: u8, stream: u32, payload: &[u8]| {
+        let head = [0, 0, payload.len() as u8, kind, flags];
+        [&head[..], &stream.to_be_bytes(), payload].concat()
+    };
+    let (headers, reset, settings, go_away) = (1, 3, 4, 7);
+    let mut sent = [HTTP2_PREFACE, &frame(settings, 0, 0, &[])].concat();
+    for stream in (1..200).step_by(2) {
+        sent.extend(frame(headers, 5, stream, &GET));
+        sent.extend(frame(reset, 0, stream, &[0, 0, 0, 8]));
+    }
+    sent.extend(frame(headers, 5, 201, &GET));
+    let (mut client, server) = tokio::io::duplex(1 << 20);
+    client.write_all(&sent).await.unwrap();
+    let stream = Coalescing::new(server, Bytes::new(), http::Version::HTTP_2);
+    let router = route(get(|| async {}));
+    tokio::spawn(async move { serve(stream, router, &Arc::default(), KeepAlive::DEFAULT).await });
+    loop {
+        let mut head = [0; 9];
+        client.read_exact(&mut head).await.unwrap();
+        let mut payload = vec![0; usize::from(head[2])];
+        client.read_exact(&mut payload).await.unwrap();
+        assert_ne!(head[3], go_away);
+        if (head[3], head[8]) == (headers, 201) {
+            return;
+        }
+    }
 }

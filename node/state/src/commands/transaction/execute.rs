@@ -15,7 +15,7 @@ use crate::commands::{
     Condition, CreatePlan, CreateRequest, EffectError, EffectTarget, Extend, HeldLease,
     PlannedEffect, Settle, TargetQueue, Write, WriteContext, WriteForecast, WriteResult, write_id,
 };
-use crate::data::{Footprint, OtherEffects, State};
+use crate::data::{Demand, Footprint, OtherEffects, State, Tier};
 use crate::legacy::legacy_conflict_rejection;
 use crate::model::{
     Changed, Feature, Key, LimitKind, Rejection, TaskState, WriteOutcome, WritePart,
@@ -46,7 +46,20 @@ impl State {
         }
         self.check_recent_writes_capacity(write)
             .map_err(whole_write)?;
-        let (outcome, written) = match self.plans(write) {
+        let planned = self.plans(write);
+        match &planned {
+            // These outcomes are not stored, because the same request is sent again.
+            Err(WriteFailure::Blocked { keys, .. }) if write.waits => {
+                return Ok(self.blocked(write, keys));
+            }
+            Err(WriteFailure::Rejected(it)) if it.rejection.is_temporary() => {
+                return Err(it.clone());
+            }
+            _ => self
+                .check_outcome_space(&write.namespace, planned.is_ok())
+                .map_err(whole_write)?,
+        }
+        let (outcome, written) = match planned {
             Ok(plans) => {
                 let sums = plans.iter().filter_map(|planned| match planned {
                     PlannedEffect::Record { sum, .. } => *sum,
@@ -60,11 +73,7 @@ impl State {
                 )
             }
             Err(WriteFailure::Blocked { keys, .. }) => {
-                let written = self.blocked(write, &keys);
-                if write.waits {
-                    return Ok(written);
-                }
-                (WriteOutcome::NotDone, Ok(written))
+                (WriteOutcome::NotDone, Ok(self.blocked(write, &keys)))
             }
             Err(WriteFailure::Rejected(rejected)) => (
                 WriteOutcome::Rejected(Box::new(rejected.clone())),
@@ -77,6 +86,10 @@ impl State {
             body_hash: write.body_hash,
             lease_time_ms: self.now().lease_time_ms,
             outcome,
+            namespace: self
+                .tables
+                .capacity
+                .and_then(|_| self.index.namespace(&write.namespace)),
         });
         written
     }
@@ -200,6 +213,7 @@ impl State {
         }
         self.check_combined_capacity(write, &plans)?;
         self.check_net_growth(&plans)?;
+        self.check_net_demand(&context, &plans)?;
         if self.feature_level().has(Feature::TransactionConcurrency) {
             self.check_concurrency(&plans)?;
         }
@@ -302,6 +316,29 @@ impl State {
             let checked = self.check_queue_limits(queue, growth);
             checked.map_err(|rejection| effect_rejected(index, rejection))
         })
+    }
+
+    /// Checks the net effect against the namespace's limits. A rejection names the last effect that needs space.
+    fn check_net_demand(
+        &self,
+        context: &WriteContext<'_>,
+        plans: &[PlannedEffect],
+    ) -> Result<(), WriteFailure> {
+        let (mut sum, mut last) = (Demand::default(), 0);
+        for (index, planned) in plans.iter().enumerate() {
+            let demand = self.demand_of_effect(planned);
+            sum = sum + demand;
+            if demand.memory > 0 || demand.payloads > 0 {
+                last = index;
+            }
+        }
+        let OtherEffects { held, created, .. } = &context.other_effects;
+        let tier = match held.is_empty() && !created.is_empty() {
+            true => Tier::Producer,
+            false => Tier::Worker,
+        };
+        let checked = self.check_space(context.namespace, sum, tier);
+        checked.map_err(|rejection| effect_rejected(last, rejection))
     }
 
     /// Checks that the tasks resuming after an expired lease fit the queue and group concurrency limits together.

@@ -6,6 +6,8 @@ use crate::commands::{Effect, HeldLease};
 use crate::data::State;
 use crate::model::{Feature, Key, Level, Name, NewTask, payload_hash};
 
+const VALUE_BYTES_MAX_AT_FIRST: usize = 256 << 10;
+
 /// A transaction: if all conditions hold, all effects are applied atomically.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Write {
@@ -24,7 +26,12 @@ pub struct Write {
 
 impl Write {
     pub fn level(&self) -> Level {
-        let levels = self.effects.iter().map(Effect::level);
+        let levels = self.effects.iter().map(|effect| match effect {
+            Effect::Put(put) if put.value.len() > VALUE_BYTES_MAX_AT_FIRST => {
+                Feature::LargeRecords.level()
+            }
+            effect => effect.level(),
+        });
         levels.max().unwrap_or(Feature::Records.level())
     }
 

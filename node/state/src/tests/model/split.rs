@@ -203,6 +203,9 @@ fn rows(state: &State, namespace: &str) -> Vec<Vec<u8>> {
         Row::Errors(row) => has_task(row.seq),
         Row::Details(row) => has_task(row.seq),
         Row::Write(_)
+        | Row::NamespaceWrite(..)
+        | Row::Capacity(_)
+        | Row::Quotas(_)
         | Row::Access(_)
         | Row::Takeover(_)
         | Row::AwaitsAccess

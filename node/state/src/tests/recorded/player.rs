@@ -11,8 +11,8 @@ use crate::commands::{
     WithCaller, Write,
 };
 use crate::model::{
-    AccessPolicy, AccessRow, AccessRule, Caller, CreateEffect, Creation, Encoded, Links,
-    Namespaces, Pattern, Permission, ScheduleTick,
+    AccessPolicy, AccessRow, AccessRule, Budget, ByResource, Caller, CreateEffect, Creation,
+    Encoded, Links, Namespaces, Pattern, Permission, Quotas, ScheduleTick,
 };
 use crate::query::Selection;
 use crate::testing::records::key;
@@ -109,7 +109,8 @@ impl Player {
             2 => 80,
             3..5 => 100,
             5 => 121,
-            6.. => 129,
+            6 => 129,
+            7.. => 131,
         };
         match self.below(kinds) {
             0..2 => Command::Tick,
@@ -171,7 +172,19 @@ impl Player {
             }),
             123 => Command::SetTakeover(self.destination()),
             124..126 => self.drain(world),
-            126.. => Command::DeleteNamespace(self.namespace()),
+            126..129 => Command::DeleteNamespace(self.namespace()),
+            129 => Command::SetBudgets(ByResource::from_fn(|_| Budget {
+                bytes: self.one_of(&[40_000, 70_000, 200_000]),
+                member_id: 1,
+            })),
+            130.. => {
+                let quota = v1::Quota {
+                    namespaces: vec![self.one_of(&["*", "a", "x*"]).into()],
+                    memory_bytes: self.one_of(&[0, 0, 20_000]),
+                    storage_bytes: self.one_of(&[0, 0, 30_000]),
+                };
+                Command::SetQuotas(Quotas::parse(&[quota]).expect("valid"))
+            }
             115..121 => {
                 let extend = Extend {
                     lease: self.lease(),

@@ -19,6 +19,7 @@ fn write_row(outcome: WriteOutcome) -> WriteRow {
         body_hash: [2; 16],
         lease_time_ms: LeaseTime(3),
         outcome,
+        namespace: None,
     }
 }
 
@@ -184,5 +185,5 @@ fn each_table_has_its_number() {
 #[test]
 fn a_row_fits_its_allocator_size_class() {
     assert_eq!(size_of::<RecordRow>(), 48);
-    assert_eq!(size_of::<WriteRow>(), 72);
+    assert_eq!(size_of::<WriteRow>(), 80);
 }

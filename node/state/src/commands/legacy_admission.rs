@@ -1,5 +1,4 @@
-//! Classifies a command for the leader's memory guard. Apply never reads this, so it may change without a feature
-//! level.
+//! Classifies a command for the leader's memory guard, which runs until the store has budgets. Apply never reads this.
 
 use super::{Command, EffectTarget, write_id};
 use crate::data::State;

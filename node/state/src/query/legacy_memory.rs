@@ -1,5 +1,5 @@
-//! Estimates the state's memory use. Only the leader's memory guard reads this, so it may change without a
-//! feature level.
+//! The estimate of the state's memory that the leader's memory guard uses below feature level 7. It stays as it was at
+//! level 6, so that upgrading a member evicts nothing more.
 
 use crate::data::State;
 

@@ -1,4 +1,5 @@
-//! Enforces the store-wide limits. A full store rejects only what would make it fuller.
+//! Enforces the fixed store-wide limits. Once the store has budgets, only those on the number of queues, schedules and
+//! namespaces remain.
 
 use super::state::State;
 use crate::legacy::legacy_limit_rejection;
@@ -35,6 +36,8 @@ impl State {
         if self.tables.queues.len() + footprint.queues > limits.queues_max {
             return full(LimitKind::Queues, limits.queues_max as u64);
         }
+        let limit = (LimitKind::NamespaceQueues, limits.queues_max);
+        self.check_share(namespace, limit, footprint.queues, |it| it.queues)?;
         self.check_namespace_capacity(namespace)
     }
 

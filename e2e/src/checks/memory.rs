@@ -1,0 +1,55 @@
+//! The overload test: three members under a real memory limit and volume size.
+
+use crate::build::baseline;
+use crate::build::cargo::cargo;
+use crate::host::ensure_packages;
+use crate::process::{output, succeeded};
+use crate::skips::Skipped;
+use anyhow::{Result, bail, ensure};
+use std::path::Path;
+use tokio::process::Command;
+
+const PACKAGES: &[(&str, &str)] = &[("e2fsprogs", "mkfs.ext4"), ("util-linux", "unshare")];
+const SAMPLE_TESTS: usize = 3;
+/// Parts of the names of the tests that take over a minute on two cores, or need another build. No sample has them.
+const SLOW: &[&str] = &["with_faults", "upgrade::"];
+
+/// Runs the sample of tests that `seed` chooses, or all of them without one.
+pub async fn check(seed: Option<String>) -> Result<()> {
+    if !rustix::process::geteuid().is_root() {
+        bail!(Skipped("creating cgroups needs root"));
+    }
+    if !Path::new("/dev/loop-control").exists() {
+        bail!(Skipped("this machine has no loop devices"));
+    }
+    ensure_packages(PACKAGES).await?;
+    let mut test = ignored_tests();
+    // Each test needs up to 1.5 GiB of memory and 8 GiB of disk.
+    test.args(["--test-threads=1", "--show-output"]);
+    match seed {
+        Some(seed) => test.arg("--exact").args(sample(&seed).await?),
+        None => {
+            let earlier = baseline::LEVEL_6.binary().await?;
+            test.arg("memory::")
+                .env(baseline::LEVEL_6.variable, earlier)
+        }
+    };
+    succeeded(&mut test).await
+}
+
+fn ignored_tests() -> Command {
+    let mut test = cargo(&["quick-test", "--workspace", "--test", "members"]);
+    test.args(["--", "--ignored"]);
+    test
+}
+
+async fn sample(seed: &str) -> Result<Vec<String>> {
+    let list = output(ignored_tests().args(["--list", "memory::"])).await?;
+    let names = list.lines().filter_map(|line| line.strip_suffix(": test"));
+    let fast = names.filter(|name| !SLOW.iter().any(|slow| name.contains(slow)));
+    let mut names: Vec<String> = fast.map(String::from).collect();
+    ensure!(names.len() >= SAMPLE_TESTS, "too few tests in:\n{list}");
+    names.sort_by_key(|name| *blake3::hash(format!("{seed} {name}").as_bytes()).as_bytes());
+    names.truncate(SAMPLE_TESTS);
+    Ok(names)
+}

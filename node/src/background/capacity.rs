@@ -1,0 +1,28 @@
+//! Measures the member's memory limit and volume, from which the service derives its budgets.
+
+use member::cgroup::MemoryCgroup;
+use member::config::Config;
+use service::resources::Resources;
+use storage::files::volume_bytes;
+use storage::log_store::LogStore;
+
+pub fn measure(config: &Config, log: &LogStore) -> impl FnMut() -> Option<Resources> + use<> {
+    let (cgroup, configured_bytes) = (MemoryCgroup::own(), config.memory_limit_bytes);
+    // An existing log keeps the size that it was created with.
+    let log_bytes = log
+        .disk()
+        .map_or(config.log_budget_bytes, |disk| disk.budget_bytes);
+    let data_dir = config.data_dir.clone();
+    let mut largest_bytes = 0;
+    move || {
+        // A volume never shrinks, but ZFS reports a smaller size as other data fills its pool. That is a full disk,
+        // which must not lower the budget and evict the whole store's history.
+        largest_bytes = volume_bytes(&data_dir).ok()?.max(largest_bytes);
+        let limit_bytes = configured_bytes.or_else(|| cgroup.as_ref()?.limit_bytes());
+        Some(Resources {
+            memory_limit_bytes: limit_bytes.filter(|bytes| *bytes > 0),
+            volume_bytes: largest_bytes,
+            log_bytes,
+        })
+    }
+}

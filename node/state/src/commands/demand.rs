@@ -1,0 +1,127 @@
+//! How much a planned change adds to the protected bytes of its namespace.
+
+use super::{CreatePlan, ExtendPlan, PlannedEffect, SettleAction, SettlePlan, TargetQueue};
+use crate::data::{Demand, State};
+use crate::model::{Details, Links, Part, QueueId, Seq, TaskRow, charge};
+
+impl State {
+    pub(super) fn demand_of_create(&self, plan: &CreatePlan) -> Demand {
+        let CreatePlan::New {
+            queue,
+            task,
+            options,
+            replaced,
+        } = plan
+        else {
+            return Demand::default();
+        };
+        let (links, group) = (&options.links, &*options.links.group);
+        let known = match queue {
+            TargetQueue::Known(id) => Ok(*id),
+            TargetQueue::New(_, name) => Err(name),
+        };
+        let charges = [
+            Some(charge::new_task(&task.id, &task.kind, &task.content_type)),
+            known.err().map(charge::queue),
+            options
+                .unique
+                .as_ref()
+                .map(|it| charge::unique_key(&it.key)),
+            options.details.as_ref().map(|it| charge::details(it, "")),
+            (*links != Links::default()).then(|| charge::links(group)),
+            // Only the first child needs this.
+            links.parent.as_ref().map(|_| charge::PARENT_BYTES),
+        ];
+        let memory =
+            charges.into_iter().flatten().sum::<u64>() + self.new_group_bytes(known.ok(), group);
+        let added = Demand {
+            memory: memory as i64,
+            payloads: task.payload.len() as i64,
+        };
+        let replaced = replaced.and_then(|seq| self.tables.tasks.get(seq));
+        replaced.map_or(added, |row| added + self.demand_of_removal(row))
+    }
+
+    pub(super) fn demand_of_settle(&self, plan: &SettlePlan) -> Demand {
+        let SettlePlan::New {
+            seq,
+            action: SettleAction::Complete { result },
+        } = plan
+        else {
+            return Demand::default();
+        };
+        let Some(row) = self.tables.tasks.get(*seq) else {
+            return Demand::default();
+        };
+        match self.awaiting_parent(*seq) {
+            Some(_) => Demand {
+                memory: result.len() as i64,
+                payloads: -i64::from(row.payload_bytes),
+            },
+            None => self.demand_of_removal(row),
+        }
+    }
+
+    pub(super) fn demand_of_extend(&self, plan: &ExtendPlan) -> Demand {
+        match self.details(plan.seq) {
+            _ if plan.progress.is_empty() => Demand::default(),
+            Some(row) => {
+                Demand::of_change(row.charge(), charge::details(&row.details, &plan.progress))
+            }
+            None => Demand::of_change(0, charge::details(&Details::default(), &plan.progress)),
+        }
+    }
+
+    /// A dead letter is protected already, but its group and the results of its children may not be.
+    pub(super) fn demand_of_redrive(&self, row: &TaskRow) -> Demand {
+        let results = self
+            .index
+            .results
+            .range((row.seq, Seq::MIN)..=(row.seq, Seq::MAX));
+        let results = results.filter_map(|(_, child)| self.tables.tasks.get(*child));
+        let results = results.filter(|child| self.index.part_of(child) == Part::History);
+        let results: u64 = results.map(|child| self.task_bytes(child)).sum();
+        let group = self.group(row.seq).map_or("", |group| group);
+        Demand::of_change(0, results + self.new_group_bytes(Some(row.queue), group))
+    }
+
+    pub(super) fn demand_of_effect(&self, planned: &PlannedEffect) -> Demand {
+        match planned {
+            PlannedEffect::Record { row, .. } => {
+                let key = (row.namespace.into(), 0, row.key_bytes());
+                let before = self.tables.records.live.get(key);
+                let after = if row.removed { 0 } else { charge::record(row) };
+                Demand::of_change(before.map_or(0, |row| charge::record(row)), after)
+            }
+            PlannedEffect::Create(plan) => self.demand_of_create(plan),
+            PlannedEffect::Settle(plan) => self.demand_of_settle(plan),
+            PlannedEffect::Extend(plan) => self.demand_of_extend(plan),
+            PlannedEffect::Nothing => Demand::default(),
+        }
+    }
+
+    pub(super) fn awaiting_parent(&self, seq: Seq) -> Option<Seq> {
+        let parent = self.tables.links.get(&seq)?.parent?;
+        self.is_unfinished(parent).then_some(parent)
+    }
+
+    /// The task becomes history.
+    fn demand_of_removal(&self, row: &TaskRow) -> Demand {
+        Demand {
+            memory: -(self.task_bytes(row) as i64),
+            payloads: -i64::from(row.payload_bytes),
+        }
+    }
+
+    fn task_bytes(&self, row: &TaskRow) -> u64 {
+        charge::task(row) + self.extra_bytes(row.seq)
+    }
+
+    fn new_group_bytes(&self, queue: Option<QueueId>, group: &str) -> u64 {
+        let has_turn = |queue| self.tables.turns.contains_key(&(queue, group.into()));
+        match group.is_empty() || queue.is_some_and(has_turn) {
+            true => 0,
+            false => charge::group(group),
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! The memory that each row is charged, in bytes, with its index entries. The constants were measured and rounded up.
+//! Charges decide what apply rejects and evicts, so changing one requires a new feature level.
+
+use super::{Details, Name, RecordRow, ScheduleRow, SettingsRow, TaskId, TaskRow};
+
+/// A completed task with a short error. A waiting one takes a third less, but needs room to complete.
+const TASK_BYTES: u64 = 330;
+/// The part of an error that `TASK_BYTES` covers. The rest is history.
+pub const ERROR_BYTES_KEPT: usize = 32;
+pub const LEASE_BYTES: u64 = 512;
+pub const PARENT_BYTES: u64 = 100;
+/// Added to the size of a transaction's outcome, for its namespace and index entry.
+pub const OUTCOME_BYTES: u64 = 32;
+
+fn text(text: &str) -> u64 {
+    text.len() as u64
+}
+
+pub fn new_task(id: &TaskId, kind: &str, content_type: &str) -> u64 {
+    let id = id.allocated_text().map_or(0, |id| 24 + text(id));
+    TASK_BYTES + id + text(kind) + text(content_type)
+}
+
+/// Includes the result, but not the error.
+pub fn task(row: &TaskRow) -> u64 {
+    let result = row.result_bytes() - row.history().error.as_deref().map_or(0, text);
+    new_task(&row.id, &row.texts.kind, &row.texts.content_type) + result
+}
+
+pub fn long_error(row: &TaskRow) -> u64 {
+    let error = row.history().error.as_deref().map_or(0, text);
+    error.saturating_sub(ERROR_BYTES_KEPT as u64)
+}
+
+pub fn unique_key(key: &str) -> u64 {
+    220 + text(key)
+}
+
+/// A task's membership in a group, and its link to a parent.
+pub fn links(group: &str) -> u64 {
+    180 + text(group)
+}
+
+/// A group with unfinished tasks.
+pub fn group(name: &str) -> u64 {
+    850 + text(name)
+}
+
+pub fn details(details: &Details, progress: &str) -> u64 {
+    200 + details.bytes() as u64 + text(progress)
+}
+
+/// Includes its settings, so that a full namespace can still pause a queue.
+pub fn queue(name: &Name) -> u64 {
+    2_400 + text(name.as_str())
+}
+
+/// The window of a rate limit at its largest.
+pub fn settings(row: &SettingsRow) -> u64 {
+    32 * u64::from(row.settings.0.starts_max).min(128)
+}
+
+/// Also the charge of a tombstone.
+pub fn record(row: &RecordRow) -> u64 {
+    let lease = row.lease.as_ref();
+    250 + row.bytes() + lease.map_or(0, |lease| 80 + text(&lease.holder))
+}
+
+pub fn schedule(row: &ScheduleRow) -> u64 {
+    800 + row.bytes()
+}

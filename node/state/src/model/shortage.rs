@@ -1,0 +1,121 @@
+//! Why a namespace has no space. Persisted as postcard: only append variants and fields.
+
+use std::fmt;
+
+use derive_more::Display;
+use serde::{Deserialize, Serialize};
+
+use super::{Name, Resource, TaskId};
+
+/// What a namespace uses its space for. Everything but history is protected: it is never deleted for space.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Display, Serialize, Deserialize)]
+pub enum Part {
+    #[display("unfinished tasks")]
+    Tasks,
+    /// Includes cancelled tasks, which can be retried too.
+    #[display("dead letters")]
+    DeadLetters,
+    #[display("results that a parent awaits")]
+    Results,
+    #[display("records")]
+    Records,
+    #[display("queues and schedules")]
+    Definitions,
+    #[display("leases")]
+    Leases,
+    #[display("outcomes of recent transactions")]
+    Outcomes,
+    #[display("history")]
+    History,
+}
+
+impl Part {
+    pub const COUNT: usize = Part::History as usize + 1;
+    pub const PROTECTED: [Part; Part::History as usize] = [
+        Part::Tasks,
+        Part::DeadLetters,
+        Part::Results,
+        Part::Records,
+        Part::Definitions,
+        Part::Leases,
+        Part::Outcomes,
+    ];
+
+    fn remedy(self) -> &'static str {
+        match self {
+            Part::Tasks => "add workers or delete tasks",
+            Part::DeadLetters => "retry or delete them",
+            Part::Results => "finish or cancel their parents",
+            Part::Records | Part::Definitions => "delete some",
+            Part::Leases | Part::Outcomes | Part::History => "retry later",
+        }
+    }
+}
+
+/// What sets a namespace's limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Display, Serialize, Deserialize)]
+pub enum LimitCause {
+    #[display("quota")]
+    Quota,
+    #[display("store")]
+    Store,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Shortage {
+    pub namespace: Name,
+    pub resource: Resource,
+    pub cause: LimitCause,
+    pub used_bytes: u64,
+    pub limit_bytes: u64,
+    /// What all other namespaces use.
+    pub others_bytes: u64,
+    pub largest: (Part, u64),
+    /// The request fits once the outcomes of recent transactions have expired.
+    pub is_temporary: bool,
+    /// The task that awaits the result that does not fit.
+    pub parent: Option<TaskId>,
+}
+
+impl fmt::Display for Shortage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (resource, limit) = (self.resource, Size(self.limit_bytes));
+        write!(f, "namespace {} is at its ", self.namespace)?;
+        match self.cause {
+            LimitCause::Quota => write!(f, "{resource} quota of {limit}")?,
+            LimitCause::Store => write!(f, "{limit} share of the store's {resource}")?,
+        }
+        let (part, bytes) = self.largest;
+        let is_crowded_out = self.cause == LimitCause::Store && self.others_bytes > self.used_bytes;
+        match is_crowded_out && !self.is_temporary {
+            true => {
+                let others = Size(self.others_bytes);
+                write!(
+                    f,
+                    ", because other namespaces use {others}; free space in them"
+                )?;
+            }
+            false => write!(f, ", with {} of {part}; {}", Size(bytes), part.remedy())?,
+        }
+        f.write_str(match (self.cause, resource) {
+            (LimitCause::Quota, _) => ", or raise spec.quotas",
+            (LimitCause::Store, Resource::Memory) => ", or raise the members' memory limit",
+            (LimitCause::Store, Resource::Storage) => ", or expand the members' volumes",
+        })?;
+        match &self.parent {
+            Some(parent) => write!(f, " (task {parent} awaits this result)"),
+            None => Ok(()),
+        }
+    }
+}
+
+struct Size(u64);
+
+impl fmt::Display for Size {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 >> 20 {
+            0..10 => write!(f, "{} KiB", self.0 >> 10),
+            mib => write!(f, "{mib} MiB"),
+        }
+    }
+}

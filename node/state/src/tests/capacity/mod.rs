@@ -1,0 +1,234 @@
+//! Tests budgets and quotas.
+
+mod admission;
+mod charges;
+mod eviction;
+mod floods;
+
+use taskstore_proto::v1;
+
+use super::*;
+use crate::commands::{Effect, Write, WriteResult};
+use crate::model::{Budget, ByResource, Creation, Evicted, Feature, Quotas, Resource, Shortage};
+use crate::testing::golden::Golden;
+use crate::testing::records::{put, write};
+
+const BUDGET: u64 = 1 << 20;
+
+fn budgets(memory: u64, storage: u64) -> Command {
+    let budget = |bytes| Budget {
+        bytes,
+        member_id: 1,
+    };
+    Command::SetBudgets(ByResource {
+        memory: budget(memory),
+        storage: budget(storage),
+    })
+}
+
+fn quota(pattern: &str, memory_bytes: u64) -> Command {
+    let quota = v1::Quota {
+        namespaces: vec![pattern.into()],
+        memory_bytes,
+        storage_bytes: 0,
+    };
+    Command::SetQuotas(Quotas::parse(&[quota]).unwrap())
+}
+
+fn world() -> World {
+    let mut world = World::at_level(Feature::Budgets.level(), Limits::default());
+    world.one(budgets(BUDGET, 8 * BUDGET));
+    world
+}
+
+fn plain() -> v1::NewTask {
+    v1::NewTask::default()
+}
+
+fn result_of(bytes: usize) -> SettleAction {
+    SettleAction::Complete {
+        result: vec![7; bytes].into(),
+    }
+}
+
+fn failure_of(bytes: usize, discard: bool) -> SettleAction {
+    SettleAction::Fail {
+        error: "é".repeat(bytes / 2),
+        retry_after_ms: Some(3_600_000),
+        discard,
+    }
+}
+
+#[track_caller]
+fn shortage(rejection: Rejection) -> Shortage {
+    match rejection {
+        Rejection::NoSpace(shortage) => *shortage,
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Requests in one namespace and queue.
+struct Client<'a> {
+    world: &'a mut World,
+    namespace: Name,
+    queue: Name,
+}
+
+impl World {
+    fn client(&mut self, namespace: &str) -> Client<'_> {
+        Client {
+            world: self,
+            namespace: name(namespace),
+            queue: name("q"),
+        }
+    }
+
+    fn evicted(&self, what: Evicted) -> u64 {
+        self.state.tables().capacity.unwrap().evicted[what as usize]
+    }
+}
+
+impl Client<'_> {
+    fn in_queue(self, queue: &str) -> Self {
+        Client {
+            queue: name(queue),
+            ..self
+        }
+    }
+
+    /// A task without an id gets a new one.
+    fn create_all(&mut self, tasks: Vec<v1::NewTask>) -> Result<(), Rejection> {
+        let tasks = tasks.into_iter().map(|mut task| {
+            if task.id.is_empty() {
+                task.id = format!("t{}", self.world.index);
+            }
+            Creation::new(task)
+        });
+        let create = CreateTasks {
+            namespace: self.namespace.clone(),
+            queue: self.queue.clone(),
+            tasks: tasks.collect(),
+        };
+        match self.world.one(Command::CreateTasks(create)) {
+            Outcome::Created(results) => {
+                results.into_iter().try_for_each(|result| result.map(drop))
+            }
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn create(&mut self, task: v1::NewTask) -> Result<(), Rejection> {
+        self.create_all(vec![task])
+    }
+
+    fn fill(&mut self, task: v1::NewTask) -> Shortage {
+        shortage(
+            (0..100_000)
+                .find_map(|_| self.create(task.clone()).err())
+                .expect("it fills up"),
+        )
+    }
+
+    fn claim(&mut self, tasks_max: u32) -> Vec<Lease> {
+        let claim = Claim {
+            namespace: self.namespace.clone(),
+            lease_ms: 3_600_000,
+            ..claim_of(
+                &[self.queue.as_str()],
+                &self.world.index.to_string(),
+                tasks_max,
+            )
+        };
+        let Outcome::Claimed(tasks) = self.world.one(Command::Claim(claim)) else {
+            panic!("not a claim's outcome");
+        };
+        let lease = |one: Claimed| Lease {
+            namespace: one.task.namespace,
+            id: one.task.id,
+            token: one.token,
+        };
+        tasks.into_iter().map(lease).collect()
+    }
+
+    fn settle(&mut self, lease: &Lease, action: SettleAction) -> Result<(), Rejection> {
+        let lease = lease.clone();
+        match self
+            .world
+            .one(Command::Settle(vec![Settle { lease, action }]))
+        {
+            Outcome::Settled(mut results) => results.remove(0).map(drop),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn report(&mut self, lease: &Lease, progress: String) {
+        let extend = Extend {
+            lease: lease.clone(),
+            lease_ms: 0,
+        };
+        let outcome = self.world.one(Command::Report(extend, progress));
+        assert!(matches!(outcome, Outcome::Extended(Ok(_))), "{outcome:?}");
+    }
+
+    /// Creates, claims and settles a task.
+    fn run(&mut self, action: SettleAction) -> TaskId {
+        self.create(plain()).unwrap();
+        let lease = self.claim(1).remove(0);
+        self.settle(&lease, action).unwrap();
+        lease.id
+    }
+
+    fn send(&mut self, request_id: &str, effects: Vec<Effect>) -> Result<WriteResult, Rejection> {
+        let write = Write {
+            namespace: self.namespace.clone(),
+            ..write(request_id, Vec::new(), effects)
+        };
+        self.world
+            .send(&write)
+            .map_err(|rejected| rejected.rejection)
+    }
+
+    fn write(&mut self, effects: Vec<Effect>) -> Result<WriteResult, Rejection> {
+        self.send(&self.world.index.to_string(), effects)
+    }
+
+    fn get(&self, id: &TaskId) -> Option<v1::Task> {
+        Some(self.world.state.get(&self.namespace, id)?.task)
+    }
+
+    fn listed(&self) -> v1::ListedNamespace {
+        self.world
+            .state
+            .list_namespaces(None, self.namespace.as_str(), 1)
+            .0
+            .remove(0)
+    }
+}
+
+#[test]
+fn the_encodings_are_stable() {
+    let mut world = world();
+    world.one(quota("n*", 2_000));
+    world
+        .client("ns")
+        .send("first", vec![put("k", "v")])
+        .unwrap();
+    let rejection = world.client("ns").create(plain()).unwrap_err();
+    let mut golden = Golden::default();
+    golden.line("budgets", budgets(300, 7));
+    golden.line("quotas", quota("n*", 300));
+    golden.line("rejection", rejection);
+    for row in world.state.tables().rows().skip(2) {
+        golden.line("row", postcard::to_stdvec(&row).unwrap());
+    }
+    golden.check(
+        "\
+budgets 15ac02010701
+quotas 1601016e0001ac0200
+rejection 19026e7300008403d00f0003fc010000
+row 2c130087808080808040c0aa93ab792effa9afa55a0fac3382f26c847535047e46c84ce6cbbcff87961b000000
+row 1014808040018080800401000000000000
+row 091501016e0001d00f00
+",
+    );
+}
