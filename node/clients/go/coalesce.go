@@ -116,8 +116,11 @@ func sendCreates(t *transport, queue string, batch []*pendingCreate) bool {
 	r := createBatchRequest(queue, readAll(batch, func(p **pendingCreate) v1.NewTask { return *(*p).task }))
 	var response v1.CreateBatchResponse
 	f := &failure{}
-	if body, err := json.Marshal(r.body); err == nil && len(body) <= maxRequestBytes {
-		f = t.attempt(context.Background(), min(attemptTimeout, t.timeout/4), r.method, r.path, body, &response)
+	ctx, limit := context.Background(), min(attemptTimeout, t.timeout/4)
+	body, err := json.Marshal(r.body)
+	if err == nil && len(body) <= maxRequestBytes && t.lanes.calls.acquire(ctx, time.Now().Add(limit)) {
+		f = t.attempt(ctx, limit, r.method, r.path, body, &response)
+		t.lanes.calls.release()
 	}
 	accepted := f == nil && len(response.Results) == len(batch)
 	for i, p := range batch {

@@ -25,7 +25,7 @@ var (
 	ErrConflict = errors.New("taskstore: conflict")
 	// ErrNotAllowed means that authentication or authorization failed. The request had no effect.
 	ErrNotAllowed = errors.New("taskstore: not allowed")
-	// ErrFull means that a create was rejected because the queue, the store or its disk is full.
+	// ErrFull means that a write was rejected because the queue, the store or its disk is full.
 	ErrFull = errors.New("taskstore: full")
 	// ErrInvalid means that the request is malformed or too large.
 	ErrInvalid = errors.New("taskstore: invalid request")

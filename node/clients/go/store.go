@@ -36,10 +36,10 @@ func New(config Config) (*Store, error) {
 		return nil, err
 	}
 	cluster := &cluster{members: members, token: tokenFile{path: config.TokenFile}}
-	return newStore(config, cluster, 0), nil
+	return newStore(config, cluster, maxConnections), nil
 }
 
-// newStore returns a client with connections of its own: at most that many to each member, or any number if it is 0.
+// newStore returns a client with connections of its own: at most that many to each member.
 func newStore(config Config, cluster *cluster, connections int) *Store {
 	return &Store{config: config, log: config.Logger, transport: newTransport(config, cluster, connections)}
 }

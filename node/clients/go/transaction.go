@@ -154,7 +154,7 @@ func (s *Store) Write(ctx context.Context, t Transaction) (Written, error) {
 		body.Effects = append(body.Effects, encoded)
 	}
 	r := post("/records:write", &body)
-	r.wait, r.waitField = t.Wait, &body.WaitMs
+	r.wait, r.waitField, r.fixedID = t.Wait, &body.WaitMs, t.ID != ""
 	response, err := call[v1.WriteResponse](ctx, s, r)
 	if err != nil {
 		return Written{}, err

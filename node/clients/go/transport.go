@@ -13,7 +13,9 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"reflect"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -23,6 +25,7 @@ import (
 const (
 	// The cluster's epoch. A member from an earlier one rejects the request instead of serving stale data.
 	incarnationHeader = "Taskstore-Incarnation"
+	namespacesPath    = "/v1/namespaces"
 	// How long one attempt may take before failing over, in addition to its long-poll time.
 	attemptTimeout = 5 * time.Second
 	// A call that is still failing after this long logs one warning.
@@ -39,7 +42,7 @@ var dialer = &net.Dialer{Timeout: attemptTimeout}
 // A request is one call, to any member.
 type request struct {
 	method string
-	// Relative to the namespace.
+	// Relative to the namespace, unless it starts with namespacesPath.
 	path     string
 	query    url.Values
 	body     any
@@ -47,18 +50,24 @@ type request struct {
 	// The long-poll time. It goes into the query, or into the field of the body that waitField points to.
 	wait      time.Duration
 	waitField *v1.Duration
+	// Whether the caller chose the transaction's id. The store remembers its outcome, so it cannot poll again.
+	fixedID bool
 	// Replaces the configured timeout.
 	timeout time.Duration
 }
 
 // encode returns the path and body for an attempt that long-polls for the given time.
-func (r *request) encode(wait time.Duration) (string, []byte, error) {
+func (r *request) encode(wait time.Duration, shortened bool) (string, []byte, error) {
 	query := r.query
 	if r.waitField != nil {
 		*r.waitField = v1.Duration(wait)
-	} else if wait > 0 {
+	} else if r.wait > 0 {
 		query = url.Values{"wait_ms": {strconv.FormatInt(wait.Milliseconds(), 10)}}
 		maps.Copy(query, r.query)
+		if shortened {
+			// Frequent polls of a task must not each fetch its payload.
+			query.Set("view", "BASIC")
+		}
 	}
 	if r.body == nil {
 		return r.path + "?" + query.Encode(), nil, nil
@@ -93,6 +102,7 @@ type transport struct {
 	*cluster
 	// One per member.
 	pools   []*http.Transport
+	lanes   lanes
 	base    string
 	timeout time.Duration
 	log     *slog.Logger
@@ -101,7 +111,8 @@ type transport struct {
 func newTransport(config Config, cluster *cluster, connections int) *transport {
 	t := &transport{
 		cluster: cluster,
-		base:    "/v1/namespaces/" + escape(config.Namespace),
+		lanes:   newLanes(),
+		base:    namespacesPath + "/" + escape(config.Namespace),
 		timeout: config.Timeout,
 		log:     config.Logger,
 	}
@@ -128,20 +139,61 @@ func (t *transport) resume(ctx context.Context, r request, out any, start time.T
 	if r.wait < 0 || r.wait > maxWait {
 		return errorf("INVALID_FIELD", "the wait must be 0 to %v, got %v", maxWait, r.wait)
 	}
+	// The first poll does not queue, so that a wait for something that is ready returns at once.
+	waitEnd, queueEnd := start.Add(r.wait), time.Time{}
+	for {
+		cutShort, err := t.retry(ctx, &r, out, waitEnd, queueEnd, history)
+		if err != nil || !cutShort {
+			return err
+		}
+		if !isPending(out) {
+			if r.body != nil {
+				return nil
+			}
+			// The short poll left out the task's payload and result.
+			waitEnd = time.Now()
+		}
+		if write, ok := r.body.(*v1.WriteRequest); ok {
+			// The store remembers that the transaction with this id did not commit.
+			write.RequestID = newID()
+		}
+		queueEnd = waitEnd
+		reflect.ValueOf(out).Elem().SetZero()
+	}
+}
+
+// retry repeats a request until it succeeds, and reports whether its long poll was cut short.
+func (t *transport) retry(
+	ctx context.Context, r *request, out any, waitEnd, queueEnd time.Time, history attempts,
+) (cutShort bool, err error) {
 	timeout := t.timeout
 	if r.timeout > 0 {
 		timeout = r.timeout
 	}
-	deadline, warned := start.Add(timeout+r.wait), false
-	for wait := r.wait; ctx.Err() == nil; wait = max(r.wait-time.Since(start), 0) {
-		path, body, err := r.encode(wait)
+	start, deadline, warned := time.Now(), waitEnd.Add(timeout), false
+	for ctx.Err() == nil {
+		lane, maxPoll := t.lanes.acquire(ctx, r, waitEnd, queueEnd, deadline)
+		if lane == nil {
+			if history.last == nil && ctx.Err() == nil {
+				history.last = &failure{err: errorf("QUOTA", "timed out waiting for a free connection")}
+			}
+			break
+		}
+		sent := time.Now()
+		left := max(waitEnd.Sub(sent), 0)
+		wait := min(left, maxPoll)
+		path, body, err := r.encode(wait, wait < left)
 		if err != nil {
-			return err
+			lane.release()
+			return false, err
 		}
 		limit := min(min(attemptTimeout, timeout/2)+wait, time.Until(deadline))
 		f := t.attempt(ctx, limit, r.method, path, body, out)
+		lane.release()
 		if f == nil {
-			return nil
+			// The store rejects a transaction early if waiting cannot help.
+			early := lane == t.lanes.transactions && time.Since(sent) < wait/2
+			return wait < left && !early, nil
 		}
 		f.inDoubt = f.inDoubt && !r.readOnly
 		pause, again := history.next(f, len(t.members), rand.Float64())
@@ -154,7 +206,7 @@ func (t *transport) resume(ctx context.Context, r request, out any, start time.T
 		}
 		sleep(ctx, pause)
 	}
-	return history.err(ctx.Err())
+	return false, history.err(ctx.Err())
 }
 
 // attempt sends a request once. It returns nil on success.
@@ -181,7 +233,10 @@ func (t *transport) exchange(ctx context.Context, index int, method, path string
 	var connected atomic.Bool
 	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
 	ctx = httptrace.WithClientTrace(ctx, trace)
-	req, err := http.NewRequestWithContext(ctx, method, member.url+t.base+path, bytes.NewReader(body))
+	if !strings.HasPrefix(path, namespacesPath) {
+		path = t.base + path
+	}
+	req, err := http.NewRequestWithContext(ctx, method, member.url+path, bytes.NewReader(body))
 	if err != nil {
 		return &failure{err: errorf("INVALID_FIELD", "%v", err)}
 	}

@@ -93,8 +93,14 @@ def use_records(driver: Driver, store: Store) -> None:
     driver.until_event("records", records={})
 
 
+def use_namespaces(driver: Driver, store: Store) -> None:
+    store.put("key")
+    memory_bytes = {one["namespace"]: one["memory_bytes"] for one in driver.call("namespaces")}
+    assert memory_bytes[store.namespace] > 0
+
+
 def test_calls_cover_the_openapi_document(driver: Driver, store: Store, proxy: Proxy) -> None:
-    for use in use_tasks, use_queues, use_schedules, use_records:
+    for use in use_tasks, use_queues, use_schedules, use_records, use_namespaces:
         use(driver, store)
     paths = store.cluster.openapi["paths"].values()
     names = {operation["operationId"] for path in paths for operation in path.values()}

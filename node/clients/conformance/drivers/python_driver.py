@@ -143,6 +143,9 @@ class Driver:
                 return await store.stats(queue)
             case "queues":
                 return [one.name for one in await store.queues(limit=None)]
+            case "namespaces":
+                listed = await store.namespaces(limit=None)
+                return [{"namespace": one.name, "memory_bytes": one.memory.used_bytes} for one in listed]
             case "pause" | "resume" | "delete_queue" as call:
                 await getattr(store, call)(queue)
             case "set_schedule":

@@ -22,6 +22,7 @@ class Request:
     incarnation: int
     token: str
     connection: int
+    wait_ms: int
     state: str = "pending"
     """Then `served`, the reason of an injected rejection, or `abandoned` if the client got no response."""
 
@@ -37,6 +38,10 @@ class Rejected(NamedTuple):
     """An error that the proxy sends in place of the store."""
 
     reason: str
+    closes: bool = False
+    """Whether an HTTP/1.1 connection is closed afterwards."""
+    is_per_item: bool = False
+    """Whether a batch of settles over HTTP/1.1 succeeds, with this error for each item."""
 
 
 class Status(NamedTuple):
@@ -52,6 +57,7 @@ STATUSES = {
     "NOT_READY": Status(503, 14),
     "NO_LEADER": Status(503, 14),
     "OUTCOME_UNKNOWN": Status(504, 4),
+    "QUEUE_FULL": Status(429, 8),
     "QUOTA": Status(429, 8),
     "TOKEN_EXPIRED": Status(401, 16),
     "TOKEN_INVALID": Status(401, 16),
@@ -84,11 +90,11 @@ async def drop(_: Forward) -> Response:
     return await asyncio.Future()
 
 
-def reject(reason: str) -> Fault:
+def reject(reason: str, *, closes: bool = False, is_per_item: bool = False) -> Fault:
     """Respond with an error, without forwarding."""
 
     async def fault(_: Forward) -> Response:
-        return Rejected(reason)
+        return Rejected(reason, closes, is_per_item)
 
     return fault
 

@@ -8,6 +8,7 @@ import threading
 from concurrent.futures import Future
 from contextlib import ExitStack
 from dataclasses import dataclass, field
+from functools import cache
 
 from .certs import SERVER_NAME, Authority
 from .cluster import CLIENT_PORT, Cluster
@@ -50,10 +51,11 @@ class Proxy:
         self.open_max = 0
         self.is_down = False
         self._cluster = cluster
+        self._member_tls = cache(cluster.tls)
         self._rules: list[Rule] = []
         self._tls: ssl.SSLContext | None = None
         self._errors: list[BaseException] = []
-        self._listener = socket.create_server(("127.0.0.1", 0))
+        self._listener = socket.create_server(("127.0.0.1", 0), backlog=1_024)
         self._listener.setblocking(False)  # noqa: FBT003
         self.port: int = self._listener.getsockname()[1]
         self.endpoint = f"127.0.0.1:{self.port}"
@@ -87,14 +89,15 @@ class Proxy:
             context.verify_mode = ssl.CERT_REQUIRED
             context.load_verify_locations(clients.file)
         self._tls = context
-        self._disconnect()
+        self.disconnect()
 
     def go_down(self) -> None:
         """Reset all connections, and new ones while `is_down`."""
         self.is_down = True
-        self._disconnect()
+        self.disconnect()
 
-    def _disconnect(self) -> None:
+    def disconnect(self) -> None:
+        """Reset all connections."""
         connections = list(self.open.values())
         for connection in connections:
             self._loop.call_soon_threadsafe(connection.cancel)
@@ -146,7 +149,7 @@ class Proxy:
         writer = asyncio.StreamWriter(transport, protocol, reader, self._loop)
         first = await reader.readuntil(b"\r\n\r\n")
         is_grpc = first.startswith(b"PRI ")
-        tls = self._cluster.tls("h2" if is_grpc else "http/1.1")
+        tls = self._member_tls("h2" if is_grpc else "http/1.1")
         host = self._cluster.members[0].host
         member = await asyncio.open_connection(host, CLIENT_PORT, ssl=tls, server_hostname=SERVER_NAME)
         cleanup.callback(member[1].transport.abort)

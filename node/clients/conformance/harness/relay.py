@@ -7,13 +7,14 @@ from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from functools import partial
+from urllib.parse import parse_qsl
 
 from . import grpc, operations
 from .cluster import Cluster
 from .faults import STATUSES, Forward, Rejected, Request, Response, Served
 
-WAIT_FIELDS = {"claim": 5, "write": 5}
-"""The number of `wait_ms` in the requests whose retries the cases compare."""
+WAIT_FIELDS = {"changes": 4, "claim": 5, "get": 5, "write": 5}
+"""The field number of `wait_ms` in each request that has it."""
 
 
 @dataclass
@@ -48,19 +49,28 @@ class HttpRelay(Relay):
             head = await self.from_client.readuntil(b"\r\n\r\n")
 
     async def _exchange(self, head: bytes, body: bytes) -> None:
-        response = await self.handle(self._parse(head, body), partial(self._forward, head, body))
+        request = self._parse(head, body)
+        response = await self.handle(request, partial(self._forward, head, body))
         if isinstance(response, Served):
             self.to_client.write(_message(self._response_head, response.body))
             return
-        status = STATUSES[response.reason].http
+        status, code = STATUSES[response.reason]
+        if response.is_per_item and "settles" in request.content:
+            error = {"code": code, "reason": response.reason, "message": "rejected by the proxy"}
+            results = [{"error": error}] * len(request.actions)
+            self.to_client.write(_message(b"HTTP/1.1 200 OK", json.dumps({"results": results}).encode()))
+            return
         lines = [
             f"HTTP/1.1 {status} Rejected",
             "content-type: application/problem+json",
             f"taskstore-incarnation: {self.cluster.incarnation}",
             *(["retry-after: 1"] if response.reason == "QUOTA" else []),
+            *(["connection: close"] if response.closes else []),
         ]
         problem = {"status": status, "reason": response.reason, "detail": "rejected by the proxy"}
         self.to_client.write(_message("\r\n".join(lines).encode(), json.dumps(problem).encode()))
+        if response.closes:
+            self.to_client.close()
 
     async def _forward(self, head: bytes, body: bytes) -> Served:
         self.to_member.write(_message(head, body))
@@ -71,11 +81,12 @@ class HttpRelay(Relay):
         method, target, _ = head.decode().split(" ", 2)
         operation = operations.of_route(self.cluster.openapi, method, target)
         content = json.loads(body or "{}")
-        content.pop("wait_ms", None)
+        query = dict(parse_qsl(target.partition("?")[2]))
+        wait_ms = int(content.pop("wait_ms", query.get("wait_ms", 0)))
         actions = [action for settle in content.get("settles", []) for action in settle]
         incarnation = int(_header(head, "taskstore-incarnation") or 0)
         token = _header(head, "authorization").removeprefix("Bearer ")
-        return Request(operation, actions or [operation], content, incarnation, token, self.number)
+        return Request(operation, actions or [operation], content, incarnation, token, self.number, wait_ms)
 
 
 def _header(head: bytes, name: str) -> str:
@@ -142,11 +153,13 @@ class GrpcRelay(Relay):
             return
         self._token = call.get(6, b"").decode() or self._token
         operation = operations.of_method(method)
-        content = [one for one in grpc.decode(call.get(5, b"")) if one[0] != WAIT_FIELDS.get(operation)]
+        fields, wait_field = grpc.decode(call.get(5, b"")), WAIT_FIELDS.get(operation, 0)
+        content = [one for one in fields if one[0] != wait_field]
+        wait_ms = dict(fields).get(wait_field, 0)
         actions = [operation]
         if operation == "settle_batch":
             actions = [operations.SETTLE_ACTIONS[grpc.decode(settle)[0][0]] for _, settle in content]
-        request = Request(operation, actions, content, call.get(4, 0), self._token, self.number)
+        request = Request(operation, actions, content, call.get(4, 0), self._token, self.number, wait_ms)
         self._calls[number] = self.tasks.create_task(self._exchange(number, request, message))
 
     def _on_reply(self, message: bytes) -> None:

@@ -36,6 +36,10 @@ def add(a, b):
     return a + b
 
 @app.task
+def repeat(text, times):
+    return text * times
+
+@app.task
 def total(numbers):
     return sum(numbers)
 

@@ -128,6 +128,19 @@ def test_worker_ignores_commands_sent_before_it_started(shop: StoreShop) -> None
     assert [queue["name"] for queue in queues["baker@shop"]] == ["celery"]
 
 
+def test_large_result_is_returned(shop: StoreShop) -> None:
+    shop.worker("-c", "1")
+    assert shop.send("repeat", "x", 900_000).get(timeout=TIMEOUT) == "x" * 900_000
+
+
+def test_group_results_may_exceed_one_response(shop: StoreShop) -> None:
+    results = {str(number): f"{number:>200000}" for number in range(20)}
+    for task_id, result in results.items():
+        shop.app.backend.store_result(task_id, result, "SUCCESS")
+    parts = shop.app.GroupResult("group", [shop.app.AsyncResult(task_id) for task_id in results])
+    assert parts.get(timeout=TIMEOUT) == list(results.values())
+
+
 def test_on_message_reports_progress(shop: StoreShop) -> None:
     steps = [({"done": 2}, "PROGRESS"), (7, "SUCCESS")]
     seen = []
@@ -152,16 +165,20 @@ def test_late_retry_state_does_not_overwrite_the_result(shop: StoreShop) -> None
 
 
 def test_shutdown_releases_prefetched_tasks_immediately(shop: StoreShop) -> None:
-    worker = shop.worker()
+    worker = shop.worker("-n", "baker@shop", "-l", "debug")
     for number in range(6):
-        shop.send("run", f"stop-{number}", 1)
-    until(lambda: shop.count("stop-0"))
+        shop.send("run", f"stop-{number}", 0, "stop-gate")
+    until(lambda: shop.store.stats("celery")["running"] == 6, "all tasks to be claimed")
+    # At shutdown, Celery forgets a task that a child has started but not yet reported, and never acks it.
+    inspect = shop.app.control.inspect(timeout=TIMEOUT, limit=1)
+    until(lambda: len(inspect.active()["baker@shop"]) == 2, "two active tasks")
     worker.terminate()
+    until(lambda: "Stopping Pool" in shop.log(worker), "the shutdown of the pool")
+    shop.open("stop-gate")
     assert worker.wait(TIMEOUT) == 0
     stats = shop.store.stats("celery")
-    assert (stats["running"], stats["abandoned_total"]) == (0, 0)
-    assert stats["completed"] + stats["available"] == 6
-    assert stats["completed"] == sum(shop.count(f"stop-{number}") for number in range(6))
+    assert (stats["completed"], stats["available"], stats["abandoned_total"]) == (2, 4, 0)
+    assert sum(shop.count(f"stop-{number}") for number in range(6)) == 2
 
 
 def test_beat_sends_its_tasks(shop: StoreShop) -> None:

@@ -4,6 +4,7 @@
 //! transaction by its request id. The client generates missing ids before the first attempt, so it can safely retry an
 //! attempt whose outcome is unknown, on any member, until the deadline.
 
+use std::any::Any;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -19,6 +20,7 @@ use crate::tls::ConnectError;
 use crate::transport::cluster_view::ClusterView;
 use crate::transport::connection::{Connection, connections};
 use crate::transport::leader::LeaderConnection;
+use crate::transport::slots::{Lanes, Slot, is_pending};
 use crate::transport::token::TokenFile;
 use crate::v1;
 
@@ -49,6 +51,17 @@ struct Members {
     current: AtomicUsize,
     leader: LeaderConnection,
     view: ClusterView,
+    lanes: Lanes,
+}
+
+/// The long-poll time of a call.
+struct Wait {
+    is_long_poll: bool,
+    end: Instant,
+    /// Whether it may be spread over several shorter polls.
+    may_split: bool,
+    /// The first of several polls does not queue, so that a wait for something that is ready returns at once.
+    may_queue: bool,
 }
 
 impl TaskStoreClient {
@@ -59,6 +72,7 @@ impl TaskStoreClient {
             current: AtomicUsize::new(0),
             leader: LeaderConnection::default(),
             view: ClusterView::default(),
+            lanes: Lanes::new(),
         };
         Ok(TaskStoreClient {
             members: Arc::new(members),
@@ -126,9 +140,11 @@ impl TaskStoreClient {
         &self,
         mut request: v1::WriteRequest,
     ) -> Result<v1::WriteResponse, CallError> {
+        let may_split = request.request_id.is_empty();
         ensure_id(&mut request.request_id);
         let deadline = self.deadline.min(WRITE_DEADLINE_MAX);
-        self.clone().with_deadline(deadline).call(request).await
+        let client = self.clone().with_deadline(deadline);
+        client.send(request, may_split).await
     }
 
     /// Creates or replaces a schedule, but leaves a paused one paused, so an application can call it at every start.
@@ -170,33 +186,113 @@ impl TaskStoreClient {
     }
 
     /// Sends any request, with retries and failover, until it succeeds, fails permanently or reaches the deadline. Each
-    /// attempt gets what remains of `wait_ms`.
-    pub async fn call<Q: Method>(&self, mut request: Q) -> Result<Q::Answer, CallError> {
-        let wait = request.wait_ms().map_or(0, |wait_ms| *wait_ms);
-        let wait_end = Instant::now() + Duration::from_millis(wait).min(WAIT_MAX);
-        let deadline = wait_end + self.deadline;
+    /// attempt gets what remains of `wait_ms`. When hundreds of calls wait at once, they take turns with shorter polls.
+    pub async fn call<Q: Method>(&self, request: Q) -> Result<Q::Answer, CallError> {
+        // Each poll of a transaction needs a new id, which must not replace the caller's.
+        self.send(request, Q::PATH != v1::WriteRequest::PATH).await
+    }
+
+    /// Sends a request, and repeats a long poll that had to be shortened.
+    async fn send<Q: Method>(
+        &self,
+        mut request: Q,
+        may_split: bool,
+    ) -> Result<Q::Answer, CallError> {
+        let wait_ms = request.wait_ms().map_or(0, |wait_ms| *wait_ms);
+        let mut wait = Wait {
+            is_long_poll: wait_ms > 0,
+            end: Instant::now() + Duration::from_millis(wait_ms).min(WAIT_MAX),
+            may_split,
+            may_queue: !may_split,
+        };
+        loop {
+            let (response, is_cut_short) = self.retry(&mut request, &wait).await?;
+            if !is_cut_short {
+                return Ok(response);
+            }
+            if !is_pending(&response) {
+                if Q::PATH != v1::GetRequest::PATH {
+                    return Ok(response);
+                }
+                // Fetch the whole task.
+                wait.end = Instant::now();
+            }
+            if let Some(write) = (&mut request as &mut dyn Any).downcast_mut::<v1::WriteRequest>() {
+                // The store remembers that the transaction with this id did not commit.
+                write.request_id.clear();
+                ensure_id(&mut write.request_id);
+            }
+            wait.may_queue = true;
+        }
+    }
+
+    /// Takes a slot for an attempt at a long poll, and returns it with the longest poll that it allows.
+    async fn slot<Q: Method>(
+        &self,
+        wait: &Wait,
+        deadline: Instant,
+    ) -> Option<(Slot<'_>, Duration)> {
+        let lanes = &self.members.lanes;
+        let queue_end = wait.may_queue.then_some(wait.end);
+        if Instant::now() < wait.end
+            && let Some(slot) = lanes.of::<Q>().acquire(queue_end).await
+        {
+            let poll_max = match wait.may_split {
+                true => slot.poll_max(),
+                false => Duration::MAX,
+            };
+            return Some((slot, poll_max));
+        }
+        Some((lanes.probes.acquire(Some(deadline)).await?, Duration::ZERO))
+    }
+
+    /// Retries a request until it succeeds. Also returns whether its long poll was cut short.
+    async fn retry<Q: Method>(
+        &self,
+        request: &mut Q,
+        wait: &Wait,
+    ) -> Result<(Q::Answer, bool), CallError> {
+        let deadline = wait.end + self.deadline;
         let mut backoff = Backoff::new(self.members.connections.len());
         let (mut last_error, mut is_outcome_unknown, mut is_token_reloaded) = (None, false, false);
         loop {
+            let (slot, poll_max) = match wait.is_long_poll {
+                false => (None, Duration::ZERO),
+                true => match self.slot::<Q>(wait, deadline).await {
+                    Some((slot, poll_max)) => (Some(slot), poll_max),
+                    None if is_outcome_unknown => {
+                        return Err(CallError::no_slot().into_outcome_unknown());
+                    }
+                    None => return Err(CallError::no_slot()),
+                },
+            };
             let members = &*self.members;
             let member = members.current.load(Ordering::Relaxed) % members.connections.len();
             // Reads stay on the configured endpoints, so that follower reads don't all go to the leader.
             let leader = members.leader.get().filter(|_| Q::CHANGES);
             let connection = leader.as_deref().unwrap_or(&members.connections[member]);
             let now = Instant::now();
-            let wait = wait_end.saturating_duration_since(now);
+            let wait_left = wait.end.saturating_duration_since(now);
+            let poll = wait_left.min(poll_max);
             if let Some(wait_ms) = request.wait_ms() {
-                *wait_ms = ms(wait);
+                *wait_ms = ms(poll);
             }
+            let is_shortened = poll < wait_left;
+            let shortened = is_shortened.then(|| Box::new(with_basic_view(request)));
             let remaining = deadline.saturating_duration_since(now);
-            let timeout = remaining.min(ATTEMPT_TIMEOUT + wait);
-            let response = connection.call(&request, timeout, self.token.read(), &members.view);
-            let error = match tokio::time::timeout(timeout, response).await {
+            let timeout = remaining.min(ATTEMPT_TIMEOUT + poll);
+            let sent = shortened.as_deref().unwrap_or(request);
+            let response = connection.call(sent, timeout, self.token.read(), &members.view);
+            let response = tokio::time::timeout(timeout, response).await;
+            drop(slot);
+            let error = match response {
                 Ok(Ok(response)) => {
                     if let Some(host) = members.view.take_leader_hint() {
                         members.leader.dial(host, connection, &members.view);
                     }
-                    return Ok(response);
+                    // The store rejects a transaction early if waiting cannot help.
+                    let is_early = Q::PATH == v1::WriteRequest::PATH && now.elapsed() < poll / 2;
+                    return Ok((response, is_shortened && !is_early));
                 }
                 Ok(Err(error)) => {
                     last_error = Some(error.message.clone());
@@ -272,6 +368,15 @@ impl Members {
             .current
             .compare_exchange(member, next, Ordering::Relaxed, Ordering::Relaxed);
     }
+}
+
+/// Frequent polls of a task must not each fetch its payload.
+fn with_basic_view<Q: Method>(request: &Q) -> Q {
+    let mut request = request.clone();
+    if let Some(get) = (&mut request as &mut dyn Any).downcast_mut::<v1::GetRequest>() {
+        get.set_view(v1::View::Basic);
+    }
+    request
 }
 
 pub(crate) fn ensure_id(id: &mut String) {

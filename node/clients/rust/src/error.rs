@@ -61,6 +61,14 @@ impl CallError {
         CallError::local(Code::DeadlineExceeded, "", message)
     }
 
+    pub(crate) fn no_slot() -> CallError {
+        let message = "timed out waiting behind this client's other long polls".to_owned();
+        CallError {
+            retry_after: Some(Duration::ZERO),
+            ..CallError::local(Code::ResourceExhausted, "QUOTA", message)
+        }
+    }
+
     pub(crate) fn unsent(message: String) -> CallError {
         CallError {
             is_unsent: true,

@@ -127,6 +127,15 @@ impl crate::method::Method for DeleteNamespaceRequest {
     const PATH: &str = "/taskstore.v1.Queues/DeleteNamespace";
     const CHANGES: bool = true;
 }
+impl crate::method::Method for ListNamespacesRequest {
+    type Answer = ListNamespacesResponse;
+    const PATH: &str = "/taskstore.v1.Queues/ListNamespaces";
+    const CHANGES: bool = false;
+}
+impl crate::method::Paged for ListNamespacesRequest {
+    fn page_token(&mut self) -> &mut String { &mut self.page_token }
+    fn next(page: &ListNamespacesResponse) -> &str { &page.next_page_token }
+}
 impl crate::method::Method for GetRecordsRequest {
     type Answer = GetRecordsResponse;
     const PATH: &str = "/taskstore.v1.Records/Get";
@@ -261,6 +270,10 @@ impl crate::TaskStoreClient {
     }
     /// Deletes this store's copy of a namespace that a split has moved to another store: its tasks, queues, records and schedules. Rejected with WRONG_STATE for any other namespace. Requires Manage on the whole namespace.
     pub async fn delete_namespace(&self, request: DeleteNamespaceRequest) -> Result<DeleteNamespaceResponse, crate::CallError> {
+        self.call(request).await
+    }
+    /// Lists the namespaces in which the caller may read something, with their use of memory and storage. Requires feature level 7.
+    pub async fn list_namespaces(&self, request: ListNamespacesRequest) -> Result<ListNamespacesResponse, crate::CallError> {
         self.call(request).await
     }
     /// Returns the records with these keys, from one consistent snapshot. Missing keys are omitted.

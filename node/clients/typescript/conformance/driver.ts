@@ -148,6 +148,13 @@ const calls: Record<string, (command: Command) => unknown> = {
   set_queue: ({ queue, running_max }) => store.setQueue(queue, { runningMax: running_max }),
   stats: ({ queue }) => store.stats(queue),
   queues: () => collect(store.queues(), "queue"),
+  namespaces: async () => {
+    const listed = [];
+    for await (const { namespace, memory } of store.namespaces()) {
+      listed.push({ namespace, memory_bytes: memory.usedBytes });
+    }
+    return listed;
+  },
   pause: ({ queue }) => store.pause(queue),
   resume: ({ queue }) => store.resume(queue),
   delete_queue: ({ queue }) => store.deleteQueue(queue),

@@ -1,5 +1,6 @@
 export type { CallOptions, StoreOptions } from "./client/base.js";
 export type { Lock } from "./client/lock.js";
+export type { ListedNamespace, NamespaceUsage } from "./client/namespaces.js";
 export type { RecordConditions, WriteOptions } from "./client/records.js";
 export type { Schedule, ScheduleOptions } from "./client/schedules.js";
 export { Store, type LockOptions } from "./client/store.js";

@@ -166,6 +166,19 @@ impl Driver {
         Ok(tasks.into())
     }
 
+    pub async fn namespaces(&self) -> Result<Value> {
+        let mut listed = Vec::new();
+        let read = |page: v1::ListNamespacesResponse| {
+            listed.extend(page.namespaces.into_iter().map(|it| {
+                let memory = it.memory.unwrap_or_default();
+                json!({"namespace": it.namespace, "memory_bytes": memory.used_bytes})
+            }))
+        };
+        let request = v1::ListNamespacesRequest::default();
+        self.client.pages(request, read).await?;
+        Ok(listed.into())
+    }
+
     pub async fn queue_call(&self, command: Command) -> Result<Value> {
         let (client, queue) = (&self.client, command.queue);
         let queue = match command.call.as_str() {

@@ -98,6 +98,7 @@ impl Driver {
         match command.call.as_str() {
             "abort" => self.notify(Signal::Abort(command.target)).await,
             "finish" => self.notify(Signal::Finish(command.id)).await,
+            "namespaces" => self.namespaces().await,
             "work" => self.work(command).await,
             "record" | "records" | "put" | "delete" | "add" | "write" | "lock" | "unlock"
             | "watch" => self.record_call(command).await,

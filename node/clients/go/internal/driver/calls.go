@@ -62,6 +62,15 @@ func (d *driver) call(ctx context.Context, c command) (any, error) {
 		return object{"available": stats.Available}, err
 	case "queues":
 		return names(s.Queues(ctx, ""), func(q taskstore.ListedQueue) string { return q.Queue })
+	case "namespaces":
+		listed := []map[string]any{}
+		for n, err := range s.Namespaces(ctx) {
+			if err != nil {
+				return nil, err
+			}
+			listed = append(listed, map[string]any{"namespace": n.Namespace, "memory_bytes": n.Memory.UsedBytes})
+		}
+		return listed, nil
 	case "pause":
 		return s.Pause(ctx, c.Queue)
 	case "resume":

@@ -36,7 +36,7 @@ const ListLabelsMax = 8
 const ListLabelsBytesMax = 128
 const ListQueuesPrefixBytesMax = 63
 const ListQueuesPageSizeMax = 1000
-const PutRecordValueBytesMax = 262144
+const PutRecordValueBytesMax = 1048576
 const PutRecordTTLMsMax = 315360000000
 const PutRecordRequestIDBytesMax = 128
 const DeleteRecordRequestIDBytesMax = 128
@@ -52,12 +52,13 @@ const QueueRulesStartsMax = 1000000
 const QueueRulesStartsPerMsMax = 86400000
 const QueueRulesKeepMsMax = 7776000000
 const QueueRulesKeepTasksMax = 1000000
+const ListNamespacesPageSizeMax = 1000
 const GetRecordsKeysMax = 1000
 const ListRecordsPrefixBytesMax = 512
 const ListRecordsPageSizeMax = 1000
 const WriteRequestIDBytesMax = 128
 const WriteWaitMsMax = 60000
-const PutValueBytesMax = 262144
+const PutValueBytesMax = 1048576
 const PutTTLMsMax = 315360000000
 const AddTTLMsMax = 315360000000
 const AcquireHolderBytesMax = 128
@@ -493,6 +494,29 @@ type DeleteNamespaceRequest struct {
 
 type DeleteNamespaceResponse struct {
 	Done bool `json:"done,omitzero"`
+}
+
+type ListNamespacesRequest struct {
+	PageSize  int    `json:"page_size,omitzero"`
+	PageToken string `json:"page_token,omitzero"`
+}
+
+type ListNamespacesResponse struct {
+	Namespaces    []ListedNamespace `json:"namespaces,omitzero"`
+	NextPageToken string            `json:"next_page_token,omitzero"`
+}
+
+type ListedNamespace struct {
+	Namespace    string          `json:"namespace,omitzero"`
+	Memory       *NamespaceUsage `json:"memory,omitzero"`
+	Storage      *NamespaceUsage `json:"storage,omitzero"`
+	HistoryBytes uint64          `json:"history_bytes,omitzero"`
+}
+
+type NamespaceUsage struct {
+	UsedBytes   uint64 `json:"used_bytes,omitzero"`
+	LimitBytes  uint64 `json:"limit_bytes,omitzero"`
+	FullMessage string `json:"full_message,omitzero"`
 }
 
 type Record struct {

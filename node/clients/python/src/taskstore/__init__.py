@@ -17,6 +17,7 @@ if __name__ == "__main__":
 """
 
 from .client.locks import AsyncLock, Lock
+from .client.namespaces import ListedNamespace, NamespaceUsage
 from .client.queues import ListedQueue, Queue, QueueRules, QueueStats
 from .client.records import (
     Acquire,
@@ -68,8 +69,10 @@ __all__ = [
     "Failure",
     "Lease",
     "LeaseLostError",
+    "ListedNamespace",
     "ListedQueue",
     "Lock",
+    "NamespaceUsage",
     "NewTask",
     "NotAllowedError",
     "OutcomeUnknownError",

@@ -68,7 +68,7 @@ class NotAllowedError(StoreError):
 
 
 class StoreFullError(StoreError):
-    """A create was rejected because the store, its disk or the queue is full.
+    """A write was rejected because the store, its disk or the queue is full.
 
     If a queue limit was reached, `facts` has the `queue` and the `setting` (`max_length` or `max_bytes`).
     """

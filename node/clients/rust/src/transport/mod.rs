@@ -4,6 +4,7 @@ pub(crate) mod cluster_view;
 pub(crate) mod connection;
 pub(crate) mod leader;
 mod probe;
+pub(crate) mod slots;
 mod stream;
 mod target;
 pub(crate) mod token;

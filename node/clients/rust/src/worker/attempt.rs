@@ -119,8 +119,9 @@ impl Attempt {
                 }
             };
             let Err(error) = settled else { return };
-            if outcome.is_ok() && error.code == Code::InvalidArgument {
-                // The store will never accept this outcome, so fail the attempt with the reason.
+            let is_rejected = error.code == Code::InvalidArgument || error.reason() == "QUEUE_FULL";
+            if outcome.is_ok() && is_rejected {
+                // The outcome is invalid or does not fit in the store, so fail the attempt with the reason.
                 outcome = Err(Failure::from(error));
                 continue;
             }

@@ -5,7 +5,7 @@ import { hasSchema, nameOf, validate, type QueueRef } from "../queue.js";
 import { encodeTask, type Created, type TaskOptions } from "../task.js";
 import { path } from "../transport/transport.js";
 import type { CallOptions } from "./base.js";
-import { QueueCalls } from "./queues.js";
+import { NamespaceCalls } from "./namespaces.js";
 
 /** When a schedule ticks, and the options of the tasks that it creates. Give either `cron` or `everyMs`. */
 export interface ScheduleOptions extends Omit<TaskOptions, "id" | "delayMs" | "notBeforeMs" | "startByMs" | "parent"> {
@@ -25,7 +25,7 @@ export interface Schedule extends Omit<v1.Schedule, "task"> {
 }
 
 /** The calls on cron and interval schedules. */
-export class ScheduleCalls extends QueueCalls {
+export class ScheduleCalls extends NamespaceCalls {
   /** Creates or replaces a schedule. This is idempotent, so you can call it at every startup. */
   async setSchedule<P>(
     name: string,

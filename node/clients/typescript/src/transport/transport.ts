@@ -1,12 +1,14 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { StoreError } from "../errors.js";
 import type { Logger } from "../logger.js";
-import type { Body } from "../protocol/codec.js";
+import { newId, type Body } from "../protocol/codec.js";
 import { Connections } from "./connections.js";
 import { Backoff, afterDoubt, classify } from "./retry.js";
 import type { Endpoint, Settings } from "./settings.js";
+import { Lanes, endsWait, type Lane, type Polled } from "./slots.js";
 import { TokenFile } from "./token.js";
 
+export const NAMESPACES_PATH = "/v1/namespaces";
 /** The cluster's epoch. A member from an earlier one rejects the request instead of serving stale data. */
 const INCARNATION_HEADER = "taskstore-incarnation";
 /** Timeout of one attempt before failing over. Capped at half of the deadline. */
@@ -20,7 +22,7 @@ export type Query = Record<string, string | number | boolean | undefined>;
 
 export interface Request {
   readonly method: "GET" | "POST" | "PUT" | "DELETE";
-  /** Relative to the namespace. */
+  /** Relative to the namespace, unless it is `NAMESPACES_PATH`. */
   readonly path: string;
   readonly body?: Body;
   readonly query?: Query;
@@ -40,9 +42,17 @@ export interface History {
   inDoubt: boolean;
 }
 
+/** The times of a call, on the clock of `performance.now()`. */
+interface Wait {
+  end: number;
+  /** Until when a long poll queues for a slot. */
+  queueEnd: number;
+}
+
 /** Sends requests to the current member, retries them, and fails over to the next member. */
 export class Transport {
   readonly #connections: Connections;
+  readonly #lanes = new Lanes();
   readonly #token: TokenFile;
   readonly #base: string;
   #current = 0;
@@ -56,14 +66,28 @@ export class Transport {
   ) {
     this.#connections = new Connections(settings);
     this.#token = new TokenFile(settings.tokenFile);
-    this.#base = path`/v1/namespaces/${settings.namespace}`;
+    this.#base = NAMESPACES_PATH + path`/${settings.namespace}`;
   }
 
   /** Retries a request until it succeeds or its deadline passes. If `parse` throws, the attempt counts as failed. */
   async send<T>(request: Request, parse = JSON.parse as (text: string) => T): Promise<T> {
     const history = request.history ?? { inDoubt: false };
+    // The first poll does not queue, so that a wait for something that is ready returns at once.
+    const wait = { end: performance.now() + (request.waitMs ?? 0), queueEnd: 0 };
     try {
-      return await this.#retry(request, parse, history);
+      for (; ; wait.queueEnd = wait.end) {
+        const { response, isCutShort } = await this.#retry(request, parse, history, wait);
+        if (!isCutShort) return response;
+        if (endsWait(response as Polled)) {
+          if (request.body) return response;
+          // The short poll left out the task's payload and result.
+          wait.end = performance.now();
+        } else if (this.#lanes.of(request) === this.#lanes.transactions) {
+          // The store remembers that the transaction with this id did not commit.
+          request = { ...request, body: { ...request.body, request_id: newId() } };
+          history.inDoubt = false;
+        }
+      }
     } catch (error) {
       const cause: unknown = request.signal?.aborted ? request.signal.reason : error;
       throw history.inDoubt ? afterDoubt(cause) : cause;
@@ -74,35 +98,64 @@ export class Transport {
     this.#connections.close();
   }
 
-  async #retry<T>(request: Request, parse: (text: string) => T, history: History): Promise<T> {
-    const { signal, waitMs = 0 } = request;
+  /** Takes a slot for an attempt, unless none is free before the deadline. */
+  async #acquire(request: Request, wait: Wait, deadline: number): Promise<{ lane: Lane; pollMsMax: number } | null> {
+    let lane = this.#lanes.of(request);
+    if (request.waitMs) {
+      const isGranted = performance.now() < wait.end && (await lane.acquire(wait.queueEnd, request.signal));
+      if (isGranted) return { lane, pollMsMax: lane.pollMsMax };
+      lane = this.#lanes.probes;
+    }
+    return (await lane.acquire(deadline, request.signal)) ? { lane, pollMsMax: 0 } : null;
+  }
+
+  async #retry<T>(
+    request: Request,
+    parse: (text: string) => T,
+    history: History,
+    wait: Wait,
+  ): Promise<{ response: T; isCutShort: boolean }> {
+    const { signal } = request;
     const { endpoints } = this.settings;
     const start = performance.now();
     const deadlineMs = Math.min(this.deadlineMs, request.deadlineMs ?? Infinity);
-    const deadline = start + deadlineMs + waitMs;
+    const deadline = wait.end + deadlineMs;
     const backoff = new Backoff(endpoints.length);
     const tlsFailures = new Set<Endpoint>();
     let [hasWarned, hasReloadedToken] = [false, false];
-    for (let now = start; ; now = performance.now()) {
-      signal?.throwIfAborted();
+    for (let lastError: StoreError | undefined; ;) {
+      const slot = await this.#acquire(request, wait, deadline);
+      if (!slot) throw lastError ?? new StoreError("QUOTA", "timed out waiting for a free connection");
+      let now = performance.now();
       const index = this.#current;
       const endpoint = endpoints[index];
-      if (!endpoint) throw new Error("there are no endpoints");
       // A retry long-polls only for the remaining time.
-      const waitLeftMs = Math.max(Math.round(start + waitMs - now), 0);
-      const timeoutMs = Math.max(Math.min(deadline - now, Math.min(ATTEMPT_MS, deadlineMs / 2) + waitLeftMs), 1);
-      const message = this.#encode(request, endpoint, waitLeftMs);
-      const received = await this.#connections.send({ endpoint, message, timeoutMs, deadline, signal });
+      const waitLeftMs = Math.max(Math.round(wait.end - now), 0);
+      const pollMs = Math.min(waitLeftMs, slot.pollMsMax);
+      const isShortened = pollMs < waitLeftMs;
+      const timeoutMs = Math.max(Math.min(deadline - now, Math.min(ATTEMPT_MS, deadlineMs / 2) + pollMs), 1);
+      let received;
+      try {
+        signal?.throwIfAborted();
+        if (!endpoint) throw new Error("there are no endpoints");
+        const message = this.#encode(request, endpoint, pollMs, isShortened);
+        received = await this.#connections.send({ endpoint, message, timeoutMs, deadline, signal });
+      } finally {
+        slot.lane.release();
+      }
       if ("status" in received && received.status < 300) {
         try {
-          const parsed = parse(received.text);
+          const response = parse(received.text);
           this.#raiseIncarnation(Number(received.headers.get(INCARNATION_HEADER)) >>> 0);
-          return parsed;
+          // The store rejects a transaction early if waiting cannot help.
+          const isEarly = slot.lane === this.#lanes.transactions && performance.now() - now < pollMs / 2;
+          return { response, isCutShort: isShortened && !isEarly };
         } catch {
           // Not a member's response, which `classify` reports.
         }
       }
       const failed = classify(endpoint.url, received);
+      lastError = failed.error;
       history.inDoubt ||= failed.mayHaveApplied && request.method !== "GET" && !request.readOnly;
       signal?.throwIfAborted();
       if (failed.error.reason === "TOKEN_EXPIRED" && !hasReloadedToken) {
@@ -135,14 +188,18 @@ export class Transport {
     }
   }
 
-  #encode({ method, path, body, query, waitMs }: Request, endpoint: Endpoint, waitLeftMs: number): string {
-    const wait = waitMs ? { wait_ms: waitLeftMs } : undefined;
+  #encode(request: Request, endpoint: Endpoint, pollMs: number, isShortened: boolean): string {
+    const { method, path, body, query, waitMs } = request;
+    const wait = waitMs ? { wait_ms: pollMs } : undefined;
+    // Frequent polls of a task must not each fetch its payload.
+    const view = isShortened ? { view: "BASIC" } : undefined;
     const content = body ? JSON.stringify(wait ? { ...body, ...wait } : body) : "";
     const length = Buffer.byteLength(content);
     if (length > REQUEST_BYTES_MAX) {
       throw new StoreError("TOO_LARGE", `the request has ${length} bytes, but the limit is ${REQUEST_BYTES_MAX}`);
     }
-    const target = this.#base + path + (body ? "" : encodeQuery({ ...query, ...wait }));
+    const base = path === NAMESPACES_PATH ? "" : this.#base;
+    const target = base + path + (body ? "" : encodeQuery({ ...query, ...wait, ...view }));
     const token = this.#token.tokenFor(endpoint);
     const incarnation = Atomics.load(this.incarnation, 0);
     return (

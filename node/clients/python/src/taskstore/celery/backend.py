@@ -29,7 +29,10 @@ WAIT_SECONDS = 1.0
 CHORD_SECONDS = 30 * 86_400
 """Default for `result_chord_expires`. A chord's records are deleted when it ends."""
 CHUNK_BYTES = 256 << 10
-"""The size limit of a record. A saved group spans several; a full chunk is always followed by another."""
+"""A saved group spans records of this size, and a full chunk is always followed by another.
+
+Readers depend on the size, and it fits in a record at every feature level.
+"""
 
 
 class Backend(KeyValueStoreBackend):

@@ -24,7 +24,7 @@ FAIL_FAST_SECONDS = 1.5
 """Covers the delays of Celery's default publish retry policy."""
 
 KEYS_MAX = 100
-"""Keys per read, so that even large records fit in one response."""
+"""Keys per read."""
 
 EFFECTS_MAX = 1_000
 """Records per transaction."""
@@ -86,9 +86,20 @@ def values(store: Store, keys: Sequence[str]) -> dict[str, bytes]:
     """Return the values of the records that exist."""
     found: dict[str, bytes] = {}
     for start in range(0, len(keys), KEYS_MAX):
-        response = store.run(store._post("/records:get", {"keys": keys[start : start + KEYS_MAX]}))
-        found |= {record.key: record.value for record in map(Record.read, response["records"])}
+        found |= _read_values(store, keys[start : start + KEYS_MAX])
     return found
+
+
+def _read_values(store: Store, keys: Sequence[str]) -> dict[str, bytes]:
+    """Read records, in several requests if their values do not fit in one response."""
+    try:
+        response = store.run(store._post("/records:get", {"keys": keys}))
+    except StoreError as error:
+        if error.reason != "TOO_LARGE" or len(keys) == 1:
+            raise
+        half = len(keys) // 2
+        return _read_values(store, keys[:half]) | _read_values(store, keys[half:])
+    return {record.key: record.value for record in map(Record.read, response["records"])}
 
 
 def wait_for_change(store: Store, after: Position, wait: float) -> Position:

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 T = TypeVar("T")
 
+NAMESPACES_PATH = "/v1/namespaces"
 WAIT_SECONDS_MAX = CLAIM_WAIT_MS_MAX / 1_000
 """The longest long poll. A longer wait takes several requests."""
 
@@ -59,7 +60,7 @@ class BaseClient:
     def __init__(self, settings: Settings, deadline: Seconds) -> None:
         self.settings = settings
         self._retrier = Retrier(settings.urls, milliseconds(deadline) / 1_000, settings.token_file)
-        self._base = f"/v1/namespaces/{quote(settings.namespace, safe='')}"
+        self._base = f"{NAMESPACES_PATH}/{quote(settings.namespace, safe='')}"
 
     def _post(
         self, path: str, body: Mapping[str, object], *, wait: Seconds = 0, deadline: Seconds | None = None
@@ -88,13 +89,16 @@ class BaseClient:
         request = Request("GET", self._base + path, query=query, wait=seconds, mutates=False)
         return self._retrier.send(request)
 
-    def _paginate(self, path: str, query: dict[str, object], name: str, limit: int | None) -> Flow[list[Any]]:
-        """Return up to `limit` items of a list, or all if it is None."""
+    def _paginate(
+        self, path: str, query: dict[str, object], name: str, limit: int | None, *, base: str = ""
+    ) -> Flow[list[Any]]:
+        """Return up to `limit` items of a list, or all if it is None. `base` defaults to the namespace."""
+        path = (base or self._base) + path
         found: list[Any] = []
         while limit is None or len(found) < limit:
             left = LIST_PAGE_SIZE_MAX if limit is None else limit - len(found)
             query["page_size"] = min(LIST_PAGE_SIZE_MAX, left)
-            page = yield from self._get(path, query)
+            page = yield from self._retrier.send(Request("GET", path, query=query, mutates=False))
             found += page[name]
             if not page["next_page_token"]:
                 break

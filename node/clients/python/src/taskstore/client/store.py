@@ -6,15 +6,16 @@ import asyncio
 import os
 import socket
 import time
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
 from taskstore.protocol.wire import Seconds, milliseconds
 from taskstore.transport.async_connection import AsyncConnections
 from taskstore.transport.connection import Connections
-from taskstore.transport.retry import Attempt, Flow, NoResponse, Response
 from taskstore.transport.settings import Settings
+from taskstore.transport.slots import SlotRequest
 
 from .locks import AsyncLock, Lock
+from .namespaces import NamespaceOperations
 from .queues import QueueOperations
 from .records import Record, RecordOperations
 from .schedules import ScheduleOperations
@@ -22,7 +23,9 @@ from .tasks import TaskOperations
 from .watch import Watch
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+    from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+
+    from taskstore.transport.retry import Attempt, Flow, NoResponse, Response
 
 T = TypeVar("T")
 L = TypeVar("L")
@@ -34,7 +37,9 @@ PRODUCER_DEADLINE_SECONDS = 8.0
 LOCK_SECONDS = 30.0
 
 
-class _Client(TaskOperations, QueueOperations, ScheduleOperations, RecordOperations, Generic[L]):
+class _Client(
+    TaskOperations, QueueOperations, NamespaceOperations, ScheduleOperations, RecordOperations, Generic[L]
+):
     _lock_class: Callable[[Any, str, float, dict[str, Any]], L]
 
     def __init__(
@@ -89,23 +94,30 @@ class Store(_Client[Lock]):
 
     def run(self, flow: Flow[T]) -> T:
         """Run an operation's generator to completion."""
+
+        def send(poll_max: float) -> Response | NoResponse:
+            return self._send(cast("Attempt", flow.send(poll_max)))
+
         response: Response | NoResponse | None = None
         try:
             while True:
                 step = flow.send(response)
-                if isinstance(step, Attempt):
-                    response = self._send(step)
+                if isinstance(step, SlotRequest):
+                    response = self._pool().slots[step.lane].run(step.end, send)
                 else:
-                    time.sleep(step)
+                    time.sleep(cast("float", step))
         except StopIteration as end:
             return end.value  # type: ignore[no-any-return]
 
     def _send(self, attempt: Attempt) -> Response | NoResponse:
+        return self._pool().send(attempt)
+
+    def _pool(self) -> Connections:
         # A forked process must not share the connections of its parent.
         process = os.getpid()
         connections = self._by_process.get(process)
         # `setdefault` makes racing threads share one pool.
-        return (connections or self._by_process.setdefault(process, Connections(self.settings))).send(attempt)
+        return connections or self._by_process.setdefault(process, Connections(self.settings))
 
     def watch(self, prefix: str = "") -> Iterator[dict[str, Record]]:
         """Yield all records under a prefix by key: immediately, then after each change.
@@ -137,23 +149,30 @@ class AsyncStore(_Client[AsyncLock]):
 
     async def run(self, flow: Flow[T]) -> T:
         """Run an operation's generator to completion."""
+
+        def send(poll_max: float) -> Awaitable[Response | NoResponse]:
+            return self._send(cast("Attempt", flow.send(poll_max)))
+
         response: Response | NoResponse | None = None
         try:
             while True:
                 step = flow.send(response)
-                if isinstance(step, Attempt):
-                    response = await self._send(step)
+                if isinstance(step, SlotRequest):
+                    response = await self._pool().slots[step.lane].run_async(step.end, send)
                 else:
-                    await asyncio.sleep(step)
+                    await asyncio.sleep(cast("float", step))
         except StopIteration as end:
             return end.value  # type: ignore[no-any-return]
 
     async def _send(self, attempt: Attempt) -> Response | NoResponse:
+        return await self._pool().send(attempt)
+
+    def _pool(self) -> AsyncConnections:
         # Connections belong to the event loop that opened them.
         loop = asyncio.get_running_loop()
         if self._connections is None or self._connections.loop is not loop:
             self._connections = AsyncConnections(loop, self.settings)
-        return await self._connections.send(attempt)
+        return self._connections
 
     async def watch(self, prefix: str = "") -> AsyncIterator[dict[str, Record]]:
         """Yield all records under a prefix by key: immediately, then after each change.

@@ -12,6 +12,7 @@ from .connection import CONNECT_SECONDS, no_response
 from .http1 import ParsedResponse, Parser, encode_request, parse_response
 from .pool import IdlePool
 from .retry import Attempt, NoResponse, Response, TransportFailure
+from .slots import LANES, Slots
 
 if TYPE_CHECKING:
     from .settings import Settings
@@ -130,6 +131,7 @@ class AsyncConnections:
         self.loop = loop
         self._settings = settings
         self._idle: IdlePool[AsyncConnection] = IdlePool()
+        self.slots = {lane: Slots(lane) for lane in LANES}
 
     async def send(self, attempt: Attempt) -> Response | NoResponse:
         """Send one attempt, reusing an idle connection if possible."""

@@ -14,6 +14,7 @@ from urllib.parse import urlsplit
 from .http1 import ParsedResponse, encode_request, parse_response
 from .pool import IdlePool
 from .retry import Attempt, NoResponse, Response, TransportFailure
+from .slots import LANES, Slots
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -106,6 +107,7 @@ class Connections:
         self._settings = settings
         self._idle: IdlePool[Connection] = IdlePool()
         self.close = self._idle.close
+        self.slots = {lane: Slots(lane) for lane in LANES}
 
     def send(self, attempt: Attempt) -> Response | NoResponse:
         """Send one attempt, reusing an idle connection if possible."""

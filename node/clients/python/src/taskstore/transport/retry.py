@@ -3,8 +3,8 @@
 Every request is idempotent: a create by its task id, a claim by its claim id, a settle by its lease token.
 The ids are set before the first attempt, so a request with an unknown outcome can be retried on any member.
 
-The logic does no I/O. Generators yield each attempt or delay and receive the response, so that `Store` and
-`AsyncStore` behave the same.
+The logic does no I/O. Generators yield each slot request, attempt or delay and receive the response, so that
+`Store` and `AsyncStore` behave the same.
 """
 
 from __future__ import annotations
@@ -21,8 +21,11 @@ from typing import Any, NamedTuple, TypeAlias, TypeVar
 from urllib.parse import urlencode
 
 from taskstore.errors import NotAllowedError, OutcomeUnknownError, StoreError, error_for
+from taskstore.protocol.wire import new_id
+from taskstore.task import FINISHED
 
 from .auth import auth_header
+from .slots import CALLS, CLAIMS, PROBES, READS, RENEWALS, TRANSACTIONS, Lane, SlotRequest
 
 T = TypeVar("T")
 log = logging.getLogger("taskstore")
@@ -56,18 +59,33 @@ class Request(NamedTuple):
     seconds: float = float("inf")
     mutates: bool = True
 
-    def encode(self, wait: float) -> tuple[str, bytes | None]:
+    @property
+    def lane(self) -> Lane:
+        """The lane whose slots the request uses."""
+        if not self.wait:
+            return RENEWALS if self.path.endswith(":extend") else CALLS
+        if self.path.endswith(":claim"):
+            return CLAIMS
+        return TRANSACTIONS if self.path.endswith(":write") else READS
+
+    def encode(self, wait: float, *, is_shortened: bool = False) -> tuple[str, bytes | None]:
         """Return the path and body. A retry long-polls only for the remaining time."""
         wait_ms = {"wait_ms": round(wait * 1_000)} if self.wait else {}
         if self.body is None:
-            return f"{self.path}?{urlencode({**(self.query or {}), **wait_ms})}", None
+            # Frequent polls of a task must not each fetch its payload.
+            view = {"view": "BASIC"} if is_shortened else {}
+            return f"{self.path}?{urlencode({**(self.query or {}), **wait_ms, **view})}", None
         text = to_json({**self.body, **wait_ms} if wait_ms else self.body)
         try:
-            return self.path, text.encode()
+            content = text.encode()
         except UnicodeEncodeError as error:
             found = text[max(error.start - 40, 0) : error.end + 1]
             message = f"text outside payloads, results and values must be valid UTF-8: {found!r}"
             raise ValueError(message) from None
+        if len(content) > REQUEST_BYTES_MAX:
+            detail = f"the request has {len(content)} bytes, but the limit is {REQUEST_BYTES_MAX}"
+            raise error_for("TOO_LARGE", detail)
+        return self.path, content
 
 
 class Attempt(NamedTuple):
@@ -122,8 +140,13 @@ class NoResponse:
     text: str
 
 
-Flow: TypeAlias = Generator[Attempt | float, Response | NoResponse | None, T]
-"""Yields attempts to send and delays in seconds, and returns the result."""
+Flow: TypeAlias = Generator[SlotRequest | Attempt | float, Any, T]
+"""An operation, which yields steps and receives their outcomes.
+
+- A `SlotRequest` receives the longest poll allowed, or None if it times out.
+- An `Attempt` follows each granted slot, and receives a `Response` or `NoResponse`.
+- A number is a delay in seconds.
+"""
 
 
 class RetryDecision(Enum):
@@ -217,36 +240,60 @@ class Retrier:
         self._incarnation = 0
 
     def send(self, request: Request) -> Flow[Any]:
-        """Retry a request until it succeeds or its deadline passes. Return the parsed JSON."""
+        """Send a request and return the parsed JSON. A long poll is repeated if it had to be shortened."""
+        wait_end = time.monotonic() + request.wait
+        # The first poll does not queue, so that a wait for something that is ready returns at once.
+        queue_end = 0.0
+        while True:
+            response, is_cut_short = yield from self._retry(request, wait_end, queue_end)
+            if not is_cut_short:
+                return response
+            if _ends_wait(response):
+                if request.body is not None:
+                    return response
+                wait_end = time.monotonic()  # The short poll left out the task's payload and result.
+            queue_end = wait_end
+            if request.lane is TRANSACTIONS and request.body:
+                # The store remembers that the transaction with this id did not commit.
+                request = request._replace(body={**request.body, "request_id": new_id()})
+
+    def _retry(self, request: Request, wait_end: float, queue_end: float) -> Flow[tuple[Any, bool]]:
+        """Retry until success or the deadline. Return the JSON, and whether the poll was cut short."""
         start = time.monotonic()
         seconds = min(self._seconds, request.seconds)
-        deadline = start + seconds + request.wait
-        attempt_seconds = min(ATTEMPT_SECONDS, seconds / 2)
+        deadline = wait_end + seconds
         backoff: Backoff | None = None
         may_have_applied = has_warned = token_reloaded = False
         tls_failures: set[str] = set()
+        last_error: StoreError | None = None
         while True:
+            poll_max = yield from _acquire_slot(request, wait_end, queue_end, deadline)
+            if poll_max is None:
+                last_error = last_error or error_for("QUOTA", "timed out waiting for a free connection")
+                raise _unknown_outcome(last_error) if may_have_applied else last_error
             member = self._current
             now = time.monotonic()
-            wait = max(start + request.wait - now, 0.0)
-            timeout = min(max(deadline - now, 0.001), attempt_seconds + wait)
+            wait = min(max(wait_end - now, 0.0), poll_max)
+            is_shortened = poll_max < wait_end - now
+            timeout = min(max(deadline - now, 0.001), min(ATTEMPT_SECONDS, seconds / 2) + wait)
             url = self._urls[member]
-            path, content = request.encode(wait)
-            if content and len(content) > REQUEST_BYTES_MAX:
-                detail = f"the request has {len(content)} bytes, but the limit is {REQUEST_BYTES_MAX}"
-                raise error_for("TOO_LARGE", detail)
+            path, content = request.encode(wait, is_shortened=is_shortened)
             try:
                 headers = {**self._headers(), **auth_header(self._token_file, url)}
             except StoreError as error:
                 raise (_unknown_outcome(error) if may_have_applied else error) from None
-            received = yield Attempt(request.method, url, path, content, headers, timeout, deadline)
+            attempt = Attempt(request.method, url, path, content, headers, timeout, deadline)
+            received: Response | NoResponse = yield attempt
             if isinstance(received, Response) and received.status in SUCCESSFUL:
                 # Only a success counts: an incarnation that never serves must not fence off one that does.
                 self._incarnation = max(self._incarnation, int(received.headers.get(INCARNATION_HEADER, "0")))
-                return from_json(received.content.decode())
+                # The store rejects a transaction early if waiting cannot help.
+                is_early = request.lane is TRANSACTIONS and time.monotonic() - now < wait / 2
+                return from_json(received.content.decode()), is_shortened and not is_early
             if isinstance(received, NoResponse) and received.kind is TransportFailure.TLS:
                 tls_failures.add(url)
             failure = RequestFailure.classify(url, received)
+            last_error = failure.error
             if failure.error.reason == "TOKEN_EXPIRED" and not token_reloaded:
                 # The token file may have been rotated since it was read.
                 token_reloaded = True
@@ -277,6 +324,21 @@ class Retrier:
         if self._incarnation:
             headers[INCARNATION_HEADER] = str(self._incarnation)
         return headers
+
+
+def _ends_wait(response: Mapping[str, object]) -> bool:
+    """Return whether the response to a long poll has what it waits for."""
+    return response.get("state") in FINISHED or any(map(response.get, ("tasks", "changes", "more", "done")))
+
+
+def _acquire_slot(request: Request, wait_end: float, queue_end: float, deadline: float) -> Flow[float | None]:
+    """Return the longest poll that the slot allows, or None if none was free before the deadline."""
+    if request.wait and time.monotonic() < wait_end:
+        poll_max: float | None = yield SlotRequest(request.lane, queue_end)
+        if poll_max is not None:
+            return poll_max
+    granted = yield SlotRequest(PROBES if request.wait else request.lane, deadline)
+    return None if granted is None else 0.0
 
 
 def _unknown_outcome(error: StoreError) -> StoreError:
