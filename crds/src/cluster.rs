@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::access::Access;
 use crate::backup_policy::BackupPolicy;
+use crate::capacity::{QUOTA_PATTERNS_MAX, Quota};
 use crate::env::EnvVar;
 use crate::names::MemberId;
 use crate::quantity::amounts;
@@ -140,12 +141,20 @@ pub struct TaskStoreClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access: Option<Access>,
 
+    /// Memory and storage quotas for store namespaces: at most 256 patterns in all, each listed once. For each
+    /// namespace, only the quota with the most specific pattern applies. A namespace at its quota rejects creates, and
+    /// nothing is deleted. Requires feature level 7. Optional. Mutable: takes effect within seconds and without a
+    /// restart, as the QuotasReady condition reports.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = QUOTA_PATTERNS_MAX))]
+    pub quotas: Vec<Quota>,
+
     /// The Service for clients. Defaults to type ClusterIP.
     #[serde(default)]
     pub service: ClientService,
 
     /// Compute resources of each member. Defaults to requests of 100m CPU and 512Mi memory, with no limits. Mutable:
-    /// triggers a rolling update.
+    /// triggers a rolling update, which waits while the data would not fit a lowered memory limit.
     #[serde(default)]
     pub resources: Resources,
 
@@ -240,6 +249,7 @@ impl Default for TaskStoreClusterSpec {
             storage: Storage::default(),
             tls: ClientTls::default(),
             access: None,
+            quotas: Vec::new(),
             service: ClientService::default(),
             resources: Resources::default(),
             scheduling: Scheduling::default(),

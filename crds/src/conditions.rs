@@ -56,6 +56,10 @@ string_enum! {
         Paused,
         /// The rules in `spec.access` are in effect. Present only while `spec.access` is set or being removed.
         AccessReady,
+        /// The quotas in `spec.quotas` are in effect. Present only while `spec.quotas` is set or being removed.
+        QuotasReady,
+        /// No store namespace is at its memory or storage limit. Present only from feature level 7.
+        CapacityAvailable,
         /// Backups can be taken, and log shipping works if enabled. Present only with `spec.backup`.
         BackupReady,
         /// A recent restore test passed.
@@ -170,6 +174,8 @@ string_enum! {
         AdoptionBlocked,
         /// The PVCs were recreated, for example by Velero, so the members cannot restart. Use `recovery.fromClaims`.
         VolumesRecreated,
+        /// The data would not fit the lowered memory limit, so the rolling update waits.
+        MemoryLimitTooLow,
         /// An object with a name that the operator needs has another owner.
         NameTaken,
         /// `spec.fenced` lists an ID that no member has. It is ignored.
@@ -287,6 +293,20 @@ string_enum! {
         /// Containers in sidecar mode have no token yet, so the previous rules stay in effect.
         RulesWaitForPods,
 
+        // QuotasReady.
+        /// The quotas are in effect.
+        QuotasApplied,
+        /// The store's feature level does not support quotas yet, so they are not in effect.
+        QuotasPending,
+        /// The store rejected the quotas. The previous ones stay in effect.
+        QuotasRejected,
+
+        // CapacityAvailable.
+        /// Every store namespace is below its limits.
+        WithinLimits,
+        /// A store namespace is at its quota or at its share of a budget, and rejects creates.
+        NamespaceFull,
+
         // TakeoverReady. A standby also uses reasons of Degraded and BackupReady.
         /// The primary allows a standby to take over.
         TakeoverAllowed,
@@ -340,6 +360,7 @@ impl Reason {
                 | Self::NameTaken
                 | Self::AdoptionBlocked
                 | Self::VolumesRecreated
+                | Self::MemoryLimitTooLow
                 | Self::RestoreRefused
                 | Self::NothingToReplaceFrom
                 | Self::WaitingForAcknowledgement

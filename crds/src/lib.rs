@@ -16,6 +16,7 @@
 pub mod access;
 pub mod backup;
 pub mod backup_policy;
+pub mod capacity;
 pub mod cluster;
 pub mod conditions;
 pub mod destination;

@@ -9,6 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::capacity::CapacityStatus;
 use crate::destination::Lineage;
 use crate::names::MemberId;
 use crate::operation::{self, StoredOperation};
@@ -44,6 +45,10 @@ pub struct TaskStoreClusterStatus {
     /// decreases. Versions that do not support it cannot start on these volumes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub feature_level: Option<u32>,
+    /// The memory and storage budgets and their use, from feature level 7. Use is rounded down by up to 1/64 of the
+    /// budget or 1Mi, and updated at most every 30 seconds. Metrics have the exact values.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub capacity: Option<CapacityStatus>,
     /// The operation in progress, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(deserialize_with = "operation::read")]

@@ -6,12 +6,13 @@
 //!
 //! The API server skips a transition rule if the old or new value is absent, so these rules are attached to nodes that
 //! always exist, and test optional fields with `has()`. CEL cannot see the pod template or fractional quantities, so
-//! only Rust checks those (`template`, `resources`).
+//! only Rust checks those (`template`, `resources`). It also checks `quotas`, whose nested lists are costly in CEL.
 
 mod backup;
 #[doc(hidden)]
 pub mod cases;
 mod metadata;
+mod quotas;
 mod resources;
 pub mod restore;
 mod template;
@@ -398,6 +399,7 @@ pub const BACKUP_DAYS_MAX: i32 = 3650;
 pub fn validate(new: &TaskStoreCluster, old: Option<&TaskStoreCluster>) -> Vec<Violation> {
     let mut violations = broken(RULES.iter(), new, old);
     violations.extend(resources::violations(&new.spec.resources));
+    violations.extend(quotas::violations(&new.spec.quotas));
     violations.extend(template::violations(new));
     violations.extend(metadata::violations(&new.spec));
     violations

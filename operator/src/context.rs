@@ -104,6 +104,11 @@ impl Context {
         self.memory.with(key, read)
     }
 
+    /// For calls that outlast a reconcile.
+    pub fn shared_memory(&self) -> Arc<ByCluster<ClusterMemory>> {
+        self.memory.clone()
+    }
+
     /// Drops cached Secrets and token signing keys, because the previous leader may have seen newer ones.
     pub async fn take_over(&self) {
         self.memory.all().clear();

@@ -549,6 +549,49 @@ spec:
                     maxProperties: 64
                     type: object
                 type: object
+              quotas:
+                description: |-
+                  Memory and storage quotas for store namespaces: at most 256 patterns in all, each listed once. For each
+                  namespace, only the quota with the most specific pattern applies. A namespace at its quota rejects creates, and
+                  nothing is deleted. Requires feature level 7. Optional. Mutable: takes effect within seconds and without a
+                  restart, as the QuotasReady condition reports.
+                items:
+                  description: Limits each matching namespace separately. It reserves nothing, and history does not count against it.
+                  properties:
+                    memory:
+                      anyOf:
+                      - type: integer
+                      - type: string
+                      description: Memory that each namespace may use, such as 32Mi. It must not be 0. Defaults to no quota. Mutable.
+                      maxLength: 64
+                      minimum: 0
+                      pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                      x-kubernetes-int-or-string: true
+                    namespaces:
+                      description: Store namespaces (not Kubernetes namespaces). A trailing `*` matches any suffix. Required. Mutable.
+                      items:
+                        maxLength: 64
+                        pattern: ^([*]|[0-9A-Za-z_][0-9A-Za-z._-]{0,62}[*]?)$
+                        type: string
+                      maxItems: 256
+                      minItems: 1
+                      type: array
+                    storage:
+                      anyOf:
+                      - type: integer
+                      - type: string
+                      description: |-
+                        Storage that each namespace may use, including payloads, such as 256Mi. It must not be 0. Defaults to no quota.
+                        Mutable.
+                      maxLength: 64
+                      minimum: 0
+                      pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                      x-kubernetes-int-or-string: true
+                  required:
+                  - namespaces
+                  type: object
+                maxItems: 256
+                type: array
               recovery:
                 default: {}
                 description: Disaster recovery after quorum loss, or from existing volumes.
@@ -633,7 +676,7 @@ spec:
                 default: {}
                 description: |-
                   Compute resources of each member. Defaults to requests of 100m CPU and 512Mi memory, with no limits. Mutable:
-                  triggers a rolling update.
+                  triggers a rolling update, which waits while the data would not fit a lowered memory limit.
                 properties:
                   limits:
                     description: Resource limits, at most 16 entries. Optional. Mutable.
@@ -1946,6 +1989,91 @@ spec:
                     description: Since when log shipping has been failing. Not set while it works.
                     format: date-time
                     type: string
+                type: object
+              capacity:
+                description: |-
+                  The memory and storage budgets and their use, from feature level 7. Use is rounded down by up to 1/64 of the
+                  budget or 1Mi, and updated at most every 30 seconds. Metrics have the exact values.
+                properties:
+                  history:
+                    anyOf:
+                    - type: integer
+                    - type: string
+                    description: |-
+                      Finished tasks, error texts and tombstones. They count against both budgets, and are evicted when space is
+                      needed.
+                    maxLength: 64
+                    minimum: 0
+                    pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                    x-kubernetes-int-or-string: true
+                  memory:
+                    description: The memory budget, which follows from `spec.resources.limits.memory`.
+                    properties:
+                      budget:
+                        anyOf:
+                        - type: integer
+                        - type: string
+                        description: The lowest budget among the voters.
+                        maxLength: 64
+                        minimum: 0
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                        x-kubernetes-int-or-string: true
+                      member:
+                        description: ID of the voter that sets the budget.
+                        format: int64
+                        maximum: 9007199254740991
+                        minimum: 0
+                        type: integer
+                      used:
+                        anyOf:
+                        - type: integer
+                        - type: string
+                        description: How much of the budget is in use, excluding history.
+                        maxLength: 64
+                        minimum: 0
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                        x-kubernetes-int-or-string: true
+                    required:
+                    - budget
+                    - member
+                    - used
+                    type: object
+                  storage:
+                    description: The storage budget, which follows from the size of the volumes.
+                    properties:
+                      budget:
+                        anyOf:
+                        - type: integer
+                        - type: string
+                        description: The lowest budget among the voters.
+                        maxLength: 64
+                        minimum: 0
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                        x-kubernetes-int-or-string: true
+                      member:
+                        description: ID of the voter that sets the budget.
+                        format: int64
+                        maximum: 9007199254740991
+                        minimum: 0
+                        type: integer
+                      used:
+                        anyOf:
+                        - type: integer
+                        - type: string
+                        description: How much of the budget is in use, excluding history.
+                        maxLength: 64
+                        minimum: 0
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                        x-kubernetes-int-or-string: true
+                    required:
+                    - budget
+                    - member
+                    - used
+                    type: object
+                required:
+                - history
+                - memory
+                - storage
                 type: object
               conditions:
                 description: Current conditions of the cluster.

@@ -59,24 +59,34 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: {{ include "taskstore.store" "is rejecting new tasks because its memory is full." }}
-            description: Raise spec.resources.limits.memory of the TaskStoreCluster, add workers, or delete tasks or records.
-            runbook_url: {{ include "taskstore.page" (list . "monitoring.md#memory") }}
+            description: Raise spec.resources.limits.memory of the TaskStoreCluster, add workers, or delete tasks or records. Its CapacityAvailable condition names the fullest namespace.
+            runbook_url: {{ include "taskstore.page" (list . "monitoring.md#full-namespaces") }}
+        # A store below feature level 7 has no storage budget and no limits per namespace, so the part after `or` checks the
+        # whole store. That part must not apply later, when history fills the free space.
         - alert: TaskStoreMemoryNearlyFull
-          expr: max by (namespace, taskstore_dev_cluster) (taskstore_memory_data_bytes / (taskstore_memory_budget_bytes > 0)) > 0.8
+          expr: max by (namespace, taskstore_dev_cluster, queue_namespace) (clamp_max(taskstore_namespace_used_bytes{resource="memory"} / taskstore_namespace_limit_bytes, 1)) > 0.8 or (max by (namespace, taskstore_dev_cluster) (taskstore_memory_data_bytes / (taskstore_memory_budget_bytes > 0)) > 0.8 unless on (namespace, taskstore_dev_cluster) (taskstore_storage_budget_bytes > 0))
           for: 5m
           labels: {severity: warning}
           annotations:
-            summary: {{ include "taskstore.store" "uses {{ $value | humanizePercentage }} of its memory budget." }}
-            description: Near the budget, completed tasks are deleted early, and then new tasks are rejected. Raise spec.resources.limits.memory, or shorten retention.
-            runbook_url: {{ include "taskstore.page" (list . "monitoring.md#memory") }}
+            summary: {{ include "taskstore.store" "is at {{ $value | humanizePercentage }} of {{ with $labels.queue_namespace }}the memory limit of namespace {{ . }}{{ else }}its memory budget{{ end }}." }}
+            description: At the limit, new tasks are rejected. Add workers, delete dead letters or records, or raise spec.quotas or spec.resources.limits.memory.
+            runbook_url: {{ include "taskstore.page" (list . "monitoring.md#full-namespaces") }}
         - alert: TaskStoreNearlyFull
-          expr: max by (namespace, taskstore_dev_cluster) (sum by (namespace, taskstore_dev_cluster, pod) (taskstore_tasks)) / 4e6 > 0.9 or max by (namespace, taskstore_dev_cluster) (taskstore_payload_bytes) / 2 ^ 32 > 0.9 or max by (namespace, taskstore_dev_cluster) (taskstore_records) / 2e6 > 0.9 or max by (namespace, taskstore_dev_cluster) (taskstore_record_bytes) / 2 ^ 28 > 0.9
+          expr: max by (namespace, taskstore_dev_cluster, queue_namespace) (clamp_max(taskstore_namespace_used_bytes{resource="storage"} / taskstore_namespace_limit_bytes, 1)) > 0.9 or ((max by (namespace, taskstore_dev_cluster) (sum by (namespace, taskstore_dev_cluster, pod) (taskstore_tasks)) / 4e6 > 0.9 or max by (namespace, taskstore_dev_cluster) (taskstore_payload_bytes) / 2 ^ 32 > 0.9 or max by (namespace, taskstore_dev_cluster) (taskstore_records) / 2e6 > 0.9 or max by (namespace, taskstore_dev_cluster) (taskstore_record_bytes) / 2 ^ 28 > 0.9) unless on (namespace, taskstore_dev_cluster) (taskstore_storage_budget_bytes > 0))
           for: 5m
           labels: {severity: warning}
           annotations:
-            summary: {{ include "taskstore.store" "is at {{ $value | humanizePercentage }} of its capacity for tasks, payloads or records. A full store rejects new ones." }}
-            description: Settle tasks, delete records, or split the store. After a split, delete the old copy of the moved namespaces.
-            runbook_url: {{ include "taskstore.page" (list . "tasks.md#limits") }}
+            summary: {{ include "taskstore.store" "is at {{ $value | humanizePercentage }} of {{ with $labels.queue_namespace }}the storage limit of namespace {{ . }}{{ else }}its capacity for tasks, payloads or records{{ end }}." }}
+            description: At the limit, new tasks are rejected. Add workers, delete dead letters or records, raise spec.quotas or spec.storage.size, or split the store. After a split, delete the old copy of the moved namespaces.
+            runbook_url: {{ include "taskstore.page" (list . "monitoring.md#full-namespaces") }}
+        # The counter is replicated, so `increase` would count it again on each member that restarts and catches up.
+        - alert: TaskStoreEvicting
+          expr: max by (namespace, taskstore_dev_cluster, what) (taskstore_evicted_total) - max by (namespace, taskstore_dev_cluster, what) (max_over_time(taskstore_evicted_total[15m] offset 15m)) > 0
+          labels: {severity: warning}
+          annotations:
+            summary: {{ include "taskstore.store" "ran out of space and evicted {{ $labels.what }}: {{ $value | humanize }} in 15 minutes." }}
+            description: History is deleted before its retention ends, or progress reports are dropped. Unfinished tasks, dead letters and records are safe. Shorten retention, or raise spec.resources.limits.memory or spec.storage.size.
+            runbook_url: {{ include "taskstore.page" (list . "monitoring.md#evictions") }}
         - alert: TaskStoreStandbyLagging
           expr: max by (namespace, taskstore_dev_cluster) (taskstore_standby_lag_seconds) > 120
           for: 1m

@@ -56,6 +56,7 @@ pub fn cases() -> Vec<Case> {
     cases.extend(changes());
     cases.extend(backups());
     cases.extend(amounts());
+    cases.extend(quotas());
     cases
 }
 
@@ -508,6 +509,57 @@ fn changes() -> Vec<Case> {
 }
 
 /// Returns cases with compute resources, in all forms that a pod accepts.
+fn quotas() -> Vec<Case> {
+    let with = |name, quotas: Value, verdict| create(name, json!({"quotas": quotas}), verdict);
+    let invalid = |field, message| RejectedByOperator { field, message };
+    let many = |count: usize| {
+        let names = Vec::from_iter((1..count).map(|number| format!("team-{number}")));
+        json!([{"namespaces": names, "memory": "1Mi"}, {"namespaces": ["*"]}])
+    };
+    vec![
+        with(
+            "quotas",
+            json!([
+                {"namespaces": ["*"], "memory": "32Mi", "storage": 1_000_000},
+                {"namespaces": ["billing", "billing*"], "memory": "1.5Gi"},
+                {"namespaces": ["exempt"]},
+            ]),
+            Accepted,
+        ),
+        with("256 quota patterns", many(256), Accepted),
+        with(
+            "257 quota patterns",
+            many(257),
+            invalid("spec.quotas", "at most 256"),
+        ),
+        with(
+            "a pattern in two quotas",
+            json!([{"namespaces": ["a"], "memory": "1Mi"}, {"namespaces": ["b", "a"], "storage": "1Mi"}]),
+            invalid("spec.quotas[1].namespaces", "a is listed more than once"),
+        ),
+        with(
+            "a quota of zero",
+            json!([{"namespaces": ["a"], "storage": 0}]),
+            invalid("spec.quotas[0].storage", "omit the field"),
+        ),
+        with(
+            "a quota in millibytes",
+            json!([{"namespaces": ["a"], "memory": "32m"}]),
+            invalid("spec.quotas[0].memory", "at least one byte"),
+        ),
+        with(
+            "a wildcard inside a quota pattern",
+            json!([{"namespaces": ["a*b"], "memory": "1Mi"}]),
+            OutOfSchema("spec.quotas[0].namespaces"),
+        ),
+        with(
+            "a quota without namespaces",
+            json!([{"namespaces": [], "memory": "1Mi"}]),
+            OutOfSchema("spec.quotas[0].namespaces"),
+        ),
+    ]
+}
+
 fn amounts() -> Vec<Case> {
     let requests = |name, requests: Value, verdict| {
         create(name, json!({"resources": {"requests": requests}}), verdict)

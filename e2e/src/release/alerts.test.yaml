@@ -141,6 +141,71 @@ tests:
           - {labels: '{alertname="TaskStoreMemoryFull", taskstore_dev_cluster="full"}', value: 1}
           - {labels: '{alertname="TaskStoreMemoryNearlyFull", taskstore_dev_cluster="near"}', value: 1}
 
+  - name: with budgets, the NearlyFull alerts compare each namespace with its limits
+    interval: 1m
+    input_series:
+      - {series: taskstore_operator_leads, values: 1x10}
+      - {series: 'taskstore_namespace_used_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="mail",resource="memory"}', values: 81x10}
+      - {series: 'taskstore_namespace_limit_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="mail",resource="memory"}', values: 100x10}
+      - {series: 'taskstore_namespace_used_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="mail",resource="storage"}', values: 90x10}
+      - {series: 'taskstore_namespace_limit_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="mail",resource="storage"}', values: 100x10}
+      - {series: 'taskstore_namespace_used_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="video",resource="memory"}', values: 80x10}
+      - {series: 'taskstore_namespace_limit_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="video",resource="memory"}', values: 100x10}
+      - {series: 'taskstore_namespace_used_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="video",resource="storage"}', values: 91x10}
+      - {series: 'taskstore_namespace_limit_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",queue_namespace="video",resource="storage"}', values: 100x10}
+      # Both the old and the new leader report it.
+      - {series: 'taskstore_namespace_used_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-2",queue_namespace="video",resource="memory"}', values: 80x10}
+      - {series: 'taskstore_namespace_limit_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-2",queue_namespace="video",resource="memory"}', values: 100x10}
+      # History fills the budget, and the fixed limits no longer apply.
+      - {series: 'taskstore_storage_budget_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1"}', values: 1000x10}
+      - {series: 'taskstore_memory_data_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1"}', values: 100x10}
+      - {series: 'taskstore_memory_budget_bytes{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1"}', values: 100x10}
+      - {series: 'taskstore_tasks{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",state="available"}', values: 9000000x10}
+      # A new image, but still below feature level 7.
+      - {series: 'taskstore_storage_budget_bytes{namespace="shop",taskstore_dev_cluster="old",pod="old-1"}', values: 0x10}
+      - {series: 'taskstore_memory_data_bytes{namespace="shop",taskstore_dev_cluster="old",pod="old-1"}', values: 90x10}
+      - {series: 'taskstore_memory_budget_bytes{namespace="shop",taskstore_dev_cluster="old",pod="old-1"}', values: 100x10}
+      - {series: 'taskstore_records{namespace="shop",taskstore_dev_cluster="old",pod="old-1"}', values: 1900000x10}
+    promql_expr_test:
+      - expr: count by (alertname, taskstore_dev_cluster, queue_namespace) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - {labels: '{alertname="TaskStoreMemoryNearlyFull", taskstore_dev_cluster="demo", queue_namespace="mail"}', value: 1}
+          - {labels: '{alertname="TaskStoreNearlyFull", taskstore_dev_cluster="demo", queue_namespace="video"}', value: 1}
+          - {labels: '{alertname="TaskStoreMemoryNearlyFull", taskstore_dev_cluster="old"}', value: 1}
+          - {labels: '{alertname="TaskStoreNearlyFull", taskstore_dev_cluster="old"}', value: 1}
+    alert_rule_test:
+      - alertname: TaskStoreMemoryNearlyFull
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, taskstore_dev_cluster: demo, queue_namespace: mail}
+            exp_annotations:
+              summary: TaskStore cluster shop/demo is at 81% of the memory limit of namespace mail.
+              description: &remedy At the limit, new tasks are rejected. Add workers, delete dead letters or records, or raise spec.quotas or spec.resources.limits.memory.
+              runbook_url: &runbook https://docs.example.com/taskstore/docs/monitoring.md#full-namespaces
+          - exp_labels: {severity: warning, namespace: shop, taskstore_dev_cluster: old}
+            exp_annotations:
+              summary: TaskStore cluster shop/old is at 90% of its memory budget.
+              description: *remedy
+              runbook_url: *runbook
+
+  - name: an eviction alerts for 15 minutes, and a restart does not
+    interval: 1m
+    input_series:
+      - {series: taskstore_operator_leads, values: 1x60}
+      - {series: 'taskstore_evicted_total{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",what="tasks"}', values: 0x30 5x30}
+      - {series: 'taskstore_evicted_total{namespace="shop",taskstore_dev_cluster="demo",pod="demo-1",what="errors"}', values: 0x60}
+      # It reports 0 until it has loaded its data.
+      - {series: 'taskstore_evicted_total{namespace="shop",taskstore_dev_cluster="restarted",pod="restarted-1",what="tasks"}', values: 7x30 0 7x29}
+    promql_expr_test:
+      - expr: count by (alertname, taskstore_dev_cluster, what) (ALERTS{alertstate="firing"})
+        eval_time: 35m
+        exp_samples:
+          - {labels: '{alertname="TaskStoreEvicting", taskstore_dev_cluster="demo", what="tasks"}', value: 1}
+      - expr: ALERTS
+        eval_time: 46m
+        exp_samples: []
+
   - name: a queue alerts at 80 % of its length or size limit
     interval: 1m
     input_series:

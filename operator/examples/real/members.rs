@@ -270,12 +270,19 @@ impl Admin for SimulatedMember {
         Ok(Response::new(v1::SetFencedResponse {}))
     }
 
-    /// These members are of a version without access rules or takeover.
+    /// These members are of a version without access rules, quotas or takeover.
     async fn set_access(
         &self,
         _: Request<v1::SetAccessRequest>,
     ) -> RpcResult<v1::SetAccessResponse> {
         Err(Status::unimplemented("SetAccess"))
+    }
+
+    async fn set_quotas(
+        &self,
+        _: Request<v1::SetQuotasRequest>,
+    ) -> RpcResult<v1::SetQuotasResponse> {
+        Err(Status::unimplemented("SetQuotas"))
     }
 
     async fn set_takeover(

@@ -9,6 +9,7 @@ use taskstore_proto::level::Level;
 
 use super::info::{ActionInfo, Recheck};
 use crate::described_enum::described_enum;
+use crate::world::capacity::Snapshot;
 use crate::world::{Guard, list, short};
 
 const LEARNERS_ONLY: &str =
@@ -92,6 +93,16 @@ described_enum! {
             ActionInfo::new("SetAccess", format!("{message} on {}", short(*member)),
                 "the spec was rechecked, and a store that rejects the rules keeps its previous ones").tracked_in_memory()
         };
+
+        /// Sends `spec.quotas`. An empty list removes all quotas.
+        SetQuotas { leader: MemberId, is_empty: bool } => {
+            let verb = if *is_empty { "remove" } else { "apply" };
+            ActionInfo::new("SetQuotas", format!("{verb} quotas on {}", short(*leader)),
+                "the spec was rechecked, and a quota deletes nothing").tracked_in_memory()
+        };
+
+        Snapshot(snapshot: Snapshot) => ActionInfo::new("Snapshot", format!("take a snapshot on {}", short(snapshot.member)),
+            "a snapshot changes no data").no_event().tracked_in_memory();
     }
 }
 

@@ -14,17 +14,21 @@ use taskstore_wire::v1::change_membership_request::Change;
 use tonic::{Code, Response, Status};
 use tracing::{info, warn};
 
-use super::access;
 use super::scope::Scope;
 use super::status::write_status;
+use super::{access, quotas};
 use crate::actions::MemberAction;
 use crate::clients::calls::with_timeout;
 use crate::error::{Error, Result};
-use crate::world::{AppliedRules, Guard, Report, identity, short};
+use crate::world::capacity::{AppliedQuotas, Snapshot};
+use crate::world::{AppliedRules, Guard, Report, digest, identity, short};
 
 /// A call returns only once its change is committed.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 const FORMAT_RETRY: Duration = Duration::from_secs(1);
+/// A snapshot writes all data, up to 32 GiB.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_mins(30);
+const SNAPSHOT_RETRY: Duration = Duration::from_secs(10);
 
 pub async fn act(scope: &Scope<'_>, action: &MemberAction) -> Result {
     let named = |members: &[MemberId]| members.iter().map(|member| named(scope, *member)).collect();
@@ -100,6 +104,8 @@ pub async fn act(scope: &Scope<'_>, action: &MemberAction) -> Result {
             call_member(scope, *member, "promote the standby", promote).await?;
         }
         MemberAction::SetAccess { member, rules } => set_access(scope, *member, rules).await?,
+        MemberAction::SetQuotas { leader, .. } => set_quotas(scope, *leader).await?,
+        MemberAction::Snapshot(wanted) => snapshot(scope, wanted.clone())?,
     }
     Ok(())
 }
@@ -137,6 +143,47 @@ async fn set_access(scope: &Scope<'_>, member: MemberId, rules: &Option<String>)
     Ok(())
 }
 
+/// A store that rejects the quotas keeps its previous ones, and a condition reports the error.
+async fn set_quotas(scope: &Scope<'_>, leader: MemberId) -> Result {
+    let (context, wanted) = ("apply quotas", &scope.cluster.spec.quotas);
+    let mut client = client(scope, leader, context)?;
+    // A call that fails may still take effect.
+    scope.memory(|memory| memory.responses.applied_quotas = None);
+    let set = client.set_quotas(quotas::request(wanted));
+    let rejected = match with_timeout(CALL_TIMEOUT, set).await {
+        Ok(_) => None,
+        Err(status) if status.code() == Code::InvalidArgument => Some(status.message().to_owned()),
+        Err(status) => return Err(call_error(leader, context)(status)),
+    };
+    let applied = AppliedQuotas {
+        incarnation: leader.incarnation(),
+        quotas: digest(wanted),
+        rejected,
+    };
+    scope.memory(|memory| memory.responses.applied_quotas = Some(applied));
+    Ok(())
+}
+
+/// Takes a snapshot in the background, because that can outlast a reconcile.
+fn snapshot(scope: &Scope<'_>, wanted: Snapshot) -> Result {
+    let (member, key, memory) = (wanted.member, scope.key(), scope.ctx.shared_memory());
+    let mut client = client(scope, member, "take a snapshot")?;
+    let taken = async move {
+        match with_timeout(SNAPSHOT_TIMEOUT, client.snapshot(v1::SnapshotRequest {})).await {
+            Ok(_) => {
+                info!(member = short(member), "snapshot taken");
+                memory.with(&key, |memory| memory.responses.snapshot = Some(wanted));
+            }
+            Err(error) => {
+                warn!(member = short(member), %error, "failed to take a snapshot");
+                tokio::time::sleep(SNAPSHOT_RETRY).await;
+            }
+        }
+    };
+    scope.ctx.members.spawn_call(&scope.key(), member, taken);
+    Ok(())
+}
+
 /// Formats a volume in the background, because that takes a while.
 fn format(scope: &Scope<'_>, member: MemberId, volume_uid: &str) -> Result {
     let identity = v1::Identity {
@@ -159,7 +206,7 @@ fn format(scope: &Scope<'_>, member: MemberId, volume_uid: &str) -> Result {
         }
     };
     let members = &scope.ctx.members;
-    members.spawn_format(&scope.key(), member, formatted);
+    members.spawn_call(&scope.key(), member, formatted);
     Ok(())
 }
 

@@ -14,6 +14,7 @@ mod certificates;
 mod members;
 mod objects;
 mod pods;
+mod quotas;
 mod scope;
 pub mod status;
 mod volumes;

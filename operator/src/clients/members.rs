@@ -22,6 +22,7 @@ use tonic::Status;
 use tracing::debug;
 
 use super::calls::{DIAL_TIMEOUT, dial, with_timeout};
+use super::capacity::Throttle;
 use super::streams::Target;
 use crate::backoff::backoff;
 use crate::by_cluster::ByCluster;
@@ -44,8 +45,8 @@ pub struct Cluster {
     /// The box saves memory: a map has room for eleven entries at once, and few clusters have more than three.
     watched: BTreeMap<MemberId, Box<Watched>>,
     known: BTreeMap<MemberId, Member>,
-    /// Members with a format call in flight. It preallocates the log, which takes a while.
-    formatting: BTreeSet<MemberId>,
+    /// Members with a slow call in flight: a format or a snapshot.
+    busy: BTreeSet<MemberId>,
 }
 
 struct Watched {
@@ -114,20 +115,20 @@ impl Members {
         });
     }
 
-    /// Runs a format call in the background, unless one is already in flight. The next report shows the outcome.
-    pub fn spawn_format(
+    /// Runs a slow call in the background, unless the member already has one in flight. Its end triggers a reconcile.
+    pub fn spawn_call(
         self: &Arc<Self>,
         key: &Key,
         member: MemberId,
         call: impl Future<Output = ()> + Send + 'static,
     ) {
-        if !self.with(key, |cluster| cluster.formatting.insert(member)) {
+        if !self.with(key, |cluster| cluster.busy.insert(member)) {
             return;
         }
         let (this, key) = (self.clone(), key.clone());
         tokio::spawn(async move {
             call.await;
-            this.with(&key, |cluster| cluster.formatting.remove(&member));
+            this.with(&key, |cluster| cluster.busy.remove(&member));
             // The next reconcile retries the call if it failed.
             this.notify(&key, |_| true).await;
         });
@@ -196,6 +197,7 @@ async fn read_stream(
         }
     });
     let (mut unknown_key, mut key_since) = (String::new(), None::<Instant>);
+    let mut throttle = Throttle::default();
     while let Some(status) = with_timeout(IDLE_TIMEOUT, stream.message()).await? {
         *failures = 0;
         let mut report = Box::new(Report::read(&status));
@@ -206,6 +208,9 @@ async fn read_stream(
             key_since = Some(Instant::now());
         }
         report.unknown_key.clone_from(&unknown_key);
+        if let Some(capacity) = &mut report.capacity {
+            throttle.apply(capacity, Instant::now());
+        }
         let (link, report) = (Link::Connected, Some(report));
         members.update(key, member, Member { link, report }).await;
     }

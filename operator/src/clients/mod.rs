@@ -3,6 +3,7 @@
 pub mod api_server;
 pub mod backups;
 pub mod calls;
+mod capacity;
 pub mod issuer;
 pub mod members;
 pub mod objects;

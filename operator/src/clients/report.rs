@@ -1,5 +1,5 @@
-//! Converts members' messages to `world` types. Values that change under load are dropped, so an unchanged report
-//! triggers no reconcile.
+//! Converts members' messages to `world` types. Values that change under load are dropped or rounded, so an unchanged
+//! report triggers no reconcile.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,6 +14,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use taskstore_proto::level::Level;
 use taskstore_wire::v1;
 
+use super::capacity;
 use super::standby::{has_final_blocker, ownership};
 use crate::world::backups::{BackupProgress, Shipping};
 use crate::world::standby::{StandbyReport, TakeoverReport};
@@ -23,6 +24,8 @@ impl Report {
     pub fn read(status: &v1::MemberStatus) -> Self {
         let identity = status.identity.clone().unwrap_or_default();
         let (reported, stamped) = (status.raft.as_ref(), status.stamped.as_ref());
+        let leads = reported.is_some_and(|raft| raft.leads);
+        let capacity = status.capacity.as_ref().filter(|_| leads);
         Self {
             phase: phase(status),
             member: MemberId(identity.member_id),
@@ -39,6 +42,7 @@ impl Report {
                 .map(TakeoverReport::read)
                 .map(Box::new),
             ownership: status.ownership.as_ref().map(ownership).map(Box::new),
+            capacity: capacity.map(capacity::read).map(Box::new),
             is_disk_high_water: status.disk_high_water,
             is_fenced: status.fenced,
             bundle: status.bundle_sha256.clone(),

@@ -5,10 +5,12 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
+use crds::job::Job;
 use crds::names::{self, ADMIN_PORT};
 use crds::{MemberId, TaskStoreCluster};
 
-use crate::world::{Observed, Pod, PodPhase, identity, recorded};
+use crate::world::capacity::lowered_limit;
+use crate::world::{Observed, Pod, PodPhase, identity, job, recorded};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Target {
@@ -21,6 +23,8 @@ pub struct Target {
 /// all members with an address.
 pub fn wanted(observed: &Observed, cluster: &TaskStoreCluster) -> BTreeMap<MemberId, Target> {
     let leader = identity(cluster).and(observed.leader(recorded(cluster)));
+    let is_updating =
+        |member| matches!(job(cluster), Some(Job::Rollout(step)) if step.member() == member);
     let is_wanted = |pod: &&Pod| {
         leader.is_none_or(|leader| {
             observed.is_rotating()
@@ -33,6 +37,8 @@ pub fn wanted(observed: &Observed, cluster: &TaskStoreCluster) -> BTreeMap<Membe
                 // Only a member itself reports whether it is fenced, and a member that is not Ready may be.
                 || cluster.spec.fenced.contains(&pod.member)
                 || !pod.ready
+                // The member is asked for a snapshot, over the connection of its stream.
+                || (is_updating(pod.member) && lowered_limit(cluster, pod).is_some())
         })
     };
     let pods = observed.pods.values().filter(is_wanted);

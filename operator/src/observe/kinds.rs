@@ -7,7 +7,7 @@ use crds::names::{BACKUP_FOLDER_VOLUME, CA_VOLUME, label};
 use crds::{TaskStoreBackup, TaskStoreCluster, TaskStoreRestore};
 use k8s_openapi::api::core::v1::{
     Affinity, ConfigMap, Container, ContainerStatus, PersistentVolumeClaim, Pod, PodCondition,
-    PodSpec, PodStatus, Service, ServiceAccount, Volume,
+    PodSpec, PodStatus, ResourceRequirements, Service, ServiceAccount, Volume,
 };
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::Resource;
@@ -55,6 +55,13 @@ impl ClusterObject for Pod {
             image: container.image,
             args: container.args,
             restart_policy: container.restart_policy,
+            resources: container.resources.and_then(|all| {
+                let memory = all.limits?.remove_entry("memory")?;
+                Some(ResourceRequirements {
+                    limits: Some([memory].into()),
+                    ..ResourceRequirements::default()
+                })
+            }),
             ..Container::default()
         };
         let all = |containers: Vec<Container>| containers.into_iter().map(strip).collect();

@@ -168,6 +168,10 @@ pub fn pod(pod: &core::Pod, cluster_uid: &str) -> Option<Pod> {
         false => Some(image.clone()),
     };
     let revision = annotation_value(annotation::RENDERER_REVISION);
+    let limits = container
+        .resources
+        .as_ref()
+        .and_then(|it| it.limits.as_ref());
     Some(Pod {
         name: meta.name.clone()?,
         uid: meta.uid.clone()?,
@@ -197,6 +201,7 @@ pub fn pod(pod: &core::Pod, cluster_uid: &str) -> Option<Pod> {
         problem: problem_of(&status, MEMBER_CONTAINER),
         app: app(spec, &status, annotation_value),
         backup_access: BackupAccess::of_pod(meta, spec),
+        memory_limit: limits.and_then(|limits| quantity::units(limits.get("memory")?)),
     })
 }
 
@@ -309,10 +314,23 @@ pub fn budget(
 mod tests {
     use super::*;
     use crate::fixtures;
+    use crate::observe::ClusterObject;
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelectorRequirement;
 
     fn cluster() -> TaskStoreCluster {
         fixtures::cluster(json!({}))
+    }
+
+    #[test]
+    fn a_cached_pod_keeps_the_memory_limit_of_its_member() {
+        let app =
+            json!({"name": "app", "image": "app:1", "resources": {"limits": {"memory": "2Gi"}}});
+        for template in [json!(null), json!({"spec": {"containers": [app]}})] {
+            let spec = json!({"resources": {"limits": {"memory": "1Gi"}}, "template": template});
+            let mut object = fixtures::pod(&fixtures::cluster(spec));
+            object.strip();
+            assert_eq!(pod(&object, "uid").unwrap().memory_limit, Some(1 << 30));
+        }
     }
 
     #[test]

@@ -7,7 +7,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::pod_diff::DesiredPod;
-use super::reports::{AccessState, BackupReadiness, Condition, RotationProgress};
+use super::reports::{AccessState, BackupReadiness, Condition, QuotaState, RotationProgress};
 use super::waiting::Waiting;
 use crate::actions::{Action, CertificateAction, DeleteReason, PodAction};
 use crate::world::backups::Requests;
@@ -28,6 +28,8 @@ pub struct Plan {
     pub rotation: Option<RotationProgress>,
     /// `None` leaves the AccessReady condition unchanged.
     pub access_state: Option<AccessState>,
+    /// `None` leaves the QuotasReady condition unchanged.
+    pub quota_state: Option<QuotaState>,
     /// The TakeoverReady condition, as far as a standby's member or a primary's leader reports it.
     pub takeover: Option<Condition>,
 }

@@ -29,7 +29,7 @@ use init::{bootstrap, founders, identity};
 use jiff::Timestamp;
 use maintenance::{
     access, ca_rotation, expansion, feature_level, fence, healing, hibernation, leader_transfer,
-    objects, retirement,
+    objects, quotas, retirement,
 };
 use restore::in_place;
 
@@ -99,6 +99,7 @@ fn phases(draft: &mut Draft<'_>) {
     fence::plan(draft);
     feature_level::plan(draft);
     access::plan(draft);
+    quotas::plan(draft);
     replace::migration::explain(draft);
     queued::explain(draft);
 

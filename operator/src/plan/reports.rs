@@ -1,4 +1,4 @@
-//! What the plan reports about backups, access rules and CA rotation, as input for conditions.
+//! What the plan reports about backups, access rules, quotas and CA rotation, as input for conditions.
 
 use crds::conditions::State;
 use crds::status::RotationStep;
@@ -120,5 +120,24 @@ described_enum! {
             "cannot fetch the ServiceAccount token signing keys (JWKS); until this is fixed, new tokens may be \
              rejected and revoked keys may stay valid: {message}",
         ));
+    }
+}
+
+described_enum! {
+    /// Input for the QuotasReady condition.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    QuotaState, condition -> Option<Condition> {
+        Unset => None;
+
+        Applied => Some(yes(Reason::QuotasApplied, "the quotas in spec.quotas are in effect"));
+
+        Pending { level: Level, needed: Level } => Some(no(Reason::QuotasPending, format!(
+            "spec.quotas is not in effect yet: quotas need feature level {needed}, and the store stays at {level} \
+             until every member runs a newer image",
+        )));
+
+        Rejected(message: String) => Some(no(Reason::QuotasRejected, format!(
+            "spec.quotas: {message}; the previous quotas stay in effect until this is fixed",
+        )));
     }
 }

@@ -205,6 +205,23 @@ described_enum! {
             "still to be updated, one at a time: {}", list(members),
         ));
 
+        /// `needed_mib` is `None` if no limit has a budget that fits the data.
+        MemoryLimitTooLow { limit: String, data_mib: u64, needed_mib: Option<u64> } => {
+            let raise = match needed_mib {
+                Some(mib) => format!("set spec.resources.limits.memory to at least {mib}Mi"),
+                None => "revert spec.resources.limits.memory".to_owned(),
+            };
+            wait(Reason::MemoryLimitTooLow, format!(
+                "the rolling update waits, because the store's {data_mib} MiB of data, including history, would not \
+                 fit a memory limit of {limit}; {raise}, or shrink the data: shorten retention, or settle or delete \
+                 tasks and records",
+            ))
+        };
+
+        Snapshot(member: MemberId) => wait(Reason::RollingOut, format!(
+            "waiting for {} to take a snapshot before it restarts with a lower memory limit", short(*member),
+        ));
+
         /// `class` is set if some of the members need another storage class.
         Migration { members: Vec<MemberId>, class: Option<String> } => {
             let target = match class {

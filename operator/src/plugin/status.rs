@@ -2,6 +2,7 @@
 //! replication lag.
 
 use anyhow::Result;
+use crds::capacity::CapacityStatus;
 use crds::split::Ownership;
 use crds::status::{MemberStatus, TaskStoreClusterStatus};
 use crds::{MemberId, TaskStoreCluster};
@@ -61,6 +62,7 @@ pub fn render(
         )),
         Err(error) => text += &format!("Replication lag is unknown: {error:#}\n"),
     }
+    text.extend(status.capacity.as_ref().map(capacity));
     text.extend(status.namespaces.as_ref().map(namespaces));
     text.push_str(&match &status.operation {
         Some(operation) => format!("\nOperation: {}\n", plan::operation(operation)),
@@ -96,6 +98,17 @@ fn members(status: &TaskStoreClusterStatus, live: Option<&(MemberId, v1::RaftSta
         ]
     });
     table(header, rows)
+}
+
+fn capacity(capacity: &CapacityStatus) -> String {
+    let budgets = [("memory", &capacity.memory), ("storage", &capacity.storage)];
+    let rows = budgets.into_iter().map(|(resource, it)| {
+        let [budget, used, history] =
+            [&it.budget, &it.used, &capacity.history].map(|it| it.0.clone());
+        [resource.to_owned(), budget, used, history, short(it.member)]
+    });
+    let header = ["RESOURCE", "BUDGET", "USED", "HISTORY", "SET BY"];
+    format!("\n{}", table(header, rows))
 }
 
 fn namespaces(Ownership { owned, splits }: &Ownership) -> String {

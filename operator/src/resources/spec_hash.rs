@@ -24,6 +24,7 @@ const WITHOUT_A_NEW_POD: &[&str] = &[
     "/hibernated",
     "/image",
     "/paused",
+    "/quotas",
     "/recovery",
     "/replacement",
     "/replicas",
@@ -176,6 +177,7 @@ mod tests {
             json!({"storage": {"labels": {"team": "blue"}, "annotations": {"note": "a"}}}),
             json!({"replicas": 5, "image": "taskstore:2", "storage": {"size": "20Gi", "logBudget": "1024Mi"}}),
             json!({"access": {"rules": [{"to": [{"token": "a"}], "may": ["Read"]}], "revoked": "leaked"}}),
+            json!({"quotas": [{"namespaces": ["*"], "memory": "32Mi"}]}),
             json!({"service": {"type": "LoadBalancer"}, "tls": {"hostNames": ["tasks.example.org"]}}),
         ] {
             assert_eq!(hash_of(spec.clone()), hash_of(json!({})), "{spec}");

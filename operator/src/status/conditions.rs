@@ -8,9 +8,9 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::view::{View, hibernated, not_initialized};
-use super::{backups, degraded, gaps, outage, protection, standby};
+use super::{backups, capacity, degraded, gaps, outage, protection, standby};
 use crate::error::Error;
-use crate::plan::reports::{AccessState, Condition, no, unknown, yes};
+use crate::plan::reports::{AccessState, Condition, QuotaState, no, unknown, yes};
 use crate::plan::{Waiting, outdated};
 use crate::resources::{pod, rejected_field};
 use crate::world::{SecretState, list, quorum, short};
@@ -51,6 +51,16 @@ pub fn set_all(status: &mut TaskStoreClusterStatus, view: &View<'_>) {
     }
     if plan.access_state == Some(AccessState::Open) {
         remove(&mut status.conditions, ConditionType::AccessReady);
+    }
+    let quotas = plan.quota_state.as_ref().and_then(QuotaState::condition);
+    if plan.quota_state == Some(QuotaState::Unset) {
+        remove(&mut status.conditions, ConditionType::QuotasReady);
+    } else if !cluster.spec.quotas.is_empty() || quotas.is_some() {
+        optional.push((ConditionType::QuotasReady, quotas));
+    }
+    match status.capacity {
+        Some(_) => optional.push((ConditionType::CapacityAvailable, capacity::available(view))),
+        None => remove(&mut status.conditions, ConditionType::CapacityAvailable),
     }
     let (_, reason, message) = hibernated();
     let unseen = is_hibernated.then(|| unknown(reason, message));

@@ -4,6 +4,7 @@
 //! unchanged cluster gives an unchanged status, and nothing is written.
 
 mod backups;
+mod capacity;
 mod conditions;
 mod debounce;
 mod degraded;
@@ -63,6 +64,7 @@ pub fn next(
         },
         leader: leader.map(|leader| names::pod(cluster_name(cluster), leader.id)),
         feature_level: level.or(old.feature_level),
+        capacity: capacity::next(&view),
         backup: backups::next(cluster, observed, plan),
         template: template(observed).or(old.template.clone()),
         summary: Some(summary(&members, voters)),

@@ -7,8 +7,9 @@ use crds::{MemberId, TaskStoreClusterStatus, names};
 use crate::world::short;
 
 /// The word after one of these is a name that the user chose, even if it looks like a member.
-const KINDS: [&str; 8] = [
+const KINDS: [&str; 9] = [
     "node",
+    "namespace",
     "Secret",
     "PVC",
     "class",

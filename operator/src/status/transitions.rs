@@ -28,7 +28,7 @@ fn normal(reason: &str, message: String) -> Transition {
 
 pub fn between(old: &Status, new: &Status) -> Vec<Transition> {
     use ConditionType::{AccessReady, BackupReady, Degraded, Ready, Stalled, TLSReady};
-    use ConditionType::{TakeoverReady, Unprotected};
+    use ConditionType::{CapacityAvailable, QuotasReady, TakeoverReady, Unprotected};
     let mut all = operations(old, new);
     all.extend(leader(old, new));
     all.extend(splits(old, new));
@@ -38,6 +38,8 @@ pub fn between(old: &Status, new: &Status) -> Vec<Transition> {
         TLSReady,
         Degraded,
         AccessReady,
+        QuotasReady,
+        CapacityAvailable,
         BackupReady,
         TakeoverReady,
         Unprotected,
@@ -149,7 +151,7 @@ fn is_problem(status: &Status, kind: ConditionType, condition: &Condition) -> bo
     let is_expected = match Reason::parse(&condition.reason) {
         Some(R::NotInitialized | R::Deleting | R::Hibernated | R::SingleReplica) => true,
         Some(R::CertificatesPending | R::DestinationUnchecked | R::RulesWaitForPods) => true,
-        Some(R::TakeoverPending | R::Restoring) => true,
+        Some(R::TakeoverPending | R::QuotasPending | R::Restoring) => true,
         // Ready reports this.
         Some(R::NoLeader) => kind != ConditionType::Ready,
         // Operations restart and add members.

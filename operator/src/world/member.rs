@@ -8,6 +8,7 @@ use crds::split::Ownership;
 use crds::status::{Health, LogId, Membership, Restored};
 use taskstore_proto::level::Level;
 
+use super::capacity::Capacity;
 use super::standby::{StandbyReport, TakeoverReport};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,6 +65,8 @@ pub struct Report {
     pub takeover: Option<Box<TakeoverReport>>,
     /// Set once the store has taken part in a split.
     pub ownership: Option<Box<Ownership>>,
+    /// Set only for a leader whose store has budgets.
+    pub capacity: Option<Box<Capacity>>,
     pub is_disk_high_water: bool,
     /// A fenced member serves no clients and never becomes leader.
     pub is_fenced: bool,

@@ -6,6 +6,7 @@
 mod access;
 pub mod backups;
 mod budget;
+pub mod capacity;
 mod cert_lifetimes;
 mod cluster;
 mod cluster_domain;
@@ -29,6 +30,7 @@ use crds::{MemberId, TaskStoreCluster, TaskStoreClusterStatus, Violation};
 pub use access::{AppliedRules, Issuer, IssuerState, audiences, unknown_keys};
 pub use backups::{Backups, RestoreTestPod};
 pub use budget::Budget;
+use capacity::{AppliedQuotas, Capacity, Snapshot};
 pub use cert_lifetimes::{CA_LIFETIME, CertLifetimes, LifetimeError};
 pub use cluster::{Key, cluster_name, identity, is_managed, job, key, namespace, recorded, uid};
 pub use cluster_domain::{ClusterDomain, InvalidDomain};
@@ -95,6 +97,9 @@ pub struct Responses {
     /// The last rejected restore test pod, with its location.
     pub rejected_restore_test: Option<Rejected<String>>,
     pub applied_rules: Option<AppliedRules>,
+    pub applied_quotas: Option<AppliedQuotas>,
+    /// The last snapshot that a rolling update requested and got.
+    pub snapshot: Option<Snapshot>,
 }
 
 impl Observed {
@@ -231,6 +236,10 @@ impl Observed {
             .report
             .as_deref()
             .filter(|_| known.link == Link::Connected)
+    }
+
+    pub fn capacity(&self, leader: MemberId) -> Option<&Capacity> {
+        self.report_of(leader)?.capacity.as_deref()
     }
 
     pub fn takeover(&self, member: MemberId) -> Option<&TakeoverReport> {

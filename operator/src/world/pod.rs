@@ -69,6 +69,8 @@ pub struct Pod {
     /// Set in sidecar mode.
     pub app: Option<App>,
     pub backup_access: BackupAccess,
+    /// Of the member's container, in bytes.
+    pub memory_limit: Option<u64>,
 }
 
 impl Pod {

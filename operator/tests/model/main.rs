@@ -4,6 +4,7 @@
 mod api_timeouts;
 mod apply;
 mod backups;
+mod capacity;
 mod cases;
 mod controller;
 mod convergence;

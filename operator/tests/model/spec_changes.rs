@@ -95,6 +95,9 @@ fn fingerprint_of(world: &World) -> Vec<String> {
             operator::world::Responses {
                 rejected_expansion,
                 applied_rules,
+                // These record past requests.
+                applied_quotas: _,
+                snapshot: _,
                 // Existing backups stay, whatever the spec says now.
                 rejected_restore_test: _,
             },
@@ -255,6 +258,7 @@ fn pod_line(pod: &Pod) -> String {
         problem,
         app,
         backup_access,
+        memory_limit,
     } = pod;
     let app = app.as_ref().map(|app| {
         let App {
@@ -268,7 +272,7 @@ fn pod_line(pod: &Pod) -> String {
     });
     format!(
         "pod {phase:?} {ready} {lifecycle:?} {owner:?} {start:?} {is_voter} {template_hash} {renderer_revision} {image} \
-         {named_image:?} {problem:?} {app:?} {backup_access:?}"
+         {named_image:?} {problem:?} {app:?} {backup_access:?} {memory_limit:?}"
     )
 }
 

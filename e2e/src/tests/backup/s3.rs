@@ -285,20 +285,17 @@ async fn schedule_and_retention(store: &Store, dir: &std::path::Path) -> Result<
         backup_dir(&verified).join("manifest.json").exists(),
         "{verified}, which the last restore test used, is gone"
     );
-    let cluster = store
-        .until("the restore window advances", READY_TIMEOUT, |cluster| {
+    let what = "a scheduled backup completes and the restore window advances";
+    store
+        .until(what, READY_TIMEOUT, |cluster| {
             let status = cluster
                 .status
                 .as_ref()
                 .and_then(|status| status.backup.as_ref());
-            status.is_some_and(|now| now.recoverable_to > before.recoverable_to)
+            status.is_some_and(|now| {
+                now.recoverable_to > before.recoverable_to && now.last_success > before.last_success
+            })
         })
         .await?;
-    let now = cluster.status.and_then(|status| status.backup);
-    let now = now.context("it was just there")?;
-    ensure!(
-        now.last_success > before.last_success,
-        "no run of the schedule was completed"
-    );
     Ok(())
 }

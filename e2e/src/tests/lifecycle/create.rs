@@ -1,25 +1,59 @@
 //! Creates a cluster, and checks the API server's validation of the CRDs.
 
 use crate::build::cargo::workspace;
-use crate::cluster::store::READY_TIMEOUT;
+use crate::cluster::store::{READY_TIMEOUT, Store, has_reason};
 use crate::tests::TestContext;
 use crate::tests::support::fixtures::small;
 use crate::tests::support::load::Load;
 use anyhow::{Context, Result, ensure};
 use crds::validate::cases::{Case, cases};
 use crds::validate::restore;
-use crds::{TaskStoreCluster, TaskStoreRestore};
+use crds::{ConditionType, Reason, TaskStoreCluster, TaskStoreRestore};
 use kube::api::{Api, ApiResource, DeleteParams, DynamicObject, Patch, PatchParams, PostParams};
 use std::time::Instant;
+use taskstore_api::v1;
 
-/// Measures the time from `kubectl apply` to Ready, and checks that the store serves.
+/// Measures the time from `kubectl apply` to Ready, and checks that the store serves and enforces quotas.
 pub async fn create(test: TestContext) -> Result<()> {
     let store = test.store("store").await?;
     let start = Instant::now();
     test.apply(&small("store", 3)).await?;
     store.ready(3, READY_TIMEOUT).await?;
     test.measure_since("apply_to_ready_seconds", start);
-    Load::check_serves(&store, "load", 300).await
+    Load::check_serves(&store, "load", 300).await?;
+    check_quotas(&store).await
+}
+
+/// Checks that a namespace at its quota rejects creates and is reported, until the quota is removed.
+async fn check_quotas(store: &Store) -> Result<()> {
+    let until = async |kind, reason: Reason| {
+        let is_reported = |cluster: &_| has_reason(cluster, kind, reason);
+        store
+            .until(reason.as_str(), READY_TIMEOUT, is_reported)
+            .await
+    };
+    let client = store.client().await?;
+    let request = v1::CreateRequest {
+        namespace: "small".to_owned(),
+        queue: "mail".to_owned(),
+        task: Some(v1::NewTask::default()),
+    };
+    client.create(request.clone()).await?;
+
+    let quotas = r#"{"quotas": [{"namespaces": ["small"], "memory": 1}]}"#;
+    store.patch(quotas).await?;
+    until(ConditionType::QuotasReady, Reason::QuotasApplied).await?;
+    let rejection = client.create(request.clone()).await.err();
+    let rejection = rejection.context("a create exceeded the quota")?;
+    ensure!(rejection.reason() == "QUEUE_FULL", "{rejection}");
+    let full = until(ConditionType::CapacityAvailable, Reason::NamespaceFull).await?;
+    let capacity = full.status.and_then(|status| status.capacity);
+    ensure!(capacity.is_some(), "status.capacity is missing");
+
+    store.patch(r#"{"quotas": null}"#).await?;
+    until(ConditionType::CapacityAvailable, Reason::WithinLimits).await?;
+    client.create(request).await?;
+    Ok(())
 }
 
 /// Runs the validation cases against the API server, and checks that it accepts the examples.

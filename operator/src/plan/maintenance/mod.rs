@@ -1,5 +1,5 @@
-//! Routine maintenance that needs no recorded operation: objects, volumes, pods, certificates, fencing and access
-//! rules.
+//! Routine maintenance that needs no recorded operation: objects, volumes, pods, certificates, fencing, access
+//! rules and quotas.
 
 pub mod access;
 pub mod ca_rotation;
@@ -12,4 +12,5 @@ pub mod leader_transfer;
 pub mod objects;
 pub mod pod_update;
 mod pvc_metadata;
+pub mod quotas;
 pub mod retirement;

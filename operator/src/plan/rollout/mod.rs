@@ -14,6 +14,8 @@
 //! In sidecar mode, app images are also updated one pod at a time, without restarting the member. The next pod waits
 //! until they are Ready, but only up to the operation's deadline, because the app may be failing for unrelated reasons.
 
+mod memory_limit;
+
 use std::collections::BTreeSet;
 
 use crds::MemberId;
@@ -41,6 +43,9 @@ pub fn plan(draft: &mut Draft<'_>) {
     if draft.operation().is_some() || draft.is_changing() {
         return;
     }
+    if let Some(hold) = memory_hold(draft) {
+        draft.wait(hold);
+    }
     match next_member(draft) {
         Next::Of(member) => draft.begin(Job::Rollout(RolloutStep::CloseBudget(member))),
         Next::Blocked { next, by } if !by.is_empty() => {
@@ -48,6 +53,13 @@ pub fn plan(draft: &mut Draft<'_>) {
         }
         Next::Blocked { .. } | Next::Nobody => {}
     }
+}
+
+/// Returns why some voter cannot get the spec's memory limit.
+fn memory_hold(draft: &Draft<'_>) -> Option<Waiting> {
+    let voters = draft.voters().into_iter();
+    let mut pods = voters.filter_map(|voter| draft.observed.pod_of(voter));
+    pods.find_map(|pod| memory_limit::hold(draft, pod))
 }
 
 /// Returns the member being updated, if a rollout is running.
@@ -147,6 +159,7 @@ fn next_member(draft: &Draft<'_>) -> Next {
         draft.desired.restart(pod).is_some()
             && !is_idle(draft, pod, MemberRole::Voter)
             && !draft.needs_another_node(pod.member)
+            && memory_limit::hold(draft, pod).is_none()
     });
     // The sort is stable, so the oldest of equal members comes first.
     due.sort_by_key(|pod| {
@@ -249,5 +262,8 @@ fn restart(draft: &mut Draft<'_>, member: MemberId) {
         }
     }
     draft.step(Job::Rollout(RolloutStep::Restart(member)));
+    if memory_limit::awaits_snapshot(draft, pod) {
+        return;
+    }
     draft.act(update(draft, pod, due, Impact::Vote { of: voters }));
 }

@@ -267,6 +267,19 @@ impl World {
             Action::Member(MemberAction::SetAccess { member, rules }) => {
                 return self.set_access(&seen.0, *member, rules.clone());
             }
+            Action::Member(MemberAction::SetQuotas { leader, .. }) => {
+                return self.set_quotas(&seen.0, *leader);
+            }
+            Action::Member(MemberAction::Snapshot(snapshot)) => {
+                let watched = operator::clients::streams::wanted(&seen.1, &seen.0);
+                assert!(
+                    watched.contains_key(&snapshot.member),
+                    "it has no connection"
+                );
+                if !self.contents.is_snapshot_stuck {
+                    self.objects.responses.snapshot = Some(snapshot.clone());
+                }
+            }
             Action::Volume(VolumeAction::Expand(
                 VersionedRef {
                     member, version, ..

@@ -32,6 +32,11 @@ fn given(path: &str) -> Option<Value> {
         "backup.schedule" => json!(["0 3 * * *", "30 2 * * 1", "0 0 1 * *"]),
         "backup.timeZone" => json!(["Europe/Berlin", "Asia/Tokyo", "UTC"]),
         "fenced" => json!([members(&[1]), members(&[2]), members(&[1, 3]), members(&[])]),
+        "quotas" => json!([
+            [{"namespaces": ["*"], "memory": "32Mi"}],
+            [{"namespaces": ["a", "b*"], "storage": "1Gi"}],
+            [{"namespaces": ["*"], "memory": "1Mi"}, {"namespaces": ["a"]}],
+        ]),
         "replacement.after" => json!(["10s", "1h30m", "24h"]),
         "replicas" => json!([1, 3, 5, 7]),
         "restartedAt" => json!([

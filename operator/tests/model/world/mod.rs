@@ -8,6 +8,7 @@
 mod access;
 pub mod backups;
 mod bucket;
+mod capacity;
 mod client_writes;
 mod effects;
 pub mod faults;
@@ -73,6 +74,7 @@ pub struct World {
     pub trust: trust::Trust,
     pub bucket: backups::Bucket,
     pub takeover: standby::Takeover,
+    pub contents: capacity::Contents,
     /// Until when the apps of terminating pods keep running.
     pub apps_end_at: Option<Timestamp>,
     /// The bucket's response to a restore, instead of the requested data.
@@ -146,6 +148,7 @@ impl World {
             trust: trust::Trust::default(),
             bucket: backups::Bucket::default(),
             takeover: standby::Takeover::default(),
+            contents: capacity::Contents::default(),
             apps_end_at: None,
             restore_response: None,
             rendered_budget: None,
@@ -224,6 +227,7 @@ impl World {
                 let bundle = pod.map(|pod| self.trust.of(pod)).unwrap_or_default();
                 let report = known.report.as_mut().expect("it reports");
                 report.bundle = bundle;
+                report.capacity = self.capacity_report(*member);
                 report.takeover = self.takeover.row.clone().map(Box::new);
                 report.ownership = self.takeover.ownership.clone().map(Box::new);
             }
@@ -284,6 +288,10 @@ impl World {
         self.objects.credentials = Credentials::default();
         self.objects.responses.rejected_expansion.clear();
         (self.objects.issuer, self.objects.responses.applied_rules) = Default::default();
+        (
+            self.objects.responses.applied_quotas,
+            self.objects.responses.snapshot,
+        ) = (None, None);
         self.objects.backups.requests = Requests::default();
         self.is_new_process = true;
         self.last_reconcile = None;

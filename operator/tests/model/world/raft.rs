@@ -59,12 +59,13 @@ pub struct Raft {
 }
 
 /// Returns the highest feature level that the pod's image supports. `next:1` is the next version, `ruled:1` one
-/// with access rules, and `sealable:1` one that supports a standby.
+/// with access rules, `sealable:1` one that supports a standby, and `budgeted:1` one with budgets and quotas.
 pub fn feature_level_max(pod: &Pod) -> u32 {
     match pod.image.split(':').next() {
         Some("next") => 2,
         Some("ruled") => 5,
         Some("sealable") => 6,
+        Some("budgeted") => 7,
         _ => 1,
     }
 }
@@ -473,6 +474,7 @@ impl Raft {
                 .filter(|_| pod.start == StartMode::Restore),
             takeover: None,
             ownership: None,
+            capacity: None,
             is_disk_high_water: false,
             is_fenced: disk.is_fenced,
             bundle: Vec::new(),

@@ -22,19 +22,20 @@ fn watched(seen: &View) -> View {
     seen.1.credentials = Credentials::default();
     seen.1.responses.rejected_expansion.clear();
     (seen.1.issuer, seen.1.responses.applied_rules) = Default::default();
+    seen.1.responses.applied_quotas = None;
     seen.1.backups.in_use.clear();
     seen.1.backups.is_any_in_use = false;
     seen
 }
 
 /// Whether no watch reports the result of an action. Secrets are not watched, a rejected volume growth changes nothing,
-/// and members do not report their rules.
+/// and members do not report their rules or quotas.
 fn is_unheard(action: &Action) -> bool {
     matches!(
         action,
         Action::Certificate(CertificateAction::Delete(..))
             | Action::Volume(VolumeAction::Expand(..))
-            | Action::Member(MemberAction::SetAccess { .. })
+            | Action::Member(MemberAction::SetAccess { .. } | MemberAction::SetQuotas { .. })
     )
 }
 
