@@ -22,6 +22,7 @@ use crate::kubernetes::{Kubernetes, Node, Pod, api};
 use crate::run::{FAULTS, history};
 use crate::store::{Store, until};
 use crate::timeline::say;
+use crate::workload::NAMESPACES;
 use crate::{lock, pick};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -40,6 +41,7 @@ pub enum Fault {
     ResetConnections,
     DnsOutage,
     SlowDisk,
+    StalledSnapshots,
     DiskError,
     DiskFull,
     LoseVolume,
@@ -55,6 +57,7 @@ pub enum Fault {
     RollingRestart,
     Fence,
     Backup,
+    Quotas,
 }
 
 /// The faults that can take a whole site out for long enough that the user steps in.
@@ -140,7 +143,7 @@ impl Faults {
         let mut nodes = store.nodes();
         let is_whole_site = match fault {
             BucketOutage | SlowBucket | FlakyBucket | UnreadableLog | Scale | RollingRestart
-            | Backup | KillOperator | PauseOperator | SlowApiServer => true,
+            | Backup | Quotas | KillOperator | PauseOperator | SlowApiServer => true,
             _ => fastrand::u8(..3) == 0,
         };
         if !is_whole_site {
@@ -221,6 +224,7 @@ impl Faults {
                 let delay = up_to_ms(pick(&[100, 1_000, 8_000]));
                 slow_down(&volumes, delay, lasting).await;
             }
+            Fault::StalledSnapshots => self.stall_snapshots(nodes, lasting).await,
             Fault::DiskFull => {
                 for volume in &volumes {
                     let capacity_bytes = volume.used_bytes() + fastrand::u64(..20_000);
@@ -302,6 +306,20 @@ impl Faults {
                 lasting.await;
                 store.edit(json!({"fenced": null}));
             }
+            Fault::Quotas => {
+                let size = || pick(&[None, Some("8Ki"), Some("16Ki"), Some("64Ki")]);
+                let quota = |pattern| {
+                    let limit = pick(&["memory", "storage"]);
+                    Some(json!({"namespaces": [pattern], limit: size()?}))
+                };
+                let quotas = Vec::from_iter(["*", NAMESPACES[0]].into_iter().filter_map(quota));
+                store.edit(json!({"quotas": quotas}));
+                lasting.await;
+                // A store must also drain under its quotas.
+                if fastrand::bool() {
+                    store.edit(json!({"quotas": null}));
+                }
+            }
             Fault::Backup => {
                 let name = format!("backup-{}", self.kubernetes.api().version());
                 store.create(
@@ -353,6 +371,26 @@ impl Faults {
             2
         };
         cuts.into_iter().take(directions)
+    }
+
+    pub async fn stall_snapshots(&self, nodes: &[Rc<Node>], lasting: impl Future) {
+        let volumes = self.of_pods(nodes, |pod| Some(pod.volume.clone()));
+        let set = |stalls| (volumes.iter()).for_each(|it| it.state().stalls_snapshots = stalls);
+        set(true);
+        lasting.await;
+        set(false);
+    }
+
+    /// Cuts these nodes off from the others, but not from clients.
+    pub async fn isolate(&self, nodes: &[Rc<Node>], lasting: impl Future) {
+        let inside = Vec::from_iter(nodes.iter().map(|node| node.machine));
+        let all = self.kubernetes.nodes.iter().map(|node| node.machine);
+        let outside = Vec::from_iter(all.filter(|it| !inside.contains(it)));
+        let _cuts = [
+            LinkFault::Cut(inside.clone(), outside.clone()).inject(),
+            LinkFault::Cut(outside, inside).inject(),
+        ];
+        lasting.await;
     }
 
     pub async fn power_cycle(&self, nodes: &[Rc<Node>], off_for: impl Future) {

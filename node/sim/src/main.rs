@@ -4,12 +4,14 @@
 //! ```text
 //! scenario ─┬─ user ───▶ kubernetes: API server ◀─▶ operator
 //!           ├─ faults      └─ kubelets ─▶ members ─▶ disk, bucket
-//!           └─ workload ─▶ clients ───────┘ │
+//!           ├─ admin ─────────────────────▶ │
+//!           └─ workload ─▶ clients ───────▶ │
 //!                            └─▶ history ◀──┘ ─▶ checks
 //! ```
 //!
 //! `search` starts a child process for each seed, in which `run` boots the simulated operating system of `sim_os`.
 
+mod admin;
 mod bucket;
 mod checks;
 mod disk;
@@ -83,6 +85,7 @@ fn main() -> Result<ExitCode> {
         stops_at_failure: options.fail_fast,
     };
     let summary = search.run()?;
+    println!("Seeds that reached each milestone: {:?}", summary.reached);
     let unreached = summary.unreached();
     let is_weak = summary.seeds >= THOROUGH_SEEDS && !unreached.is_empty();
     if is_weak {

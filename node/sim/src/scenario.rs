@@ -18,13 +18,13 @@ use crate::checks::{self, Invariant, Violation};
 use crate::faults::{Fault, Faults};
 use crate::kubernetes::api::resource::CLUSTERS;
 use crate::kubernetes::api::{items, text};
-use crate::kubernetes::{Kubernetes, SITES};
-use crate::pick;
+use crate::kubernetes::{Hardware, Kubernetes, SITES};
 use crate::run::{fail, history};
 use crate::store::{Store, until};
 use crate::timeline::{Milestone, reach, say};
 use crate::user::{Plan, User};
 use crate::workload::{Client, NAMESPACES, Profile};
+use crate::{admin, pick};
 
 const FAULT_SECONDS: u64 = 150;
 /// Limits for liveness. Each starts when the step before it is complete.
@@ -75,7 +75,10 @@ pub async fn run() -> Result<(), Violation> {
             say!("all faults end");
             faults.healing.cancel();
         };
-        tokio::join!(loops, heal);
+        let has_admin = fastrand::u8(..3) == 0;
+        let administered = faults.stores.iter().filter(|_| has_admin).cloned();
+        let admins = join_all(administered.map(admin::run));
+        tokio::join!(loops, heal, faults.healing.run_until_cancelled(admins));
         if *plan == Plan::Nothing {
             scenario.serve_with_a_quorum(first).await?;
         }
@@ -94,8 +97,9 @@ impl Scenario {
         let mut enabled = Fault::value_variants().to_vec();
         fastrand::shuffle(&mut enabled);
         enabled.truncate(pick(&[2, 4, 6, 12]));
-        say!("{plan:?}, {profile:?}, {enabled:?}");
-        let kubernetes = Kubernetes::start();
+        let hardware = Hardware::random();
+        say!("{plan:?}, {profile:?}, {hardware:?}, {enabled:?}");
+        let kubernetes = Kubernetes::start(hardware);
         let store = |name| Store {
             name,
             kubernetes: kubernetes.clone(),
@@ -177,27 +181,42 @@ impl Scenario {
         }
     }
 
-    /// A store must accept writes while a minority of its voters stays down.
+    /// A store must accept writes while a minority of its voters stays down or isolated, even from a client of theirs.
     async fn serve_with_a_quorum(&self, store: &Store) -> Result<(), Violation> {
+        if fastrand::bool() {
+            let _ = timeout(QUORUM_TIMEOUT, until(|| store.is_settled())).await;
+        }
         let is_whole = self.faults.lost_volumes.borrow().is_empty() && store.is_settled();
         let Some(connect) = self.client(store, "probe".into()).filter(|_| is_whole) else {
             return Ok(());
         };
         let mut nodes = store.nodes();
         nodes.truncate((store.replicas() - 1) / 2 * usize::from(nodes.len() == store.replicas()));
-        say!("{} of {} members stay down", nodes.len(), store.name);
         let (client, is_written) = (connect().remove(0), Cell::new(false));
         let write = async {
-            while client
-                .write("probe", now().as_millis().to_string(), None)
-                .await
-                .is_err()
-            {}
+            while !client.extend_unknown_lease(0).await {
+                sleep(Duration::from_millis(100)).await;
+            }
             is_written.set(true);
         };
-        self.faults
-            .power_cycle(&nodes, timeout(QUORUM_TIMEOUT, write))
-            .await;
+        let is_isolated = fastrand::u8(..3) > 0;
+        let has_full_log = !nodes.is_empty() && fastrand::u8(..3) > 0;
+        let outage = async {
+            client.extend_unknown_lease(0).await;
+            if has_full_log {
+                say!("the log of {} members fills up", nodes.len());
+                client.fill_log().await;
+            }
+            let how = if is_isolated { "isolated" } else { "down" };
+            say!("{} of {} members stay {how}", nodes.len(), store.name);
+            let write = timeout(QUORUM_TIMEOUT, write);
+            match is_isolated {
+                true => self.faults.isolate(&nodes, write).await,
+                false => self.faults.power_cycle(&nodes, write).await,
+            }
+        };
+        let stalled = if has_full_log { &nodes[..] } else { &[] };
+        self.faults.stall_snapshots(stalled, outage).await;
         store
             .expect("served with a quorum", Duration::ZERO, || is_written.get())
             .await

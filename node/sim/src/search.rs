@@ -1,6 +1,6 @@
 //! Runs seeds on all cores, each in a child process, and reports the results.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -35,13 +35,14 @@ pub struct Summary {
     cpu: Duration,
     faults: u64,
     pub failures: u64,
-    reached: BTreeSet<Milestone>,
+    /// How many seeds reached each milestone.
+    pub reached: BTreeMap<Milestone, u64>,
 }
 
 impl Summary {
     pub fn unreached(&self) -> Vec<Milestone> {
         let all = Milestone::value_variants().iter().copied();
-        all.filter(|it| !self.reached.contains(it)).collect()
+        all.filter(|it| !self.reached.contains_key(it)).collect()
     }
 }
 
@@ -107,9 +108,13 @@ fn run_child(seed: u64, is_verbose: bool) -> Result<Outcome> {
     let mut child = Command::new("/proc/self/exe");
     child.args(["--child", "--seed", &seed.to_string()]);
     child.args(is_verbose.then_some("--verbose"));
-    let output = child.current_dir(&dir).stderr(Stdio::inherit()).output()?;
+    if is_verbose {
+        child.stderr(Stdio::inherit());
+    }
+    let output = child.current_dir(&dir).output()?;
     if !output.status.success() {
-        let violation = Invariant::NoCrash.broken(format!("the run ended with {}", output.status));
+        let (status, stderr) = (output.status, String::from_utf8_lossy(&output.stderr));
+        let violation = Invariant::NoCrash.broken(format!("the run ended with {status}\n{stderr}"));
         return Ok(Outcome {
             violation: Some(violation),
             ..Outcome::default()
@@ -130,7 +135,9 @@ fn record(summary: &mut Summary, seed: u64, outcome: Outcome) {
     summary.simulated += outcome.simulated;
     summary.cpu += outcome.cpu;
     summary.faults += outcome.faults;
-    summary.reached.extend(outcome.reached);
+    for milestone in outcome.reached {
+        *summary.reached.entry(milestone).or_default() += 1;
+    }
     if let Some(Violation {
         invariant, detail, ..
     }) = outcome.violation

@@ -5,6 +5,7 @@ use std::fmt::{self, Write};
 use std::sync::Mutex;
 use std::time::Duration;
 
+use crds::MemberId;
 use serde::{Deserialize, Serialize};
 use sim_os::Process;
 use tracing::field::Field;
@@ -37,6 +38,11 @@ pub enum Milestone {
     TornFrame,
     SnapshotReceived,
     NoSpace,
+    LogFull,
+    RejectedByBudget,
+    RejectedByQuota,
+    Evicted,
+    ChangeBeforeFirstCommit,
     Scaled,
     Replaced,
     Restored,
@@ -80,7 +86,8 @@ pub fn until(end: Duration) -> Vec<String> {
 pub fn init(is_verbose: bool) {
     let wanted = std::env::var("RUST_LOG").ok().filter(|_| is_verbose);
     let wanted = wanted.unwrap_or_else(|| format!("info,{}", raft::QUIET));
-    let filter = EnvFilter::new(format!("{wanted},sim=info,{}=trace", storage::APPLIED));
+    let traces = [storage::APPLIED, storage::LOG_FULL, raft::LEADING].join("=trace,");
+    let filter = EnvFilter::new(format!("{wanted},sim=info,{traces}=trace"));
     let recorder = Recorder { is_verbose };
     tracing_subscriber::registry()
         .with(filter)
@@ -99,8 +106,11 @@ impl<S: Subscriber> Layer<S> for Recorder {
         let Some(process) = Process::try_current() else {
             return;
         };
-        if target == storage::APPLIED {
-            return applied(event);
+        match target {
+            storage::APPLIED => return applied(event),
+            storage::LOG_FULL => return reach(Milestone::LogFull),
+            raft::LEADING => return leading(event),
+            _ => {}
         }
         let (at, is_log) = (sim_os::now(), target != "sim");
         let mut text = format!("{:9.3} {:<12}", at.as_secs_f64(), process.name());
@@ -121,11 +131,11 @@ impl<S: Subscriber> Layer<S> for Recorder {
 }
 
 fn applied(event: &Event<'_>) {
-    let mut numbers = Numbers(Vec::new());
-    event.record(&mut numbers);
-    let [incarnation, index, term, revision, hash] = numbers.0[..] else {
-        unreachable!("the event has five numbers")
-    };
+    let [incarnation, index, term, revision, hash, evicted_tasks] = numbers(event);
+    if evicted_tasks > 0 {
+        reach(Milestone::Evicted);
+        history().evicted(incarnation as u16, evicted_tasks as usize);
+    }
     let (term, revision) = (term as u64, revision as u64);
     let entry = Entry {
         term,
@@ -135,6 +145,18 @@ fn applied(event: &Event<'_>) {
     sim_os::note((index, hash));
     let agreed = history().applied((incarnation as u16, index as u64), entry, sim_os::now());
     agreed.unwrap_or_else(|violation| fail(violation));
+}
+
+fn leading(event: &Event<'_>) {
+    let [member, term, membership_term] = numbers(event).map(|it| it as u64);
+    let checked = history().leading(MemberId(member), term, membership_term);
+    checked.unwrap_or_else(|violation| fail(violation));
+}
+
+fn numbers<const COUNT: usize>(event: &Event<'_>) -> [u128; COUNT] {
+    let mut numbers = Numbers(Vec::new());
+    event.record(&mut numbers);
+    numbers.0.try_into().expect("the event's fields are known")
 }
 
 struct Numbers(Vec<u128>);

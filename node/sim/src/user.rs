@@ -10,7 +10,7 @@ use tokio::time::{sleep, timeout};
 use crate::checks::history::Origin;
 use crate::checks::{Invariant, Violation};
 use crate::faults::Faults;
-use crate::kubernetes::api::resource::{CLUSTERS, PVCS, RESTORES};
+use crate::kubernetes::api::resource::{BACKUPS, CLUSTERS, PVCS, RESTORES};
 use crate::kubernetes::api::{Key, Object, text};
 use crate::pick;
 use crate::run::history;
@@ -181,10 +181,11 @@ impl User<'_> {
             self.record_origin(&store.object()["status"])?;
         }
         until(|| self.has_ended(key)).await;
-        let status = &self.restore(key)["status"];
+        let restore = self.restore(key);
+        let status = &restore["status"];
         // The operator refuses to roll a serving store back further than the user has asked for.
         let is_refused = self.plan == Plan::RestoreInPlace
-            && text(status, "/message").contains("to accept that");
+            && (text(status, "/message").contains("to accept that") || self.is_in_gap(&restore));
         match status["phase"] == "Completed" || is_refused {
             true => Ok(()),
             false => {
@@ -192,6 +193,15 @@ impl User<'_> {
                     .broken(format!("the restore failed: {}", status["message"])))
             }
         }
+    }
+
+    /// `recoverableTo` can be a backup's time, which is rounded up. If the log after that backup is missing, the writes
+    /// up to that time are unknown.
+    fn is_in_gap(&self, restore: &Value) -> bool {
+        let backups = self.faults.kubernetes.api().list(BACKUPS);
+        let is_target = |it: &Object| it["status"]["takenAt"] == restore["spec"]["upto"]["time"];
+        text(restore, "/status/message").contains("does not reach the next")
+            && backups.iter().any(is_target)
     }
 
     fn record_origin(&self, status: &Value) -> Result<(), Violation> {

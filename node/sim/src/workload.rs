@@ -6,18 +6,20 @@ use std::time::Duration;
 use sim_os::now;
 use taskstore_api::v1::{self, condition, effect};
 use taskstore_api::{CallError, TaskStoreClient};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::checks::Invariant;
 use crate::checks::history::{Call, Response};
 use crate::pick;
 use crate::run::{fail, history};
+use crate::timeline::{Milestone, reach};
 
 pub const NAMESPACES: &[&str] = &["billing", "mail"];
 const QUEUES: [&str; 2] = ["plain", "fifo"];
 const KEYS: [&str; 2] = ["x", "y"];
 const LEASE_SECONDS: [u64; 3] = [2, 10, 60];
+const PROGRESS_MS_MAX: u64 = 4_000;
 
 /// What a seed chooses about the load.
 #[derive(Debug, Clone, Copy)]
@@ -25,6 +27,8 @@ pub struct Profile {
     /// The longest pause of a producer or record user between two calls.
     pause_ms_max: u64,
     payload_bytes_max: usize,
+    /// Unlike creates, progress reports are not throttled when the log is nearly full.
+    reports_progress: bool,
     has_idle_periods: bool,
 }
 
@@ -33,6 +37,7 @@ impl Profile {
         Profile {
             pause_ms_max: pick(&[600, 3_000, 3_000, 8_000]),
             payload_bytes_max: pick(&[64, 8 << 10]),
+            reports_progress: fastrand::u8(..3) == 0,
             has_idle_periods: fastrand::u8(..4) == 0,
         }
     }
@@ -55,6 +60,8 @@ impl Client {
         while self.configure_queues().await.is_err() {
             sleep(Duration::from_secs(1)).await;
         }
+        let (key, incarnation) = ((self.store, self.namespace), self.client.incarnation());
+        history().configured_in.entry(key).or_insert(incarnation);
         let new_work = async { tokio::join!(self.produce(), self.use_records()) };
         tokio::join!(self.finishing.run_until_cancelled(new_work), self.work());
     }
@@ -128,8 +135,17 @@ impl Client {
                 }),
             };
             let sent = now();
-            if let Ok(created) = self.client.create(request).await {
-                self.record(sent, created.revision, Response::Created { id, group });
+            match self.client.create(request).await {
+                Ok(created) => self.record(sent, created.revision, Response::Created { id, group }),
+                Err(error) if error.reason() == "QUEUE_FULL" => {
+                    let is_quota = error.facts.contains(&("cause".into(), "quota".into()));
+                    reach(match is_quota {
+                        true => Milestone::RejectedByQuota,
+                        false => Milestone::RejectedByBudget,
+                    });
+                    history().rejections.insert(id, now());
+                }
+                Err(_) => {}
             }
         }
     }
@@ -157,6 +173,7 @@ impl Client {
                     fail(Invariant::Durability.broken(format!("{} has a wrong payload", task.id)));
                 }
                 let id = task.id.clone();
+                (history().creation_times.entry(id.clone()).or_default()).insert(task.created_ms);
                 self.record(sent, task.revision, Response::Claimed { id, token, lease });
                 tokio::spawn(self.clone().handle(task.id, token, lease));
             }
@@ -171,13 +188,14 @@ impl Client {
             0 => lease.mul_f64(1.2 * fastrand::f64()),
             _ => Duration::from_millis(fastrand::u64(..200)),
         };
-        self.finishing.run_until_cancelled(sleep(runs_for)).await;
         let lease = Some(v1::Lease {
             namespace: self.namespace.into(),
             id: id.clone(),
             lease_token: token,
             key: String::new(),
         });
+        let work = timeout(runs_for, self.report_progress(&lease));
+        self.finishing.run_until_cancelled(work).await;
         let sent = now();
         history().settles_sent.insert((id.clone(), token), sent);
         let result = token.to_string().into();
@@ -187,6 +205,49 @@ impl Client {
             .await
         {
             self.record(sent, settled.revision, Response::Completed { id, token });
+        }
+    }
+
+    /// Never returns.
+    async fn report_progress(&self, lease: &Option<v1::Lease>) {
+        if !self.profile.reports_progress {
+            return std::future::pending().await;
+        }
+        loop {
+            sleep(Duration::from_millis(fastrand::u64(..PROGRESS_MS_MAX))).await;
+            let request = v1::ExtendRequest {
+                lease: lease.clone(),
+                lease_ms: 0,
+                progress: "p".repeat(fastrand::usize(..=limits::EXTEND_PROGRESS_BYTES_MAX)),
+            };
+            let _ = self.client.call(request).await;
+        }
+    }
+
+    /// Returns whether the store has committed a write. This one needs no space, and is not throttled.
+    pub async fn extend_unknown_lease(&self, progress_bytes: usize) -> bool {
+        let request = v1::ExtendRequest {
+            lease: Some(v1::Lease {
+                namespace: self.namespace.into(),
+                id: "unknown".into(),
+                lease_token: 1,
+                key: String::new(),
+            }),
+            lease_ms: 0,
+            progress: "p".repeat(progress_bytes),
+        };
+        let result = self.client.call(request).await;
+        result.is_err_and(|error| error.is_lease_lost())
+    }
+
+    /// Writes a log's worth of entries, or fewer if the store stops accepting them.
+    pub async fn fill_log(&self) {
+        let bytes = limits::EXTEND_PROGRESS_BYTES_MAX;
+        for _ in 0..limits::LOG_BUDGET_BYTES_MIN as usize / bytes {
+            let written = timeout(Duration::from_secs(2), self.extend_unknown_lease(bytes));
+            if written.await != Ok(true) {
+                return;
+            }
         }
     }
 
@@ -206,7 +267,7 @@ impl Client {
         }
     }
 
-    pub async fn read(&self, key: &'static str) -> Result<u64, CallError> {
+    async fn read(&self, key: &'static str) -> Result<u64, CallError> {
         let request = v1::GetRecordsRequest {
             namespace: self.namespace.into(),
             keys: vec![key.into()],
@@ -231,7 +292,7 @@ impl Client {
         Ok(version)
     }
 
-    pub async fn write(
+    async fn write(
         &self,
         key: &'static str,
         value: String,

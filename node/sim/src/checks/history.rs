@@ -1,8 +1,10 @@
 //! What clients saw and members applied, in true time. A call without a response is absent: its outcome is unknown.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
+
+use crds::MemberId;
 
 use super::{Invariant, Violation};
 
@@ -12,8 +14,20 @@ pub struct History {
     pub calls: Vec<Call>,
     /// When a worker first tried to settle a task, by task id and lease token.
     pub settles_sent: BTreeMap<(String, u64), Duration>,
+    /// The incarnation that first got the queue settings, by store and namespace.
+    pub configured_in: BTreeMap<(&'static str, &'static str), u16>,
+    /// The creates that were rejected with QUEUE_FULL, by task id, and when.
+    pub rejections: BTreeMap<String, Duration>,
+    /// The creation times with which each task id was delivered.
+    pub creation_times: BTreeMap<String, BTreeSet<u64>>,
+    /// How many tasks each incarnation reports as evicted.
+    evictions: BTreeMap<u16, usize>,
     /// By incarnation and log index. The bucket keeps incarnations unique across all stores.
     entries: BTreeMap<(u16, u64), Entry>,
+    /// By incarnation and term.
+    leaders: BTreeMap<(u16, u64), MemberId>,
+    /// The incarnations and terms of which an entry was applied.
+    committed_terms: BTreeSet<(u16, u64)>,
     /// When each revision first existed on any member.
     revisions: BTreeMap<u64, Duration>,
     /// Where each incarnation but the first came from.
@@ -110,6 +124,7 @@ impl History {
         now: Duration,
     ) -> Result<(), Violation> {
         self.revisions.entry(entry.revision).or_insert(now);
+        self.committed_terms.insert((incarnation, entry.term));
         let first = *self.entries.entry((incarnation, index)).or_insert(entry);
         let detail = || {
             format!(
@@ -119,6 +134,52 @@ impl History {
         (first == entry)
             .then_some(())
             .ok_or_else(|| Invariant::Agreement.broken(detail()))
+    }
+
+    /// Records that a member leads, and that the newest membership in its log is from `membership_term`.
+    pub fn leading(
+        &mut self,
+        member: MemberId,
+        term: u64,
+        membership_term: u64,
+    ) -> Result<(), Violation> {
+        let (key, number) = ((member.incarnation(), term), member.number());
+        let first = *self.leaders.entry(key).or_insert(member);
+        if first != member {
+            let detail = format!("m{} and m{number} both lead in term {term}", first.number());
+            return Err(Invariant::SingleLeader.broken(detail));
+        }
+        if membership_term == term && !self.committed_terms.contains(&key) {
+            let detail = format!("m{number} has appended a membership in term {term}");
+            return Err(Invariant::MembershipChange.broken(detail));
+        }
+        Ok(())
+    }
+
+    pub fn evicted(&mut self, incarnation: u16, tasks: usize) {
+        let total = self.evictions.entry(incarnation).or_default();
+        *total = tasks.max(*total);
+    }
+
+    /// A restored store inherits the count.
+    pub fn evicted_tasks(&self, incarnation: u16) -> usize {
+        self.evictions.get(&incarnation).copied().unwrap_or(0)
+    }
+
+    /// Only finished tasks may be evicted, so a worker must have tried to settle this one by then.
+    pub fn may_be_evicted(&self, id: &str, by: Duration) -> bool {
+        !self.evictions.is_empty() && self.was_settle_sent(id, by)
+    }
+
+    pub fn was_settle_sent(&self, id: &str, by: Duration) -> bool {
+        let leases = (id.to_owned(), 0)..=(id.to_owned(), u64::MAX);
+        self.settles_sent.range(leases).any(|(_, sent)| *sent <= by)
+    }
+
+    /// Eviction frees a task's id, so a late attempt of its create makes a second task.
+    pub fn was_created_again(&self, id: &str) -> bool {
+        self.creation_times.get(id).is_some_and(|it| it.len() > 1)
+            && self.may_be_evicted(id, Duration::MAX)
     }
 
     pub fn entry(&self, incarnation: u16, index: u64) -> Option<Entry> {

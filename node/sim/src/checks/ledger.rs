@@ -1,6 +1,7 @@
 //! Tasks are neither lost, completed twice nor delivered out of order.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use taskstore_api::v1::{Task, TaskState};
 
@@ -15,8 +16,16 @@ pub fn audit(
     tasks: &BTreeMap<String, Task>,
 ) -> Result<(), Violation> {
     let calls = history.calls.iter().filter(|it| it.namespace == namespace);
+    let mut missing = BTreeSet::new();
     for call in calls.filter(|call| history.includes(incarnation, call.revision)) {
         let is_there = match &call.result {
+            Response::Created { id, .. } | Response::Completed { id, .. }
+                if !tasks.contains_key(id) && history.may_be_evicted(id, Duration::MAX) =>
+            {
+                missing.insert(id);
+                missing.len() <= history.evicted_tasks(incarnation)
+            }
+            Response::Completed { id, .. } if history.was_created_again(id) => true,
             Response::Created { id, .. } => tasks.contains_key(id),
             Response::Completed { id, token } => tasks.get(id).is_some_and(|task| {
                 task.state() == TaskState::Completed && task.result == token.to_string()
@@ -45,11 +54,26 @@ pub fn check_completions(history: &History) -> Result<(), Violation> {
             let is_later = is_completion || earlier.returned < call.sent;
             is_later && history.includes(call.incarnation(), earlier.revision)
         });
-        if let Some(earlier) = conflict {
+        if let Some(earlier) = conflict.filter(|_| !history.was_created_again(id)) {
             let detail = format!("{call} follows {earlier}");
             return Err(Invariant::SettledOnce.broken_at(call.returned, detail));
         }
         earlier.extend(is_completion.then_some(call));
+    }
+    Ok(())
+}
+
+/// Every task is delivered in the end, so a rejected create that was applied shows up in a claim.
+pub fn check_rejections(history: &History) -> Result<(), Violation> {
+    for call in &history.calls {
+        if let Response::Claimed { id, .. } = &call.result
+            && let Some(&at) = history.rejections.get(id)
+            // The store no longer knows about an earlier attempt once it has evicted the task.
+            && !history.may_be_evicted(id, at)
+        {
+            let detail = format!("{call}, although its create got QUEUE_FULL at {at:.3?}");
+            return Err(Invariant::Rejection.broken_at(call.returned.max(at), detail));
+        }
     }
     Ok(())
 }
@@ -70,13 +94,10 @@ pub fn check_order(history: &History) -> Result<(), Violation> {
             && let Some((before, created)) = predecessors.get(id)
             && history.includes(call.incarnation(), created.revision)
             && has_settings(history, call)
+            && !history.was_settle_sent(before, call.returned)
         {
-            let leases = (before.to_string(), 0)..=(before.to_string(), u64::MAX);
-            let mut settles = history.settles_sent.range(leases);
-            if !settles.any(|(_, sent)| *sent <= call.returned) {
-                let detail = format!("{call} overtook {created}");
-                return Err(Invariant::Order.broken_at(call.returned, detail));
-            }
+            let detail = format!("{call} overtook {created}");
+            return Err(Invariant::Order.broken_at(call.returned, detail));
         }
     }
     Ok(())
@@ -86,5 +107,9 @@ pub fn check_order(history: &History) -> Result<(), Violation> {
 fn has_settings(history: &History, call: &Call) -> bool {
     let mut calls = history.calls.iter();
     let first = calls.find(|it| (it.store, it.namespace) == (call.store, call.namespace));
-    first.is_some_and(|first| history.includes(call.incarnation(), first.revision))
+    let configured_in = history.configured_in.get(&(call.store, call.namespace));
+    first.is_some_and(|first| {
+        configured_in.is_none_or(|it| *it == first.incarnation())
+            && history.includes(call.incarnation(), first.revision)
+    })
 }

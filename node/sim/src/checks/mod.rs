@@ -19,6 +19,8 @@ pub use self::ledger::audit;
 pub enum Invariant {
     #[display("no acknowledged write is lost")]
     Durability,
+    #[display("a create that is rejected for lack of space has no effect")]
+    Rejection,
     #[display("a task is completed once, and never runs afterwards")]
     SettledOnce,
     #[display("a FIFO group is delivered in order")]
@@ -29,6 +31,10 @@ pub enum Invariant {
     Linearizability,
     #[display("all copies of a store have the same state at the same log index")]
     Agreement,
+    #[display("a term has at most one leader")]
+    SingleLeader,
+    #[display("a leader changes the membership only after it has committed an entry of its term")]
+    MembershipChange,
     #[display("only one store serves a namespace")]
     SingleOwner,
     #[display("no process panics, exits or finds its disk damaged without a cause")]
@@ -69,6 +75,7 @@ impl Invariant {
 pub fn check(history: &History) -> Result<(), Violation> {
     let checks = [
         ledger::check_completions,
+        ledger::check_rejections,
         ledger::check_order,
         leases::check,
         records::check,

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crds::MemberId;
+
 use super::history::{Call, Entry, History, Injected, Origin, Response};
 use super::{Invariant, audit, check};
 
@@ -189,6 +191,34 @@ fn the_audit_misses_only_what_the_incarnation_should_have() {
 }
 
 #[test]
+fn only_settled_tasks_may_be_evicted_and_each_is_counted() {
+    let passes = |settled: &[&str], evicted| {
+        let mut history = history(vec![
+            (0, FIRST + 1, created("a", "")),
+            (1, FIRST + 2, created("b", "")),
+        ]);
+        let settles = settled.iter().map(|id| (id.to_string(), 1));
+        history.settles_sent = settles.map(|it| (it, Duration::ZERO)).collect();
+        history.evicted(1, evicted);
+        audit(&history, 1, "ns", &BTreeMap::new()).is_ok()
+    };
+    assert!(passes(&["a", "b"], 2));
+    assert!(!passes(&["a", "b"], 1));
+    assert!(!passes(&["a"], 2));
+}
+
+#[test]
+fn a_rejected_task_is_never_delivered() {
+    let rejecting = |id: &str| {
+        let mut history = history(vec![(5, FIRST + 1, claimed("a", 1))]);
+        history.rejections.insert(id.into(), Duration::ZERO);
+        broken(&history)
+    };
+    assert_eq!(rejecting("a"), Some(Invariant::Rejection));
+    assert_eq!(rejecting("b"), None);
+}
+
+#[test]
 fn members_agree_on_the_state_at_an_index() {
     let mut history = History::default();
     let mut apply = |index, hash| {
@@ -204,4 +234,31 @@ fn members_agree_on_the_state_at_an_index() {
         [apply(1, 7), apply(1, 7), apply(2, 8), apply(1, 8)],
         [true, true, true, false]
     );
+}
+
+#[test]
+fn a_term_has_one_leader_that_commits_before_it_changes_the_membership() {
+    fn leading(
+        history: &mut History,
+        member: (u16, u32),
+        membership_term: u64,
+    ) -> Option<Invariant> {
+        let checked = history.leading(MemberId::new(member.0, member.1), 5, membership_term);
+        checked.err().map(|it| it.invariant)
+    }
+    let history = &mut History::default();
+    assert_eq!(leading(history, (1, 1), 4), None);
+    assert_eq!(leading(history, (2, 2), 4), None);
+    assert_eq!(leading(history, (1, 2), 4), Some(Invariant::SingleLeader));
+    assert_eq!(
+        leading(history, (1, 1), 5),
+        Some(Invariant::MembershipChange)
+    );
+    let entry = Entry {
+        term: 5,
+        revision: FIRST,
+        hash: 0,
+    };
+    history.applied((1, 9), entry, Duration::ZERO).unwrap();
+    assert_eq!(leading(history, (1, 1), 5), None);
 }

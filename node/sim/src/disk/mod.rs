@@ -4,13 +4,13 @@ mod image;
 
 use std::fs;
 use std::io;
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use rustix::io::Errno;
-use sim_os::Process;
+use sim_os::thread::stall;
+use sim_os::{Process, now};
 use storage::step::simulated::Disk;
 use storage::step::{FileOp, Step};
 
@@ -18,12 +18,15 @@ use self::image::Image;
 use crate::timeline::{Milestone, reach, say};
 
 const FREE_BYTES: u64 = 10 << 30;
-const SYNC_MS: Range<u64> = 1..4;
+const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// sled's files. They are not written through steps, and their size varies between runs.
 const SCRATCH: &str = "scratch";
 
 pub struct Volume {
     pub root: PathBuf,
+    /// Sets only the storage budget. Free space is simulated separately.
+    size_bytes: u64,
+    sync_ms_max: u64,
     state: Mutex<State>,
 }
 
@@ -32,6 +35,8 @@ pub struct State {
     image: Image,
     /// Added to each sync of the log or of a snapshot.
     pub delay: Duration,
+    /// No snapshot completes meanwhile, as if its low-priority thread were starved.
+    pub stalls_snapshots: bool,
     /// While the disk is nearly full, the total size that the files may have.
     pub capacity_bytes: Option<u64>,
     pub trap: Option<Trap>,
@@ -51,10 +56,15 @@ pub struct Trap {
 }
 
 impl Volume {
-    pub fn create(root: PathBuf) -> Arc<Volume> {
+    pub fn create(root: PathBuf, size_bytes: u64, sync_ms_max: u64) -> Arc<Volume> {
         fs::create_dir_all(&root).expect("the temporary directory is writable");
         let state = Mutex::default();
-        Arc::new(Volume { root, state })
+        Arc::new(Volume {
+            root,
+            size_bytes,
+            sync_ms_max,
+            state,
+        })
     }
 
     pub fn state(&self) -> MutexGuard<'_, State> {
@@ -70,6 +80,7 @@ impl Volume {
         Disk {
             run: Arc::new(move |step, operation, run| volume.run(step, operation, run)),
             free_bytes: Arc::new(move || measured.free_bytes()),
+            volume_bytes: self.size_bytes,
         }
     }
 
@@ -112,9 +123,10 @@ impl Volume {
             Step::TornCut => reach(Milestone::TornFrame),
             Step::ReceivedRename => reach(Milestone::SnapshotReceived),
             // The threads that run these hold no lock, so others can run meanwhile.
-            Step::FrameSync | Step::CutSync => {
-                let delay = self.state().delay + Duration::from_millis(fastrand::u64(SYNC_MS));
-                sim_os::thread::stall(delay);
+            Step::FrameSync => self.wait_for_sync(),
+            Step::CutSync => {
+                self.wait_while_snapshots_stall();
+                self.wait_for_sync();
             }
             _ => {}
         }
@@ -127,6 +139,20 @@ impl Volume {
         run()?;
         let _ = self.state().image.after(operation);
         Ok(())
+    }
+
+    fn wait_for_sync(&self) {
+        let healthy = Duration::from_millis(fastrand::u64(1..=self.sync_ms_max));
+        let delay = self.state().delay + healthy;
+        stall(delay);
+    }
+
+    fn wait_while_snapshots_stall(&self) {
+        // No time passes for a thread that is being joined.
+        let mut checked_at = None;
+        while self.state().stalls_snapshots && checked_at.replace(now()) != Some(now()) {
+            stall(STALL_CHECK_INTERVAL);
+        }
     }
 
     fn inject(&self, step: Step, operation: FileOp<'_>) -> Result<(), Errno> {

@@ -53,8 +53,7 @@ impl Container {
         let mut config = cli::member::config(*arguments).expect("the arguments are valid");
         (config.data_dir, config.tls_dir) = (pod.volume.root.clone(), tls_dir);
         config.log_budget_bytes = limits::LOG_BUDGET_BYTES_MIN;
-        // The memory that the simulator uses says nothing about one member.
-        config.memory_limit_bytes = Some(0);
+        config.memory_limit_bytes = Some(cluster.hardware.memory_limit_bytes());
 
         let shutdown = Shutdown::default();
         let signals = shutdown.clone();

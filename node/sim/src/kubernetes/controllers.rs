@@ -63,7 +63,8 @@ impl Kubernetes {
             let load = |name| volumes.values().filter(|it| it.0.name == name).count();
             let nodes = self.nodes.iter().filter(|node| node.site == key.namespace);
             let node = nodes.min_by_key(|node| (!node.machine.is_up(), load(node.name.clone())))?;
-            let volume = Volume::create(Path::new("volumes").join(uid));
+            let (root, hardware) = (Path::new("volumes").join(uid), self.hardware);
+            let volume = Volume::create(root, hardware.volume_bytes(), hardware.sync_ms_max);
             volumes.insert(uid.into(), (node.clone(), volume));
             let bound = json!({"status": {"phase": "Bound", "capacity": pvc["spec"]["resources"]["requests"]}});
             self.api().patch(&Key::of(PVCS, &pvc), &bound).ok()?;

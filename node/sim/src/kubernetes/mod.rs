@@ -19,14 +19,51 @@ use sim_os::{Machine, Process};
 
 use self::api::Api;
 pub use self::kubelet::Pod;
+pub use self::operator::CERTIFICATE_LIFETIME;
 use self::server::Server;
 use crate::bucket::{self, Objects};
 use crate::disk::Volume;
+use crate::pick;
 
 /// Each has a namespace of its name, and its own nodes.
 pub const SITES: [&str; 2] = ["east", "west"];
 const NODES_PER_SITE: usize = 6;
 const SYNC_INTERVAL: Duration = Duration::from_millis(200);
+
+/// What a seed chooses about the machines.
+#[derive(Debug, Clone, Copy)]
+pub struct Hardware {
+    /// The longest sync of a healthy disk.
+    sync_ms_max: u64,
+    has_little_memory: bool,
+    has_small_volumes: bool,
+}
+
+impl Hardware {
+    pub fn random() -> Hardware {
+        Hardware {
+            sync_ms_max: pick(&[3, 3, 60]),
+            has_little_memory: fastrand::u8(..5) == 0,
+            has_small_volumes: fastrand::u8(..5) == 0,
+        }
+    }
+
+    /// Differs at each start of a member. The small limits give budgets of 28 to 114 KiB, and 0 means no limit.
+    fn memory_limit_bytes(self) -> u64 {
+        match self.has_little_memory {
+            true => fastrand::u64(16 << 20..64 << 20),
+            false => 0,
+        }
+    }
+
+    /// Differs between volumes. The small ones give budgets of 40 to 200 KiB.
+    fn volume_bytes(self) -> u64 {
+        match self.has_small_volumes {
+            true => limits::LOG_BUDGET_BYTES_MIN + fastrand::u64(400 << 10..2_000 << 10),
+            false => 10 << 30,
+        }
+    }
+}
 
 pub struct Node {
     pub name: String,
@@ -47,6 +84,7 @@ pub struct Site {
 
 pub struct Kubernetes {
     api: Arc<Api>,
+    hardware: Hardware,
     pub nodes: Vec<Rc<Node>>,
     pub sites: BTreeMap<&'static str, Site>,
     /// The local volumes of bound PVCs, by the PVC's UID.
@@ -58,7 +96,7 @@ pub struct Kubernetes {
 }
 
 impl Kubernetes {
-    pub fn start() -> Rc<Kubernetes> {
+    pub fn start(hardware: Hardware) -> Rc<Kubernetes> {
         let objects = Arc::new(Objects::default());
         let api = Arc::new(Api::default());
         let site = |site| Site {
@@ -84,6 +122,7 @@ impl Kubernetes {
             nodes: nodes.into_iter().flatten().collect(),
             sites: SITES.map(|name| (name, site(name))).into(),
             api,
+            hardware,
             volumes: RefCell::default(),
             pods: RefCell::default(),
             service_ips: RefCell::default(),

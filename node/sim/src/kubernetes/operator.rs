@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Kubernetes, Site};
 
 /// rustls checks certificates against the real clock, so they must outlast the distance to the simulated one.
-const CERTIFICATE_LIFETIME: SignedDuration = SignedDuration::from_hours(24 * 365 * 4);
+pub const CERTIFICATE_LIFETIME: SignedDuration = SignedDuration::from_hours(24 * 365 * 4);
 
 /// Starts the site's operator once it has work, and another whenever the current one is killed or paused.
 pub async fn keep_running(cluster: Rc<Kubernetes>, name: &'static str) {
