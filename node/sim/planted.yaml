@@ -66,3 +66,10 @@
     - file: node/raft/src/membership.rs
       find: if raft.as_leader().is_ok() {
       replace: if !BUG && raft.as_leader().is_ok() {
+- name: full-log-holds-writes-without-quorum
+  edits:
+    - file: node/service/src/proposer.rs
+      find: if !leads || consensus.has_lost_quorum(QUORUM_TIMEOUT) {
+      replace: |
+        if BUG && !leads { break; }
+        if !leads || (!BUG && consensus.has_lost_quorum(QUORUM_TIMEOUT)) {

@@ -340,7 +340,7 @@ impl Faults {
         self.of_pods(nodes, |pod| Some(pod.container.as_ref()?.process))
     }
 
-    fn of_pods<T>(&self, nodes: &[Rc<Node>], get: impl Fn(&Pod) -> Option<T>) -> Vec<T> {
+    pub fn of_pods<T>(&self, nodes: &[Rc<Node>], get: impl Fn(&Pod) -> Option<T>) -> Vec<T> {
         let pods = self.kubernetes.pods.borrow();
         let is_hit = |pod: &&Pod| nodes.iter().any(|node| Rc::ptr_eq(node, &pod.node));
         pods.values().filter(is_hit).filter_map(get).collect()

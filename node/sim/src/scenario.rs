@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use clap::ValueEnum;
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use sim_os::{Command, Machine, net, now};
 use taskstore_api::TaskStoreClient;
 use taskstore_api::v1::TaskState;
@@ -210,8 +210,14 @@ impl Scenario {
             let how = if is_isolated { "isolated" } else { "down" };
             say!("{} of {} members stay {how}", nodes.len(), store.name);
             let write = timeout(QUORUM_TIMEOUT, write);
+            let check = async |ip| {
+                let checked = checks::check_isolated(store, ip).await;
+                checked.unwrap_or_else(|violation| fail(violation));
+            };
+            let ips = self.faults.of_pods(&nodes, |pod| pod.ip);
+            let rejections = join_all(ips.into_iter().map(check));
             match is_isolated {
-                true => self.faults.isolate(&nodes, write).await,
+                true => self.faults.isolate(&nodes, join(write, rejections)).await,
                 false => self.faults.power_cycle(&nodes, write).await,
             }
         };

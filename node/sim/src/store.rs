@@ -92,14 +92,17 @@ impl Store {
     }
 
     /// `None` until the operator has published the CA.
-    pub fn endpoints(&self) -> Option<Endpoints> {
+    pub fn ca(&self) -> Option<String> {
         let key = Key::new(CONFIG_MAPS, self.name, &names::ca_config_map(self.name));
-        let ca = text(&*self.kubernetes.api().get(&key)?, "/data/ca.crt").to_owned();
+        Some(text(&*self.kubernetes.api().get(&key)?, "/data/ca.crt").to_owned())
+    }
+
+    pub fn endpoints(&self) -> Option<Endpoints> {
         let host = names::client_host(self.name, self.name);
         Some(Endpoints {
             addresses: vec![format!("{host}:{}", names::CLIENT_PORT)],
             trust: Trust::Tls {
-                ca: Pem::Text(ca),
+                ca: Pem::Text(self.ca()?),
                 server_name: None,
                 identity: None,
             },

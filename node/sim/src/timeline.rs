@@ -41,6 +41,7 @@ pub enum Milestone {
     LogFull,
     RejectedByBudget,
     RejectedByQuota,
+    RejectedWithoutQuorum,
     Evicted,
     ChangeBeforeFirstCommit,
     Scaled,

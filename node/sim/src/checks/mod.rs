@@ -1,6 +1,7 @@
 //! The invariants, and pure checks of a run's `History` against them.
 
 pub mod history;
+mod isolation;
 mod leases;
 mod ledger;
 mod ownership;
@@ -13,6 +14,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use self::history::History;
+pub use self::isolation::check_isolated;
 pub use self::ledger::audit;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, derive_more::Display)]
@@ -35,6 +37,8 @@ pub enum Invariant {
     SingleLeader,
     #[display("a leader changes the membership only after it has committed an entry of its term")]
     MembershipChange,
+    #[display("a member without a quorum rejects writes before they time out")]
+    FailFast,
     #[display("only one store serves a namespace")]
     SingleOwner,
     #[display("no process panics, exits or finds its disk damaged without a cause")]

@@ -1,0 +1,61 @@
+//! Checks that a member without a quorum rejects writes. If it held them until they time out, its clients would fail
+//! over late, and could not tell whether the writes took effect.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use crds::names;
+use taskstore_wire::dial::TlsDialer;
+use taskstore_wire::tls::client_config;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::sleep;
+
+use super::{Invariant, Violation};
+use crate::store::Store;
+use crate::timeline::{Milestone, reach};
+
+/// A member has noticed its isolation by then.
+const DETECTION_TIME: Duration = Duration::from_secs(10);
+/// An idle leader may append the first write to its log.
+const ATTEMPTS: usize = 2;
+
+/// Call this when the isolation of the member at `ip` begins.
+pub async fn check_isolated(store: &Store, ip: IpAddr) -> Result<(), Violation> {
+    sleep(DETECTION_TIME).await;
+    let mut response = String::new();
+    for _ in 0..ATTEMPTS {
+        // A member that is down holds nothing.
+        response = write(store, ip).await.unwrap_or_default();
+        if response.contains("NO_LEADER") {
+            reach(Milestone::RejectedWithoutQuorum);
+        }
+        if !response.contains("OUTCOME_UNKNOWN") {
+            return Ok(());
+        }
+    }
+    Err(Invariant::FailFast.broken(format!("{ip} responded with {response:?}")))
+}
+
+/// Uses plain HTTP, because the client would hide the response by retrying.
+async fn write(store: &Store, ip: IpAddr) -> Result<String> {
+    let mut config = client_config(&store.ca().context("no CA")?, None, rustls::ALL_VERSIONS)?;
+    config.alpn_protocols.clear();
+    let host = names::client_host(store.name, store.name);
+    let address = SocketAddr::new(ip, names::CLIENT_PORT).to_string();
+    let dialer = TlsDialer::new(&host, Arc::new(config))?;
+    let mut stream = dialer.dial(&address).await?;
+    let body = r#"{"lease_token": "1"}"#;
+    let request = format!(
+        "POST /v1/namespaces/mail/tasks/unknown:extend HTTP/1.1\r\n\
+         Host: {host}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    stream.write_all(request.as_bytes()).await?;
+    stream.flush().await?;
+    let mut response = Vec::new();
+    // The connection may end without a TLS alert.
+    let _ = stream.read_to_end(&mut response).await;
+    Ok(String::from_utf8(response)?)
+}
