@@ -1,10 +1,13 @@
 //! `taskstore apply`: applies queue settings and schedules from YAML files.
 
+mod encoding;
 mod file;
 mod prune;
+mod scalar;
 mod schedule;
 
 use std::collections::BTreeMap;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -31,10 +34,18 @@ pub struct ApplyArgs {
     /// and schedules only if one has `schedules:`.
     #[arg(long)]
     pub prune: bool,
+    /// Reset the settings that a listed queue omits, so that the files are the source of truth. A manual pause stays,
+    /// even with --prune.
+    #[arg(long)]
+    pub replace: bool,
 }
 
 pub async fn run(args: ApplyArgs) -> anyhow::Result<ExitCode> {
-    let desired = read_all(&args.files)?;
+    let mut desired = read_all(&args.files)?;
+    if args.replace {
+        let queues = desired.queues.iter_mut().flat_map(BTreeMap::values_mut);
+        queues.for_each(QueueSettings::reset_others);
+    }
     let apply = async |store: &Session| apply(store, &args, &desired).await;
     args.common.run(apply).await
 }
@@ -57,14 +68,23 @@ async fn apply(store: &Session, args: &ApplyArgs, desired: &Desired) -> anyhow::
         let output = (*dry_run == args.dry_run).then_some(store);
         for (name, settings) in desired.queues.iter().flatten() {
             let applied = settings.apply(store, name, *dry_run).await;
+            let kept = applied
+                .as_ref()
+                .map_or(Vec::new(), |(queue, _)| settings.kept(queue));
             report(&format!("queue {name}"), applied, output)?;
+            if output.is_some() && !kept.is_empty() {
+                eprintln!(
+                    "queue {name}: kept {} (use --replace to reset)",
+                    kept.join(", ")
+                );
+            }
         }
         for (name, schedule) in desired.schedules.iter().flatten() {
             let applied = schedule.apply(store, name, *dry_run).await;
             report(&format!("schedule {name}"), applied, output)?;
         }
     }
-    for unmanaged in prune::find(store, desired).await? {
+    for unmanaged in prune::find(store, desired, !args.replace).await? {
         if args.prune && !args.dry_run {
             let removed = unmanaged.remove(store).await;
             removed.with_context(|| unmanaged.to_string())?;
@@ -118,10 +138,11 @@ fn add<T>(
 
 fn read(file: &Path) -> anyhow::Result<Vec<Document>> {
     let name = file.display();
-    let text = match file.as_os_str() == "-" {
-        true => std::io::read_to_string(std::io::stdin()),
-        false => std::fs::read_to_string(file),
+    let bytes = match file.as_os_str() == "-" {
+        true => std::io::stdin().lock().bytes().collect(),
+        false => std::fs::read(file),
     };
+    let text = bytes.and_then(encoding::decode);
     let text = text.with_context(|| format!("cannot read {name}"))?;
     file::read(&text).with_context(|| name.to_string())
 }

@@ -89,6 +89,7 @@ impl Setting {
             });
         }
         let number = match self.field.kind {
+            Kind::Text if self.field.name == "cron" => return Ok(expand_cron(text).into()),
             Kind::Text => return Ok(text.into()),
             Kind::Bytes { .. } => return Ok(STANDARD.encode(text).into()),
             // The spellings of YAML 1.2.
@@ -98,10 +99,12 @@ impl Setting {
                 _ => return Err(InvalidValue::Boolean),
             },
             _ if self.is_time() => duration::parse(text).map(duration::ms)?,
-            _ if self.is_size() => size::parse(text)?,
+            _ if self.is_size() => with_exponent(text).map_or_else(|| size::parse(text), Ok)?,
             Kind::Number { max } => {
-                let number = text.parse().ok().filter(|number| *number <= max);
-                number.ok_or(InvalidValue::Integer { max })?
+                let number = text.parse().ok().or_else(|| with_exponent(text));
+                number
+                    .filter(|number| *number <= max)
+                    .ok_or(InvalidValue::Integer { max })?
             }
             _ => return Err(InvalidValue::Unsupported),
         };
@@ -123,6 +126,25 @@ impl Setting {
 
     pub fn value(self, values: &Values) -> &Value {
         values.get(self.field.name).unwrap_or(&Value::Null)
+    }
+}
+
+/// Helm writes large integers like `1e+06`.
+fn with_exponent(text: &str) -> Option<u64> {
+    let number: f64 = text.parse().ok().filter(|_| text.contains(['e', 'E']))?;
+    let is_exact = number.fract() == 0.0 && (0.0..2_f64.powi(53)).contains(&number);
+    is_exact.then_some(number as u64)
+}
+
+/// The store accepts only five fields.
+fn expand_cron(text: &str) -> &str {
+    match text {
+        "@hourly" => "0 * * * *",
+        "@daily" | "@midnight" => "0 0 * * *",
+        "@weekly" => "0 0 * * 0",
+        "@monthly" => "0 0 1 * *",
+        "@yearly" | "@annually" => "0 0 1 1 *",
+        _ => text,
     }
 }
 

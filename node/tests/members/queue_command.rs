@@ -193,9 +193,42 @@ fn apply_reports_unmanaged_entries_and_prunes_them_on_request() {
     apply(&both, &["--prune", "--dry-run"]);
     assert_eq!(queue(&store, "old")["paused"], true);
     let pruned = apply(&both, &["--prune"]).err;
-    assert_eq!(pruned, "queue old: settings reset\nschedule old: deleted\n");
+    assert_eq!(
+        pruned,
+        "queue old: settings reset, and resumed\nschedule old: deleted\n"
+    );
     assert_eq!(apply(&both, &[]).err, "");
     assert_eq!(queue(&store, "old")["paused"], false);
+}
+
+#[test]
+fn apply_with_replace_resets_omitted_settings_and_keeps_manual_pauses() {
+    let store = Store::start();
+    for name in ["mail", "old"] {
+        store.done(&["queue", "set", name, "--retention", "2d"]);
+        store.done(&["queue", "pause", name]);
+    }
+    let file =
+        "queues: {mail: {max_concurrency: 5}}\nschedules: {night: {cron: '@daily', queue: mail}}";
+    let merged = apply(&store, file, &[]);
+    assert!(
+        merged
+            .err
+            .starts_with("queue mail: kept retention 2d (use --replace"),
+        "{}",
+        merged.err
+    );
+
+    let replaced = apply(&store, file, &["--replace", "--prune"]);
+    assert_eq!(
+        replaced.out,
+        "queue mail: retention 2d -> default\nschedule night: unchanged\n"
+    );
+    assert_eq!(replaced.err, "queue old: settings reset\n");
+    assert_eq!(apply(&store, file, &["--replace", "--prune"]).err, "");
+    for name in ["mail", "old"] {
+        assert_eq!(queue(&store, name)["paused"], true);
+    }
 }
 
 #[test]

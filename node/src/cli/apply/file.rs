@@ -1,5 +1,6 @@
 //! Parses the YAML files of `taskstore apply`. Errors carry the path and position.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 
@@ -9,12 +10,14 @@ use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visi
 use serde_json::Value;
 use taskstore_api::v1;
 
+use super::scalar::{Nullable, Scalar};
 use super::schedule::Schedule;
 use crate::cli::fields::names::alias;
 use crate::cli::fields::{Setting, Values, settings};
 use crate::cli::queue::{QueueSettings, queue_settings};
 use server::protocol::{self, Kind};
 
+const MERGE_KEY: &str = "<<";
 /// Minimum Jaro similarity, from 0 to 1, for a "did you mean" suggestion.
 const SIMILARITY_MIN: f64 = 0.7;
 
@@ -57,9 +60,8 @@ struct Parsed<const SEQUENCES: bool>(Values);
 impl<'de> Deserialize<'de> for QueueSettings {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<QueueSettings, D::Error> {
         let settings = queue_settings().collect();
-        Fields::<false>(settings)
-            .deserialize(from)
-            .map(QueueSettings)
+        let values = Nullable(Fields::<false>(settings)).deserialize(from)?;
+        Ok(QueueSettings(values.unwrap_or_default()))
     }
 }
 
@@ -122,52 +124,78 @@ impl<'de, const SEQUENCES: bool> Visitor<'de> for Fields<SEQUENCES> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Values, A::Error> {
-        let mut values = Values::new();
-        while let Some((setting, key)) = map.next_key_seed(Scalar(|name: &str| {
+        // A null leaves its setting out, even if a merged map has it.
+        let (mut own, mut values) = (BTreeMap::new(), Values::new());
+        while let Some(found) = map.next_key_seed(Scalar(|name: &str| {
+            if name == MERGE_KEY {
+                return Ok(None);
+            }
             let (setting, key) = find(name, &self.0)?;
-            match values.contains_key(key) {
+            match own.contains_key(key) {
                 true => Err(KeyError::Duplicate(name.to_owned())),
-                false => Ok((setting, key)),
+                false => Ok(Some((setting, key))),
             }
         }))? {
-            let value: Value = match setting.field.kind {
-                Kind::Message(inner) => {
-                    let inner = Fields::<SEQUENCES>(settings_of(protocol::at(inner)));
-                    map.next_value_seed(inner)?.into()
-                }
-                _ if setting.field.is_list && SEQUENCES => map.next_value_seed(List(setting))?,
-                _ if setting.field.is_list => map.next_value_seed(Scalar(|text: &str| {
-                    List(setting).visit_str::<A::Error>(text)
-                }))?,
-                _ if key != setting.field.name => map.next_value()?,
-                _ => map.next_value_seed(Scalar(|text: &str| setting.parse(text)))?,
+            let Some((setting, key)) = found else {
+                values.extend(map.next_value_seed(Merged(Self(self.0.clone())))?);
+                continue;
             };
-            values.insert(key.to_owned(), value);
+            let value: Option<Value> = match setting.field.kind {
+                Kind::Message(inner) => {
+                    let inner = Self(settings_of(protocol::at(inner)));
+                    map.next_value_seed(Nullable(inner))?.map(Value::from)
+                }
+                _ if setting.field.is_list && SEQUENCES => {
+                    map.next_value_seed(Nullable(List(setting)))?
+                }
+                _ if setting.field.is_list => {
+                    map.next_value_seed(Nullable(Scalar(|text: &str| {
+                        List(setting).visit_str::<A::Error>(text)
+                    })))?
+                }
+                _ if key != setting.field.name => Some(map.next_value()?),
+                _ => map.next_value_seed(Nullable(Scalar(|text: &str| setting.parse(text))))?,
+            };
+            own.insert(key, value);
+        }
+        for (key, value) in own {
+            match value {
+                Some(value) => values.insert(key.to_owned(), value),
+                None => values.remove(key),
+            };
         }
         Ok(values)
     }
 }
 
-/// Parses a scalar inside the visitor, so that a parse error carries the scalar's position.
-struct Scalar<F>(F);
+/// The value of a merge key: a map, or a sequence of maps in which the earlier ones take precedence.
+struct Merged<const SEQUENCES: bool>(Fields<SEQUENCES>);
 
-impl<'de, T, P: fmt::Display, F: FnOnce(&str) -> Result<T, P>> DeserializeSeed<'de> for Scalar<F> {
-    type Value = T;
+impl<'de, const SEQUENCES: bool> DeserializeSeed<'de> for Merged<SEQUENCES> {
+    type Value = Values;
 
-    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<T, D::Error> {
-        from.deserialize_str(self)
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Values, D::Error> {
+        from.deserialize_any(self)
     }
 }
 
-impl<T, P: fmt::Display, F: FnOnce(&str) -> Result<T, P>> Visitor<'_> for Scalar<F> {
-    type Value = T;
+impl<'de, const SEQUENCES: bool> Visitor<'de> for Merged<SEQUENCES> {
+    type Value = Values;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a single value")
+        f.write_str("a map or a list of maps")
     }
 
-    fn visit_str<E: Error>(self, text: &str) -> Result<T, E> {
-        (self.0)(text).map_err(E::custom)
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Values, A::Error> {
+        self.0.visit_map(map)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut maps: A) -> Result<Values, A::Error> {
+        let mut values = Values::new();
+        while let Some(later) = maps.next_element_seed(Fields::<SEQUENCES>(self.0.0.clone()))? {
+            values = later.into_iter().chain(values).collect();
+        }
+        Ok(values)
     }
 }
 
@@ -190,17 +218,14 @@ impl<'de> Visitor<'de> for List {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Value, A::Error> {
-        let item = || Scalar(|text: &str| self.0.parse(text));
-        std::iter::from_fn(|| items.next_element_seed(item()).transpose()).collect()
+        let item = || Nullable(Scalar(|text: &str| self.0.parse(text)));
+        let items = std::iter::from_fn(|| items.next_element_seed(item()).transpose());
+        items.filter_map(Result::transpose).collect()
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Value, E> {
         let parse = |item| self.0.parse(item).map_err(E::custom);
         text.split_whitespace().map(parse).collect()
-    }
-
-    fn visit_unit<E: Error>(self) -> Result<Value, E> {
-        self.visit_str("")
     }
 }
 
@@ -250,185 +275,4 @@ fn find(key: &str, settings: &[Setting]) -> Result<(Setting, &'static str), KeyE
 }
 
 #[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn only_the_given_settings_are_read() {
-        let documents = read(
-            "# comments may stand alone\n---\nqueues:\n  mail:\n    running_max: 5\n    keep: 2d\n    paused: True\n  \
-             index:\n---\nqueues:\n---\nqueues: {mail: {starts_per: default}}\n---\n",
-        );
-        let of = |document: Document| -> Vec<(String, Value)> {
-            let queues = document.queues.into_iter().flat_map(|queues| queues.0);
-            let queues = queues.map(|(name, settings)| (name, settings.0.into()));
-            queues.collect()
-        };
-        let read: Vec<_> = documents.unwrap().into_iter().map(of).collect();
-        let mail = json!({"running_max": 5, "keep_ms": 172_800_000, "paused": true});
-        let expected = [
-            vec![("mail".into(), mail), ("index".into(), json!({}))],
-            vec![],
-            vec![("mail".into(), json!({"starts_per_ms": 0}))],
-            vec![],
-        ];
-        assert_eq!(read, expected);
-    }
-
-    fn schedule(task: &str) -> Value {
-        let documents = read(&format!(
-            "schedules: {{a: {{every: 15m, task: {{{task}}}}}}}"
-        ));
-        let schedules = documents.unwrap().remove(0).schedules.unwrap().0;
-        Value::from(schedules.into_iter().next().unwrap().1.0)
-    }
-
-    #[test]
-    fn a_schedule_payload_is_text_or_json() {
-        let (text, plain) = (
-            schedule("payload: hello, lease: 10m"),
-            schedule("json: {a: [1]}"),
-        );
-        let expected =
-            json!({"every_ms": 900_000, "task": {"payload": "aGVsbG8=", "lease_ms": 600_000}});
-        assert_eq!(text, expected);
-        assert_eq!(plain["task"], json!({"json": {"a": [1]}}));
-    }
-
-    #[test]
-    fn a_list_field_takes_a_sequence_or_a_scalar() {
-        for (yaml, labels) in [
-            ("[a, b]", json!(["a", "b"])),
-            ("[two words, 1.10]", json!(["two words", "1.10"])),
-            ("[]", json!([])),
-            ("a b", json!(["a", "b"])),
-            ("2026", json!(["2026"])),
-            ("1.10", json!(["1.10"])),
-            ("", json!([])),
-        ] {
-            let schedule = schedule(&format!("labels: {yaml}"));
-            assert_eq!(schedule["task"]["labels"], labels, "{yaml}");
-        }
-    }
-
-    #[test]
-    fn keys_have_a_standard_name_and_an_alias() {
-        let queue = |key: &str, value: &str| {
-            let documents = read(&format!("queues: {{a: {{{key}: {value}}}}}"));
-            Value::from(documents.unwrap().remove(0).queues.unwrap().0.remove(0).1.0)
-        };
-        for (name, alias, value, expected) in [
-            (
-                "max_attempts",
-                "attempts_max",
-                "5",
-                json!({"attempts_max": 5}),
-            ),
-            (
-                "max_lease_expirations",
-                "crashes_max",
-                "5",
-                json!({"crashes_max": 5}),
-            ),
-            (
-                "backoff_initial",
-                "retry_first",
-                "1s",
-                json!({"retry_ms_first": 1_000}),
-            ),
-            (
-                "backoff_max",
-                "retry_max",
-                "1s",
-                json!({"retry_ms_max": 1_000}),
-            ),
-            (
-                "max_concurrency",
-                "running_max",
-                "5",
-                json!({"running_max": 5}),
-            ),
-            (
-                "max_group_concurrency",
-                "group_running_max",
-                "5",
-                json!({"group_running_max": 5}),
-            ),
-            ("rate_limit", "starts_max", "5", json!({"starts_max": 5})),
-            (
-                "rate_period",
-                "starts_per",
-                "1s",
-                json!({"starts_per_ms": 1_000}),
-            ),
-            ("retention", "keep", "1s", json!({"keep_ms": 1_000})),
-            (
-                "retention_count",
-                "keep_tasks",
-                "5",
-                json!({"keep_tasks": 5}),
-            ),
-        ] {
-            assert_eq!(queue(name, value), expected, "{name}");
-            assert_eq!(queue(alias, value), expected, "{alias}");
-        }
-        let task = json!({"run_ms_max": 1_000, "attempts_max": 3});
-        assert_eq!(schedule("timeout: 1s, max_attempts: 3")["task"], task);
-        assert_eq!(schedule("run_max: 1s, attempts_max: 3")["task"], task);
-        assert_eq!(
-            schedule("start_by: 1s")["task"],
-            json!({"start_by_ms": 1_000})
-        );
-    }
-
-    #[test]
-    fn an_error_has_a_position_and_a_suggestion() {
-        let queue = |line: &str| format!("queues:\n  mail:\n    keep: 2d\n    {line}\n");
-        for (yaml, expected_text) in [
-            (
-                queue("max_concurency: 5"),
-                "queues.mail: unknown field max_concurency (did you mean max_concurrency?) at line 4 column 5",
-            ),
-            (queue("retention_ms: 5"), "did you mean retention?"),
-            (queue("colour: red"), "expected one of"),
-            (queue("keep: 3d"), "duplicate key keep at line 4 column 5"),
-            (queue("retention: 3d"), "duplicate key retention"),
-            (
-                "schedules: {a: {task: {labels: {b: c}}}}".to_owned(),
-                "schedules.a.task.labels: invalid type: map, expected a list",
-            ),
-            (
-                "schedules: {a: {task: {expires: 1h}}}".to_owned(),
-                "unknown field expires",
-            ),
-            (
-                queue("running_max: many"),
-                "queues.mail.running_max: must be an integer",
-            ),
-            (
-                queue("running_max: [5]"),
-                "expected a single value at line 4 column 18",
-            ),
-            (
-                queue("paused: 1"),
-                "must be true or false at line 4 column 13",
-            ),
-            (
-                "queue:\n".to_owned(),
-                "unknown field `queue`, expected `queues`",
-            ),
-            ("queues: {a: , a: }".to_owned(), "duplicate key a"),
-            (
-                "schedules: {a: {task: {jsn: 1}}}".to_owned(),
-                "schedules.a.task: unknown field jsn (did you mean json?)",
-            ),
-            ("queues: [mail]".to_owned(), "a map of names to settings"),
-            ("queues: [".to_owned(), "at line"),
-        ] {
-            let error = read(&yaml).unwrap_err().to_string();
-            assert!(error.contains(expected_text), "{yaml}: {error}");
-        }
-    }
-}
+mod tests;

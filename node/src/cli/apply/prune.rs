@@ -9,25 +9,29 @@ use super::Desired;
 use crate::cli::connection::{PAGE_SIZE, Session};
 
 pub enum Unmanaged {
-    Queue(String),
+    Queue { name: String, resumes: bool },
     Schedule(String),
 }
 
 /// Skips a section that no document has, because another file may manage it.
-pub async fn find(store: &Session, desired: &Desired) -> Result<Vec<Unmanaged>, CallError> {
+pub async fn find(
+    store: &Session,
+    desired: &Desired,
+    may_resume: bool,
+) -> Result<Vec<Unmanaged>, CallError> {
     let mut unmanaged = Vec::new();
     if let Some(desired) = &desired.queues {
         let mut extra = Vec::new();
         let read = |page: v1::ListQueuesResponse| {
             let set = page.queues.into_iter();
-            let set = set.filter(|queue| queue.has_rules || queue.paused);
-            let names = set.map(|queue| queue.queue);
-            extra.extend(names.filter(|name| !desired.contains_key(name)));
+            let set = set.filter(|queue| queue.has_rules || queue.paused && may_resume);
+            let set = set.filter(|queue| !desired.contains_key(&queue.queue));
+            extra.extend(set.map(|queue| (queue.queue, queue.paused && may_resume)));
         };
         store.client.pages(store.queues(""), read).await?;
-        for queue in extra {
-            if !is_sqs_queue(store, &queue).await? {
-                unmanaged.push(Unmanaged::Queue(queue));
+        for (name, resumes) in extra {
+            if !is_sqs_queue(store, &name).await? {
+                unmanaged.push(Unmanaged::Queue { name, resumes });
             }
         }
     }
@@ -62,18 +66,20 @@ async fn is_sqs_queue(store: &Session, queue: &str) -> Result<bool, CallError> {
 }
 
 impl Unmanaged {
-    /// Resets and resumes a queue, or deletes a schedule. Existing tasks remain.
+    /// Resets a queue, or deletes a schedule. Existing tasks remain.
     pub async fn remove(&self, store: &Session) -> Result<(), CallError> {
         let (client, namespace) = (&store.client, store.namespace.clone());
         match self {
-            Unmanaged::Queue(queue) => {
+            Unmanaged::Queue { name, resumes } => {
                 let set = v1::SetQueueRequest {
                     namespace,
-                    queue: queue.clone(),
+                    queue: name.clone(),
                     rules: None,
                 };
                 client.set_queue(set).await?;
-                store.set_paused(queue, false).await?;
+                if *resumes {
+                    store.set_paused(name, false).await?;
+                }
             }
             Unmanaged::Schedule(name) => {
                 let name = name.clone();
@@ -87,7 +93,8 @@ impl Unmanaged {
     pub fn report(&self, is_pruned: bool) {
         let done = match self {
             _ if !is_pruned => "not in any file (use --prune to remove it)",
-            Unmanaged::Queue(_) => "settings reset",
+            Unmanaged::Queue { resumes: true, .. } => "settings reset, and resumed",
+            Unmanaged::Queue { .. } => "settings reset",
             Unmanaged::Schedule(_) => "deleted",
         };
         eprintln!("{self}: {done}");
@@ -97,7 +104,7 @@ impl Unmanaged {
 impl fmt::Display for Unmanaged {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Unmanaged::Queue(name) => write!(f, "queue {name}"),
+            Unmanaged::Queue { name, .. } => write!(f, "queue {name}"),
             Unmanaged::Schedule(name) => write!(f, "schedule {name}"),
         }
     }

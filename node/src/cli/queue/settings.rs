@@ -32,6 +32,23 @@ pub fn current_values(queue: &v1::Queue) -> Values {
 pub struct QueueSettings(pub Values);
 
 impl QueueSettings {
+    /// Adds the default of every other setting, except `paused`.
+    pub fn reset_others(&mut self) {
+        for (key, default) in values(&v1::QueueRules::default()) {
+            self.0.entry(key).or_insert(default);
+        }
+    }
+
+    /// Describes the queue's other settings that differ from their defaults.
+    pub fn kept(&self, queue: &v1::Queue) -> Vec<String> {
+        let [current, defaults] =
+            [queue.rules, None].map(|rules| values(&rules.unwrap_or_default()));
+        let others = queue_settings().filter(|it| !self.0.contains_key(it.field.name));
+        let kept = others.filter(|it| it.value(&current) != it.value(&defaults));
+        kept.map(|it| format!("{} {}", it.name(), it.format(it.value(&current))))
+            .collect()
+    }
+
     /// Updates the queue, or only validates the update in a dry run. Returns the resulting queue and the changes.
     pub async fn apply(
         &self,
