@@ -5,6 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::destination::Destination;
+use crate::predecessor::{PREDECESSORS_MAX, WhenRecreated};
 use crate::schedule::{Schedule, ScheduleError};
 
 /// Destination, schedule and retention of a cluster's backups.
@@ -50,6 +51,18 @@ pub struct BackupPolicy {
     #[serde(default)]
     pub allow_takeover: bool,
 
+    /// What a new cluster without volumes does if the bucket has a predecessor: a store with the same name and
+    /// namespace. Restore recovers its data once it has written nothing for two minutes, and waits while the bucket is
+    /// unavailable. It requires `logShipping`. StartEmpty only sets the BackupConflict condition. Defaults to
+    /// StartEmpty. Mutable.
+    #[serde(default)]
+    pub when_recreated: WhenRecreated,
+
+    /// Cluster IDs of stores that do not count as predecessors, at most 64. Optional. Mutable.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = PREDECESSORS_MAX), inner(length(min = 1, max = 63)))]
+    pub ignore_predecessors: Vec<String>,
+
     /// Interval between restore tests (drills), from 1m to 8760h. A test restores the newest backup and the log after
     /// it in a temporary pod with the members' resources, and sets the BackupVerified condition. The pod needs up to
     /// `storage.size` of disk space on its node. The first test runs after the first backup. Defaults to 24h. Mutable.
@@ -66,6 +79,10 @@ pub struct BackupPolicy {
 }
 
 impl BackupPolicy {
+    pub fn restores_when_recreated(&self) -> bool {
+        self.when_recreated == WhenRecreated::Restore
+    }
+
     pub fn schedule(&self) -> Result<Schedule, ScheduleError> {
         Schedule::parse(&self.schedule, &self.time_zone)
     }
@@ -81,6 +98,8 @@ impl Default for BackupPolicy {
             keep: Keep::default(),
             log_shipping: default_log_shipping(),
             allow_takeover: false,
+            when_recreated: WhenRecreated::default(),
+            ignore_predecessors: Vec::new(),
             drill_every: default_drill_every(),
             bytes_per_second_max: None,
         }

@@ -52,6 +52,12 @@ use crate::template::{PodTemplate, TemplateMetadata};
         json_path = ".status.conditions[?(@.type==\"Ready\")].status"
     ),
     printcolumn(
+        name = "Reason",
+        type_ = "string",
+        description = "Why the cluster is or is not ready",
+        json_path = ".status.conditions[?(@.type==\"Ready\")].reason"
+    ),
+    printcolumn(
         name = "Members",
         type_ = "string",
         description = "Healthy voters out of all voters",
@@ -116,6 +122,13 @@ pub struct TaskStoreClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     pub image: Option<String>,
+
+    /// Highest feature level that the store may use, at least 6. While an upgraded store keeps its level, reverting
+    /// `image` loses nothing. Raise this to finalize the upgrade. A store's level never decreases. If unset, an upgrade
+    /// is finalized seven days after its rolling update. Optional. Mutable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 6, max = 1000))]
+    pub feature_level: Option<u32>,
 
     /// Image pull policy: Always, IfNotPresent or Never. Defaults to IfNotPresent. Mutable.
     #[serde(default)]
@@ -233,7 +246,8 @@ pub struct TaskStoreClusterSpec {
     pub template: Option<PodTemplate>,
 
     /// Name of the TaskStoreRestore, in the same namespace, that provides the cluster's initial data. The
-    /// TaskStoreRestore sets this field, and it has no effect after bootstrap. Optional. Immutable.
+    /// TaskStoreRestore sets this field, and it has no effect after bootstrap. Optional. Immutable, but it can be
+    /// removed once the store has started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub restored_by: Option<String>,
@@ -244,6 +258,7 @@ impl Default for TaskStoreClusterSpec {
         Self {
             replicas: default_replicas(),
             image: None,
+            feature_level: None,
             image_pull_policy: ImagePullPolicy::default(),
             image_pull_secrets: Vec::new(),
             storage: Storage::default(),

@@ -37,7 +37,6 @@ macro_rules! string_enum {
 }
 
 string_enum! {
-    /// `True` is the healthy value, except for Progressing, Degraded, Paused, Unprotected, Reconciling and Stalled.
     ConditionType {
         /// The store serves reads and writes. Absent while `spec.paused` or `spec.hibernated` is set. A TaskStoreBackup
         /// is Ready when it can be restored, and a TaskStoreRestore when its cluster is serving.
@@ -69,6 +68,10 @@ string_enum! {
         TakeoverReady,
         /// A restored store lacks the access rules or the backups that its source had. Present only while `True`.
         Unprotected,
+        /// The bucket has another store with this name and namespace. Present only while `True`.
+        BackupConflict,
+        /// An upgrade can still be reverted, and its new features are off. Present only while `True`.
+        FeatureLevelHeld,
         /// The operator is still working towards the spec. Present only while `True`, as kstatus requires.
         Reconciling,
         /// The operator cannot continue without manual intervention. Present only while `True`, as kstatus requires.
@@ -88,6 +91,8 @@ string_enum! {
         NoLeader,
         /// There is a leader, but too few pods are Ready for the Service.
         MembersNotReady,
+        /// In sidecar mode, app containers are not Ready, so the Service sends no clients to their pods.
+        AppNotReady,
         /// The spec is invalid. The members keep running with the last valid spec.
         InvalidSpec,
         /// The object is being deleted.
@@ -164,6 +169,12 @@ string_enum! {
         WaitingForAcknowledgement,
         /// The TaskStoreRestore in `spec.restoredBy` does not exist yet.
         WaitingForRestore,
+        /// A member is searching the bucket for a predecessor, because `backup.whenRecreated` is Restore.
+        SearchingBucket,
+        /// The bucket has several predecessors. List all but one in `backup.ignorePredecessors`.
+        PredecessorAmbiguous,
+        /// The predecessor was seen writing, so this cluster never starts.
+        PredecessorAlive,
         /// The requested backup is missing or corrupt.
         RestoreRefused,
         /// Volume expansion has not finished yet.
@@ -348,6 +359,30 @@ string_enum! {
         AccessRulesDropped,
         /// The spec has no `backup`.
         BackupsDropped,
+
+        // BackupConflict.
+        /// The bucket has a predecessor whose data this store lacks.
+        PredecessorFound,
+        /// A recreated cluster has recovered this store's data, and both are serving.
+        Superseded,
+
+        // FeatureLevelHeld.
+        /// `spec.featureLevel` holds the level.
+        HeldBySpec,
+        /// The level rises at `status.upgrade.finalizeAt`.
+        FinalizationScheduled,
+    }
+}
+
+impl ConditionType {
+    pub fn is_healthy_when_true(self) -> bool {
+        use ConditionType::*;
+        match self {
+            Ready | Quorate | MembershipStable | TLSReady | AccessReady | QuotasReady
+            | CapacityAvailable | BackupReady | BackupVerified | TakeoverReady => true,
+            Progressing | Degraded | Paused | Unprotected | BackupConflict | FeatureLevelHeld
+            | Reconciling | Stalled => false,
+        }
     }
 }
 
@@ -362,6 +397,10 @@ impl Reason {
                 | Self::VolumesRecreated
                 | Self::MemoryLimitTooLow
                 | Self::RestoreRefused
+                | Self::PredecessorAmbiguous
+                | Self::PredecessorAlive
+                | Self::AnotherSuccessor
+                | Self::AppNotReady
                 | Self::NothingToReplaceFrom
                 | Self::WaitingForAcknowledgement
                 | Self::MemberTooOld

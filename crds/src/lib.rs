@@ -25,6 +25,7 @@ pub mod env;
 pub mod job;
 pub mod names;
 mod operation;
+pub mod predecessor;
 pub mod quantity;
 pub mod reference;
 pub mod restore;

@@ -13,6 +13,7 @@ use crate::capacity::CapacityStatus;
 use crate::destination::Lineage;
 use crate::names::MemberId;
 use crate::operation::{self, StoredOperation};
+use crate::predecessor::{ChosenPredecessor, PredecessorSearch};
 use crate::restore::RestoreUpto;
 use crate::split::{Ownership, PATTERNS_MAX};
 use crate::standby::StandbyStatus;
@@ -41,10 +42,13 @@ pub struct TaskStoreClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["id"]))]
     pub members: Vec<MemberStatus>,
-    /// Feature level of the store. It increases once every member's version supports the next level, and never
-    /// decreases. Versions that do not support it cannot start on these volumes.
+    /// Feature level of the store. It increases when an upgrade is finalized, and never decreases. Versions that do not
+    /// support it cannot start on these volumes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub feature_level: Option<u32>,
+    /// Set while every member supports a higher feature level than the store uses.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upgrade: Option<Upgrade>,
     /// The memory and storage budgets and their use, from feature level 7. Use is rounded down by up to 1/64 of the
     /// budget or 1Mi, and updated at most every 30 seconds. Metrics have the exact values.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -64,6 +68,9 @@ pub struct TaskStoreClusterStatus {
     /// What the cluster was restored from, if it was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored: Option<Restored>,
+    /// The store that this cluster recovers, or has recovered, because of `backup.whenRecreated`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub predecessor: Option<ChosenPredecessor>,
     /// State of a standby, until it is promoted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<StandbyStatus>,
@@ -102,8 +109,23 @@ pub struct TaskStoreClusterStatus {
     pub ready_replicas: i32,
     /// Current conditions of the cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 16), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
+    #[schemars(length(max = 32), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
+}
+
+/// An upgrade that can still be reverted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Upgrade {
+    /// Highest feature level that every member supports.
+    pub available_level: u32,
+    /// When the store moves to that level. Not set while `spec.featureLevel` holds it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub finalize_at: Option<Time>,
+    /// The `spec.image` of this upgrade. Another image restarts the timer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 512))]
+    pub image: Option<String>,
 }
 
 /// Identity of a cluster: it is stamped on every disk and checked in every handshake.
@@ -404,6 +426,9 @@ pub struct BackupStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 10))]
     pub gaps: Vec<LogGap>,
+    /// The last search for other stores with this name and namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub predecessors: Option<PredecessorSearch>,
 }
 
 /// A gap in the shipped log. No point in time inside it can be restored.

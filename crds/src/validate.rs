@@ -23,6 +23,7 @@ use std::cmp::Ordering;
 use kube::ResourceExt;
 
 use crate::cluster::TaskStoreCluster;
+use crate::job::Job;
 use crate::names::{CLUSTER_NAME_CHARS_MAX, is_own_secret};
 use crate::schedule::ScheduleError;
 use crate::{duration, quantity};
@@ -221,11 +222,19 @@ pub const RULES: &[Rule] = &[
         },
     },
     Rule {
-        scope: Scope::Spec,
+        scope: Scope::Object,
         field: "spec.restoredBy",
-        cel: "has(self.restoredBy) == has(oldSelf.restoredBy) && (!has(self.restoredBy) || self.restoredBy == oldSelf.restoredBy)",
-        message: "restoredBy is immutable: it only applies when a cluster first starts",
-        is_valid: |new, old| old.is_none_or(|old| new.spec.restored_by == old.spec.restored_by),
+        cel: "has(self.spec.restoredBy) ? has(oldSelf.spec.restoredBy) && self.spec.restoredBy == oldSelf.spec.restoredBy : !has(oldSelf.spec.restoredBy) || (has(oldSelf.status) && has(oldSelf.status.identity) && oldSelf.status.identity.initialized && !(has(oldSelf.status.operation) && oldSelf.status.operation.kind == 'Restore'))",
+        message: "restoredBy is immutable, except that it can be removed once the store has started",
+        is_valid: |new, old| {
+            old.is_none_or(|old| {
+                let operation = old.status.as_ref().and_then(|it| it.operation.as_ref());
+                let has_started = is_initialized(old)
+                    && !operation.is_some_and(|it| matches!(it.job, Job::Restore(_)));
+                new.spec.restored_by == old.spec.restored_by
+                    || new.spec.restored_by.is_none() && has_started
+            })
+        },
     },
     Rule {
         scope: Scope::Spec,
@@ -283,6 +292,16 @@ pub const RULES: &[Rule] = &[
         is_valid: |new, _| resources::is_within_limit(&new.spec.resources, "ephemeral-storage"),
     },
     backup::url_rule!("backup", backup::of, scope: Scope::Spec),
+    Rule {
+        scope: Scope::Spec,
+        field: "spec.backup.whenRecreated",
+        cel: "!has(self.backup) || self.backup.whenRecreated != 'Restore' || self.backup.logShipping",
+        message: "backup.whenRecreated: Restore requires backup.logShipping: a store that ships nothing looks lost",
+        is_valid: |new, _| {
+            backup::of(new)
+                .is_none_or(|policy| !policy.restores_when_recreated() || policy.log_shipping)
+        },
+    },
     Rule {
         scope: Scope::Spec,
         field: "spec.backup.allowTakeover",

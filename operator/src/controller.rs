@@ -145,7 +145,11 @@ impl Watches<'_> {
     fn all(mut self) -> WatchSet {
         // The controller reads clusters from kube's store. The extra cache only produces triggers.
         let (clusters, writer) = reflector::store();
-        let strip = |cluster: &mut TaskStoreCluster| cluster.metadata.managed_fields = None;
+        let strip = |cluster: &mut TaskStoreCluster| {
+            if restores::handover::managers(cluster).is_none() {
+                cluster.metadata.managed_fields = None;
+            }
+        };
         let events = self.events(watch_config()).modify(strip).reflect(writer);
         self.cache(events, drop, true);
         let caches = Caches {

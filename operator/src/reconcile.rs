@@ -20,6 +20,7 @@ use crate::error::{Error, Result, kubernetes};
 use crate::first_reports::{must_wait, sync_streams};
 use crate::observe::{Caches, observe};
 use crate::plan::plan;
+use crate::restores::handover::hand_over;
 use crate::status;
 use crate::world::{Observed, SecretPoll, is_managed, key, recorded};
 
@@ -65,6 +66,9 @@ async fn run(stored: &TaskStoreCluster, ctx: &Context, caches: &Caches) -> Resul
     }
     if ctx.reset_if_recreated(stored) {
         return Ok(Requeue::await_change());
+    }
+    if is_managed(stored) && hand_over(&ctx.client, stored).await {
+        return Ok(Requeue::requeue(STALE_RETRY));
     }
     let (spec, rejected) = admit(ctx, stored).await?;
     let Some(spec) = spec else {

@@ -22,6 +22,10 @@ spec:
       jsonPath: .status.conditions[?(@.type=="Ready")].status
       name: Ready
       type: string
+    - description: Why the cluster is or is not ready
+      jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      type: string
     - description: Healthy voters out of all voters
       jsonPath: .status.summary.members
       name: Members
@@ -318,6 +322,14 @@ spec:
                     maxLength: 16
                     minLength: 1
                     type: string
+                  ignorePredecessors:
+                    description: Cluster IDs of stores that do not count as predecessors, at most 64. Optional. Mutable.
+                    items:
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                    maxItems: 64
+                    type: array
                   keep:
                     default: {}
                     description: |-
@@ -367,6 +379,17 @@ spec:
                       that day, and one that it repeats runs twice. Defaults to UTC. Mutable.
                     maxLength: 64
                     minLength: 1
+                    type: string
+                  whenRecreated:
+                    default: StartEmpty
+                    description: |-
+                      What a new cluster without volumes does if the bucket has a predecessor: a store with the same name and
+                      namespace. Restore recovers its data once it has written nothing for two minutes, and waits while the bucket is
+                      unavailable. It requires `logShipping`. StartEmpty only sets the BackupConflict condition. Defaults to
+                      StartEmpty. Mutable.
+                    enum:
+                    - StartEmpty
+                    - Restore
                     type: string
                 required:
                 - destination
@@ -470,6 +493,15 @@ spec:
                   type: object
                 maxItems: 64
                 type: array
+              featureLevel:
+                description: |-
+                  Highest feature level that the store may use, at least 6. While an upgraded store keeps its level, reverting
+                  `image` loses nothing. Raise this to finalize the upgrade. A store's level never decreases. If unset, an upgrade
+                  is finalized seven days after its rolling update. Optional. Mutable.
+                format: int64
+                maximum: 1000
+                minimum: 6
+                type: integer
               fenced:
                 description: |-
                   IDs of members to fence, at most 6. A fenced member neither serves clients nor leads, but still votes and
@@ -771,7 +803,8 @@ spec:
               restoredBy:
                 description: |-
                   Name of the TaskStoreRestore, in the same namespace, that provides the cluster's initial data. The
-                  TaskStoreRestore sets this field, and it has no effect after bootstrap. Optional. Immutable.
+                  TaskStoreRestore sets this field, and it has no effect after bootstrap. Optional. Immutable, but it can be
+                  removed once the store has started.
                 maxLength: 253
                 minLength: 1
                 type: string
@@ -1719,9 +1752,6 @@ spec:
             - fieldPath: .storage.size
               message: 'storage.size must be a quantity of at least twice storage.logBudget plus 512Mi: snapshots need as much space as the log, and the on-disk state needs the rest'
               rule: isQuantity(string(self.storage.size)) && (!isQuantity(string(self.storage.logBudget)) || quantity(string(self.storage.size)).compareTo(quantity(string(self.storage.logBudget)).add(quantity(string(self.storage.logBudget))).add(quantity('512Mi'))) >= 0)
-            - fieldPath: .restoredBy
-              message: 'restoredBy is immutable: it only applies when a cluster first starts'
-              rule: has(self.restoredBy) == has(oldSelf.restoredBy) && (!has(self.restoredBy) || self.restoredBy == oldSelf.restoredBy)
             - fieldPath: .recovery.fromClaims
               message: 'recovery.fromClaims is not allowed with restoredBy: a cluster starts from either existing volumes or a backup'
               rule: '!has(self.restoredBy) || !has(self.recovery.fromClaims) || size(self.recovery.fromClaims) == 0'
@@ -1743,6 +1773,9 @@ spec:
             - fieldPath: .backup.destination.url
               message: backup.destination.url must be s3://bucket/prefix, gs://bucket/prefix, azure://container/prefix or file:///backups/path
               rule: '!has(self.backup) || self.backup.destination.url.matches(''^((s3|gs|azure)://(.|\n)+|file:///backups(/[0-9A-Za-z_-][0-9A-Za-z._-]*)*)$'')'
+            - fieldPath: .backup.whenRecreated
+              message: 'backup.whenRecreated: Restore requires backup.logShipping: a store that ships nothing looks lost'
+              rule: '!has(self.backup) || self.backup.whenRecreated != ''Restore'' || self.backup.logShipping'
             - fieldPath: .backup.allowTakeover
               message: 'backup.allowTakeover requires backup.logShipping: a standby follows the shipped log'
               rule: '!has(self.backup) || !self.backup.allowTakeover || self.backup.logShipping'
@@ -1964,6 +1997,40 @@ spec:
                     description: The backup that the last successful restore test used. Retention never deletes it.
                     maxLength: 253
                     type: string
+                  predecessors:
+                    description: The last search for other stores with this name and namespace.
+                    properties:
+                      found:
+                        description: The other stores that were found, at most 64.
+                        items:
+                          description: A store that has backups under this cluster's name and namespace.
+                          properties:
+                            clusterId:
+                              description: Cluster ID of the predecessor.
+                              maxLength: 63
+                              type: string
+                            lastWrite:
+                              description: When it last wrote to the bucket, as of the search.
+                              format: date-time
+                              type: string
+                          required:
+                          - clusterId
+                          - lastWrite
+                          type: object
+                        maxItems: 64
+                        type: array
+                      settings:
+                        description: Hash of the settings that the result applies to.
+                        maxLength: 64
+                        type: string
+                      startedAt:
+                        description: When the search started.
+                        format: date-time
+                        type: string
+                    required:
+                    - settings
+                    - startedAt
+                    type: object
                   recoverableFrom:
                     description: |-
                       Start of the point-in-time restore window, which may have `gaps`. Without log shipping, only whole backups can
@@ -2113,15 +2180,15 @@ spec:
                   - status
                   - type
                   type: object
-                maxItems: 16
+                maxItems: 32
                 type: array
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
               featureLevel:
                 description: |-
-                  Feature level of the store. It increases once every member's version supports the next level, and never
-                  decreases. Versions that do not support it cannot start on these volumes.
+                  Feature level of the store. It increases when an upgrade is finalized, and never decreases. Versions that do not
+                  support it cannot start on these volumes.
                 format: int64
                 maximum: 9007199254740991
                 minimum: 0
@@ -2438,6 +2505,20 @@ spec:
                 - kind
                 - startedAt
                 - step
+                type: object
+              predecessor:
+                description: The store that this cluster recovers, or has recovered, because of `backup.whenRecreated`.
+                properties:
+                  alive:
+                    default: false
+                    description: Whether it was seen writing. This cluster then never takes over from it.
+                    type: boolean
+                  clusterId:
+                    description: Cluster ID of the predecessor.
+                    maxLength: 63
+                    type: string
+                required:
+                - clusterId
                 type: object
               readyReplicas:
                 default: 0
@@ -2870,6 +2951,26 @@ spec:
                     - step
                     type: object
                 type: object
+              upgrade:
+                description: Set while every member supports a higher feature level than the store uses.
+                properties:
+                  availableLevel:
+                    description: Highest feature level that every member supports.
+                    format: int64
+                    maximum: 9007199254740991
+                    minimum: 0
+                    type: integer
+                  finalizeAt:
+                    description: When the store moves to that level. Not set while `spec.featureLevel` holds it.
+                    format: date-time
+                    type: string
+                  image:
+                    description: The `spec.image` of this upgrade. Another image restarts the timer.
+                    maxLength: 512
+                    type: string
+                required:
+                - availableLevel
+                type: object
             type: object
         required:
         - spec
@@ -2894,6 +2995,9 @@ spec:
         - fieldPath: .spec.storage.logBudget
           message: 'storage.logBudget is immutable once the store is initialized: to change it, restore a backup into a new cluster'
           rule: '!has(oldSelf.status) || !has(oldSelf.status.identity) || !oldSelf.status.identity.initialized || (!isQuantity(string(self.spec.storage.logBudget)) || !isQuantity(string(oldSelf.spec.storage.logBudget)) || quantity(string(self.spec.storage.logBudget)).compareTo(quantity(string(oldSelf.spec.storage.logBudget))) == 0)'
+        - fieldPath: .spec.restoredBy
+          message: restoredBy is immutable, except that it can be removed once the store has started
+          rule: 'has(self.spec.restoredBy) ? has(oldSelf.spec.restoredBy) && self.spec.restoredBy == oldSelf.spec.restoredBy : !has(oldSelf.spec.restoredBy) || (has(oldSelf.status) && has(oldSelf.status.identity) && oldSelf.status.identity.initialized && !(has(oldSelf.status.operation) && oldSelf.status.operation.kind == ''Restore''))'
     served: true
     storage: true
     subresources:

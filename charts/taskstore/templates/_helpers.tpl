@@ -91,10 +91,11 @@ watched: RBAC cannot restrict that by label, so it would expose every Secret of 
 - apiGroups: [taskstore.dev]
   resources: [taskstoreclusters/status, taskstorebackups/status, taskstorerestores/status]
   verbs: [update]
-# Restores create clusters. Schedules create backups, and retention deletes them.
+# Restores create clusters, and then give up the ownership of their fields.
+# Schedules create backups, and retention deletes them.
 - apiGroups: [taskstore.dev]
   resources: [taskstoreclusters]
-  verbs: [create]
+  verbs: [create, patch]
 - apiGroups: [taskstore.dev]
   resources: [taskstorebackups]
   verbs: [create, delete]

@@ -12,7 +12,7 @@ spec:
       rules:
         # Every operator pod exports these metrics, so `max` deduplicates them.
         - alert: TaskStoreQuorumLost
-          expr: max by (namespace, taskstore_dev_cluster) (taskstore_operator_cluster_trouble{condition="Quorate",status="False"}) > 0
+          expr: max by (namespace, taskstore_dev_cluster) (taskstore_operator_cluster_trouble{condition="Quorate",status="False",reason!="NotInitialized"}) > 0
           for: 1m
           labels: {severity: critical}
           annotations:
@@ -59,6 +59,14 @@ spec:
             summary: {{ include "taskstore.store" "has never completed a restore test." }}
             description: The BackupVerified condition of the TaskStoreCluster shows what the test is waiting for.
             runbook_url: {{ include "taskstore.page" (list . "backups.md") }}
+        - alert: TaskStoreBackupConflict
+          expr: max by (namespace, taskstore_dev_cluster, reason) (taskstore_operator_cluster_trouble{condition="BackupConflict"}) > 0
+          for: 1m
+          labels: {severity: critical}
+          annotations:
+            summary: {{ include "taskstore.store" "has the same name as another store in its bucket: {{ $labels.reason }}." }}
+            description: It may have been recreated without its data. The BackupConflict condition of the TaskStoreCluster names the other store.
+            runbook_url: {{ include "taskstore.page" (list . "gitops.md#backup-conflicts") }}
         - alert: TaskStoreTakeoverNotReady
           expr: max by (namespace, taskstore_dev_cluster, reason) (taskstore_operator_cluster_trouble{condition="TakeoverReady"}) > 0
           for: 15m

@@ -346,6 +346,18 @@ fn changes() -> Vec<Case> {
             "removing restoredBy",
             json!({"restoredBy": "r"}),
             json!({}),
+            Accepted,
+        ),
+        change(
+            "adding restoredBy",
+            json!({}),
+            json!({"restoredBy": "r"}),
+            rejected("spec.restoredBy", "is immutable"),
+        ),
+        change_before_init(
+            "removing restoredBy before the store has started",
+            json!({"restoredBy": "r"}),
+            json!({}),
             rejected("spec.restoredBy", "is immutable"),
         ),
         create(
@@ -840,6 +852,11 @@ fn backups() -> Vec<Case> {
             "weekly restore tests",
             json!({"drillEvery": "168h"}),
             Accepted,
+        ),
+        with(
+            "recovery without log shipping",
+            json!({"whenRecreated": "Restore", "logShipping": false}),
+            rejected("spec.backup.whenRecreated", "requires backup.logShipping"),
         ),
         with(
             "takeover without log shipping",

@@ -65,6 +65,10 @@ impl Archive {
         self.dir().join("log")
     }
 
+    pub fn heartbeat(&self) -> Path {
+        self.dir().join("heartbeat")
+    }
+
     /// Returns the segment that begins with this entry.
     pub fn segment(&self, first_index: u64) -> Path {
         self.log().join(format!("{first_index:020}.segment"))

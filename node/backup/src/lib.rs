@@ -9,6 +9,7 @@
 //! <prefix>/<cluster id>/<incarnation>/backups/<name>/<snapshot id>/00000.part, 00001.part, …
 //!                                    /backups/<name>/manifest.json
 //!                                    /deleted/<name>.json
+//!                                    /heartbeat
 //!                                    /log/<first index>.segment
 //! ```
 //!
@@ -29,6 +30,7 @@ pub mod list;
 pub mod log;
 pub mod manifest;
 pub mod parts;
+pub mod predecessors;
 pub mod progress;
 mod rate_limit;
 pub mod restore;

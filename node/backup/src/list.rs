@@ -35,15 +35,7 @@ pub enum State {
 pub async fn archives(bucket: &Bucket) -> Result<Vec<Archive>, Error> {
     let mut found = Vec::new();
     for cluster_id in bucket.dirs(&Path::default()).await? {
-        let dir = Path::from(cluster_id.as_str());
-        for incarnation in bucket.dirs(&dir).await? {
-            let incarnation = incarnation.parse().ok();
-            let lineage =
-                incarnation.and_then(|incarnation| lineage(&cluster_id, incarnation).ok());
-            // The directory is not one of ours.
-            let Some(lineage) = lineage else { continue };
-            let bucket = bucket.clone();
-            let archive = Archive { bucket, lineage };
+        for archive in incarnations(bucket, &cluster_id).await? {
             // In a `file://` destination, earlier versions left the empty directory of a check.
             if !archive.bucket.dirs(&archive.dir()).await?.is_empty() {
                 found.push(archive);
@@ -52,6 +44,19 @@ pub async fn archives(bucket: &Bucket) -> Result<Vec<Archive>, Error> {
     }
     found.sort_by(|one, other| one.lineage.cmp(&other.lineage));
     Ok(found)
+}
+
+/// Returns the archive of each incarnation of a store, latest first.
+pub async fn incarnations(bucket: &Bucket, cluster_id: &str) -> Result<Vec<Archive>, Error> {
+    let archive = |name: String| {
+        let lineage = lineage(cluster_id, name.parse().ok()?).ok()?;
+        let bucket = bucket.clone();
+        Some(Archive { bucket, lineage })
+    };
+    let names = bucket.dirs(&Path::from(cluster_id)).await?;
+    let mut all = Vec::from_iter(names.into_iter().filter_map(archive));
+    all.sort_by_key(|archive| std::cmp::Reverse(archive.lineage.incarnation));
+    Ok(all)
 }
 
 /// Returns a lineage's backups by log index, oldest first, with unreadable and unfinished ones last. A transient

@@ -145,6 +145,17 @@ impl Manifest {
         part.bytes + with.map_or(0, |with| added_bytes(&with.key_id)) as u64
     }
 
+    /// Returns `NAMESPACE/NAME` of the store's TaskStoreCluster, if it has one. The operator names each member
+    /// `POD.NAME-peers.NAMESPACE.svc`.
+    pub fn store(&self) -> Option<String> {
+        let member = self.membership.members.first()?;
+        let [_, service, namespace, "svc", ..] = Vec::from_iter(member.name.split(['.', ':']))[..]
+        else {
+            return None;
+        };
+        Some(format!("{namespace}/{}", service.strip_suffix("-peers")?))
+    }
+
     pub fn sealed(mut self) -> Manifest {
         self.checksum = self.checksum();
         self

@@ -11,7 +11,7 @@ use backup::bucket::destination::Destination;
 use backup::restore::RestoreSource;
 use limits::{LOG_BUDGET_BYTES_MIN, SHUTDOWN_DELAY_MS_MAX};
 use raft::config::Timings;
-use state::model::{AccessRow, Namespaces, Quotas};
+use state::model::{AccessRow, Level, Namespaces, Quotas};
 use storage::identity::Identity;
 use storage::types::{MemberId, MemberName};
 
@@ -88,6 +88,8 @@ pub struct Config {
     pub log_budget_bytes: u64,
     /// Overrides the cgroup's memory limit. 0 means no limit.
     pub memory_limit_bytes: Option<u64>,
+    /// The highest level that the store raises itself to.
+    pub feature_level: Option<Level>,
     /// Contains one subdirectory for each set of credentials that a backup may name.
     pub backup_credentials_dir: Option<PathBuf>,
     /// Whether to open the volume read-only, report on it and serve nothing else.
@@ -133,6 +135,7 @@ impl Config {
             raft: Timings::default(),
             log_budget_bytes: 1 << 30,
             memory_limit_bytes: None,
+            feature_level: None,
             backup_credentials_dir: None,
             inspect: false,
             rewrite_from: None,

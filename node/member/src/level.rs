@@ -1,14 +1,15 @@
 //! Raises the store's feature level once every member supports it. The level never decreases: a build that does not
 //! support it will not start on any of the volumes.
 //!
-//! A new or restored store raises its own level before it serves. Later the operator requests it, after a rolling
-//! update.
+//! A new or standalone store raises its own level before it serves. Otherwise the operator decides when, so that a
+//! restore or failover does not finalize an upgrade.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use super::Member;
+use super::config::Config;
 use super::running::{AdminError, Running, SILENT_FOR};
 use service::request::Error;
 use state::commands::Command;
@@ -23,10 +24,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 impl Running {
     /// Waits until the leader has raised a new store to the highest feature level that all members support, and has set
     /// its budgets.
-    pub async fn wait_for_initial_level(&self) {
+    pub async fn wait_for_initial_level(&self, config: &Config) {
         let deadline = Instant::now() + INITIAL_LEVEL_TIMEOUT;
         while let Err(reason) = self
-            .try_initial_level()
+            .try_initial_level(config)
             .await
             .and_then(|()| self.check_budgets())
         {
@@ -50,14 +51,18 @@ impl Running {
         }
     }
 
-    async fn try_initial_level(&self) -> Result<(), AdminError> {
-        if self.leads() {
-            let (_, known_by_all) = lowest(self.levels_known())?;
-            return self.raise_feature_level(known_by_all).await;
-        }
+    async fn try_initial_level(&self, config: &Config) -> Result<(), AdminError> {
         let (level, tasks) = self
             .state
             .read(|state| (state.feature_level(), state.task_rows()));
+        if level >= Level::FIRST_HELD && !config.standalone {
+            return Ok(());
+        }
+        if self.leads() {
+            let (_, known_by_all) = lowest(self.levels_known())?;
+            let wanted = config.feature_level.unwrap_or(known_by_all);
+            return self.raise_feature_level(known_by_all.min(wanted)).await;
+        }
         // A member that joins a store in use leaves the level to the operator.
         let is_settled = level > Level::FIRST || tasks > 0;
         match is_settled && !self.consensus.others().is_empty() {

@@ -19,6 +19,8 @@ use backup::error::Error;
 use backup::layout::Archive;
 use backup::log::chain::{self, ChainBackup, Tail};
 use backup::log::ship::{End, Source, Step, diverged, round};
+use backup::standby::liveness::{HEARTBEAT_INTERVAL, beat};
+use backup::standby::markers::Successors;
 use limits::BACKUP_SEGMENT_BYTES;
 use service::clock::now_ms;
 use service::snapshots::LogHold;
@@ -45,6 +47,7 @@ pub struct ShippingSpec {
     pub target: Target,
     /// Upload rate limit for the backup that starts a chain; 0 for none. Segments are never limited.
     pub bytes_per_second_max: u64,
+    pub has_heartbeat: bool,
 }
 
 impl ShippingSpec {
@@ -52,6 +55,7 @@ impl ShippingSpec {
         ShippingSpec {
             target,
             bytes_per_second_max: 0,
+            has_heartbeat: false,
         }
     }
 }
@@ -152,6 +156,32 @@ struct Shipper {
 
 impl Shipper {
     async fn run(self) {
+        tokio::join!(self.keep_shipping(), self.keep_beating());
+    }
+
+    /// Never backs off: a store that misses four heartbeats looks lost.
+    async fn keep_beating(&self) {
+        if !self.spec.has_heartbeat {
+            return;
+        }
+        let (identity, mut successors) =
+            (self.running.store_dir.stamp().identity, Successors::new());
+        loop {
+            let next = Instant::now() + HEARTBEAT_INTERVAL;
+            let beat =
+                async { beat(&self.spec.target.archive(&identity).await?, &mut successors).await };
+            match tokio::time::timeout_at(next, beat).await {
+                Ok(Ok(successor)) => {
+                    self.publish(|it| it.successor = successor.unwrap_or_default())
+                }
+                Ok(Err(error)) => tracing::warn!(%error, "cannot write the heartbeat"),
+                Err(_) => tracing::warn!("writing the heartbeat timed out"),
+            }
+            tokio::time::sleep_until(next).await;
+        }
+    }
+
+    async fn keep_shipping(&self) {
         let hold = self.running.snapshots.hold();
         // Retain the whole log until the bucket's position is known.
         hold.retain_after(0);

@@ -19,6 +19,8 @@ impl Level {
     pub const FROZEN: Level = Level(6);
     /// The highest level that this version supports.
     pub const LATEST: Level = Level(7);
+    /// From this level on, a store keeps its level after an upgrade, so that the upgrade can be reverted.
+    pub const FIRST_HELD: Level = Level(6);
 
     #[inline]
     pub const fn has(self, feature: Feature) -> bool {
@@ -122,6 +124,7 @@ features! {
 
     7 SealHashes             "A seal records the state hash, which the primary publishes for its successor to compare.";
     7 FailoverEndsDrain      "A failover ends the drain of an earlier switchover. Before, it waited for that drain.";
-    7 Budgets "Memory and storage budgets, and quotas, replace the fixed store-wide limits.";
+    7 Budgets                "Memory and storage budgets, and quotas, replace the fixed store-wide limits.";
     7 LargeRecords           "A record's value may have 1 MiB. Before, 256 KiB.";
+    7 PredecessorSearch      "A member can search its bucket for predecessors, whatever the store's own level.";
 }

@@ -838,6 +838,60 @@ impl ::prost::Name for CheckDestinationResponse {
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FindPredecessorsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub destination: ::core::option::Option<BackupDestination>,
+    /// NAMESPACE/NAME of the TaskStoreCluster.
+    #[prost(string, tag = "2")]
+    pub store: ::prost::alloc::string::String,
+    /// Cluster ids to leave out.
+    #[prost(string, repeated, tag = "3")]
+    pub ignored: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for FindPredecessorsRequest {
+    const NAME: &'static str = "FindPredecessorsRequest";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.FindPredecessorsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.FindPredecessorsRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FindPredecessorsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub predecessors: ::prost::alloc::vec::Vec<Predecessor>,
+}
+impl ::prost::Name for FindPredecessorsResponse {
+    const NAME: &'static str = "FindPredecessorsResponse";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.FindPredecessorsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.FindPredecessorsResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Predecessor {
+    #[prost(string, tag = "1")]
+    pub cluster_id: ::prost::alloc::string::String,
+    /// When it last wrote to the bucket, by the bucket's clock.
+    #[prost(uint64, tag = "2")]
+    pub last_write_ms: u64,
+}
+impl ::prost::Name for Predecessor {
+    const NAME: &'static str = "Predecessor";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.Predecessor".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.Predecessor".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PruneBackupsRequest {
     #[prost(message, optional, tag = "1")]
     pub destination: ::core::option::Option<BackupDestination>,
@@ -895,6 +949,9 @@ pub struct ShipLogRequest {
     /// disaster loses whatever has not been shipped.
     #[prost(uint64, tag = "2")]
     pub bytes_per_second_max: u64,
+    /// Also writes a heartbeat every 30 s, so that a recovery can tell an idle store from a lost one.
+    #[prost(bool, tag = "3")]
+    pub heartbeat: bool,
 }
 impl ::prost::Name for ShipLogRequest {
     const NAME: &'static str = "ShipLogRequest";
@@ -936,6 +993,9 @@ pub struct LogShipped {
     /// The store's clock at the base backup that this member started shipping from; 0 if it continued an existing log.
     #[prost(uint64, tag = "9")]
     pub chain_from_ms: u64,
+    /// Cluster id of the store that the bucket names as the successor of this whole store. Read with each heartbeat.
+    #[prost(string, tag = "10")]
+    pub successor: ::prost::alloc::string::String,
 }
 impl ::prost::Name for LogShipped {
     const NAME: &'static str = "LogShipped";
@@ -1468,6 +1528,8 @@ pub enum Promotion {
     Failover = 2,
     /// A failover that also gives up the part of the log that cannot be read.
     ForcedFailover = 3,
+    /// A failover that needs no permission. Instead, the primary must write nothing to the bucket for two minutes.
+    Recovery = 4,
 }
 impl Promotion {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1480,6 +1542,7 @@ impl Promotion {
             Self::Switchover => "PROMOTION_SWITCHOVER",
             Self::Failover => "PROMOTION_FAILOVER",
             Self::ForcedFailover => "PROMOTION_FORCED_FAILOVER",
+            Self::Recovery => "PROMOTION_RECOVERY",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1489,6 +1552,7 @@ impl Promotion {
             "PROMOTION_SWITCHOVER" => Some(Self::Switchover),
             "PROMOTION_FAILOVER" => Some(Self::Failover),
             "PROMOTION_FORCED_FAILOVER" => Some(Self::ForcedFailover),
+            "PROMOTION_RECOVERY" => Some(Self::Recovery),
             _ => None,
         }
     }
@@ -1557,6 +1621,8 @@ pub enum StandbyBlocker {
     TooManySplits = 12,
     /// The primary deleted a namespace of the split before the standby had read it. The restore is rejected.
     NamespaceDeleted = 13,
+    /// A recovery saw the primary write to the bucket. The restore is rejected.
+    PrimaryAlive = 14,
 }
 impl StandbyBlocker {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1579,6 +1645,7 @@ impl StandbyBlocker {
             Self::NamespaceMoved => "STANDBY_BLOCKER_NAMESPACE_MOVED",
             Self::TooManySplits => "STANDBY_BLOCKER_TOO_MANY_SPLITS",
             Self::NamespaceDeleted => "STANDBY_BLOCKER_NAMESPACE_DELETED",
+            Self::PrimaryAlive => "STANDBY_BLOCKER_PRIMARY_ALIVE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1598,6 +1665,7 @@ impl StandbyBlocker {
             "STANDBY_BLOCKER_NAMESPACE_MOVED" => Some(Self::NamespaceMoved),
             "STANDBY_BLOCKER_TOO_MANY_SPLITS" => Some(Self::TooManySplits),
             "STANDBY_BLOCKER_NAMESPACE_DELETED" => Some(Self::NamespaceDeleted),
+            "STANDBY_BLOCKER_PRIMARY_ALIVE" => Some(Self::PrimaryAlive),
             _ => None,
         }
     }

@@ -300,7 +300,7 @@ async fn catch_up(member: Arc<Member>, running: Arc<Running>, is_new_store: bool
     member.enter(Phase::Recovering);
     if running.consensus.recovered().await {
         if is_new_store {
-            running.wait_for_initial_level().await;
+            running.wait_for_initial_level(&member.config).await;
             running.wait_for_initial_access(&member).await;
             if let Some(quotas) = &member.config.standalone_quotas
                 && running

@@ -70,6 +70,7 @@ pub fn run(args: DevArgs) -> anyhow::Result<ExitCode> {
     config.hosts = args.host.clone();
     config.standalone = true;
     config.memory_limit_bytes = args.memory.memory_limit;
+    config.feature_level = args.level.feature_level.map(Into::into);
     if let Some(file) = &args.access {
         (config.access, config.tokens_dir) = access::read(file)?;
     }

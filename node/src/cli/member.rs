@@ -47,6 +47,7 @@ pub fn config(args: MemberArgs) -> anyhow::Result<Config> {
     };
     config.log_budget_bytes = args.log_budget_bytes;
     config.memory_limit_bytes = args.memory.memory_limit;
+    config.feature_level = args.level.feature_level.map(Into::into);
     config.backup_credentials_dir = args.backup_credentials_dir;
     config.shutdown_delay_ms = args.shutdown_delay_ms;
     config.inspect = args.inspect;

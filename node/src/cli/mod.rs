@@ -42,6 +42,7 @@ use self::connection::ClientArgs;
 use ::member::config::Ports;
 use limits::LOG_BUDGET_BYTES;
 use raft::config::Timings;
+use state::model::Level;
 
 /// A replicated task queue and key-value store.
 #[derive(Debug, Parser)]
@@ -227,7 +228,17 @@ pub struct MemberArgs {
     #[command(flatten)]
     pub memory: memory::MemoryLimit,
     #[command(flatten)]
+    pub level: LevelLimit,
+    #[command(flatten)]
     pub listen: Listen,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct LevelLimit {
+    /// Do not raise the store's feature level above this at startup, so that an older version can still open it.
+    #[arg(long, env = "TASKSTORE_FEATURE_LEVEL", value_name = "LEVEL")]
+    #[arg(value_parser = clap::value_parser!(u32).range(i64::from(Level::FIRST_HELD.0)..))]
+    pub feature_level: Option<u32>,
 }
 
 /// Port 0 means any free port.
@@ -270,6 +281,8 @@ pub struct DevArgs {
     pub quotas: Option<PathBuf>,
     #[command(flatten)]
     pub memory: memory::MemoryLimit,
+    #[command(flatten)]
+    pub level: LevelLimit,
     /// Client port (gRPC and HTTP).
     #[arg(long, default_value_t = Ports::default().client)]
     pub client_port: u16,

@@ -41,6 +41,24 @@ async fn a_level_that_a_member_does_not_support_is_rejected_with_its_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_new_store_starts_at_the_held_level_and_keeps_it_across_restarts() {
+    let mut cluster = Cluster::blank(1);
+    cluster.kill(0);
+    cluster.start_with(0, &["--feature-level=6".into()]);
+    cluster.bootstrap().await.unwrap();
+    assert_eq!(cluster.raft(0).await.feature_level, 6);
+
+    cluster.kill(0);
+    cluster.start(0);
+    cluster.until_ready(0).await;
+    cluster.client(&[0]).create(create("held")).await.unwrap();
+    assert_eq!(cluster.raft(0).await.feature_level, 6);
+
+    cluster.raise_feature_level(0, 7).await.unwrap();
+    cluster.until_raft(0, |raft| raft.feature_level == 7).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_member_too_old_for_its_volume_reports_it_and_changes_nothing() {
     let mut cluster = Cluster::serving(3).await;
     let old = (cluster.leader().await + 1) % 3;

@@ -373,6 +373,32 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("taskstore.v1.Admin", "CheckDestination"));
             self.inner.unary(req, path, codec).await
         }
+        /// Searches a destination for other stores with this store's Kubernetes name and namespace. A member without data
+        /// first checks the destination, so that an empty result shows that its store may start empty.
+        pub async fn find_predecessors(
+            &mut self,
+            request: impl tonic::IntoRequest<crate::v1::FindPredecessorsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::FindPredecessorsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/taskstore.v1.Admin/FindPredecessors",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("taskstore.v1.Admin", "FindPredecessors"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Starts log shipping, for point-in-time restore: this member uploads committed entries on top of a base backup until
         /// it exits or gets another request. A request without a destination stops it. The stream reports progress; shipping
         /// continues if the caller disconnects.
@@ -644,6 +670,15 @@ pub mod admin_server {
             request: tonic::Request<crate::v1::CheckDestinationRequest>,
         ) -> std::result::Result<
             tonic::Response<crate::v1::CheckDestinationResponse>,
+            tonic::Status,
+        >;
+        /// Searches a destination for other stores with this store's Kubernetes name and namespace. A member without data
+        /// first checks the destination, so that an empty result shows that its store may start empty.
+        async fn find_predecessors(
+            &self,
+            request: tonic::Request<crate::v1::FindPredecessorsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::FindPredecessorsResponse>,
             tonic::Status,
         >;
         /// Server streaming response type for the ShipLog method.
@@ -1260,6 +1295,51 @@ pub mod admin_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CheckDestinationSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/taskstore.v1.Admin/FindPredecessors" => {
+                    #[allow(non_camel_case_types)]
+                    struct FindPredecessorsSvc<T: Admin>(pub Arc<T>);
+                    impl<
+                        T: Admin,
+                    > tonic::server::UnaryService<crate::v1::FindPredecessorsRequest>
+                    for FindPredecessorsSvc<T> {
+                        type Response = crate::v1::FindPredecessorsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<crate::v1::FindPredecessorsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::find_predecessors(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FindPredecessorsSvc(inner);
                         let codec = crate::codec::BoundedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -323,6 +323,13 @@ impl Admin for SimulatedMember {
         Err(without_tasks())
     }
 
+    async fn find_predecessors(
+        &self,
+        _: Request<v1::FindPredecessorsRequest>,
+    ) -> RpcResult<v1::FindPredecessorsResponse> {
+        Err(without_tasks())
+    }
+
     async fn ship_log(&self, _: Request<v1::ShipLogRequest>) -> RpcResult<Self::ShipLogStream> {
         Err(without_tasks())
     }

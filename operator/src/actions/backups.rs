@@ -21,6 +21,10 @@ described_enum! {
             format!("check backup destination from {}", short(call.member)), "the check leaves no objects behind")
             .no_event().tracked_in_memory();
 
+        FindPredecessors(call: Call) => ActionInfo::new("FindPredecessors",
+            format!("search the bucket for predecessors from {}", short(call.member)), "the search changes nothing")
+            .no_event().tracked_in_memory();
+
         /// Creates a TaskStoreBackup for a scheduled or safety backup.
         Create { name: String } => ActionInfo::new("CreateBackup", format!("create backup {name}"),
             "backup names are deterministic, and an extra backup is harmless");
@@ -38,8 +42,8 @@ described_enum! {
 
         /// Applies the retention policy, sparing `in_use`.
         Prune(call: Call, in_use: BTreeSet<String>) => {
-            let but = if in_use.is_empty() { String::new() } else { format!(" except {in_use:?}") };
-            ActionInfo::new("PruneBackups", format!("prune backups from {}{but}", short(call.member)),
+            let but = if in_use.is_empty() { String::new() } else { format!(", also keeping {in_use:?}") };
+            ActionInfo::new("PruneBackups", format!("apply backup retention from {}{but}", short(call.member)),
                 "the spec was rechecked; the newest backup and those in use by a restore are kept").no_event().tracked_in_memory()
         };
 

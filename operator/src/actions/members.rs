@@ -80,6 +80,10 @@ described_enum! {
             format!("promote the standby {} by {promote:?}, with a drain of {drain_seconds} s", short(*member)),
             "the bucket elects a single successor, and the request is idempotent");
 
+        Recover(member: MemberId) => ActionInfo::new("RecoverPredecessor",
+            format!("let {} take over once the predecessor is silent", short(*member)),
+            "the member gives up if the predecessor writes, and the bucket elects a single successor");
+
         /// Sends the access rules: to each founder before initialization, and to the leader afterwards.
         SetAccess {
             member: MemberId,
@@ -88,7 +92,7 @@ described_enum! {
         } => {
             let message = match rules {
                 Some(_) => "apply access rules",
-                None => "disable authorization",
+                None => "allow all clients, because spec.access is not set,",
             };
             ActionInfo::new("SetAccess", format!("{message} on {}", short(*member)),
                 "the spec was rechecked, and a store that rejects the rules keeps its previous ones").tracked_in_memory()

@@ -25,7 +25,7 @@ described_enum! {
         Delete(volume: VersionedRef) => ActionInfo::new("DeleteVolume", format!("delete PVC of {}", short(volume.member)),
             "it was never used, or it is retired, its pod is gone and spec.storage.whenScaled is Delete");
 
-        /// Deletes a founder's unbound or empty PVC before initialization.
+        /// Deletes a founder's unbound or empty PVC, or that of a standby, before the store has started.
         DeleteUnused(volume: VersionedRef) => ActionInfo::new("GiveUpVolume", format!("delete unused PVC of {}", short(volume.member)),
             "the store is not initialized yet, and the delete is rejected if the PVC has changed");
 

@@ -31,6 +31,14 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
         BackupAction::CheckDestination(call) => {
             prepare(scope, call)?.check(destination(policy(scope)?))
         }
+        BackupAction::FindPredecessors(call) => {
+            let policy = policy(scope)?;
+            prepare(scope, call)?.search(v1::FindPredecessorsRequest {
+                destination: Some(destination(policy)),
+                store: format!("{}/{}", namespace.name, scope.name()),
+                ignored: policy.ignore_predecessors.clone(),
+            });
+        }
         BackupAction::Write {
             call,
             name,
@@ -67,6 +75,7 @@ pub async fn act(scope: &Scope<'_>, action: &BackupAction) -> Result {
             let request = v1::ShipLogRequest {
                 destination: Some(destination(policy)),
                 bytes_per_second_max: bytes_per_second_max(policy),
+                heartbeat: policy.restores_when_recreated(),
             };
             prepare(scope, call)?.ship(request, others(scope, call));
         }

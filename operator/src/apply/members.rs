@@ -103,6 +103,14 @@ pub async fn act(scope: &Scope<'_>, action: &MemberAction) -> Result {
             let promote = async |to: &mut Client| to.promote(request).await;
             call_member(scope, *member, "promote the standby", promote).await?;
         }
+        MemberAction::Recover(member) => {
+            let request = v1::PromoteRequest {
+                promotion: v1::Promotion::Recovery.into(),
+                drain_ms: 0,
+            };
+            let promote = async |to: &mut Client| to.promote(request).await;
+            call_member(scope, *member, "recover the predecessor", promote).await?;
+        }
         MemberAction::SetAccess { member, rules } => set_access(scope, *member, rules).await?,
         MemberAction::SetQuotas { leader, .. } => set_quotas(scope, *leader).await?,
         MemberAction::Snapshot(wanted) => snapshot(scope, wanted.clone())?,

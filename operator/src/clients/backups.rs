@@ -10,8 +10,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crds::TaskStoreBackupStatus;
+use crds::predecessor::{PREDECESSORS_MAX, Predecessor};
 use futures::future::join_all;
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use taskstore_wire::admin::{self, ClientTls};
 use taskstore_wire::v1;
 use tokio::time::Instant;
@@ -31,7 +33,7 @@ use crate::world::backups::{
 
 /// A member tries each operation on the bucket for up to 30 s.
 const CHECK_TIMEOUT: Duration = Duration::from_mins(4);
-const PRUNE_TIMEOUT: Duration = Duration::from_mins(30);
+const LISTING_TIMEOUT: Duration = Duration::from_mins(30);
 /// Time limit for opening a stream. A member sends the first message of a stream at once.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(20);
 /// Minimum time between two updates of `Shipping::to`.
@@ -104,6 +106,23 @@ impl PendingRequest {
         });
     }
 
+    pub fn search(self, request: v1::FindPredecessorsRequest) {
+        let slot: Slot<Vec<Predecessor>> = |known| &mut known.search;
+        self.send(slot, move |mut client, _| async move {
+            let response = with_timeout(LISTING_TIMEOUT, client.find_predecessors(request)).await;
+            let response = response.map_err(|status| match status.code() {
+                Code::Unimplemented => Status::unimplemented("spec.image is too old for this"),
+                _ => status,
+            })?;
+            let found = response.into_inner().predecessors.into_iter();
+            let found = found.take(PREDECESSORS_MAX).map(|it| Predecessor {
+                cluster_id: it.cluster_id,
+                last_write: Time(timestamp(it.last_write_ms).unwrap_or_default()),
+            });
+            Ok(found.collect())
+        });
+    }
+
     /// If an earlier TaskStoreBackup with this name created the backup, reports [`BackupProgress::Found`].
     pub fn back_up(self, request: v1::BackupRequest) {
         let slot: Slot<BackupProgress> = |known| &mut known.backup;
@@ -131,7 +150,7 @@ impl PendingRequest {
     pub fn prune(self, request: v1::PruneBackupsRequest) {
         let slot: Slot<PruneResult> = |known| &mut known.prune;
         self.send(slot, move |mut client, _| async move {
-            let response = with_timeout(PRUNE_TIMEOUT, client.prune_backups(request)).await?;
+            let response = with_timeout(LISTING_TIMEOUT, client.prune_backups(request)).await?;
             let response = response.into_inner();
             Ok(PruneResult {
                 deleted: response.deleted.into_iter().collect(),

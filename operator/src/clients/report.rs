@@ -224,6 +224,7 @@ impl Shipping {
             gap: timestamp(message.gap_from_ms).zip(rounded_up(message.gap_to_ms)),
             behind: Duration::from_millis(message.behind_ms),
             from: rounded_up(message.chain_from_ms),
+            successor: Some(message.successor).filter(|id| !id.is_empty()),
         }
     }
 }

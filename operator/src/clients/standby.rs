@@ -21,7 +21,7 @@ impl StandbyReport {
             requested: match standby.requested() {
                 v1::Promotion::Unspecified => Promote::Never,
                 v1::Promotion::Switchover => Promote::Switchover,
-                v1::Promotion::Failover => Promote::Failover,
+                v1::Promotion::Failover | v1::Promotion::Recovery => Promote::Failover,
                 v1::Promotion::ForcedFailover => Promote::ForcedFailover,
             },
             failover_wait_seconds: standby.failover_wait_ms.div_ceil(1_000),
@@ -45,6 +45,7 @@ fn blocker(reported: v1::StandbyBlocker) -> Option<Blocker> {
         Reported::NoWriteAccess => Blocker::NoWriteAccess,
         Reported::Volume => Blocker::Volume,
         Reported::PrimarySilent => Blocker::PrimarySilent,
+        Reported::PrimaryAlive => Blocker::PrimaryAlive,
         Reported::AnotherSuccessor => Blocker::AnotherSuccessor,
         Reported::NamespaceNotFound => Blocker::NamespaceNotFound,
         Reported::NamespaceMoved => Blocker::NamespaceMoved,

@@ -142,11 +142,11 @@ fn condition_keys(cluster: &TaskStoreCluster) -> impl Iterator<Item = ConditionK
 }
 
 fn needs_attention((condition, status, reason): &ConditionKey) -> bool {
-    use ConditionType::{Degraded, Paused, Progressing, Reconciling, Stalled, Unprotected};
+    use ConditionType::{FeatureLevelHeld, Progressing, Reconciling, Stalled};
     match condition {
-        Degraded | Paused | Unprotected => *status == "True",
         Progressing => *reason == Reason::InvalidSpec,
-        Reconciling | Stalled => false,
+        Reconciling | Stalled | FeatureLevelHeld => false,
+        _ if !condition.is_healthy_when_true() => *status == "True",
         _ => {
             let intended = [
                 Reason::Hibernated,

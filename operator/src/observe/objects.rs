@@ -20,7 +20,7 @@ use crate::resources::secret::{CA_CERTIFICATE, is_published_for};
 use crate::resources::{self, annotation_of as annotation, label_of as label};
 use crate::world::{
     BackupAccess, Budget, Drift, Lifecycle, Object, Owner, Pod, PodPhase, PodProblem, Restore,
-    RestoreRequest, StartMode, Volume, VolumeState, key, recorded, uid,
+    RestoreRequest, StartMode, Volume, VolumeState, key, uid,
 };
 
 const ZONE_LABELS: [&str; 2] = [
@@ -234,9 +234,7 @@ pub fn restore(found: Option<&TaskStoreRestore>, cluster: &TaskStoreCluster) -> 
         maker.is_none() || maker == found.metadata.uid.as_ref() || (taken.is_some() && taken == uid)
     };
     let Some(found) = found.filter(is_maker) else {
-        // A standby continues from the copy in its status.
-        let standby = recorded(cluster).standby.as_ref();
-        return standby.map_or(Restore::Missing, |standby| following(&standby.follow));
+        return Restore::of_standby(cluster).unwrap_or(Restore::Missing);
     };
     let status = found.status.clone().unwrap_or_default();
     let made = status.cluster_uid.as_ref();

@@ -139,14 +139,14 @@ async fn old_nodes(
     old
 }
 
-/// Reads the TaskStoreRestore in `spec.restoredBy`, until the restore has finished.
+/// Reads the TaskStoreRestore in `spec.restoredBy`, until the restore has finished. A recovery has none.
 async fn restore(
     namespace: Namespace<'_>,
     cluster: &TaskStoreCluster,
 ) -> kube::Result<Option<Restore>> {
     let has_begun = identity(cluster).is_some() && !matches!(job(cluster), Some(Job::Restore(_)));
     let Some(name) = cluster.spec.restored_by.as_ref().filter(|_| !has_begun) else {
-        return Ok(None);
+        return Ok(Restore::of_standby(cluster));
     };
     let found = namespace.api().get_opt(name).await?;
     Ok(Some(objects::restore(found.as_ref(), cluster)))

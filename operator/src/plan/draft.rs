@@ -14,7 +14,7 @@ use crate::world::backups::Requests;
 use crate::world::{self, Leader, Observed, Volume};
 
 /// After this time an operation is reported as overdue, and steps that may never finish are abandoned.
-const OPERATION_OVERDUE_AFTER: SignedDuration = SignedDuration::from_mins(10);
+pub const OPERATION_OVERDUE_AFTER: SignedDuration = SignedDuration::from_mins(10);
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plan {

@@ -133,7 +133,7 @@ described_enum! {
 
         Pending { level: Level, needed: Level } => Some(no(Reason::QuotasPending, format!(
             "spec.quotas is not in effect yet: quotas need feature level {needed}, and the store stays at {level} \
-             until every member runs a newer image",
+             until every member runs a newer image and the upgrade is finalized (spec.featureLevel)",
         )));
 
         Rejected(message: String) => Some(no(Reason::QuotasRejected, format!(

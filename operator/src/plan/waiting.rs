@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use crds::predecessor::Predecessor;
 use crds::{MemberId, Reason};
 use jiff::Timestamp;
 
 use super::reports::{Condition, yes};
 use crate::described_enum::described_enum;
-use crate::world::{RestoreProgress, SecretState, list, rfc3339, short};
+use crate::world::{RestoreProgress, SecretState, list, predecessors, rfc3339, short};
 
 pub struct WaitInfo {
     pub condition: Condition,
@@ -47,8 +48,9 @@ described_enum! {
         ));
 
         VolumesBeforeRestore(names: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
-            "found PVCs of a previous cluster with this name ({}); the restore starts once they are labelled \
-             taskstore.dev/retired=true or deleted", names.join(", "),
+            "found PVCs of a previous cluster with this name ({}), which may have newer data than the bucket; to \
+             start from them, delete this cluster and its TaskStoreRestore, and apply a plain TaskStoreCluster with \
+             this name; to restore instead, label them taskstore.dev/retired=true, which keeps them", names.join(", "),
         ));
 
         UnlistedVolumes(names: Vec<String>) => wait(Reason::AdoptionBlocked, format!(
@@ -191,9 +193,12 @@ described_enum! {
             "waiting for {} to be Ready and caught up after its update", short(*member),
         ));
 
-        App(member: MemberId, problem: String, until: Timestamp) => wait(Reason::WaitingForPods, format!(
-            "waiting for the app containers of {} to be Ready after their update, until {} at the latest: {problem}",
-            short(*member), rfc3339(*until),
+        App(member: MemberId, problem: String) => wait(Reason::WaitingForPods, format!(
+            "waiting for the app containers of {} to be Ready after their update: {problem}", short(*member),
+        ));
+
+        AppStalled(member: MemberId, problem: String) => wait(Reason::AppNotReady, format!(
+            "the rolling update has stopped at {}: {problem}; fix or revert spec.template", short(*member),
         ));
 
         UpdateBlocked { next: MemberId, by: Vec<MemberId> } => wait(Reason::WaitingForMembers, format!(
@@ -327,6 +332,31 @@ described_enum! {
             let is_rejected = matches!(filled, Some(RestoreProgress::Rejected(_)));
             wait(if is_rejected { Reason::RestoreRefused } else { Reason::Restoring }, message)
         };
+
+        Search(problem: Option<String>) => wait(Reason::SearchingBucket, match problem {
+            None => "searching the bucket for a predecessor".to_owned(),
+            Some(problem) => format!("the store starts once the bucket can be searched for a predecessor: {problem}"),
+        });
+
+        Predecessors(found: Vec<Predecessor>) => wait(Reason::PredecessorAmbiguous, format!(
+            "the bucket has several stores with this name and namespace: {}; list all but the one to recover in \
+             spec.backup.ignorePredecessors", predecessors(found),
+        ));
+
+        OwnPredecessor(claim: String) => wait(Reason::AdoptionBlocked, format!(
+            "the bucket has backups under this cluster's own ID, but none of its data volumes is left; to recover \
+             them, delete this cluster, label PVC {claim} taskstore.dev/retired=true, and apply the manifest again",
+        ));
+
+        PredecessorAlive(cluster_id: String) => wait(Reason::PredecessorAlive, format!(
+            "cluster {cluster_id} has this name and namespace, and was seen writing to the bucket, so this cluster \
+             will not start; once that store is gone, delete this cluster and apply it again",
+        ));
+
+        StandbyPinned(member: MemberId, at: Timestamp) => degraded(Reason::MemberUnschedulable, format!(
+            "the volume of {} is on an unavailable node; the standby starts over on a new volume at {}",
+            short(*member), rfc3339(*at),
+        ));
 
         /// Why a standby is not simply following.
         Standby(reason: Reason, message: String) => wait(*reason, message);

@@ -21,7 +21,7 @@ use super::placement::{self, Placement};
 use super::secret::{CA_CERTIFICATE, CLIENT_CERTIFICATE, CLIENT_KEY, PEER_CERTIFICATE, PEER_KEY};
 use super::spec_hash::{self, RENDERER_REVISION};
 use super::template::{SHUTDOWN_DELAY_MS, template};
-use super::{add_metadata, member_labels, metadata, restore, sidecar, string_map};
+use super::{add_metadata, manifest, member_labels, metadata, restore, sidecar, string_map};
 use crate::world::{
     BackupAccess, RestoreRequest, StartMode, cluster_name, job, namespace, recorded,
 };
@@ -134,7 +134,13 @@ fn spec(
     image: &str,
     start: StartMode,
 ) -> PodSpec {
-    let standalone = standalone(cluster, identity, image, start);
+    let mut standalone = standalone(cluster, identity, image, start);
+    if let Some(level) = cluster.spec.feature_level {
+        // Only a new store reads it. Older images would reject a flag.
+        let variable = json!({"name": "TASKSTORE_FEATURE_LEVEL", "value": level.to_string()});
+        let variables = standalone.containers[0].env.get_or_insert_default();
+        variables.push(manifest(variable));
+    }
     let mut spec = match (sidecar::App::of(cluster), start) {
         (None, _) => standalone,
         (Some(app), StartMode::Serve) => app.with_member(cluster, standalone),
@@ -175,7 +181,8 @@ pub(super) fn standalone(
     spec
 }
 
-/// Returns the bucket access for a restore source, or else for the cluster's own backups.
+/// Returns the bucket access for a restore source, or else for the cluster's own backups and its search for a
+/// predecessor.
 fn access(
     cluster: &TaskStoreCluster,
     identity: &Identity<'_>,
@@ -183,7 +190,10 @@ fn access(
 ) -> Option<BackupAccess> {
     let restored = identity.restore.map(|request| &request.source.destination);
     let policy = cluster.spec.backup.as_ref();
-    let own = policy.filter(|_| start == StartMode::Serve);
+    let own = policy.filter(|policy| match start {
+        StartMode::Inspect => policy.restores_when_recreated(),
+        _ => start == StartMode::Serve,
+    });
     let destination = restored.or(own.map(|policy| &policy.destination))?;
     Some(BackupAccess::of(destination))
 }

@@ -20,6 +20,7 @@ pub const RENDERER_REVISION: u32 = 2;
 const WITHOUT_A_NEW_POD: &[&str] = &[
     "/access",
     "/backup",
+    "/featureLevel",
     "/fenced",
     "/hibernated",
     "/image",
@@ -177,6 +178,8 @@ mod tests {
             json!({"storage": {"labels": {"team": "blue"}, "annotations": {"note": "a"}}}),
             json!({"replicas": 5, "image": "taskstore:2", "storage": {"size": "20Gi", "logBudget": "1024Mi"}}),
             json!({"access": {"rules": [{"to": [{"token": "a"}], "may": ["Read"]}], "revoked": "leaked"}}),
+            json!({"featureLevel": 6}),
+            json!({"backup": {"destination": {"url": "s3://b"}, "whenRecreated": "Restore", "ignorePredecessors": ["a"]}}),
             json!({"quotas": [{"namespaces": ["*"], "memory": "32Mi"}]}),
             json!({"service": {"type": "LoadBalancer"}, "tls": {"hostNames": ["tasks.example.org"]}}),
         ] {

@@ -9,6 +9,7 @@
 //!
 //! A TaskStoreRestore does not own the cluster that it creates, so deleting one does not delete the other.
 
+pub mod handover;
 pub mod next;
 
 use std::sync::Arc;

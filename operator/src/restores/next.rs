@@ -86,13 +86,19 @@ fn advance(restore: &TaskStoreRestore, found: &Found, now: Timestamp, next: &mut
         return in_place(restore, found, next);
     }
     let (name, own) = (&restore.spec.cluster.name, found.cluster.as_ref());
-    let own = own.filter(|it| is_made_by(restore, it) || was_requested_earlier(restore, it));
+    let is_recorded =
+        |it: &TaskStoreCluster| it.uid().is_some() && it.uid() == next.status.cluster_uid;
+    let own = own.filter(|it| {
+        is_recorded(it) || is_made_by(restore, it) || was_requested_earlier(restore, it)
+    });
     let is_resolved = next.status.source.is_some() || restore.spec.source.follow.is_some();
     match (is_resolved, &next.status.cluster_uid, own) {
         (_, None, None) if found.cluster.is_some() => {
             return Err(RestoreError::ClusterExists(name.clone()));
         }
         (_, Some(uid), Some(cluster)) if cluster.uid().as_ref() == Some(uid) => {
+            // A tool that replaces the cluster removes the label that the watch selects.
+            next.polls = !cluster.labels().contains_key(label::RESTORE_UID);
             follow(cluster, now, &mut next.status)?;
         }
         (_, Some(_), _) => return Err(RestoreError::ClusterDeleted(name.clone())),

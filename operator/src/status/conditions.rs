@@ -8,12 +8,12 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::view::{View, hibernated, not_initialized};
-use super::{backups, capacity, degraded, gaps, outage, protection, standby};
+use super::{backups, capacity, degraded, gaps, notices, outage, standby};
 use crate::error::Error;
 use crate::plan::reports::{AccessState, Condition, QuotaState, no, unknown, yes};
 use crate::plan::{Waiting, outdated};
 use crate::resources::{pod, rejected_field};
-use crate::world::{SecretState, list, quorum, short};
+use crate::world::{Pod, SecretState, list, quorum, short};
 
 type TypedCondition = (ConditionType, Condition);
 
@@ -74,9 +74,11 @@ pub fn set_all(status: &mut TaskStoreClusterStatus, view: &View<'_>) {
         );
     }
     standby::adjust(view, status, &mut updates);
-    match protection::unprotected(cluster, status) {
-        Some(condition) => updates.push((ConditionType::Unprotected, condition)),
-        None => remove(&mut status.conditions, ConditionType::Unprotected),
+    for (kind, condition) in notices::all(view, status) {
+        match condition {
+            Some(condition) => updates.push((kind, condition)),
+            None => remove(&mut status.conditions, kind),
+        }
     }
     if cluster.spec.paused {
         // A paused cluster is not observed, so its conditions would go stale.
@@ -114,11 +116,7 @@ pub fn write(
 
 /// Whether a condition describes the store itself, and so is Unknown while the store is not observed.
 pub fn is_of_store(kind: ConditionType) -> bool {
-    use ConditionType::{Paused, Progressing, Reconciling, Stalled, Unprotected};
-    !matches!(
-        kind,
-        Progressing | Paused | Reconciling | Stalled | Unprotected
-    )
+    kind.is_healthy_when_true() || kind == ConditionType::Degraded
 }
 
 fn not_observed() -> Condition {
@@ -139,7 +137,12 @@ fn ready(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     }
     let counts = [status.ready_replicas, status.replicas];
     let [ready, voters] = counts.map(|count| usize::try_from(count).unwrap_or(0));
+    let is_endpoint = |pod: &Pod| pod.ready && pod.app_problem().is_none();
     match quorum::is_reached(ready, voters) {
+        true if !view.observed.pods.values().any(is_endpoint) => no(
+            Reason::AppNotReady,
+            "the Service has no endpoints, because no pod's app containers are Ready",
+        ),
         true => yes(Reason::Serving, "serving reads and writes"),
         false => no(
             Reason::MembersNotReady,
@@ -259,7 +262,11 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
         let message = format!("{kind:?} is overdue at step {step:?}: {}", waits.join("; "));
         return yes(Reason::OperationOverdue, message);
     }
-    if let Some(first) = plan.waiting.first() {
+    let stalled_app = plan
+        .waiting
+        .iter()
+        .find(|wait| matches!(wait, Waiting::AppStalled(..)));
+    if let Some(first) = stalled_app.or(plan.waiting.first()) {
         return yes(first.reason(), waits.join("; "));
     }
     if let Some(operation) = operation {

@@ -66,6 +66,8 @@ fn hold(old: &Status, next: &mut Status, observed: &Observed) {
     // The rest comes from the leader's report.
     hold_condition(old, next, ConditionType::Quorate);
     hold_condition(old, next, ConditionType::Degraded);
+    hold_condition(old, next, ConditionType::BackupReady);
+    hold_condition(old, next, ConditionType::TakeoverReady);
     let is_up = |name: &String| observed.pods.get(name).is_some_and(Pod::is_up);
     next.leader = old.leader.clone().filter(is_up);
     next.summary.clone_from(&old.summary);

@@ -84,6 +84,15 @@ pub fn degraded(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
         let message = format!("voters are lagging: {}", list(&lagging));
         return yes(Reason::MemberLagging, message);
     }
+    for pod in voters(status).filter_map(|member| observed.pod_of(member.id)) {
+        if let Some(problem) = pod.app_problem() {
+            let message = format!(
+                "the Service sends no clients to {}: {problem}",
+                short(pod.member)
+            );
+            return yes(Reason::AppNotReady, message);
+        }
+    }
     if let Some(message) = shared_node(status) {
         let message = format!("{message}; {}", rebalance_note(view));
         return yes(Reason::VotersShareNode, message);

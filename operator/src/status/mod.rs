@@ -10,6 +10,7 @@ mod debounce;
 mod degraded;
 mod gaps;
 mod members;
+mod notices;
 mod outage;
 pub mod pod_names;
 mod protection;

@@ -13,6 +13,10 @@ pub fn adjust(
     status: &mut TaskStoreClusterStatus,
     updates: &mut Vec<(ConditionType, Condition)>,
 ) {
+    // A recovery uses a standby, but the store is down until it ends.
+    if status.standby.is_some() && status.predecessor.is_some() {
+        return remove(&mut status.conditions, ConditionType::TakeoverReady);
+    }
     let policy = view.cluster.spec.backup.as_ref();
     let is_allowed = policy.is_some_and(|policy| policy.allow_takeover);
     let takeover = view.plan.takeover.clone();

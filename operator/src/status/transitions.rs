@@ -1,7 +1,7 @@
 //! Describes the status changes that an on-call engineer wants to see as Events: a new leader, the start and end of an
 //! operation or a split, and problems that begin or end.
 
-use crds::conditions::{get, is_true};
+use crds::conditions::{State, get, is_true};
 use crds::job::Job;
 use crds::split::{Split, SplitPhase};
 use crds::status::{Operation, TaskStoreClusterStatus as Status};
@@ -28,8 +28,11 @@ fn normal(reason: &str, message: String) -> Transition {
 
 pub fn between(old: &Status, new: &Status) -> Vec<Transition> {
     use ConditionType::{AccessReady, BackupReady, Degraded, Ready, Stalled, TLSReady};
-    use ConditionType::{CapacityAvailable, QuotasReady, TakeoverReady, Unprotected};
+    use ConditionType::{
+        BackupConflict, CapacityAvailable, QuotasReady, TakeoverReady, Unprotected,
+    };
     let mut all = operations(old, new);
+    all.extend(search(old, new));
     all.extend(leader(old, new));
     all.extend(splits(old, new));
     let kinds = [
@@ -43,6 +46,7 @@ pub fn between(old: &Status, new: &Status) -> Vec<Transition> {
         BackupReady,
         TakeoverReady,
         Unprotected,
+        BackupConflict,
     ];
     for next in kinds.into_iter().filter_map(|it| condition(old, new, it)) {
         // Several conditions may report one problem.
@@ -51,6 +55,25 @@ pub fn between(old: &Status, new: &Status) -> Vec<Transition> {
         }
     }
     all
+}
+
+/// Reports how the search before a store's first start has ended.
+fn search(old: &Status, new: &Status) -> Option<Transition> {
+    if old.identity.is_some() || new.identity.is_none() {
+        return None;
+    }
+    if let Some(predecessor) = &new.predecessor {
+        let message = format!(
+            "recovering cluster {} from the bucket",
+            predecessor.cluster_id
+        );
+        return Some(normal("RecoveringPredecessor", message));
+    }
+    new.backup.as_ref()?.predecessors.as_ref()?;
+    Some(normal(
+        "NoPredecessor",
+        "the bucket has no predecessor, so the store starts empty".into(),
+    ))
 }
 
 fn leader(old: &Status, new: &Status) -> Option<Transition> {
@@ -138,12 +161,7 @@ fn condition(old: &Status, new: &Status, kind: ConditionType) -> Option<Transiti
 }
 
 fn is_healthy(kind: ConditionType, condition: &Condition) -> bool {
-    match kind {
-        ConditionType::Degraded | ConditionType::Stalled | ConditionType::Unprotected => {
-            condition.status == "False"
-        }
-        _ => condition.status == "True",
-    }
+    condition.status == State::from(kind.is_healthy_when_true()).as_str()
 }
 
 fn is_problem(status: &Status, kind: ConditionType, condition: &Condition) -> bool {
@@ -156,6 +174,7 @@ fn is_problem(status: &Status, kind: ConditionType, condition: &Condition) -> bo
         Some(R::NoLeader) => kind != ConditionType::Ready,
         // Operations restart and add members.
         Some(R::MemberDown | R::MemberLagging) => status.operation.is_some(),
+        Some(R::AppNotReady) => kind == ConditionType::Degraded && status.operation.is_some(),
         _ => false,
     };
     !is_expected && condition.status != "Unknown" && !is_healthy(kind, condition)

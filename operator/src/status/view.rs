@@ -1,5 +1,6 @@
 //! The inputs of the status computation, and messages that several conditions share.
 
+use crds::job::{Job, RestoreStep};
 use crds::{Reason, TaskStoreCluster};
 use jiff::Timestamp;
 
@@ -18,9 +19,12 @@ pub struct View<'a> {
 }
 
 impl View<'_> {
+    /// A restore records its identity long before it has its data.
     pub fn is_initialized(&self) -> bool {
+        let job = self.plan.progress.operation.as_ref().map(|it| &it.job);
         let identity = self.plan.progress.identity.as_ref();
         identity.is_some_and(|identity| identity.initialized)
+            && !matches!(job, Some(Job::Restore(RestoreStep::Fill(_))))
     }
 
     /// Hibernation is blocked while deleting the pods would also delete their volumes.

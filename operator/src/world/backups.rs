@@ -6,6 +6,7 @@ use std::time::Duration;
 use crds::MemberId;
 use crds::backup::{BackupPhase, TaskStoreBackupStatus};
 use crds::backup_policy::Keep;
+use crds::predecessor::Predecessor;
 use crds::status::{Drill, DrillOutcome, whole_seconds};
 use jiff::Timestamp;
 
@@ -37,6 +38,7 @@ pub struct Backup {
 pub struct Requests {
     pub check: Option<Request<DestinationCheck>>,
     pub backup: Option<Request<BackupProgress>>,
+    pub search: Option<Request<Vec<Predecessor>>>,
     pub prune: Option<Request<PruneResult>>,
     pub shipping: Option<Request<Shipping>>,
 }
@@ -75,6 +77,8 @@ pub enum Subject {
         location: String,
         nonce: String,
     },
+    /// Which predecessors the bucket contains. The value is a hash of the settings that the result depends on.
+    Predecessors(String),
     Backup {
         location: String,
         uid: String,
@@ -89,6 +93,7 @@ pub enum Subject {
     Log {
         location: String,
         bytes_per_second_max: Option<String>,
+        has_heartbeat: bool,
     },
     NoLog,
 }
@@ -156,6 +161,8 @@ pub struct Shipping {
     pub behind: Duration,
     /// Start of the log in the bucket, if this member started it.
     pub from: Option<Timestamp>,
+    /// The cluster that the bucket names as this store's successor. Known only with heartbeats.
+    pub successor: Option<String>,
 }
 
 impl Backups {

@@ -1,6 +1,7 @@
 //! Compact formats for member IDs, times and hashes.
 
 use crds::MemberId;
+use crds::predecessor::Predecessor;
 use jiff::Timestamp;
 
 /// Returns a member's short name: `m3`, or `i2m3` in later incarnations.
@@ -24,4 +25,15 @@ pub fn digest(value: &impl serde::Serialize) -> String {
 /// Formats a time in UTC, to the second. More precision would cause more status updates.
 pub fn rfc3339(at: Timestamp) -> String {
     at.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
+}
+
+pub fn predecessors(all: &[Predecessor]) -> String {
+    let describe = |it: &Predecessor| {
+        format!(
+            "{} (last write at {})",
+            it.cluster_id,
+            rfc3339(it.last_write.0)
+        )
+    };
+    Vec::from_iter(all.iter().map(describe)).join(", ")
 }

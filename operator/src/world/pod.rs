@@ -83,6 +83,10 @@ impl Pod {
         }
     }
 
+    pub fn app_problem(&self) -> Option<&String> {
+        self.app.as_ref()?.problem.as_ref()
+    }
+
     pub fn runs(&self) -> bool {
         self.phase == PodPhase::Running && self.problem.is_none()
     }

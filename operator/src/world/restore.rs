@@ -1,10 +1,12 @@
 //! Restores into a new cluster, and in-place restores.
 
-use crds::TaskStoreRestoreStatus;
 use crds::destination::Lineage;
 use crds::restore::{BucketSource, RestoreUpto, TaskStoreRestoreSpec};
 use crds::standby::FollowSource;
+use crds::{TaskStoreCluster, TaskStoreRestoreStatus};
 use jiff::Timestamp;
+
+use super::cluster::recorded;
 
 /// State of the TaskStoreRestore that provides a new cluster's data.
 #[derive(Clone, Debug, PartialEq)]
@@ -14,6 +16,14 @@ pub enum Restore {
     /// The restore has finished, or belongs to another cluster.
     Ended,
     Resolved(Box<RestoreRequest>),
+}
+
+impl Restore {
+    /// Without a TaskStoreRestore, a standby continues from the request in its status.
+    pub fn of_standby(cluster: &TaskStoreCluster) -> Option<Self> {
+        let follow = &recorded(cluster).standby.as_ref()?.follow;
+        Some(Self::Resolved(Box::new(RestoreRequest::following(follow))))
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]

@@ -27,6 +27,7 @@ pub enum Blocker {
     NoWriteAccess,
     Volume,
     PrimarySilent,
+    PrimaryAlive,
     AnotherSuccessor,
     NamespaceNotFound,
     NamespaceMoved,
@@ -40,6 +41,7 @@ impl Blocker {
         matches!(
             self,
             Self::AnotherSuccessor
+                | Self::PrimaryAlive
                 | Self::NamespaceMoved
                 | Self::NamespaceDeleted
                 | Self::TooManySplits

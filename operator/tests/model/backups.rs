@@ -179,13 +179,16 @@ fn a_backup_that_completes_during_pruning_is_kept() {
     let taken = (index, world.now);
     world.bucket.backups.insert("a-new-one".into(), taken);
     let actions = actions(&world);
-    assert!(actions[0].starts_with("prune backups"), "{actions:?}");
+    assert!(
+        actions[0].starts_with("apply backup retention"),
+        "{actions:?}"
+    );
     assert_eq!(actions.len(), 1, "{actions:?}");
 }
 
 #[test]
 fn retention_spares_verified_and_possibly_needed_backups() {
-    let spared = r#"prune backups from m2 except {"demo-i1-202611181106"}"#;
+    let spared = r#"apply backup retention from m2, also keeping {"demo-i1-202611181106"}"#;
     for (what, expected) in [
         ("", vec![spared.to_owned()]),
         ("the last drill failed", vec![]),
@@ -207,7 +210,7 @@ fn retention_spares_verified_and_possibly_needed_backups() {
         }
         world.back_up(|policy| policy.keep.count = 1);
         let mut prunes = actions(&world);
-        prunes.retain(|action| action.starts_with("prune"));
+        prunes.retain(|action| action.starts_with("apply backup retention"));
         assert_eq!(prunes, expected, "{what}");
     }
 }

@@ -312,6 +312,8 @@ fn correct_app_image(world: &mut World) {
 /// The image changes while the app of every member keeps crashing.
 fn change_image_beside_broken_app(world: &mut World) {
     world.set_template("crashing:1", "work");
+    // A rolling update would stop at the first pod.
+    lose_pods(world);
     outlast(world);
     change_image(world);
 }
@@ -447,6 +449,8 @@ pub static CASES: &[Case] = &[
     Case { name: "standby follows", from: 0, happens: follow },
     Case { name: "switchover", from: 0, happens: switch_over },
     Case { name: "failover", from: 0, happens: fail_over },
+    Case { name: "no predecessor", from: 0, happens: |world| world.create_recovering(&[]) },
+    Case { name: "predecessor recovered", from: 0, happens: |world| world.create_recovering(&["lost"]) },
     Case { name: "takeover allowed", from: 3, happens: World::allow_takeover },
     Case { name: "pods lost when sealed", from: 3, happens: lose_pods_when_sealed },
     Case { name: "pods lost during a split", from: 3, happens: lose_pods_during_a_split },

@@ -544,6 +544,13 @@ fn random_run(seed: u64) -> (usize, usize) {
             world.set_pool(None);
             world.run();
         }
+        if world
+            .waits()
+            .iter()
+            .any(|it| it.contains("fix or revert spec.template"))
+        {
+            world.set_template("app:3", "work");
+        }
         acknowledge(&mut world);
     }
     world.run();

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use operator::world::Lifecycle;
 
 use crate::cases::{CASES, Case, RECONCILES_MAX, chosen, outlast, settle, turn_and_reconcile};
-use crate::world::faults::{Effects, FAULTS, Fault};
+use crate::world::faults::{Effects, FAULTS, Fault, Watch};
 use crate::world::{World, runs};
 
 /// How many reconciles an outdated API server is behind.
@@ -77,6 +77,8 @@ impl Baseline {
             Fault::Resized | Fault::OvertakenMidway(_) | Fault::Recreated => {
                 (world.shape(), ends.shape())
             }
+            // The cache may lack the blank volume that searched the bucket, so another one takes its place.
+            Fault::Stalled(Watch::Volumes) if has_searched(&world) => (world.shape(), ends.shape()),
             _ => (world.summary(), ends.summary()),
         };
         assert_eq!(ended, expected, "{:#?}", world.waits());
@@ -90,6 +92,10 @@ impl Baseline {
         }
         assert_eq!(world.look(), before, "the world is at rest");
     }
+}
+
+fn has_searched(world: &World) -> bool {
+    world.objects.backups.requests.search.is_some()
 }
 
 /// Whether the cluster waits for its user: to say which volumes belong to it, that a node is gone permanently, or that

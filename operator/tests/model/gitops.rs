@@ -112,3 +112,58 @@ fn a_backup_is_healthy_once_it_can_be_restored() {
     world.run_after(1);
     assert_eq!(of(&world), (BackupPhase::Failed, Health::Failed));
 }
+
+fn lua(value: &Value) -> String {
+    let table = |items: Vec<String>| format!("{{{}}}", items.join(","));
+    match value {
+        Value::Null => "nil".into(),
+        Value::Array(items) => table(items.iter().map(lua).collect()),
+        Value::Object(fields) => table(
+            fields
+                .iter()
+                .map(|(key, it)| format!("{key}={}", lua(it)))
+                .collect(),
+        ),
+        scalar => scalar.to_string(),
+    }
+}
+
+#[test]
+#[ignore = "cargo verify charts runs this with Lua"]
+fn the_argo_cd_check_agrees_with_kstatus() {
+    let patch: Value =
+        serde_norway::from_str(include_str!("../../../charts/argocd-health.yaml")).unwrap();
+    let condition = |kind: &str, status: &str| json!({"type": kind, "status": status});
+    let mut statuses = Vec::new();
+    for seen in [None, Some(-1), Some(2)] {
+        for ready in [None, Some("True"), Some("False"), Some("Unknown")] {
+            for other in ["Reconciling", "Stalled", "Degraded", "FeatureLevelHeld"] {
+                let mut conditions = vec![condition(other, "True")];
+                conditions.extend(ready.map(|status| condition("Ready", status)));
+                statuses.push(json!({"observedGeneration": seen, "conditions": conditions}));
+            }
+        }
+        statuses.push(json!({"observedGeneration": seen}));
+    }
+    for kind in ["Cluster", "Backup", "Restore"] {
+        let check =
+            &patch["data"][format!("resource.customizations.health.taskstore.dev_TaskStore{kind}")];
+        for status in &statuses {
+            let object = lua(&json!({"metadata": {"generation": 2}, "status": status}));
+            let script = format!(
+                "obj = {object}; io.write((function() {} end)().status)",
+                check.as_str().unwrap()
+            );
+            let output = std::process::Command::new("lua5.1")
+                .args(["-e", &script])
+                .output()
+                .unwrap();
+            let expected = match health(Some(2), status) {
+                Health::InProgress => "Progressing",
+                Health::Failed => "Degraded",
+                Health::Current => "Healthy",
+            };
+            assert_eq!(output.stdout, expected.as_bytes(), "{status}: {output:?}");
+        }
+    }
+}

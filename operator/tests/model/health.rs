@@ -323,3 +323,42 @@ fn events_tell_what_happened_and_warn_only_of_problems() {
         ]
     );
 }
+
+#[test]
+fn a_leadership_transfer_does_not_interrupt_backups() {
+    let (mut world, debounce) = (World::settled_with(3), &mut Debounce::default());
+    world.back_up(|_| {});
+    world.run();
+    glimpse(&mut world, debounce, |_| {});
+    glimpse(&mut world, debounce, |seen| {
+        leader_report(seen).leads = false
+    });
+    assert_eq!(world.condition(ConditionType::BackupReady).status, "True");
+}
+
+#[test]
+fn a_bad_app_release_stops_at_one_pod() {
+    // The second command needs new pods.
+    for command in ["work", "other"] {
+        let mut world = World::settled_with(3);
+        world.set_template("app:1", "work");
+        world.run();
+        world.set_template("crashing:1", command);
+        for _ in 0..5 {
+            world.run_after(600);
+        }
+        let pods = world.objects.pods.values();
+        assert_eq!(pods.filter(|pod| pod.app_problem().is_some()).count(), 1);
+        for kind in [ConditionType::Stalled, ConditionType::Degraded] {
+            assert_eq!(world.condition(kind).reason, "AppNotReady");
+        }
+        assert_eq!(world.condition(ConditionType::Ready).reason, "Serving");
+        world.set_template("app:2", command);
+        world.run();
+        assert_eq!(
+            world.condition(ConditionType::Progressing).reason,
+            "Settled"
+        );
+        assert_eq!(world.condition(ConditionType::Degraded).status, "False");
+    }
+}

@@ -19,6 +19,7 @@ mod migration;
 mod placement;
 mod plan;
 mod plugin;
+mod predecessors;
 mod quota;
 mod reconcile;
 mod recovery;
@@ -33,6 +34,7 @@ mod split;
 mod stale_views;
 mod standby;
 mod streams;
+mod upgrades;
 mod world;
 
 /// The tests copy and drop worlds all the time: the default allocator took a sixth of their time.

@@ -76,9 +76,10 @@ async fn respond(uri: Uri) -> (StatusCode, String) {
         "shop/pods/demo-1-1/log" => {
             "key hush-of-the-member via http://me:hush-11@proxy:3128 failed\n".into()
         }
-        "shop/events" if has("continue=next") => {
-            list(json!([event("demo-1-9", "probe printed hush-of-the-app")]))
-        }
+        "shop/events" if has("continue=next") => list(json!([event(
+            "demo-1-9",
+            "probe printed hush-of-the-app: Get \"http://app/ready?token=hush-4\": EOF"
+        )])),
         "shop/events" => {
             json!({"metadata": {"continue": "next"}, "items": [event("demo-two-1-1", "hush-12")]})
                 .to_string()
@@ -135,7 +136,10 @@ async fn a_report_has_what_is_readable_and_no_secret() {
         ("pods.yaml", "--data-dir=/data"),
         ("pods.yaml", "disk full"),
         ("pods.yaml", "taskstore.dev/renderer-revision: '2'"),
-        ("events.yaml", "probe printed REDACTED"),
+        (
+            "events.yaml",
+            "probe printed REDACTED: Get \"http://app/ready?REDACTED\": EOF",
+        ),
         (
             "logs/demo-1-1.log",
             "key REDACTED via http://REDACTED@proxy:3128",

@@ -264,3 +264,22 @@ fn a_restore_that_drops_access_rules_or_backups_says_so() {
     world.run();
     assert_eq!(condition(&world, ConditionType::Unprotected), "absent");
 }
+
+#[test]
+fn a_drained_standby_is_degraded_until_it_has_moved() {
+    let mut world = following();
+    let member = only_member(&world);
+    world
+        .cordoned
+        .push(world.objects.node_of(member).unwrap().clone());
+    world.pod_mut(member).lifecycle = Lifecycle::Deleting;
+    world.run();
+    world.run_after(299);
+    assert_eq!(
+        condition(&world, ConditionType::Degraded),
+        "True MemberUnschedulable"
+    );
+    world.run_after(1);
+    assert_ne!(only_member(&world), member);
+    assert_eq!(takeover_ready(&world), "True Following");
+}

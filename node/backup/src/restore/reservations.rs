@@ -38,9 +38,9 @@ pub async fn highest(bucket: &Bucket, cluster_id: &str) -> Result<u16, Error> {
         let incarnations = bucket.dirs(&Path::from(cluster_id.as_str())).await?;
         let incarnations = incarnations.iter().filter_map(|name| name.parse().ok());
         highest = incarnations.fold(highest, u16::max);
-        for (incarnation, successor) in reservations(bucket, &cluster_id).await? {
-            highest = highest.max(incarnation);
-            next.extend(successor.map(|successor| successor.cluster_id));
+        for reservation in reservations(bucket, &cluster_id).await? {
+            highest = highest.max(reservation.incarnation);
+            next.extend(reservation.owner);
         }
     }
     Ok(highest)
@@ -142,18 +142,28 @@ fn reserved(name: &str) -> Option<u16> {
     name.strip_suffix(".json")?.parse().ok()
 }
 
-/// Returns the reserved incarnations, each with its owner if that is readable.
-async fn reservations(
+pub(crate) struct Reservation {
+    incarnation: u16,
+    /// The cluster id of the restored store, unless the object is unreadable.
+    pub owner: Option<String>,
+    /// By the bucket's clock.
+    pub modified_ms: u64,
+}
+
+pub(crate) async fn reservations(
     bucket: &Bucket,
     cluster_id: &str,
-) -> Result<Vec<(u16, Option<Lineage>)>, Error> {
-    let found = bucket.objects(&dir(cluster_id)).await?;
-    let reserved = found
-        .into_iter()
-        .filter_map(|found| Some((reserved(found.path.filename()?)?, found.path)));
-    let reserved: Vec<(u16, Path)> = reserved.collect();
-    futures::stream::iter(reserved)
-        .map(|(incarnation, path)| async move { Ok((incarnation, read(bucket, &path).await?)) })
+) -> Result<Vec<Reservation>, Error> {
+    let found = bucket.objects(&dir(cluster_id)).await?.into_iter();
+    let found = found.filter_map(|found| Some((reserved(found.path.filename()?)?, found)));
+    futures::stream::iter(Vec::from_iter(found))
+        .map(|(incarnation, found)| async move {
+            Ok(Reservation {
+                incarnation,
+                owner: read(bucket, &found.path).await?.map(|it| it.cluster_id),
+                modified_ms: found.modified_ms,
+            })
+        })
         .buffered(BACKUP_MANIFESTS_IN_FLIGHT)
         .try_collect()
         .await

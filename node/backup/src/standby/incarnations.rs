@@ -1,18 +1,18 @@
 //! Finds the incarnations of a primary that a standby may follow.
 
-use object_store::path::Path;
-
 use super::markers::marker;
 use crate::bucket::Bucket;
 use crate::error::Error;
-use crate::layout::{Archive, lineage};
+use crate::layout::Archive;
+use crate::list::incarnations;
 use crate::log::replay::RecoveryTarget;
 use crate::manifest::Manifest;
 use crate::restore::{RestoreSource, choose};
 
 #[derive(Debug, Default)]
 pub struct Incarnations {
-    /// The highest marked incarnation and all earlier ones, latest first. All of them if none is marked.
+    /// The highest marked incarnation and all earlier ones, latest first. All of them if none is marked, or if
+    /// no permission is needed.
     pub candidates: Vec<Archive>,
     /// The highest marked incarnation, or 0.
     pub marked: u16,
@@ -26,25 +26,24 @@ pub async fn list(
     bucket: &Bucket,
     cluster_id: &str,
     own_record: Option<u32>,
+    needs_permission: bool,
 ) -> Result<Incarnations, Error> {
-    let names = bucket.dirs(&Path::from(cluster_id)).await?;
-    let lineages = names
-        .iter()
-        .filter_map(|name| lineage(cluster_id, name.parse().ok()?).ok());
-    let archive = |lineage| Archive {
-        bucket: bucket.clone(),
-        lineage,
-    };
-    let mut all: Vec<Archive> = lineages.map(archive).collect();
-    all.sort_by_key(|archive| std::cmp::Reverse(archive.lineage.incarnation));
+    let mut all = incarnations(bucket, cluster_id).await?;
     let (mut unmarked, mut has_unmarked_later) = (Vec::new(), false);
     for (position, archive) in all.iter().enumerate() {
         match marker(archive).await? {
             Some(marker) if own_record.is_some_and(|own| own <= marker.last_record) => {}
             Some(_) => {
+                let mut candidates = if needs_permission {
+                    Vec::new()
+                } else {
+                    unmarked
+                };
+                let marked = archive.lineage.incarnation;
+                candidates.extend(all.split_off(position));
                 return Ok(Incarnations {
-                    marked: archive.lineage.incarnation,
-                    candidates: all.split_off(position),
+                    marked,
+                    candidates,
                     has_unmarked_later,
                 });
             }

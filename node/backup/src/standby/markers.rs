@@ -54,7 +54,7 @@ impl SuccessorRecord {
 pub type Successors = BTreeMap<u32, SuccessorRecord>;
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct Marker {
+pub(crate) struct Marker {
     /// The number of the last successor record at the incarnation's first check. It never served those namespaces.
     pub last_record: u32,
 }
@@ -156,7 +156,7 @@ async fn successors_after(
 
 /// Adds the successor records that `known` lacks. This needs a listing, because a store that has changed its bucket since a split
 /// continues with the next number.
-pub(super) async fn list_successors(
+pub(crate) async fn list_successors(
     bucket: &Bucket,
     cluster_id: &str,
     known: &mut Successors,
@@ -238,7 +238,7 @@ pub(super) async fn end_drain(bucket: &Bucket, cluster_id: &str, number: u32) ->
     create(bucket, &failover_path(cluster_id, number), Bytes::new()).await
 }
 
-pub(super) async fn marker(archive: &Archive) -> Result<Option<Marker>, Error> {
+pub(crate) async fn marker(archive: &Archive) -> Result<Option<Marker>, Error> {
     read(&archive.bucket, &marker_path(archive)).await
 }
 

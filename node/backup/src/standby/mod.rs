@@ -9,10 +9,13 @@
 //! A failover stops waiting for the seal after a while. The bucket records every step, so a standby may crash at any
 //! point, or even lose its volume.
 //!
+//! A recovery is a failover without the primary's permission. It needs evidence that the primary is lost instead.
+//!
 //! A split is the takeover of some namespaces. The standby follows the whole log, and drops the others at the end.
 
 mod follower;
 mod incarnations;
+pub mod liveness;
 pub mod markers;
 mod promotion;
 mod scan;
@@ -20,16 +23,18 @@ pub mod seals;
 mod split;
 mod status;
 
+use std::cell::Cell;
 use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use taskstore_proto::v1::{PromoteRequest, StandbyBlocker, StandbyPhase, TakeoverPhase};
+use taskstore_proto::v1::{PromoteRequest, Promotion, StandbyBlocker, StandbyPhase, TakeoverPhase};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use self::follower::Follower;
 use self::incarnations::Incarnations;
+use self::liveness::Liveness;
 use self::markers::{SuccessorRecord, Successors};
 use self::promotion::{Facts, Step, next_step};
 use self::scan::Reading;
@@ -135,12 +140,33 @@ impl Standby {
     }
 
     /// Follows the primary until the promotion in `requests` is complete. Fails only if another standby has taken
-    /// the store (`Taken`), the split is impossible (`Invalid`) or the incarnation is too low (`Outlived`). Applying
-    /// entries blocks the thread.
+    /// the store (`Taken`), a recovery finds the primary alive (`Taken`), the split is impossible (`Invalid`) or the
+    /// incarnation is too low (`Outlived`). Applying entries blocks the thread.
     pub async fn run(
+        self,
+        connect: impl AsyncFn() -> Result<Bucket, Error>,
+        requests: watch::Receiver<PromoteRequest>,
+    ) -> Result<Promoted, Error> {
+        let (primary, mut requested) = (self.spec.primary.clone(), requests.clone());
+        let liveness = Cell::new(Liveness::Unknown);
+        let watch_primary = async {
+            let is_recovery = |request: &PromoteRequest| request.promotion() == Promotion::Recovery;
+            if requested.wait_for(is_recovery).await.is_ok() {
+                liveness::watch(&connect, &primary, |now| liveness.set(now)).await;
+            }
+            std::future::pending().await
+        };
+        tokio::select! {
+            promoted = self.follow(&connect, requests, &liveness) => promoted,
+            never = watch_primary => never,
+        }
+    }
+
+    async fn follow(
         mut self,
         connect: impl AsyncFn() -> Result<Bucket, Error>,
         mut requests: watch::Receiver<PromoteRequest>,
+        liveness: &Cell<Liveness>,
     ) -> Result<Promoted, Error> {
         let mut connected = None;
         loop {
@@ -151,7 +177,8 @@ impl Standby {
                     None => connect().await?,
                 };
                 let reading = self.read(&bucket, request).await?;
-                let promoted = self.promote(connected.insert(bucket), request, &reading);
+                let promoted =
+                    self.promote(connected.insert(bucket), request, &reading, liveness.get());
                 match (promoted.await?, reading.problem) {
                     (None, Some(problem)) => Err(problem.into()),
                     (promoted, _) => Ok(promoted),
@@ -201,6 +228,7 @@ impl Standby {
         bucket: &Bucket,
         request: PromoteRequest,
         reading: &Reading,
+        liveness: Liveness,
     ) -> Result<Option<Promoted>, StandbyError> {
         let blocked = |blocker, problem: String| Err(StandbyError::Blocked(blocker, problem));
         let StandbySpec { primary, own, .. } = &self.spec;
@@ -225,6 +253,7 @@ impl Standby {
             request,
             is_elected: self.record.is_some(),
             phase,
+            liveness,
             entry_age_ms: now_ms.saturating_sub(state.wall_time_ms()),
             is_superseded: self.incarnations.marked > follower.base.lineage.incarnation,
             has_unmarked_later: self.incarnations.has_unmarked_later,
@@ -232,7 +261,7 @@ impl Standby {
             is_complete: reading.problem.is_none(),
             is_seal_confirmed: reading.is_seal_confirmed,
         });
-        if step != Step::NotAllowed && self.record.is_none() {
+        if !matches!(step, Step::NotAllowed | Step::PrimaryAlive) && self.record.is_none() {
             let missing = follower.replica.missing_bytes(self.spec.log_budget_bytes);
             if let missing @ 1.. = missing.map_err(Error::from)? {
                 let problem = format!(
@@ -255,6 +284,14 @@ impl Standby {
             Step::PrimarySilent => {
                 let problem = "the primary has shipped nothing for over a minute; only a failover proceeds without it";
                 blocked(StandbyBlocker::PrimarySilent, problem.into())
+            }
+            Step::PrimaryAlive => {
+                let object = bucket.name_of(&primary.as_str().into());
+                let reason = "that store is still writing to it".into();
+                Err(StandbyError::Final(
+                    StandbyBlocker::PrimaryAlive,
+                    Error::Taken { object, reason },
+                ))
             }
             Step::Elect { drain_ms } => {
                 let record = SuccessorRecord {

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use taskstore_proto::v1::{PromoteRequest, Promotion, TakeoverPhase};
 
+use super::liveness::Liveness;
+
 /// How long a failover waits for the seal. A primary that can reach the bucket needs a few seconds, and one that was away
 /// for half of this time checks the bucket before it serves again.
 pub const FAILOVER_WAIT: Duration = Duration::from_secs(30);
@@ -19,6 +21,8 @@ pub struct Facts {
     /// The primary's phase at the last applied entry.
     pub phase: TakeoverPhase,
     pub entry_age_ms: u64,
+    /// Known only during a recovery.
+    pub liveness: Liveness,
     /// A later incarnation than the followed one has served, or may have, but has no backup yet.
     pub is_superseded: bool,
     /// A later incarnation than the followed one has backups, but has not allowed takeover.
@@ -36,6 +40,7 @@ pub enum Step {
     Continue,
     NotAllowed,
     PrimarySilent,
+    PrimaryAlive,
     /// Create the successor record.
     Elect {
         drain_ms: u64,
@@ -47,7 +52,9 @@ pub enum Step {
 
 pub fn next_step(facts: Facts) -> Step {
     let is_silent = facts.entry_age_ms > SILENT_AFTER_MS;
-    if facts.phase == TakeoverPhase::Unspecified || facts.has_unmarked_later && !facts.is_elected {
+    let is_denied =
+        facts.phase == TakeoverPhase::Unspecified || facts.has_unmarked_later && !facts.is_elected;
+    if is_denied && facts.request.promotion() != Promotion::Recovery {
         return Step::NotAllowed;
     }
     let is_sealed = facts.phase == TakeoverPhase::Sealed && !facts.is_superseded;
@@ -60,10 +67,21 @@ pub fn next_step(facts: Facts) -> Step {
         },
         // Even with an incomplete log, so that the old primary is fenced.
         (false, Promotion::Failover | Promotion::ForcedFailover) => Step::Elect { drain_ms: 0 },
+        (false, Promotion::Recovery) => match facts.liveness {
+            Liveness::Alive => Step::PrimaryAlive,
+            Liveness::Silent if facts.is_complete => Step::Elect { drain_ms: 0 },
+            Liveness::Silent | Liveness::Unknown => Step::Continue,
+        },
         (true, _) if is_sealed && facts.is_seal_confirmed => Step::Finish { lossless: true },
-        (true, Promotion::Failover) if facts.has_waited && facts.is_complete => lossy,
+        (true, Promotion::Failover | Promotion::Recovery)
+            if facts.has_waited && facts.is_complete =>
+        {
+            lossy
+        }
         (true, Promotion::ForcedFailover) if facts.has_waited => lossy,
-        (true, Promotion::Failover | Promotion::ForcedFailover) => Step::Continue,
+        (true, Promotion::Failover | Promotion::ForcedFailover | Promotion::Recovery) => {
+            Step::Continue
+        }
         (true, _) if is_silent => Step::PrimarySilent,
         (true, _) => Step::Continue,
     }
@@ -83,6 +101,7 @@ mod tests {
             is_elected: false,
             phase: TakeoverPhase::Allowed,
             entry_age_ms: 0,
+            liveness: Liveness::Unknown,
             is_superseded: false,
             has_unmarked_later: false,
             has_waited: false,
@@ -111,6 +130,29 @@ mod tests {
             facts.phase = TakeoverPhase::Unspecified;
         };
         assert_eq!(step(Failover, withdrawn), Step::NotAllowed);
+    }
+
+    #[test]
+    fn a_recovery_needs_a_silent_primary_and_its_whole_log_but_no_permission() {
+        let recovery = |liveness, is_complete, is_elected| {
+            step(Promotion::Recovery, |facts| {
+                (facts.phase, facts.liveness) = (TakeoverPhase::Unspecified, liveness);
+                (facts.is_complete, facts.is_elected, facts.has_waited) =
+                    (is_complete, is_elected, is_elected);
+            })
+        };
+        assert_eq!(recovery(Liveness::Unknown, true, false), Step::Continue);
+        assert_eq!(recovery(Liveness::Alive, true, false), Step::PrimaryAlive);
+        assert_eq!(recovery(Liveness::Silent, false, false), Step::Continue);
+        assert_eq!(
+            recovery(Liveness::Silent, true, false),
+            Step::Elect { drain_ms: 0 }
+        );
+        // The election cannot be undone, and a primary that returns ships its seal.
+        assert_eq!(
+            recovery(Liveness::Alive, true, true),
+            Step::Finish { lossless: false }
+        );
     }
 
     #[test]

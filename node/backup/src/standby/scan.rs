@@ -46,7 +46,7 @@ impl Standby {
                 follower.poll(&archive_of(bucket, follower), each).await
             }
             _ => {
-                self.scan_markers(bucket).await?;
+                self.scan_markers(bucket, request).await?;
                 self.scan_log(bucket, has_waited).await
             }
         };
@@ -128,12 +128,18 @@ impl Standby {
         }
     }
 
-    async fn scan_markers(&mut self, bucket: &Bucket) -> Result<(), Error> {
+    async fn scan_markers(
+        &mut self,
+        bucket: &Bucket,
+        request: PromoteRequest,
+    ) -> Result<(), Error> {
         self.can_write = false;
         // The successor records must be read first: an incarnation that is marked later has found them.
         self.read_successors(bucket).await?;
         let own_record = self.record.as_ref().map(|(number, _)| *number);
-        self.incarnations = incarnations::list(bucket, &self.spec.primary, own_record).await?;
+        let needs_permission = request.promotion() != Promotion::Recovery;
+        self.incarnations =
+            incarnations::list(bucket, &self.spec.primary, own_record, needs_permission).await?;
         self.check_incarnation(bucket).await
     }
 

@@ -10,6 +10,7 @@ mod golden;
 mod interrupted;
 mod log;
 mod permissions;
+mod predecessors;
 mod reservations;
 mod responses;
 pub mod rig;

@@ -99,6 +99,7 @@ impl Cluster {
         destination: Option<v1::BackupDestination>,
     ) -> Result<Streaming<v1::LogShipped>> {
         let request = v1::ShipLogRequest {
+            heartbeat: false,
             destination,
             ..Default::default()
         };

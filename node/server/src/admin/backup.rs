@@ -12,6 +12,7 @@ use backup::delete;
 use backup::error::Error;
 use backup::layout::{Archive, BackupName};
 use backup::manifest::ManifestRef;
+use backup::predecessors::Search;
 use backup::restore::reservations;
 use backup::retention::RetentionPolicy;
 use backup::write::BackupSpec;
@@ -53,6 +54,7 @@ pub fn ship_log(
     let spec = target.transpose()?.map(|target| shipping::ShippingSpec {
         target,
         bytes_per_second_max: request.bytes_per_second_max,
+        has_heartbeat: request.heartbeat,
     });
     let Some(shipped) = member.shipping.configure(running, &member.backups, spec) else {
         return Ok(Box::pin(futures::stream::empty()));
@@ -93,6 +95,32 @@ pub async fn check(
         }
         Err(CheckError::Failed(error)) => Err(status(error)),
     }
+}
+
+pub async fn find_predecessors(
+    member: &Member,
+    request: v1::FindPredecessorsRequest,
+) -> Result<v1::FindPredecessorsResponse, Status> {
+    let has_data = member.running().is_some_and(|it| it.applied().0 > 0);
+    if !has_data {
+        let destination = request.destination.clone();
+        let checked = check(member, v1::CheckDestinationRequest { destination }).await?;
+        if !checked.missing.is_empty() {
+            let detail = format!(
+                "missing permission to {}: {}",
+                checked.missing, checked.reason
+            );
+            return Err(Status::permission_denied(detail));
+        }
+    }
+    let archive = connect(member, &target(member, request.destination)?).await?;
+    let search = Search {
+        store: &request.store,
+        own: has_data.then_some(&archive.lineage.cluster_id),
+        ignored: &request.ignored,
+    };
+    let predecessors = search.run(&archive.bucket).await.map_err(status)?;
+    Ok(v1::FindPredecessorsResponse { predecessors })
 }
 
 pub async fn prune(

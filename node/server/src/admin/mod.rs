@@ -231,6 +231,14 @@ impl Admin for AdminService {
         Ok(Response::new(response))
     }
 
+    async fn find_predecessors(
+        &self,
+        request: Request<v1::FindPredecessorsRequest>,
+    ) -> RpcResult<v1::FindPredecessorsResponse> {
+        let response = backup::find_predecessors(&self.member, request.into_inner()).await?;
+        Ok(Response::new(response))
+    }
+
     async fn ship_log(
         &self,
         request: Request<v1::ShipLogRequest>,

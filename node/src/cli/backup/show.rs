@@ -59,7 +59,14 @@ pub fn listed(is_json: bool, all: &[(Lineage, Vec<Listed>)]) {
             eprintln!("no backups");
         }
         for (lineage, listed) in all {
-            println!("{lineage}");
+            let store = listed.iter().find_map(|listed| match &listed.state {
+                State::Complete(manifest) => manifest.store(),
+                _ => None,
+            });
+            match store {
+                Some(store) => println!("{lineage} ({})", store.escape_debug()),
+                None => println!("{lineage}"),
+            }
             let rows = listed.iter().map(|listed| row(lineage, listed));
             let lines = |row: Value| {
                 let members = row.as_object().into_iter().flatten();
@@ -74,6 +81,7 @@ fn row(lineage: &Lineage, listed: &Listed) -> Value {
     let mut row = match &listed.state {
         State::Complete(manifest) => json!({
             "state": "complete",
+            "store": manifest.store(),
             "created_at_ms": manifest.created_at_ms,
             "index": manifest.log_id.index,
             "tasks": manifest.counts.tasks,

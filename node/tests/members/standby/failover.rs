@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use cluster::Bucket;
+use cluster::{Bucket, Signal};
 use limits::DRAIN_MS_MAX;
 use serde_json::{Value, json};
 use taskstore_api::v1::{self, Promotion, StandbyBlocker, StandbyPhase};
@@ -125,4 +125,31 @@ async fn an_elected_split_cannot_change_its_namespaces() {
     let mut again = Cluster::standby("b", &bucket, &["us"]);
     let problem = again.until_restore(|it| it.refused).await.problem;
     assert!(problem.contains("has begun to take over shop"), "{problem}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_of_two_recoveries_takes_over_and_the_frozen_primary_seals() {
+    let bucket = new_bucket();
+    let (primary, _) = busy_primary(&bucket).await;
+    primary.ship_committed(0, &bucket).await.unwrap();
+    primary.signal(0, Signal::STOP).unwrap();
+    let recover = async |id| {
+        let mut standby = Cluster::standby(id, &bucket, &[]);
+        standby.timeout = std::time::Duration::from_mins(5);
+        standby.promote(Promotion::Recovery, 0).await;
+        let has_ended = |it: &v1::RestoreStatus| it.refused || it.facts.is_some();
+        standby.until_restore(has_ended).await
+    };
+    let mut ended: [_; 2] = tokio::join!(recover("b"), recover("c")).into();
+    ended.sort_by_key(|it| it.refused);
+    let [winner, loser] = ended;
+    assert!(winner.facts.unwrap().tasks > 0);
+    assert_eq!(
+        loser.standby.unwrap().blocker(),
+        StandbyBlocker::AnotherSuccessor
+    );
+    primary.signal(0, Signal::CONT).unwrap();
+    primary
+        .until_takeover(0, |it| it.phase() == v1::TakeoverPhase::Sealed)
+        .await;
 }

@@ -7,6 +7,7 @@
 //! Members do the work. It changes the bucket, never the store, and is idempotent: any member can repeat a backup under
 //! the same name and will find it in the bucket.
 
+pub mod conflict;
 pub mod destination;
 mod execution;
 mod restore_test;
@@ -43,6 +44,7 @@ pub fn plan(draft: &mut Draft<'_>) {
     let is_restoring = matches!(draft.job(), Some(Job::RestoreInPlace(_)));
     if is_accepted {
         schedule::plan(draft, &scope);
+        conflict::plan(draft, &scope);
     }
     if is_accepted && !is_restoring {
         retention::plan(draft, &scope);

@@ -43,6 +43,7 @@ pub fn plan(draft: &mut Draft<'_>, scope: &BackupScope<'_>, is_accepted: bool) -
     let subject = Subject::Log {
         location: scope.location.clone(),
         bytes_per_second_max: limit.map(|limit| limit.0.clone()),
+        has_heartbeat: scope.policy.restores_when_recreated(),
     };
     let known = latest(last, &subject).filter(|request| request.call.member == member);
     let (due, message) = match known {

@@ -57,7 +57,7 @@ fn needs_new_volume(draft: &Draft<'_>, founder: MemberId) -> bool {
     is_read && !matches_spec(draft, volume)
 }
 
-fn matches_spec(draft: &Draft<'_>, volume: &Volume) -> bool {
+pub fn matches_spec(draft: &Draft<'_>, volume: &Volume) -> bool {
     let size = quantity::units(&draft.cluster.spec.storage.size);
     let wanted = pvc::settings(draft.cluster);
     volume

@@ -9,7 +9,9 @@ use crds::MemberId;
 use crds::job::{AdoptStep, Job};
 
 use crate::plan::draft::Draft;
-use crate::plan::init::{FIRST_INCARNATION, adoption, bootstrap, from_pvcs, restored_pods};
+use crate::plan::init::{
+    FIRST_INCARNATION, adoption, bootstrap, from_pvcs, predecessor, restored_pods,
+};
 use crate::plan::maintenance::{healing, objects};
 use crate::plan::restore;
 use crate::plan::waiting::Waiting;
@@ -87,8 +89,11 @@ pub fn plan(draft: &mut Draft<'_>) {
     }
 }
 
-/// Bootstraps `spec.replicas` founders, numbered from `first`.
+/// Bootstraps `spec.replicas` founders, numbered from `first`, unless there is a predecessor to recover.
 fn bootstrap_from(draft: &mut Draft<'_>, cluster_id: &str, first: MemberId) {
+    if !predecessor::may_start_empty(draft, cluster_id, first) {
+        return;
+    }
     let founders = (first.0..).take(draft.replicas()).map(MemberId);
     bootstrap::begin(draft, cluster_id, founders.collect());
 }

@@ -5,6 +5,7 @@ pub mod bootstrap;
 pub mod founders;
 pub mod from_pvcs;
 pub mod identity;
+mod predecessor;
 mod restored_pods;
 
 /// An incarnation is the cluster's epoch. Each restore or recovery starts a higher one.

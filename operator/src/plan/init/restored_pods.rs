@@ -27,7 +27,7 @@ pub fn plan(draft: &mut Draft<'_>, cluster_id: &str) {
     let claims: Vec<String> = volumes.map(|volume| volume.name.clone()).collect();
     let how = match draft.cluster.spec.restored_by {
         None => format!("set spec.recovery.fromClaims to [{}]", claims.join(", ")),
-        // The two fields exclude each other, and `restoredBy` is immutable.
+        // The two fields exclude each other, and `restoredBy` cannot be removed without a status.
         Some(_) => recreate_from(draft.cluster, &claims),
     };
     draft.wait(Waiting::RestoredPods(how));

@@ -11,7 +11,9 @@
 //! The volume stays blank until the restore completes, so an interrupted restore can start over. A cluster whose
 //! TaskStoreRestore is missing waits for it and never starts empty.
 
+mod first_member;
 pub mod in_place;
+pub mod recovery;
 mod standby;
 
 use crds::MemberId;
@@ -20,10 +22,10 @@ use crds::restore::RestoreUpto;
 use crds::status::Restored;
 use jiff::SignedDuration;
 
+use self::first_member::record;
 use crate::actions::{DeleteReason, VolumeAction};
 use crate::plan::draft::Draft;
 use crate::plan::maintenance::healing;
-use crate::plan::recover::incarnation::record_incarnation;
 use crate::plan::roster::MemberRole;
 use crate::plan::waiting::Waiting;
 use crate::world::{
@@ -55,15 +57,6 @@ pub fn resume(draft: &mut Draft<'_>, cluster_id: &str, first: MemberId) {
     }
 }
 
-/// Starts with the member `new`, which inherits the blank volume of `before`.
-fn record(draft: &mut Draft<'_>, cluster_id: &str, new: MemberId, before: Option<MemberId>) {
-    draft.begin(Job::Restore(RestoreStep::Fill(RestoreTarget {
-        new,
-        before,
-    })));
-    record_incarnation(draft, cluster_id, new);
-}
-
 fn resolved_request<'a>(draft: &mut Draft<'a>) -> Option<&'a RestoreRequest> {
     let observed = draft.observed;
     if let Some(Restore::Resolved(request)) = &observed.restore {
@@ -90,8 +83,13 @@ pub fn plan(draft: &mut Draft<'_>) -> bool {
         return false;
     };
     standby::record_request(draft);
+    recovery::update_destination(draft);
     if draft.plan.progress.standby.is_some() {
         standby::maintain(draft, first);
+        if recovery::is_abandoned(draft) {
+            draft.delete_pod(first.new, DeleteReason::Cancelled);
+            return true;
+        }
         if standby::has_lost_volume(draft, first.new) {
             let next = draft.next_member(first.new.incarnation());
             record(draft, &draft.identity.cluster_id, next, None);
@@ -146,7 +144,10 @@ fn fill(draft: &mut Draft<'_>, step: RestoreTarget) {
         draft.delete_pod(first, DeleteReason::Cancelled);
         resolved_request(draft);
     } else if let Some(RestoreProgress::Standby(progress)) = &report.restore_progress {
-        standby::follow(draft, first, progress);
+        match draft.recorded.predecessor {
+            Some(_) => recovery::follow(draft, first, progress),
+            None => standby::follow(draft, first, progress),
+        }
     } else {
         draft.wait(Waiting::Restore(first, report.restore_progress.clone()));
     }

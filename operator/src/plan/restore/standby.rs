@@ -7,13 +7,13 @@ use crds::job::RestoreTarget;
 use crds::standby::{FollowSource, Promote, StandbyStatus};
 use crds::{MemberId, Reason, duration};
 
-use crate::actions::{DeleteReason, MemberAction};
+use crate::actions::{DeleteReason, MemberAction, VolumeAction};
 use crate::plan::draft::Draft;
 use crate::plan::loss;
 use crate::plan::reports::{no, yes};
 use crate::plan::waiting::Waiting;
 use crate::world::standby::{Blocker, StandbyReport};
-use crate::world::{Lifecycle, Restore, RestoreProgress};
+use crate::world::{Lifecycle, PodProblem, Restore, RestoreProgress};
 
 /// Copies the request to status. A promotion is never taken back, even if the TaskStoreRestore is recreated without it.
 pub fn record_request(draft: &mut Draft<'_>) {
@@ -44,6 +44,25 @@ pub fn maintain(draft: &mut Draft<'_>, step: RestoreTarget) {
     for earlier in pods.filter(|member| *member != step.new && Some(*member) != step.before) {
         draft.delete_certificate(earlier);
         draft.delete_pod(earlier, DeleteReason::Cancelled);
+    }
+    leave_drained_node(draft, step.new);
+}
+
+/// Deletes a volume that pins the standby to an unavailable node, when `spec.replacement` allows it.
+fn leave_drained_node(draft: &mut Draft<'_>, member: MemberId) {
+    let pod = draft.observed.present_pod(member);
+    let pod = pod.filter(|pod| {
+        pod.problem
+            .as_ref()
+            .is_some_and(PodProblem::is_volume_affinity)
+    });
+    let volume = draft.own_volume(member).filter(|volume| volume.is_in_use());
+    if let Some((pod, volume)) = pod.zip(volume) {
+        let at = draft.due(member, pod.created);
+        draft.wait(Waiting::StandbyPinned(member, at));
+        if draft.is_due_at(at) {
+            draft.act(VolumeAction::DeleteUnused(volume.seen()));
+        }
     }
 }
 
@@ -122,7 +141,7 @@ fn promotion(promote: Promote, report: &StandbyReport) -> String {
     }
 }
 
-fn explain(blocker: Blocker) -> (Reason, &'static str) {
+pub fn explain(blocker: Blocker) -> (Reason, &'static str) {
     match blocker {
         Blocker::ClusterNotFound => (
             Reason::PrimaryNotFound,
@@ -156,6 +175,7 @@ fn explain(blocker: Blocker) -> (Reason, &'static str) {
             Reason::PrimarySilent,
             "if the primary is lost, set source.follow.promote to Failover",
         ),
+        Blocker::PrimaryAlive => (Reason::PredecessorAlive, "delete this standby"),
         Blocker::AnotherSuccessor => (
             Reason::AnotherSuccessor,
             "delete this standby, and follow the successor instead",

@@ -11,8 +11,9 @@
 //! Scaling, replacing a lost voter and migrations take priority. They start as soon as the current member is back or is
 //! itself due for replacement. A running pod on a node that the spec excludes is left to `migration`.
 //!
-//! In sidecar mode, app images are also updated one pod at a time, without restarting the member. The next pod waits
-//! until they are Ready, but only up to the operation's deadline, because the app may be failing for unrelated reasons.
+//! In sidecar mode, app images are also updated one pod at a time, without restarting the member. As in a Deployment,
+//! a pod whose app is Ready is never updated while another's is not, so a bad release stops at one pod. A pod whose app
+//! is down anyway waits only until the operation's deadline.
 
 mod memory_limit;
 
@@ -20,11 +21,10 @@ use std::collections::BTreeSet;
 
 use crds::MemberId;
 use crds::job::{Job, RolloutStep};
-use jiff::Timestamp;
 
 use crate::actions::Impact;
 use crate::plan::change::transfer_leader;
-use crate::plan::draft::Draft;
+use crate::plan::draft::{Draft, OPERATION_OVERDUE_AFTER};
 use crate::plan::maintenance::pod_update::{is_idle, loses_volume, update};
 use crate::plan::pod_diff::{PodChange, outdated};
 use crate::plan::roster::MemberRole;
@@ -49,10 +49,21 @@ pub fn plan(draft: &mut Draft<'_>) {
     match next_member(draft) {
         Next::Of(member) => draft.begin(Job::Rollout(RolloutStep::CloseBudget(member))),
         Next::Blocked { next, by } if !by.is_empty() => {
-            draft.wait(Waiting::UpdateBlocked { next, by });
+            let stalled = by.iter().find_map(|member| stalled_app(draft, *member));
+            draft.wait(stalled.unwrap_or(Waiting::UpdateBlocked { next, by }));
         }
         Next::Blocked { .. } | Next::Nobody => {}
     }
+}
+
+/// Reports an updated app that has had its time to start.
+fn stalled_app(draft: &mut Draft<'_>, member: MemberId) -> Option<Waiting> {
+    let pod = draft.observed.pod_of(member)?;
+    let problem = pod
+        .app_problem()
+        .filter(|_| pod.ready && draft.desired.restart(pod).is_none())?;
+    let is_late = draft.is_due_at(pod.created + OPERATION_OVERDUE_AFTER);
+    is_late.then(|| Waiting::AppStalled(member, problem.clone()))
 }
 
 /// Returns why some voter cannot get the spec's memory limit.
@@ -132,13 +143,13 @@ fn has_rejoined(draft: &Draft<'_>, member: MemberId) -> bool {
         || (is_caught_up && draft.observed.is_ready(member))
 }
 
-/// Returns the app problem that delays the next member, and until when.
-fn blocking_app_problem(draft: &Draft<'_>, member: MemberId) -> Option<(String, Timestamp)> {
+/// Returns the app problem that the operation waits for.
+fn blocking_app_problem(draft: &Draft<'_>, member: MemberId) -> Option<String> {
     let pod = draft.observed.pod_of(member)?;
-    let problem = pod.app.as_ref()?.problem.clone()?;
-    let until = draft.deadline()?;
-    let is_waited_for = current(draft) == Some(member) && until > draft.now;
-    (is_waited_for && draft.desired.restart(pod).is_none()).then_some((problem, until))
+    let is_waited_for = current(draft) == Some(member)
+        && !draft.is_overdue()
+        && draft.desired.restart(pod).is_none();
+    pod.app_problem().filter(|_| is_waited_for).cloned()
 }
 
 enum Next {
@@ -166,7 +177,7 @@ fn next_member(draft: &Draft<'_>) -> Next {
         let is_caught_up = leader.is_some_and(|leader| leader.is_caught_up(pod.member));
         let leads = leader.is_some_and(|leader| leader.id == pod.member);
         let is_next = Some(pod.member) != current;
-        let is_app_healthy = pod.app.as_ref().is_none_or(|app| app.problem.is_none());
+        let is_app_healthy = pod.app_problem().is_none();
         (pod.ready, is_caught_up, leads, is_next, is_app_healthy)
     });
     let mut first = None;
@@ -205,6 +216,8 @@ fn blockers(draft: &Draft<'_>, voters: &BTreeSet<MemberId>, pod: &Pod) -> Option
         leader.is_caught_up(member)
             && observed.is_ready(member)
             && blocking_app_problem(draft, member).is_none()
+            && (pod.app_problem().is_some()
+                || observed.pod_of(member).and_then(Pod::app_problem).is_none())
     };
     let by: Vec<MemberId> = others.filter(|other| !is_healthy(*other)).collect();
     (!by.is_empty()).then_some(by)
@@ -231,8 +244,8 @@ pub fn change(draft: &mut Draft<'_>) {
         }
         _ if !has_rejoined(draft, member) => draft.wait(Waiting::Rejoin(member)),
         _ => {
-            if let Some((problem, until)) = blocking_app_problem(draft, member) {
-                draft.wait(Waiting::App(member, problem, until));
+            if let Some(problem) = blocking_app_problem(draft, member) {
+                draft.wait(Waiting::App(member, problem));
             }
         }
     }

@@ -1,7 +1,8 @@
 //! Removes what may be secret from a support bundle.
 //!
 //! Fields that hold free-form user input are blanked wherever they occur: in a pod, in the cluster's template or in a
-//! restore's spec. Logs and messages may quote them, so those are searched for the values of environment variables.
+//! restore's spec. Logs and messages may quote them, so those are searched for the values of environment variables
+//! and for the queries of URLs.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -44,7 +45,9 @@ impl Redactor {
 
     pub fn text(&self, text: &str) -> String {
         let replace = |text: String, value: &String| text.replace(value, REDACTED);
-        without_userinfo(&self.values.iter().fold(text.to_owned(), replace))
+        without_queries(&without_userinfo(
+            &self.values.iter().fold(text.to_owned(), replace),
+        ))
     }
 
     pub fn object(&self, value: &mut Value) {
@@ -114,6 +117,19 @@ fn blank(value: &mut Value) {
         Value::Array(items) => items.iter_mut().for_each(blank),
         _ => *value = REDACTED.into(),
     }
+}
+
+/// The kubelet quotes a probe's URL when the probe fails.
+fn without_queries(text: &str) -> String {
+    let ends_url = |c: char| c.is_whitespace() || c == '"';
+    let clean = |word: &str| match word.split_once('?') {
+        Some((url, _)) if url.contains("://") => {
+            let end = &word[word.trim_end_matches(ends_url).trim_end_matches('\\').len()..];
+            format!("{url}?{REDACTED}{end}")
+        }
+        _ => word.to_owned(),
+    };
+    text.split_inclusive(ends_url).map(clean).collect()
 }
 
 /// Removes the user and password from every URL.

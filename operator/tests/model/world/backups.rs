@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crds::backup::{BackupPhase, TaskStoreBackupStatus};
 use crds::destination::Lineage;
+use crds::predecessor::Predecessor;
 use crds::status::{Drill, DrillOutcome, LogId, Restored};
 use crds::{BackupPolicy, MemberId};
 use jiff::Timestamp;
@@ -30,6 +31,8 @@ pub struct Bucket {
     /// Members without the permission to write, even if `lacks` is none.
     pub rejects_members: BTreeSet<MemberId>,
     pub is_down: bool,
+    /// Cluster ids of other stores with this name.
+    pub predecessors: Vec<String>,
     /// Whether requests to the bucket get no response.
     pub is_silent: bool,
     /// The highest incarnation that the bucket knows of. Nothing else records it.
@@ -102,6 +105,9 @@ impl World {
         match action.clone() {
             Action::Backup(BackupAction::CheckDestination(call)) => {
                 self.objects.backups.requests.check = Some(order(call, sent_at));
+            }
+            Action::Backup(BackupAction::FindPredecessors(call)) => {
+                self.objects.backups.requests.search = Some(order(call, sent_at));
             }
             Action::Backup(BackupAction::Create { name }) => self.create_backup(&name),
             Action::Backup(BackupAction::Write { call, .. }) => {
@@ -302,6 +308,16 @@ impl World {
                 })
             });
         }
+        if let Some(order) = open(&mut requests.search) {
+            order.reply = match self.bucket.is_down {
+                true => Reply::Failed(Failure {
+                    message: UNRESPONSIVE.into(),
+                    is_final: false,
+                    at: self.now,
+                }),
+                false => Reply::Received(self.predecessors()),
+            };
+        }
         if let Some(order) = requests.backup.as_mut() {
             let name = self.objects.backups.objects.values();
             let name = name
@@ -319,6 +335,33 @@ impl World {
             self.ship(order);
         }
         self.objects.backups.requests = requests;
+    }
+
+    fn predecessors(&self) -> Vec<Predecessor> {
+        let counts = |id: &&String| {
+            self.policy()
+                .is_some_and(|it| !it.ignore_predecessors.contains(id))
+        };
+        let found = self.bucket.predecessors.iter().filter(counts).cloned();
+        found
+            .map(|cluster_id| Predecessor {
+                cluster_id,
+                last_write: Time(self.now),
+            })
+            .collect()
+    }
+
+    pub(super) fn check_may_start_empty(&self) {
+        if self
+            .policy()
+            .is_some_and(BackupPolicy::restores_when_recreated)
+        {
+            assert_eq!(
+                self.predecessors(),
+                [],
+                "it bootstraps beside a predecessor"
+            );
+        }
     }
 
     fn problem<T>(&self, member: MemberId) -> Option<Reply<T>> {

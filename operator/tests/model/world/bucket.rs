@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crds::cluster::VolumePolicy;
 use crds::destination::{Destination, Lineage};
+use crds::predecessor::WhenRecreated;
 use crds::restore::{BucketSource, RestoreUpto};
 use crds::status::{LogId, Membership, OperationKind, Restored};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -41,10 +42,19 @@ impl World {
         self.objects.restore = Some(Restore::Resolved(Box::new(order())));
     }
 
+    /// Creates a cluster with `whenRecreated: Restore`, whose bucket has these predecessors.
+    pub fn create_recovering(&mut self, predecessors: &[&str]) {
+        self.create(3, VolumePolicy::Retain, VolumePolicy::Delete);
+        self.bucket.predecessors = predecessors.iter().map(ToString::to_string).collect();
+        self.back_up(|policy| policy.when_recreated = WhenRecreated::Restore);
+    }
+
     /// Returns the restore that the operator sees. It asks the API server only while the cluster has not started.
     pub fn restore_seen(&self) -> Option<Restore> {
         let cluster = self.cluster.as_ref()?;
-        cluster.spec.restored_by.as_ref()?;
+        if cluster.spec.restored_by.is_none() {
+            return Restore::of_standby(cluster);
+        }
         let status = cluster.status.as_ref();
         let operation = status.and_then(|status| status.operation.as_ref());
         let has_begun = status.is_some_and(|status| status.identity.is_some())

@@ -259,6 +259,9 @@ impl World {
             Action::Member(MemberAction::SetTakeover { leader, is_allowed }) => {
                 return self.set_takeover(&seen.0, *leader, *is_allowed);
             }
+            Action::Member(MemberAction::Recover(member)) => {
+                return self.request_promotion(*member, crds::standby::Promote::Failover);
+            }
             Action::Member(MemberAction::Promote {
                 member, promote, ..
             }) => {

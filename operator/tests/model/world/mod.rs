@@ -382,6 +382,9 @@ impl World {
         let read: crds::TaskStoreClusterStatus = serde_json::from_value(stored).expect("a status");
         let plan = [&read, &status].map(|it| it.operation.as_ref().map(|it| &it.job));
         assert_eq!(plan[0], plan[1], "the next operator reads another job");
+        if matches!(plan[0], Some(crds::job::Job::Bootstrap(_))) {
+            self.check_may_start_empty();
+        }
         let version = self.fresh("v");
         let identity = status.identity.as_ref();
         self.objects.cluster_id = identity.map(|identity| identity.cluster_id.clone());

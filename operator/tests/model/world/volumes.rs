@@ -14,16 +14,19 @@ use super::effects::{Outcome, Rejected, guarded};
 impl World {
     pub(super) fn create_volume(&mut self, member: MemberId) {
         let cluster = self.cluster.clone().expect("there is a cluster");
-        let identity = cluster
-            .status
+        let searches = cluster
+            .spec
+            .backup
             .as_ref()
-            .and_then(|status| status.identity.clone())
-            .expect("recorded first");
+            .is_some_and(|it| it.restores_when_recreated());
+        let identity = operator::world::identity(&cluster);
+        assert!(identity.is_some() || searches, "recorded first");
+        let cluster_id = identity.map_or(self.uid(), |it| it.cluster_id.clone());
         if self.objects.volume_of(member).is_some() {
             return;
         }
         self.assert_left(member, "a volume is made for it");
-        let mut claim = resources::pvc::build(&cluster, &identity.cluster_id, member);
+        let mut claim = resources::pvc::build(&cluster, &cluster_id, member);
         let class = &mut claim.spec.as_mut().expect("rendered").storage_class_name;
         class.get_or_insert_with(|| DEFAULT_CLASS.into());
         self.stamp(&mut claim.metadata);

@@ -1,0 +1,67 @@
+//! Computes the conditions that are present only while they are `True`.
+
+use crds::{ConditionType, Reason, TaskStoreClusterStatus};
+
+use super::protection::unprotected;
+use super::view::View;
+use crate::plan::reports::{Condition, yes};
+use crate::world::{predecessors, rfc3339};
+
+pub fn all(
+    view: &View<'_>,
+    status: &TaskStoreClusterStatus,
+) -> [(ConditionType, Option<Condition>); 3] {
+    [
+        (
+            ConditionType::Unprotected,
+            unprotected(view.cluster, status),
+        ),
+        (ConditionType::BackupConflict, backup_conflict(view, status)),
+        (ConditionType::FeatureLevelHeld, level_held(status)),
+    ]
+}
+
+fn backup_conflict(view: &View<'_>, status: &TaskStoreClusterStatus) -> Option<Condition> {
+    let policy = view
+        .cluster
+        .spec
+        .backup
+        .as_ref()
+        .filter(|_| status.successor.is_none())?;
+    let shipped = view.observed.backups.requests.shipped();
+    // A store that allows takeover seals itself instead.
+    if let Some(successor) = shipped
+        .and_then(|it| it.successor.as_ref())
+        .filter(|_| !policy.allow_takeover)
+    {
+        let message = format!(
+            "cluster {successor} has recovered this store from the bucket, so tasks may run in both; move the clients \
+             to that cluster, and hibernate this one"
+        );
+        return Some(yes(Reason::Superseded, message));
+    }
+    let found = &status.backup.as_ref()?.predecessors.as_ref()?.found;
+    let message = format!(
+        "the bucket has other stores with this name and namespace: {}; to recover one, restore it in place; otherwise \
+         list them in spec.backup.ignorePredecessors",
+        predecessors(found)
+    );
+    (!found.is_empty()).then(|| yes(Reason::PredecessorFound, message))
+}
+
+fn level_held(status: &TaskStoreClusterStatus) -> Option<Condition> {
+    let (upgrade, level) = (status.upgrade.as_ref()?, status.feature_level?);
+    let (reason, until) = match &upgrade.finalize_at {
+        Some(at) => (
+            Reason::FinalizationScheduled,
+            format!(" until {}", rfc3339(at.0)),
+        ),
+        None => (Reason::HeldBySpec, String::new()),
+    };
+    let message = format!(
+        "the store stays at feature level {level}{until}, so spec.image can be reverted; to finalize the upgrade now, \
+         set spec.featureLevel to {}",
+        upgrade.available_level
+    );
+    Some(yes(reason, message))
+}
