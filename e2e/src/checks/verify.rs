@@ -108,7 +108,7 @@ fn checks() -> Vec<Check> {
         "sim" "five minutes of deterministic simulation" => |_| sim::search("5");
         "planted" "the simulator finds each planted bug" => |_| sim::find_planted_bugs();
         "workflow" "lints of the GitHub workflows" => |_| workflows();
-        "charts" "Helm charts, alerts and charts/install.yaml" => |_| charts();
+        "charts" "Helm charts, alerts, the Argo CD health check and charts/install.yaml" => |_| charts();
         "images" "both images contain only their binaries and run as non-root; with --all, their size" => image_contents;
         "release" "a release, pushed to a registry on loopback and pulled again" => |_| release();
         "ui" "the web UI in a real browser" => |_| ui::check();
@@ -287,7 +287,11 @@ async fn release() -> Result<()> {
 
 async fn charts() -> Result<()> {
     manifest::check().await?;
-    charts::check().await
+    charts::check().await?;
+    // The version that Argo CD embeds.
+    crate::host::ensure_packages(&[("lua5.1", "lua5.1")]).await?;
+    let mut test = cargo(&["quick-test", "--workspace", "--test", "model"]);
+    succeeded(test.args(["--", "--ignored", "gitops::"])).await
 }
 
 /// Release images take many minutes to build, so only `--all` checks them.

@@ -231,3 +231,17 @@ tests:
         exp_samples:
           - {labels: '{alertname="TaskStoreQueueNearLimit", queue="long", setting="max_length"}', value: 1}
           - {labels: '{alertname="TaskStoreQueueNearLimit", queue="large", setting="max_bytes"}', value: 1}
+
+  - name: a first start is no quorum loss, and a backup conflict pages
+    interval: 1m
+    input_series:
+      - {series: taskstore_operator_leads, values: 1x5}
+      - {series: 'taskstore_operator_cluster_trouble{namespace="shop",taskstore_dev_cluster="new",condition="Quorate",status="False",reason="NotInitialized"}', values: 1x5}
+      - {series: 'taskstore_operator_cluster_trouble{namespace="shop",taskstore_dev_cluster="lost",condition="Quorate",status="False",reason="QuorumLost"}', values: 1x5}
+      - {series: 'taskstore_operator_cluster_trouble{namespace="shop",taskstore_dev_cluster="empty",condition="BackupConflict",status="True",reason="PredecessorFound"}', values: 1x5}
+    promql_expr_test:
+      - expr: count by (alertname, taskstore_dev_cluster) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{alertname="TaskStoreQuorumLost", taskstore_dev_cluster="lost"}', value: 1}
+          - {labels: '{alertname="TaskStoreBackupConflict", taskstore_dev_cluster="empty"}', value: 1}

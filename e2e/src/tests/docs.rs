@@ -10,6 +10,7 @@ use crate::cluster::store::READY_TIMEOUT;
 use crate::docs::{Target, rewritten, script};
 use crate::host;
 use crate::process::{output, program, search_path};
+use crate::release::images;
 use anyhow::{Context, Result, ensure};
 use std::ffi::OsString;
 use std::fs;
@@ -19,6 +20,7 @@ const STORE: &str = "demo";
 /// Timeout of a page and its background jobs. The test's own timeout is longer, and would kill only bash.
 const SECONDS_MAX: &str = "480";
 const PROGRAMS: &[(&str, &str)] = &[("curl", "curl"), ("jq", "jq"), ("openssl", "openssl")];
+const IMAGE: &str = "registry.example.com/team/taskstore:0.1.0";
 /// The bucket that the page about backups names.
 const BUCKET: &str = "s3://acme-backups/taskstore";
 /// How the disaster recovery recipe starts, and what the test does first. The page must not invite readers to run this.
@@ -66,6 +68,10 @@ pub async fn scaling_out(test: TestContext) -> Result<()> {
     run_page(&test, "docs/scaling-out.md").await
 }
 
+pub async fn gitops(test: TestContext) -> Result<()> {
+    run_page(&test, "docs/gitops.md").await
+}
+
 pub async fn recovery(test: TestContext) -> Result<()> {
     run_page(&test, "docs/recovery.md").await
 }
@@ -82,7 +88,7 @@ async fn run_page(test: &TestContext, page: &str) -> Result<()> {
     host::ensure_packages(PROGRAMS).await?;
     let text = fs::read_to_string(workspace().join(page)).with_context(|| page.to_owned())?;
     let commands = script(&text, Target::Cluster).with_context(|| page.to_owned())?;
-    let commands = commands.with_context(|| format!("{page} has nothing to run"))?;
+    let mut commands = commands.with_context(|| format!("{page} has nothing to run"))?;
     if !makes_store(&commands) {
         test.apply(&small(STORE, 3)).await?;
         let store = test.store(STORE).await?;
@@ -95,6 +101,9 @@ async fn run_page(test: &TestContext, page: &str) -> Result<()> {
     let kubeconfig = at.join("kubeconfig");
     write_kubeconfig(test, &kubeconfig).await?;
     let [port] = host::free_ports()?;
+    if commands.contains(IMAGE) {
+        commands = commands.replace(IMAGE, &images::product().await?.node.reference);
+    }
     fs::write(at.join("page.sh"), on_this_machine(test, &commands, port)?)?;
 
     let path = path(test).await?;

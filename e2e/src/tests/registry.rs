@@ -16,7 +16,9 @@ macro_rules! tests {
 /// Returns all tests in run order.
 pub fn all() -> Vec<TestCase> {
     tests! {
-        // The longest test mostly waits, so it starts first and the others run alongside it.
+        // The longest tests mostly wait, so they start first and the others run alongside them.
+        Product LocalCluster "same-manifest-recovers" => backup::gitops::same_manifest_recovers;
+        Product LocalCluster "same-manifest-second-site" => backup::gitops::second_site;
         Product AnyCluster "ca-rotation" => security::ca_rotation::rotate_under_load;
         Product AnyCluster "crd-validation" => lifecycle::create::validation;
         Product AnyCluster "create" => lifecycle::create::create;
@@ -47,6 +49,9 @@ pub fn all() -> Vec<TestCase> {
         Product AnyCluster "docs-python" => docs::python;
 
         Product LocalCluster "standby-switchover-and-failover" => backup::standby::switchover_and_failover;
+        Product LocalCluster "upgrade-held-and-reverted" => backup::standby::held_upgrade;
+        Product LocalCluster "restored-then-synced" => backup::gitops::restored_then_synced;
+        Product LocalCluster "docs-gitops" => docs::gitops;
         Product LocalCluster "docs-standby" => docs::standby;
         Product LocalCluster "split-under-load" => backup::split::under_load;
         Product LocalCluster "docs-scaling-out" => docs::scaling_out;

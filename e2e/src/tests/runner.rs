@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-const TEST_TIMEOUT: Duration = Duration::from_secs(600);
+const TEST_TIMEOUT: Duration = Duration::from_mins(15);
 /// A full run stops after this many failures, because the rest would probably fail too.
 const FAILED_MAX: usize = 3;
 /// A full run starts no more tests after this long.

@@ -1,6 +1,7 @@
 //! Backups and restores.
 
 pub mod destination_check;
+pub mod gitops;
 pub mod in_place;
 pub mod in_place_partition;
 pub mod restore;

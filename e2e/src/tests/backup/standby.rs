@@ -1,17 +1,21 @@
 //! A standby in a second namespace, which shares only the bucket with its primary. Clients know both addresses.
 
 use super::restore::check_until;
+use super::s3::take_backup;
 use super::takeover::{HOST, apply, promote, spec, wait};
 use crate::cluster::bucket;
 use crate::cluster::local::Frozen;
 use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store, has_reason};
+use crate::release::images;
 use crate::tests::TestContext;
+use crate::tests::lifecycle::upgrade::level;
 use crate::tests::recovery::quorum_loss::create;
 use crate::tests::support::load::Load;
 use anyhow::{Context, Result, ensure};
 use crds::names::{CLIENT_PORT, label};
 use crds::status::Restored;
 use crds::{ConditionType, Reason, TaskStoreCluster};
+use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -20,6 +24,19 @@ use taskstore_api::{Endpoints, Pem, TaskStoreClient, Trust};
 const STORE: &str = "store";
 
 pub async fn switchover_and_failover(test: TestContext) -> Result<()> {
+    with_second_site(test, |east, west| {
+        Box::pin(switch_and_fail_over(east, west))
+    })
+    .await
+}
+
+pub async fn held_upgrade(test: TestContext) -> Result<()> {
+    with_second_site(test, |east, west| Box::pin(upgrade_and_revert(east, west))).await
+}
+
+type Scenario = for<'a> fn(&'a TestContext, &'a TestContext) -> BoxFuture<'a, Result<()>>;
+
+async fn with_second_site(test: TestContext, run: Scenario) -> Result<()> {
     let west = TestContext {
         namespace: format!("{}-west", test.namespace),
         ..test.clone()
@@ -43,7 +60,56 @@ pub async fn switchover_and_failover(test: TestContext) -> Result<()> {
     outcome.and(test.cluster.kubectl(&delete).await.map(drop))
 }
 
-async fn run(test: &TestContext, west: &TestContext) -> Result<()> {
+/// Neither a snapshot nor a switchover on the next version keeps the old one from opening the store.
+async fn upgrade_and_revert(test: &TestContext, west: &TestContext) -> Result<()> {
+    let next = images::next_version().await?;
+    test.cluster.load(&next.archive).await?;
+    bucket::make().await?;
+    let mut spec = spec(test)?;
+    let east = Site::open(test, &spec).await?;
+    apply(test, "TaskStoreCluster", STORE, spec.clone()).await?;
+    let held = level(&east.store.ready(3, READY_TIMEOUT).await?).context("no feature level")?;
+    spec["image"] = json!(next.reference);
+    let west = Site::open(west, &spec).await?;
+    west.follow(&east).await?;
+    let ca_file = tempfile::NamedTempFile::new()?;
+    let load = Load::start_at(&endpoints(ca_file.path(), [&east, &west]).await?, "upgrade").await?;
+
+    east.store
+        .patch(&json!({"image": next.reference, "featureLevel": held}).to_string())
+        .await?;
+    east.await_reason(ConditionType::FeatureLevelHeld, Reason::HeldBySpec)
+        .await?;
+    take_backup(&east.store, "upgraded").await?;
+    ensure!(west.promote("Switchover").await?.lossless);
+    west.await_reason(
+        ConditionType::FeatureLevelHeld,
+        Reason::FinalizationScheduled,
+    )
+    .await?;
+    take_backup(&west.store, "promoted").await?;
+
+    west.store.patch(r#"{"image": null}"#).await?;
+    let reverted = west.store.healed(3, READY_TIMEOUT).await?;
+    let image = reverted.status.as_ref().and_then(|it| it.template.as_ref());
+    ensure!(
+        image.is_some_and(|it| it.image != next.reference) && level(&reverted) == Some(held),
+        "{:?}",
+        reverted.status
+    );
+    load.await_creates(100).await?;
+
+    west.store
+        .patch(&json!({"image": next.reference, "featureLevel": held + 1}).to_string())
+        .await?;
+    let is_final = |cluster: &TaskStoreCluster| level(cluster) == Some(held + 1);
+    west.store
+        .until("the upgrade is final", READY_TIMEOUT, is_final)
+        .await?;
+    load.finish().await.map(drop)
+}
+
+async fn switch_and_fail_over(test: &TestContext, west: &TestContext) -> Result<()> {
     bucket::make().await?;
     let spec = spec(test)?;
     let (east, west) = (
@@ -54,15 +120,7 @@ async fn run(test: &TestContext, west: &TestContext) -> Result<()> {
     west.follow(&east).await?;
 
     let ca_file = tempfile::NamedTempFile::new()?;
-    trust(ca_file.path(), [&east, &west]).await?;
-    let endpoints = Endpoints {
-        addresses: vec![east.address.clone(), west.address.clone()],
-        trust: Trust::Tls {
-            ca: Pem::File(ca_file.path().to_owned()),
-            server_name: Some(HOST.to_owned()),
-            identity: None,
-        },
-    };
+    let endpoints = endpoints(ca_file.path(), [&east, &west]).await?;
     let load = Load::start_at(&endpoints, "switchover").await?;
     for (old, new) in [(&east, &west), (&west, &east)] {
         load.await_creates(100).await?;
@@ -109,6 +167,18 @@ async fn fail_over(old: &Site, new: &Site, endpoints: &Endpoints) -> Result<()> 
     old.await_sealed().await?;
     load.await_creates(100).await?;
     load.finish().await.map(drop)
+}
+
+async fn endpoints(ca_file: &Path, sites: [&Site; 2]) -> Result<Endpoints> {
+    trust(ca_file, sites).await?;
+    Ok(Endpoints {
+        addresses: sites.map(|site| site.address.clone()).into(),
+        trust: Trust::Tls {
+            ca: Pem::File(ca_file.to_owned()),
+            server_name: Some(HOST.to_owned()),
+            identity: None,
+        },
+    })
 }
 
 /// Replaces the CA file in one step, as the kubelet does.

@@ -12,6 +12,7 @@ use crate::tests::support::history::History;
 use anyhow::{Result, ensure};
 use crds::status::Health;
 use crds::{ConditionType, Reason, TaskStoreCluster};
+use serde_json::json;
 use std::time::Instant;
 use taskstore_api::Pem;
 
@@ -27,7 +28,8 @@ pub async fn next_and_back(test: TestContext) -> Result<()> {
         .await?;
     let leader = store.leader().await?;
     load.take_gap_ms();
-    let to_next = format!(r#"{{"image": "{}"}}"#, next.reference);
+    let to_next = json!({"image": next.reference, "featureLevel": level(&before).map(|it| it + 1)})
+        .to_string();
     let seen = roll(&store, 3, &to_next).await?;
     let has_risen = |cluster: &TaskStoreCluster| level(cluster) > level(&before);
     store
@@ -93,6 +95,6 @@ pub async fn next_and_back(test: TestContext) -> Result<()> {
     load.finish().await.map(drop)
 }
 
-fn level(cluster: &TaskStoreCluster) -> Option<u32> {
+pub fn level(cluster: &TaskStoreCluster) -> Option<u32> {
     cluster.status.as_ref()?.feature_level
 }

@@ -90,7 +90,7 @@ async fn enable_backups(test: &TestContext, store: &Store) -> Result<()> {
     bucket::make().await?;
     bucket::secret(&test.cluster, &test.namespace).await?;
     let policy = format!(
-        "{{\"backup\": {{\"destination\": {}}}}}",
+        "{{\"backup\": {{\"destination\": {}, \"whenRecreated\": \"Restore\"}}}}",
         destination(test)?
     );
     store.patch(&policy).await?;
