@@ -1,7 +1,7 @@
 //! Prepares the tests of the outbox relay that need PostgreSQL, members and the database drivers of its docs.
 
 use crate::build::cargo::{NODE, cargo, compile, workspace};
-use crate::build::tools;
+use crate::build::{tools, typescript};
 use crate::release::charts;
 use anyhow::{Context, Result};
 use std::fs;
@@ -23,6 +23,7 @@ pub async fn tests() -> Result<Command> {
             "TASKSTORE_OUTBOX_LIBRARIES",
             tools::outbox_libraries().await?,
         )
+        .env("TASKSTORE_NPM_PACKAGE", typescript::built().await?)
         .env("TASKSTORE", compile(&[NODE]).await?.join(NODE));
     Ok(test)
 }

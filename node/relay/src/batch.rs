@@ -1,6 +1,6 @@
-//! Parses rows, and decides how many of them fit one store transaction.
+//! Parses rows, and merges them into the tasks of one store transaction.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashMap};
 
 use prost::Message;
 use server::error::Problem;
@@ -22,6 +22,12 @@ pub struct Row {
     pub task: Option<String>,
 }
 
+/// Whether the rows reach a limit of a batch, so that more may be pending.
+pub fn is_full(rows: &[Row], limit: usize) -> bool {
+    let bytes: Option<usize> = rows.iter().map(|row| Some(row.task.as_ref()?.len())).sum();
+    rows.len() >= limit || bytes.is_none_or(|bytes| bytes >= BYTES_MAX as usize)
+}
+
 /// A row that can never become a task, with the text for its `error` column.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InvalidRow {
@@ -29,40 +35,91 @@ pub struct InvalidRow {
     pub error: String,
 }
 
-/// The rows of one transaction. `rows[i]` is the id of the row behind `tasks[i]`.
+/// The rows of one transaction, and their tasks.
 #[derive(Debug, Default)]
 pub struct Batch {
     pub rows: Vec<String>,
     pub tasks: Vec<v1::CreateTask>,
+    /// Whether all rows are identical, so that a rejection applies to each.
+    pub is_uniform: bool,
+    /// The queue of the row that ended the batch early.
+    pub ended_by: Option<String>,
     pub invalid: Vec<InvalidRow>,
 }
 
 impl Batch {
-    /// Ends before a row that repeats a task id or unique key, which one transaction must not do.
-    pub fn new(rows: Vec<Row>) -> Batch {
-        let mut batch = Batch::default();
-        let (mut ids, mut unique_keys) = (HashSet::new(), HashSet::new());
+    /// A transaction must not repeat a task id or unique key. So such rows are merged into the task that consecutive
+    /// creates would leave. The batch ends early where that depends on the store's state.
+    pub fn new(rows: Vec<Row>, now_ms: u64) -> Batch {
+        let (mut batch, mut tasks) = (Batch::default(), Tasks::default());
         for row in rows {
-            let task = match parse(&row) {
-                Ok(task) => task,
+            match parse(&row) {
+                Ok(task) => {
+                    if !tasks.add(&row.queue, task, now_ms) {
+                        batch.ended_by = Some(row.queue);
+                        break;
+                    }
+                    batch.rows.push(row.id);
+                }
                 Err(problem) => {
                     let error = format!("{}: {}", problem.reason.as_str(), problem.detail);
                     batch.invalid.push(InvalidRow { id: row.id, error });
-                    continue;
                 }
-            };
-            let repeats_key = !task.unique_key.is_empty()
-                && !unique_keys.insert((row.queue.clone(), task.unique_key.clone()));
-            if repeats_key || !ids.insert(task.id.clone()) {
-                break;
             }
-            batch.rows.push(row.id);
-            batch.tasks.push(v1::CreateTask {
-                queue: row.queue,
-                task: Some(task),
-            });
         }
+        batch.is_uniform = tasks.by_id.len() == 1;
+        let create = |(queue, task)| v1::CreateTask {
+            queue,
+            task: Some(task),
+        };
+        batch.tasks = tasks.kept.into_values().map(create).collect();
         batch
+    }
+}
+
+/// Tasks with their queues.
+#[derive(Default)]
+struct Tasks {
+    /// Includes those that were merged into another.
+    by_id: HashMap<String, (String, v1::NewTask)>,
+    /// Those to create, by position.
+    kept: BTreeMap<usize, (String, v1::NewTask)>,
+    /// The position for each queue and unique key.
+    holders: HashMap<(String, String), usize>,
+}
+
+impl Tasks {
+    /// Returns false if the task needs another transaction.
+    fn add(&mut self, queue: &str, task: v1::NewTask, now_ms: u64) -> bool {
+        if let Some((earlier_queue, earlier)) = self.by_id.get(&task.id) {
+            return earlier_queue == queue && *earlier == task;
+        }
+        let (position, key) = (
+            self.by_id.len(),
+            (queue.to_owned(), task.unique_key.clone()),
+        );
+        let held = self
+            .holders
+            .get(&key)
+            .copied()
+            .filter(|_| !task.unique_key.is_empty());
+        if let Some(held) = held {
+            let (_, holder) = &self.kept[&held];
+            // An expired task does not hold its key.
+            let has_expired = (1..=now_ms).contains(&holder.start_by_ms);
+            if holder.unique_running != task.unique_running || has_expired && !task.replace {
+                return false;
+            }
+        }
+        if held.is_none() || task.replace {
+            if let Some(replaced) = held {
+                self.kept.remove(&replaced);
+            }
+            self.holders.insert(key, position);
+            self.kept.insert(position, (queue.to_owned(), task.clone()));
+        }
+        self.by_id.insert(task.id.clone(), (queue.to_owned(), task));
+        true
     }
 }
 
@@ -93,20 +150,33 @@ mod tests {
             queue: queue.to_string(),
             task: Some(task.to_string()),
         });
-        Batch::new(rows.collect())
+        Batch::new(rows.collect(), 1_000)
     }
 
     #[test]
-    fn a_batch_ends_before_a_repeated_id() {
-        let batch = batch(&[("a", "{}"), ("b", r#"{"id": "0"}"#), ("a", "{}")]);
-        assert_eq!(batch.rows, ["0"]);
-    }
-
-    #[test]
-    fn a_batch_ends_before_a_unique_key_repeats_in_one_queue() {
-        let keyed = r#"{"unique_key": "k"}"#;
-        let batch = batch(&[("a", keyed), ("b", keyed), ("a", keyed), ("a", "{}")]);
-        assert_eq!(batch.rows, ["0", "1"]);
+    fn repeats_are_merged_or_end_the_batch() {
+        let (plain, named) = (("a", "{}"), ("a", r#"{"id": "x"}"#));
+        let keyed = ("a", r#"{"unique_key": "k"}"#);
+        let replacing = ("a", r#"{"unique_key": "k", "replace": true}"#);
+        let running = ("a", r#"{"unique_key": "k", "unique_running": true}"#);
+        let expired = ("a", r#"{"unique_key": "k", "start_by_ms": 999}"#);
+        let expiring = ("a", r#"{"unique_key": "k", "start_by_ms": 1001}"#);
+        for (rows, taken, ids) in [
+            ([named, plain, named], 3, "x1"),
+            ([named, ("b", named.1), plain], 1, "x"),
+            ([keyed, ("b", keyed.1), keyed], 3, "01"),
+            ([keyed, plain, replacing], 3, "12"),
+            ([replacing, replacing, keyed], 3, "1"),
+            ([running, running, keyed], 2, "0"),
+            ([expired, keyed, plain], 1, "0"),
+            ([expiring, keyed, plain], 3, "02"),
+        ] {
+            let batch = batch(&rows);
+            let tasks = batch.tasks.into_iter().map(|it| it.task.unwrap().id);
+            assert_eq!(tasks.collect::<String>(), ids, "{rows:?}");
+            assert_eq!(batch.rows.len(), taken, "{rows:?}");
+            assert_eq!(batch.ended_by.is_some(), taken < 3, "{rows:?}");
+        }
     }
 
     #[test]

@@ -1,11 +1,29 @@
-//! Exponential backoff for each queue that rejects tasks, so that it does not delay the rows of other queues.
+//! Decides which queues wait, so that they do not delay the rows of other queues.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 const DELAY_MIN: Duration = Duration::from_millis(100);
 const DELAY_MAX: Duration = Duration::from_secs(5);
+/// After this many rows that each cost a transaction, a queue lets the others go first.
+const SLOW_ROWS_MAX: u32 = 10;
 
+/// Counts the rows of each queue that could not be batched, since the other queues last caught up.
+#[derive(Debug, Default)]
+pub struct SlowQueues(BTreeMap<String, u32>);
+
+impl SlowQueues {
+    pub fn count(&mut self, queue: &str) {
+        *self.0.entry(queue.to_owned()).or_default() += 1;
+    }
+
+    pub fn waiting(&self) -> impl Iterator<Item = &str> {
+        let waiting = self.0.iter().filter(|(_, rows)| **rows >= SLOW_ROWS_MAX);
+        waiting.map(|(queue, _)| queue.as_str())
+    }
+}
+
+/// Exponential backoff for each queue that accepts no tasks.
 #[derive(Debug, Default)]
 pub struct BlockedQueues(BTreeMap<String, Backoff>);
 

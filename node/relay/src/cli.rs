@@ -18,12 +18,15 @@ use tokio::signal::unix::{SignalKind, signal};
 use tracing::{info, warn};
 use tracing_subscriber::EnvFilter;
 
-use crate::health::{self, Health};
-use crate::postgres::{self, Database, PostgresOutbox, Table};
+use crate::health::{self, Health, STATEMENT_TIMEOUT};
+use crate::pace::Pace;
+use crate::postgres::{self, Database, PostgresOutbox, Table, UrlError, url};
 use crate::relay::{Relay, Step};
 use crate::store::RemoteStore;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const TIMEOUT_MIN: Duration = Duration::from_secs(5);
+/// Long enough to scan the table after a restore.
+const TIMEOUT_MAX: Duration = Duration::from_secs(300);
 /// After a conflict, a relay leaves the table to the winner for this long.
 const CONFLICT_DELAY: Duration = Duration::from_secs(1);
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
@@ -34,7 +37,7 @@ const KEEP_DAYS_MAX: u64 = 3_650;
 #[derive(Parser)]
 #[command(name = "taskstore-relay", version)]
 enum Command {
-    /// Print the SQL that creates the outbox table.
+    /// Print the SQL that creates or upgrades the outbox table. It is safe to run again.
     Schema(TableArg),
     /// Send rows to the store until stopped. Any number of replicas may run.
     Run(Box<RunArgs>),
@@ -58,6 +61,15 @@ struct DatabaseArgs {
     table: TableArg,
 }
 
+impl DatabaseArgs {
+    /// Checks the URL, and returns its file and the table.
+    fn resolve(self) -> Result<(PathBuf, Table), UrlError> {
+        let (url, _) = url::read(&self.database_url_file)?;
+        let table = self.table.table.with_default_schema(url.schema);
+        Ok((self.database_url_file, table))
+    }
+}
+
 #[derive(Args)]
 struct RunArgs {
     /// Name of the outbox in the store: the same for all relays of a table, and different for every table.
@@ -71,6 +83,9 @@ struct RunArgs {
     /// Retention of sent rows. Only retained rows can be resent after a restore of the store.
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = parse_keep)]
     keep: Duration,
+    /// Minimum time between polls while there is nothing to send.
+    #[arg(long, value_name = "DURATION", default_value = "100ms", value_parser = parse_poll_interval)]
+    poll_interval: Duration,
     /// Address to listen on [default: all]
     #[arg(long)]
     listen_ip: Option<IpAddr>,
@@ -81,11 +96,20 @@ struct RunArgs {
     connection: Connection,
 }
 
-fn parse_keep(text: &str) -> Result<Duration, String> {
+fn parse_duration(text: &str) -> Option<Duration> {
     let signed = |span: Span| span.to_duration(SpanRelativeTo::days_are_24_hours());
-    let keep = text.parse().and_then(signed).and_then(Duration::try_from);
+    text.parse().and_then(signed).ok()?.try_into().ok()
+}
+
+fn parse_poll_interval(text: &str) -> Result<Duration, &'static str> {
+    let range = Duration::from_millis(10)..=Duration::from_hours(1);
+    let interval = parse_duration(text).filter(|interval| range.contains(interval));
+    interval.ok_or("must be a duration from 10ms to 1h")
+}
+
+fn parse_keep(text: &str) -> Result<Duration, String> {
     let max = Duration::from_hours(KEEP_DAYS_MAX * 24);
-    let keep = keep.ok().filter(|keep| *keep <= max);
+    let keep = parse_duration(text).filter(|keep| *keep <= max);
     keep.ok_or_else(|| format!("must be a duration such as 1h or 7d, at most {KEEP_DAYS_MAX}d"))
 }
 
@@ -93,7 +117,7 @@ fn parse_keep(text: &str) -> Result<Duration, String> {
 pub async fn main() -> ExitCode {
     let result = match Command::parse() {
         Command::Schema(args) => {
-            write!(io::stdout(), "{}", args.table.schema()).map_err(Into::into)
+            write!(io::stdout(), "{}", args.table.migration()).map_err(Into::into)
         }
         Command::Run(args) => run(*args).await,
         Command::Resend(args) => resend(args).await,
@@ -106,8 +130,9 @@ pub async fn main() -> ExitCode {
 }
 
 async fn resend(args: DatabaseArgs) -> anyhow::Result<()> {
-    let mut database = Database::new(args.database_url_file)?;
-    let rows = postgres::resend(&mut database, &args.table.table).await?;
+    let (url_file, table) = args.resolve()?;
+    let mut database = Database::new(url_file, TIMEOUT_MAX..=TIMEOUT_MAX);
+    let rows = postgres::resend(&mut database, &table).await?;
     Ok(writeln!(io::stdout(), "rows to resend: {rows}")?)
 }
 
@@ -118,12 +143,9 @@ async fn run(args: RunArgs) -> anyhow::Result<()> {
         .with_ansi(io::stderr().is_terminal())
         .with_writer(io::stderr)
         .init();
-    let (url_file, table) = (args.database.database_url_file, args.database.table.table);
-    let outbox = PostgresOutbox {
-        database: Database::new(url_file.clone())?,
-        table: table.clone(),
-        keep: args.keep,
-    };
+    let (url_file, table) = args.database.resolve()?;
+    let database = Database::new(url_file.clone(), TIMEOUT_MIN..=TIMEOUT_MAX);
+    let outbox = PostgresOutbox::new(database, table.clone(), args.keep);
     let mut client = TaskStoreClient::connect(&args.connection.endpoints()?)?;
     if let Some(file) = args.connection.token_file {
         client = client.with_token_file(file);
@@ -132,7 +154,7 @@ async fn run(args: RunArgs) -> anyhow::Result<()> {
     let sent = Counter::default();
     let router = health::router(Health {
         name: args.name,
-        database: Database::new(url_file)?.into(),
+        database: Database::new(url_file, STATEMENT_TIMEOUT..=STATEMENT_TIMEOUT).into(),
         table,
         sent: sent.clone(),
     });
@@ -144,7 +166,7 @@ async fn run(args: RunArgs) -> anyhow::Result<()> {
     info!(health = %listener.local_addr()?, "relay started");
     // A step can be abandoned at any point, so there is nothing to drain.
     tokio::select! {
-        () = repeat(Relay::new(outbox, store), sent) => {}
+        () = repeat(Relay::new(outbox, store), args.poll_interval, sent) => {}
         served = axum::serve(listener, router) => served?,
         _ = terminate.recv() => {}
         _ = interrupt.recv() => {}
@@ -160,10 +182,15 @@ async fn listen(ip: Option<IpAddr>, port: u16) -> io::Result<TcpListener> {
     }
 }
 
-async fn repeat(mut relay: Relay<PostgresOutbox, RemoteStore>, sent: Counter) {
-    let mut backoff = BACKOFF_MIN;
+async fn repeat(
+    mut relay: Relay<PostgresOutbox, RemoteStore>,
+    poll_interval: Duration,
+    sent: Counter,
+) {
+    let (mut backoff, mut pace) = (BACKOFF_MIN, Pace::default());
     loop {
-        let step = relay.step(Instant::now()).await;
+        let start = Instant::now();
+        let step = relay.step(start).await;
         backoff = match step {
             Ok(_) => BACKOFF_MIN,
             Err(_) => (backoff * 2).min(BACKOFF_MAX),
@@ -173,7 +200,7 @@ async fn repeat(mut relay: Relay<PostgresOutbox, RemoteStore>, sent: Counter) {
                 sent.inc_by(rows as u64);
                 continue;
             }
-            Ok(Step::Idle) => POLL_INTERVAL,
+            Ok(Step::Idle) => pace.after(start.elapsed()).max(poll_interval),
             Ok(Step::Conflict) => CONFLICT_DELAY,
             Err(error) => {
                 warn!("{:#}", anyhow!(error));

@@ -19,4 +19,8 @@ pub enum Error {
     Database(#[from] tokio_postgres::Error),
     #[error("database request timed out")]
     Timeout,
+    #[error(
+        "row-level security may hide rows of {table}: give the relay's user BYPASSRLS, or a policy with USING (true)"
+    )]
+    RowSecurity { table: String },
 }

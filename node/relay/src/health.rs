@@ -22,6 +22,8 @@ use crate::postgres::{self, Database, Table};
 
 /// Shorter than Prometheus's default scrape timeout.
 const BACKLOG_TIMEOUT: Duration = Duration::from_secs(5);
+/// Shorter again, so that a blocked statement ends with its scrape.
+pub const STATEMENT_TIMEOUT: Duration = Duration::from_secs(3);
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 pub struct Health {

@@ -23,6 +23,7 @@ mod error;
 mod health;
 #[cfg(test)]
 mod model;
+mod pace;
 mod postgres;
 mod relay;
 mod store;

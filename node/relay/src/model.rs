@@ -55,6 +55,8 @@ fn queue_of(seq: u64) -> &'static str {
     match seq % 8 {
         0 => "invalid",
         1 | 2 => "sometimes-full",
+        3 if seq == 3 => "id-taken",
+        3 => "repeat",
         _ => "open",
     }
 }
@@ -98,6 +100,9 @@ impl World {
         }
         if transaction.expected != self.stored().revision {
             return Outcome::Conflict;
+        }
+        if has("id-taken") || has("repeat") {
+            return Outcome::Rejected(Rejection::Duplicate("exists".into()));
         }
         if has("sometimes-full") && self.fault(2) {
             return Outcome::Rejected(Rejection::Blocked("full".into()));
@@ -182,9 +187,19 @@ impl Store for Network<'_> {
         })
         .await?
     }
+
+    async fn compare(&self, task: &v1::CreateTask) -> Result<Option<Rejection>, Error> {
+        let differs = task.queue == "id-taken";
+        self.call(|_| differs.then(|| Rejection::Duplicate("invalid".into())))
+            .await
+    }
 }
 
 impl Outbox for Network<'_> {
+    async fn inspect(&mut self) -> Result<(), Error> {
+        Ok(())
+    }
+
     async fn pending(&mut self, limit: usize, skipped: &[&str]) -> Result<Vec<Row>, Error> {
         self.call(|world| {
             let pending = world.table.iter().filter(|(seq, row)| {
@@ -307,7 +322,7 @@ fn seeds() -> std::ops::Range<u64> {
 
 fn valid_rows() -> Vec<u64> {
     (0..ROWS)
-        .filter(|seq| queue_of(*seq) != "invalid")
+        .filter(|seq| matches!(queue_of(*seq), "open" | "sometimes-full"))
         .collect()
 }
 
@@ -324,7 +339,7 @@ fn each_valid_row_gets_one_surviving_task() {
         let kept: Vec<_> = kept
             .map(|(seq, row)| (*seq, row.error.as_deref()))
             .collect();
-        let invalid = [0, 8, 16].map(|seq| (seq, Some("invalid")));
+        let invalid = [0, 3, 8, 16].map(|seq| (seq, Some("invalid")));
         assert_eq!(kept, invalid, "seed {seed}");
     }
 }

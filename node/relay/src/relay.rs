@@ -2,11 +2,12 @@
 
 use std::time::{Duration, Instant};
 
+use jiff::Timestamp;
 use taskstore_api::v1;
 use tracing::warn;
 
 use crate::batch::{self, Batch, InvalidRow, Row};
-use crate::blocked::BlockedQueues;
+use crate::blocked::{BlockedQueues, SlowQueues};
 use crate::checkpoint::{Checkpoint, LostRange, Stored};
 use crate::error::Error;
 
@@ -25,6 +26,9 @@ pub trait Store {
         checkpoint: &Checkpoint,
         tasks: &[v1::CreateTask],
     ) -> Result<Outcome, Error>;
+
+    /// Compares a task with the one that has its id. Returns `None` if it is a harmless repeat.
+    async fn compare(&self, task: &v1::CreateTask) -> Result<Option<Rejection>, Error>;
 }
 
 #[derive(Debug)]
@@ -41,7 +45,7 @@ pub enum Outcome {
 #[derive(Debug)]
 pub enum Rejection {
     /// A task with this id exists, in any state.
-    Duplicate,
+    Duplicate(String),
     /// The task will never be accepted.
     Invalid(String),
     /// The queue is full, or the relay has no permission on it.
@@ -49,6 +53,9 @@ pub enum Rejection {
 }
 
 pub trait Outbox {
+    /// Fails if the other methods might silently miss rows.
+    async fn inspect(&mut self) -> Result<(), Error>;
+
     /// Returns the first rows that are neither sent nor failed, in order, without those of the `skipped` queues.
     async fn pending(&mut self, limit: usize, skipped: &[&str]) -> Result<Vec<Row>, Error>;
 
@@ -85,6 +92,7 @@ pub struct Relay<O, S> {
     /// Halves after a rejection, until one row fails alone, and doubles after a success.
     batch_size: usize,
     blocked: BlockedQueues,
+    slow: SlowQueues,
 }
 
 impl<O: Outbox, S: Store> Relay<O, S> {
@@ -97,6 +105,7 @@ impl<O: Outbox, S: Store> Relay<O, S> {
             lost: Vec::new(),
             batch_size: batch::ROWS_MAX,
             blocked: BlockedQueues::default(),
+            slow: SlowQueues::default(),
         }
     }
 
@@ -108,13 +117,21 @@ impl<O: Outbox, S: Store> Relay<O, S> {
             Some(stored) if is_fresh => stored,
             _ => self.synchronize(now).await?,
         };
-        let skipped = self.blocked.at(now);
+        let mut skipped = self.blocked.at(now);
+        skipped.extend(self.slow.waiting());
         let rows = self.outbox.pending(self.batch_size, &skipped).await?;
-        if rows.is_empty() {
+        let is_idle = rows.is_empty() && self.slow.waiting().next().is_none();
+        if !batch::is_full(&rows, self.batch_size) {
+            self.slow = SlowQueues::default();
+        }
+        if is_idle {
             self.marked = Some(stored);
             return Ok(Step::Idle);
         }
-        let batch = Batch::new(rows);
+        let batch = Batch::new(rows, Timestamp::now().as_millisecond().unsigned_abs());
+        if let Some(queue) = &batch.ended_by {
+            self.slow.count(queue);
+        }
         self.mark_invalid(&batch.invalid).await?;
         if batch.rows.is_empty() {
             self.marked = Some(stored);
@@ -125,6 +142,7 @@ impl<O: Outbox, S: Store> Relay<O, S> {
 
     /// Reads the checkpoint, and brings the table up to date with it.
     async fn synchronize(&mut self, now: Instant) -> Result<Stored, Error> {
+        self.outbox.inspect().await?;
         let (stored, revision) = self.store.read().await?;
         let rows = &stored.checkpoint.rows;
         self.outbox.mark_sent(rows, stored.revision).await?;
@@ -142,42 +160,50 @@ impl<O: Outbox, S: Store> Relay<O, S> {
     }
 
     async fn send(&mut self, stored: Stored, batch: Batch, now: Instant) -> Result<Step, Error> {
-        let (checkpoint, mut tasks) = (stored.next(batch.rows), batch.tasks);
-        loop {
-            let commit = self.store.commit(stored.revision, &checkpoint, &tasks);
-            match (commit.await?, tasks.as_slice()) {
-                (Outcome::Committed { revision }, _) => {
-                    self.outbox.mark_sent(&checkpoint.rows, revision).await?;
-                    for task in &tasks {
-                        self.blocked.unblock(&task.queue);
-                    }
-                    self.batch_size = (self.batch_size * 2).min(batch::ROWS_MAX);
-                    let sent = checkpoint.rows.len();
-                    self.marked = Some(Stored {
-                        revision,
-                        checkpoint,
-                    });
-                    return Ok(Step::Sent(sent));
-                }
-                (Outcome::Conflict, _) => return Ok(Step::Conflict),
-                // The row counts as sent, so it is committed without its task.
-                (Outcome::Rejected(Rejection::Duplicate), [_]) => {
-                    tasks.clear();
-                    continue;
-                }
-                (Outcome::Rejected(Rejection::Invalid(error)), [_]) => {
-                    let id = checkpoint.rows[0].clone();
-                    self.mark_invalid(&[InvalidRow { id, error }]).await?;
-                }
-                (Outcome::Rejected(Rejection::Blocked(error)), [task]) => {
-                    warn!(queue = task.queue, error, "postponing the rows of a queue");
-                    self.blocked.block(&task.queue, now);
-                }
-                (Outcome::Rejected(_), _) => self.batch_size = (tasks.len() / 2).max(1),
+        let (checkpoint, tasks) = (stored.next(batch.rows), batch.tasks);
+        let (store, first, rows) = (&self.store, &tasks[0], checkpoint.rows.len());
+        let mut outcome = store.commit(stored.revision, &checkpoint, &tasks).await?;
+        if batch.is_uniform
+            && let Outcome::Rejected(rejection) = &outcome
+        {
+            self.slow.count(&first.queue);
+            if let Rejection::Duplicate(_) = rejection {
+                outcome = match store.compare(first).await? {
+                    Some(rejection) => Outcome::Rejected(rejection),
+                    None => store.commit(stored.revision, &checkpoint, &[]).await?,
+                };
             }
-            self.marked = Some(stored);
-            return Ok(Step::Sent(0));
         }
+        match outcome {
+            Outcome::Committed { revision } => {
+                self.outbox.mark_sent(&checkpoint.rows, revision).await?;
+                for task in &tasks {
+                    self.blocked.unblock(&task.queue);
+                }
+                self.batch_size = (self.batch_size * 2).min(batch::ROWS_MAX);
+                self.marked = Some(Stored {
+                    revision,
+                    checkpoint,
+                });
+                return Ok(Step::Sent(rows));
+            }
+            Outcome::Conflict => return Ok(Step::Conflict),
+            Outcome::Rejected(_) if !batch.is_uniform => self.batch_size = rows / 2,
+            Outcome::Rejected(Rejection::Invalid(error) | Rejection::Duplicate(error)) => {
+                let invalid = |id| InvalidRow {
+                    id,
+                    error: error.clone(),
+                };
+                let invalid: Vec<_> = checkpoint.rows.into_iter().map(invalid).collect();
+                self.mark_invalid(&invalid).await?;
+            }
+            Outcome::Rejected(Rejection::Blocked(error)) => {
+                warn!(queue = first.queue, error, "postponing the rows of a queue");
+                self.blocked.block(&first.queue, now);
+            }
+        }
+        self.marked = Some(stored);
+        Ok(Step::Sent(0))
     }
 
     async fn mark_invalid(&mut self, rows: &[InvalidRow]) -> Result<(), Error> {

@@ -81,6 +81,20 @@ impl Store for RemoteStore {
             },
         }
     }
+
+    /// Only a plain create can compare: a completed task has no payload to read. If the other task has just been
+    /// deleted, this creates the row's task, and a retry finds it by its id.
+    async fn compare(&self, task: &v1::CreateTask) -> Result<Option<Rejection>, Error> {
+        let request = v1::CreateRequest {
+            namespace: self.namespace.clone(),
+            queue: task.queue.clone(),
+            task: task.task.clone(),
+        };
+        match self.client.call(request).await {
+            Ok(_) => Ok(None),
+            Err(error) => Ok(Some(rejection(&error).ok_or(error)?)),
+        }
+    }
 }
 
 /// Returns `None` for an error that says nothing about the tasks.
@@ -92,7 +106,7 @@ fn rejection(error: &CallError) -> Option<Rejection> {
     });
     let text = format!("{}: {message}", error.reason());
     match error.reason() {
-        "DUPLICATE" => Some(Rejection::Duplicate),
+        "DUPLICATE" | "TASK_DISCARDED" | "TASK_CANCELLED" => Some(Rejection::Duplicate(text)),
         "INVALID_FIELD" | "TOO_LARGE" | "ID_TOO_OLD" => Some(Rejection::Invalid(text)),
         "QUEUE_FULL" | "NOT_ALLOWED" => Some(Rejection::Blocked(text)),
         _ => None,

@@ -3,15 +3,18 @@
 //! Each operation is one unnamed statement and leaves no session state, so it works behind a transaction pooler.
 
 mod connection;
+mod inspect;
 mod table;
 mod tls;
-mod url;
+pub mod url;
+mod verifier;
 
 use std::time::Duration;
 
 use tokio_postgres::types::Type;
 
 pub use self::connection::Database;
+use self::inspect::{Features, inspect};
 pub use self::table::Table;
 pub use self::url::UrlError;
 use crate::batch::{BYTES_MAX, InvalidRow, ROW_BYTES_MAX, Row};
@@ -21,6 +24,8 @@ use crate::relay::Outbox;
 
 /// Matches the table's first index.
 const IS_PENDING: &str = "sent_at IS NULL AND error IS NULL";
+/// The same for the index by queue. The spelling differs, so that stale statistics cannot make a query use the wrong one.
+const IS_QUEUED: &str = "num_nonnulls(sent_at, error) = 0";
 /// `$1` and `$2` are the bounds of the lost ranges.
 const IS_LOST: &str = "EXISTS (SELECT FROM unnest($1::numeric[], $2::numeric[]) AS lost (low, high)
                                WHERE revision > low AND revision < high)";
@@ -31,27 +36,69 @@ const CLEANUP_ROWS_MAX: i64 = 5_000;
 const QUEUE_CHARS_MAX: usize = 1_024;
 
 pub struct PostgresOutbox {
-    pub database: Database,
-    pub table: Table,
+    database: Database,
+    table: Table,
     /// Retention of sent rows.
-    pub keep: Duration,
+    keep: Duration,
+    features: Features,
+}
+
+impl PostgresOutbox {
+    pub fn new(database: Database, table: Table, keep: Duration) -> PostgresOutbox {
+        PostgresOutbox {
+            database,
+            table,
+            keep,
+            features: Features::default(),
+        }
+    }
+
+    /// Selects the ids of the first `$1` pending rows that are not in the queues `$2`.
+    fn pending_ids(&self, skips_queues: bool) -> String {
+        let table = &self.table;
+        if !(skips_queues && self.features.has_queue_index) {
+            return format!(
+                "SELECT id FROM {table} WHERE {IS_PENDING} AND queue <> ALL($2) ORDER BY seq LIMIT $1"
+            );
+        }
+        // Jumps from queue to queue in the index, so the backlog of a skipped queue is never read.
+        let first = |condition| {
+            format!(
+                "SELECT queue FROM {table} WHERE {IS_QUEUED} {condition} ORDER BY queue LIMIT 1"
+            )
+        };
+        format!(
+            "WITH RECURSIVE queues (name) AS (({}) UNION ALL SELECT next.queue FROM queues, LATERAL ({}) next)
+             SELECT id FROM queues, LATERAL (
+                 SELECT id, seq FROM {table} WHERE {IS_QUEUED} AND queue = queues.name ORDER BY seq LIMIT $1) head
+             WHERE name <> ALL($2) ORDER BY seq LIMIT $1",
+            first(""),
+            first("AND queue > queues.name")
+        )
+    }
 }
 
 impl Outbox for PostgresOutbox {
+    async fn inspect(&mut self) -> Result<(), Error> {
+        self.features = inspect(&mut self.database, &self.table).await?;
+        Ok(())
+    }
+
     async fn pending(&mut self, limit: usize, skipped: &[&str]) -> Result<Vec<Row>, Error> {
-        // Recursion stops at the size limit. A window function would first read every large value.
-        let next = format!(
-            "SELECT id, seq, queue, task, octet_length(task::text) AS size FROM {}
-             WHERE {IS_PENDING} AND queue <> ALL($2)",
+        let ids = self.pending_ids(!skipped.is_empty());
+        let row = format!(
+            "SELECT id, queue, task, octet_length(task::text) AS size FROM {}",
             self.table
         );
+        // Recursion stops at the size limit. A window function would first read every large value.
         let sql = format!(
-            "WITH RECURSIVE batch AS (
-                 SELECT head.*, 1 AS count, head.size AS total FROM ({next} ORDER BY seq LIMIT 1) head
+            "WITH RECURSIVE ids AS (SELECT ARRAY({ids})),
+             batch AS (
+                 SELECT head.*, 1 AS count, head.size AS total FROM ({row} WHERE id = (TABLE ids)[1]) head
                  UNION ALL
                  SELECT tail.*, batch.count + 1, batch.total + tail.size
-                 FROM batch, LATERAL ({next} AND seq > batch.seq ORDER BY seq LIMIT 1) tail
-                 WHERE batch.count < $1 AND batch.total < {BYTES_MAX})
+                 FROM batch, LATERAL ({row} WHERE id = (TABLE ids)[batch.count + 1] LIMIT 1) tail
+                 WHERE batch.total < {BYTES_MAX})
              SELECT id::text, left(queue, {QUEUE_CHARS_MAX}), CASE WHEN size <= {ROW_BYTES_MAX} THEN task::text END
              FROM batch ORDER BY count"
         );
@@ -138,6 +185,7 @@ impl Outbox for PostgresOutbox {
 
 /// Makes the rows that were lost in a restore pending again. Returns their number.
 pub async fn resend(database: &mut Database, table: &Table) -> Result<u64, Error> {
+    inspect(database, table).await?;
     let sql = format!(
         "WITH cleared AS (UPDATE {table} SET error = NULL WHERE error = {LOST_ERROR} RETURNING 1)
          SELECT count(*) FROM cleared"
@@ -152,6 +200,7 @@ pub struct Backlog {
 }
 
 pub async fn backlog(database: &mut Database, table: &Table) -> Result<Backlog, Error> {
+    inspect(database, table).await?;
     let sql = format!(
         "SELECT coalesce((SELECT extract(epoch FROM now() - created_at)::float8 FROM {table}
                           WHERE {IS_PENDING} ORDER BY seq LIMIT 1), 0),

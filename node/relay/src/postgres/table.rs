@@ -5,10 +5,14 @@ use std::str::FromStr;
 
 /// PostgreSQL truncates longer identifiers.
 const IDENTIFIER_BYTES_MAX: usize = 63;
+const QUEUE_INDEX: &str = "queues_idx";
 
 /// A table name, optionally with its schema. It is displayed quoted, for use in SQL.
 #[derive(Debug, Clone)]
-pub struct Table(String);
+pub struct Table {
+    schema: Option<String>,
+    name: String,
+}
 
 #[derive(Debug, thiserror::Error)]
 #[error(
@@ -25,20 +29,59 @@ impl FromStr for Table {
             (1..=IDENTIFIER_BYTES_MAX).contains(&part.len()) && part.bytes().all(is_allowed)
         };
         let is_valid = text.splitn(2, '.').all(is_identifier);
-        is_valid.then(|| Table(text.into())).ok_or(InvalidTable)
+        let (schema, name) = match text.split_once('.') {
+            Some((schema, name)) => (Some(schema.into()), name.into()),
+            None => (None, text.into()),
+        };
+        is_valid
+            .then_some(Table { schema, name })
+            .ok_or(InvalidTable)
     }
 }
 
 impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "\"{}\"", self.0.replace('.', "\".\""))
+        f.write_str(&self.qualified(&self.name))
     }
 }
 
 impl Table {
-    pub fn schema(&self) -> String {
-        include_str!("schema.sql").replace("taskstore_outbox", &self.to_string())
+    pub fn with_default_schema(self, schema: Option<String>) -> Table {
+        let schema = self.schema.or(schema);
+        Table { schema, ..self }
     }
+
+    /// Returns the SQL that creates or upgrades the table.
+    pub fn migration(&self) -> String {
+        let sql = include_str!("schema.sql")
+            .replace("{table}", &self.to_string())
+            .replace("{function}", &self.qualified(&self.derived("check")));
+        let indexes = ["seq_idx", QUEUE_INDEX, "sent_at_idx", "created_at_idx"];
+        indexes.iter().fold(sql, |sql, index| {
+            sql.replace(&format!("{{{index}}}"), &quoted(&self.derived(index)))
+        })
+    }
+
+    pub(super) fn queue_index(&self) -> String {
+        self.qualified(&self.derived(QUEUE_INDEX))
+    }
+
+    /// Follows PostgreSQL's default names, which the indexes of older tables have.
+    fn derived(&self, suffix: &str) -> String {
+        let length = IDENTIFIER_BYTES_MAX - 1 - suffix.len();
+        format!("{:.length$}_{suffix}", self.name)
+    }
+
+    fn qualified(&self, name: &str) -> String {
+        match &self.schema {
+            Some(schema) => format!("{}.{}", quoted(schema), quoted(name)),
+            None => quoted(name),
+        }
+    }
+}
+
+fn quoted(identifier: &str) -> String {
+    format!("\"{}\"", identifier.replace('"', "\"\""))
 }
 
 #[cfg(test)]

@@ -4,15 +4,13 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{self, WebPkiSupportedAlgorithms};
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::server::ParsedCertificate;
-use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{ClientConfig, RootCertStore};
 
 use super::url::UrlError;
+use super::verifier::{Verifier, public_key};
 
 #[derive(Debug, Default)]
 pub struct Tls {
@@ -41,9 +39,14 @@ impl Tls {
 
     pub fn client_config(&self) -> Result<ClientConfig, UrlError> {
         let provider = taskstore_api::tls::crypto_provider();
+        let trusted = self
+            .root_file()
+            .map(|file| certificates("sslrootcert", file));
+        let trusted = trusted.transpose()?.unwrap_or_default();
         let verifier = Verifier {
             verify: self.verify,
-            roots: self.roots()?,
+            roots: roots(&trusted)?,
+            trusted,
             algorithms: provider.signature_verification_algorithms,
         };
         let builder = ClientConfig::builder_with_provider(provider)
@@ -51,30 +54,43 @@ impl Tls {
             .expect("ring supports the default versions")
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier));
-        match (&self.certificate, &self.key) {
-            (None, None) => Ok(builder.with_no_client_auth()),
+        let mut config = match (&self.certificate, &self.key) {
+            (None, None) => builder.with_no_client_auth(),
             (Some(certificate), Some(key)) => {
-                let chain = certificates("sslcert", certificate)?;
-                let key = PrivateKeyDer::from_pem_file(key).map_err(unusable("sslkey"))?;
-                let config = builder.with_client_auth_cert(chain, key);
-                config.map_err(unusable("sslkey"))
+                builder.with_client_cert_resolver(Arc::new(identity(certificate, key)?))
             }
-            _ => Err(UrlError::Invalid(
-                "sslcert and sslkey must be used together".into(),
-            )),
-        }
-    }
-
-    fn roots(&self) -> Result<RootCertStore, UrlError> {
-        let Some(file) = self.root_file() else {
-            return Ok(webpki_roots::TLS_SERVER_ROOTS.iter().cloned().collect());
+            _ => {
+                let reason = "sslcert and sslkey must be used together";
+                return Err(UrlError::Invalid(reason.into()));
+            }
         };
-        let mut roots = RootCertStore::empty();
-        for certificate in certificates("sslrootcert", file)? {
-            roots.add(certificate).map_err(unusable("sslrootcert"))?;
-        }
-        Ok(roots)
+        // Servers require this with `sslnegotiation=direct`.
+        config.alpn_protocols = vec![b"postgresql".into()];
+        Ok(config)
     }
+}
+
+fn roots(trusted: &[CertificateDer<'static>]) -> Result<RootCertStore, UrlError> {
+    if trusted.is_empty() {
+        return Ok(webpki_roots::TLS_SERVER_ROOTS.iter().cloned().collect());
+    }
+    let mut roots = RootCertStore::empty();
+    for root in trusted {
+        roots.add(root.clone()).map_err(unusable("sslrootcert"))?;
+    }
+    Ok(roots)
+}
+
+/// rustls's own loader rejects X.509 version 1.
+fn identity(certificate: &Path, key: &Path) -> Result<SingleCertAndKey, UrlError> {
+    let chain = certificates("sslcert", certificate)?;
+    let key = PrivateKeyDer::from_pem_file(key).map_err(unusable("sslkey"))?;
+    let keys = taskstore_api::tls::crypto_provider().key_provider;
+    let key = keys.load_private_key(key).map_err(unusable("sslkey"))?;
+    if key.public_key() != Some(public_key(&chain[0]).map_err(unusable("sslcert"))?) {
+        return Err(unusable("sslkey")("it does not match sslcert"));
+    }
+    Ok(CertifiedKey::new(chain, key).into())
 }
 
 fn certificates(
@@ -92,60 +108,5 @@ fn unusable<E: Display>(parameter: &'static str) -> impl Fn(E) -> UrlError {
     move |cause| UrlError::Certificate {
         parameter,
         cause: cause.to_string(),
-    }
-}
-
-#[derive(Debug)]
-struct Verifier {
-    verify: Verify,
-    roots: RootCertStore,
-    algorithms: WebPkiSupportedAlgorithms,
-}
-
-impl ServerCertVerifier for Verifier {
-    fn verify_server_cert(
-        &self,
-        certificate: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        _ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        if self.verify != Verify::Nothing {
-            let certificate = ParsedCertificate::try_from(certificate)?;
-            verify_server_cert_signed_by_trust_anchor(
-                &certificate,
-                &self.roots,
-                intermediates,
-                now,
-                self.algorithms.all,
-            )?;
-            if self.verify == Verify::Full {
-                verify_server_name(&certificate, name)?;
-            }
-        }
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        crypto::verify_tls12_signature(message, certificate, signature, &self.algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        crypto::verify_tls13_signature(message, certificate, signature, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
     }
 }

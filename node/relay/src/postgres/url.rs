@@ -1,9 +1,10 @@
 //! Reads a libpq connection URL from a file. The URL has a password, so errors never quote it.
 
+use std::env;
 use std::error::Error as _;
 use std::fs::File;
 use std::io::{self, Read};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
@@ -18,6 +19,32 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long the server may leave data or keepalives unacknowledged.
 const TCP_TIMEOUT: Duration = Duration::from_secs(20);
+/// Where Linux distributions and PostgreSQL's own builds put the server's socket.
+const SOCKET_DIRECTORIES: &str = "/var/run/postgresql,/tmp";
+/// Parameters of libpq, Prisma, Supabase and node-postgres that affect neither the destination nor security.
+const IGNORED: &[&str] = &[
+    "client_encoding",
+    "connection_limit",
+    "fallback_application_name",
+    "max_connection_lifetime",
+    "max_idle_connection_lifetime",
+    "pgbouncer",
+    "pool_timeout",
+    "socket_timeout",
+    "sslcompression",
+    "statement_cache_size",
+    "supa",
+    "uselibpqcompat",
+    "workaround",
+];
+
+#[derive(Debug)]
+pub struct Url {
+    pub config: Config,
+    /// Prisma's name for the default schema.
+    pub schema: Option<String>,
+    tls: Tls,
+}
 
 #[derive(Debug, thiserror::Error)]
 pub enum UrlError {
@@ -36,17 +63,18 @@ fn invalid(reason: &str) -> UrlError {
     UrlError::Invalid(reason.to_owned())
 }
 
-pub fn read(file: &Path) -> Result<(Config, ClientConfig), UrlError> {
+pub fn read(file: &Path) -> Result<(Url, ClientConfig), UrlError> {
     let url = io::read_to_string(File::open(file)?.take(URL_BYTES_MAX + 1))?;
     if url.len() as u64 > URL_BYTES_MAX {
         return Err(invalid(&format!("must be at most {URL_BYTES_MAX} bytes")));
     }
-    let (config, tls) = parse(url.trim())?;
-    Ok((config, tls.client_config()?))
+    let url = parse(url.trim(), |name| env::var(name).ok())?;
+    let tls = url.tls.client_config()?;
+    Ok((url, tls))
 }
 
-/// Handles the TLS parameters, which the driver lacks, and passes the others on.
-fn parse(url: &str) -> Result<(Config, Tls), UrlError> {
+/// Handles the parameters that the driver lacks, and passes the others on.
+fn parse(url: &str, variable: impl Fn(&str) -> Option<String>) -> Result<Url, UrlError> {
     if !url.starts_with("postgresql://") && !url.starts_with("postgres://") {
         return Err(invalid("must start with postgresql://"));
     }
@@ -56,33 +84,79 @@ fn parse(url: &str) -> Result<(Config, Tls), UrlError> {
     }
     let host = url.find('@').unwrap_or(0);
     let (base, query) = url.split_at(url[host..].find('?').map_or(url.len(), |at| host + at));
-    let (mut tls, mut mode, mut others) = (Tls::default(), "prefer", Vec::new());
-    let path = |value| {
-        Some(PathBuf::from(
-            &*percent_decode_str(value).decode_utf8_lossy(),
-        ))
-    };
+    let (mut tls, mut mode, mut schema) = (Tls::default(), "prefer", None);
+    let (mut is_strict, mut others) = (false, Vec::new());
+    let decoded = |value| percent_decode_str(value).decode_utf8_lossy().into_owned();
     for parameter in query.trim_start_matches('?').split_terminator('&') {
-        match parameter.split_once('=') {
-            Some(("sslmode", value)) => mode = value,
-            Some(("sslrootcert", value)) => tls.root = path(value),
-            Some(("sslcert", value)) => tls.certificate = path(value),
-            Some(("sslkey", value)) => tls.key = path(value),
-            _ => others.push(parameter),
+        match parameter.split_once('=').unwrap_or_default() {
+            ("sslmode", "allow") => mode = "prefer",
+            ("sslmode", "no-verify") => mode = "require",
+            ("sslmode", value) => mode = value,
+            ("ssl", "true") if mode.starts_with("verify") => {}
+            ("ssl", "true") => mode = "require",
+            ("sslaccept", "strict") => is_strict = true,
+            ("sslrootcert", value) => tls.root = Some(decoded(value).into()),
+            ("sslcert", value) => tls.certificate = Some(decoded(value).into()),
+            ("sslkey", value) => tls.key = Some(decoded(value).into()),
+            ("schema", value) => schema = Some(decoded(value)),
+            ("keepalives_count", value) => others.push(format!("keepalives_retries={value}")),
+            (name @ "target_session_attrs", "primary") => others.push(format!("{name}=read-write")),
+            // The relay does this anyway.
+            ("gssencmode", "disable" | "prefer")
+            | ("sslaccept", "accept_invalid_certs")
+            | ("sslsni", "1")
+            | ("ssl_min_protocol_version", "TLSv1" | "TLSv1.1" | "TLSv1.2") => {}
+            (name, _) if IGNORED.contains(&name) => {}
+            _ => others.push(parameter.to_owned()),
         }
+    }
+    // For Prisma, `sslcert` is the server's CA.
+    if tls.key.is_none() && tls.root.is_none() {
+        tls.root = tls.certificate.take();
     }
     let parsed = format!("{base}?{}", others.join("&")).parse();
     let mut config: Config = parsed.map_err(|error: tokio_postgres::Error| {
         UrlError::Invalid(error.source().unwrap_or(&error).to_string())
     })?;
-    if config.get_user().is_none() {
-        return Err(invalid("must have a user name"));
-    }
-    let (mode, verify) = security(mode, &tls)?;
+    let (mode, verify) = security(if is_strict { "verify-full" } else { mode }, &tls)?;
     tls.verify = verify;
     config.ssl_mode(mode);
     set_defaults(&mut config);
-    Ok((config, tls))
+    complete(&mut config, variable)?;
+    Ok(Url {
+        config,
+        schema,
+        tls,
+    })
+}
+
+/// Takes a missing user, password or host from the environment. The driver's default user is that of the process.
+fn complete(
+    config: &mut Config,
+    variable: impl Fn(&str) -> Option<String>,
+) -> Result<(), UrlError> {
+    if config.get_user().is_none()
+        && let Some(user) = variable("PGUSER").or_else(|| variable("USER"))
+    {
+        config.user(user);
+    }
+    if config.get_password().is_none()
+        && let Some(password) = variable("PGPASSWORD")
+    {
+        config.password(password);
+    }
+    if config.get_hosts().is_empty() && config.get_hostaddrs().is_empty() {
+        let hosts = variable("PGHOST");
+        for host in hosts.as_deref().unwrap_or(SOCKET_DIRECTORIES).split(',') {
+            config.host(host);
+        }
+        if config.get_ports().is_empty()
+            && let Some(port) = variable("PGPORT")
+        {
+            config.port(port.parse().map_err(|_| invalid("PGPORT must be a port"))?);
+        }
+    }
+    Ok(())
 }
 
 /// Follows libpq: any `sslrootcert` enables verification.
@@ -96,7 +170,8 @@ fn security(sslmode: &str, tls: &Tls) -> Result<(SslMode, Verify), UrlError> {
         // Anybody can get a certificate from a public CA, so the name must match too.
         ("prefer" | "require" | "verify-ca" | "verify-full", _) => (SslMode::Require, Verify::Full),
         _ => {
-            let reason = "sslmode must be disable, prefer, require, verify-ca or verify-full";
+            let reason =
+                "sslmode must be disable, allow, prefer, require, verify-ca or verify-full";
             return Err(invalid(reason));
         }
     })
@@ -124,6 +199,16 @@ fn set_defaults(config: &mut Config) {
 mod tests {
     use super::*;
 
+    fn parse(url: &str) -> Result<(Config, Tls), UrlError> {
+        super::parse(url, |_| None).map(|url| (url.config, url.tls))
+    }
+
+    #[test]
+    fn direct_tls_has_its_alpn_protocol() {
+        let (_, tls) = parse("postgres://db?sslmode=require&sslnegotiation=direct").unwrap();
+        assert_eq!(tls.client_config().unwrap().alpn_protocols, [b"postgresql"]);
+    }
+
     #[test]
     fn sslmode_and_sslrootcert_select_the_verification() {
         #[rustfmt::skip]
@@ -134,6 +219,10 @@ mod tests {
             ("?sslmode=require&sslrootcert=/ca", SslMode::Require, Verify::Ca),
             ("?sslrootcert=/ca&sslmode=verify-ca", SslMode::Require, Verify::Ca),
             ("?sslmode=verify-ca", SslMode::Require, Verify::Full),
+            ("?ssl=true", SslMode::Require, Verify::Nothing),
+            ("?sslmode=verify-full&ssl=true", SslMode::Require, Verify::Full),
+            ("?sslaccept=strict&sslmode=require", SslMode::Require, Verify::Full),
+            ("?sslmode=require&sslcert=/ca", SslMode::Require, Verify::Ca),
             ("?sslrootcert=system", SslMode::Require, Verify::Full),
             ("?sslmode=verify-full&sslrootcert=/ca", SslMode::Require, Verify::Full),
         ];
@@ -163,9 +252,12 @@ mod tests {
             ("host=db password=hunter2", "postgresql://"),
             ("postgres://app:a@b?hunter2=c@db", "%40"),
             ("postgres://app:hunter2", "port"),
-            ("postgres://db/shop?password=hunter2", "user name"),
+            (
+                "postgres://db/shop?password=hunter2&gssencmode=require",
+                "gssencmode",
+            ),
             ("postgres://app:hunter2@db?sslmode=maybe", "sslmode"),
-            ("postgres://app:hunter2@db?schema=public", "schema"),
+            ("postgres://app:hunter2@db?sslmod=require", "sslmod"),
         ] {
             let error = parse(url).unwrap_err().to_string();
             assert!(error.contains(problem), "{error}");

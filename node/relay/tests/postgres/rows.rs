@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::support::{Postgres, Relay, Store, connect, until};
+use crate::support::{FIRST_SCHEMA, Postgres, Relay, Store, connect, until};
 
 #[tokio::test]
 #[ignore = "cargo verify outbox"]
 async fn an_invalid_row_gets_its_error_and_blocks_no_other() {
-    let (store, postgres) = (Store::dev(), Postgres::start().await);
+    let (store, postgres) = (Store::dev(), Postgres::with_schema(FIRST_SCHEMA).await);
     let payload = |bytes: usize| format!("json_build_object('json', repeat('x', {bytes}))");
     #[rustfmt::skip]
     let invalid = [
@@ -47,18 +47,97 @@ async fn an_invalid_row_gets_its_error_and_blocks_no_other() {
 
 #[tokio::test]
 #[ignore = "cargo verify outbox"]
-async fn ids_and_unique_keys_deduplicate_rows() {
+async fn a_taken_id_is_an_error_unless_the_task_is_the_same() {
     let (store, postgres) = (Store::dev(), Postgres::start().await);
-    let same_id = "json_build_object('id', 'order-7', 'json', n)";
-    postgres.insert("ids", same_id, 3).await;
-    let same_key = r#"'{"unique_key": "k"}'"#;
-    let keyed = postgres.insert("keys", same_key, 3).await;
+    for (queue, payload) in [
+        ("invoices", 1),
+        ("shipping", 1),
+        ("invoices", 2),
+        ("invoices", 1),
+    ] {
+        let task = format!("json_build_object('id', 'order-7', 'json', {payload})");
+        postgres.insert(queue, &task, 2).await;
+    }
+    let relay = Relay::start(&postgres, &store, &[]);
+    postgres.until_drained().await;
+    let errors =
+        postgres.sql("SELECT split_part(error, ':', 1) FROM taskstore_outbox ORDER BY seq");
+    let expected = ["NULL", "DUPLICATE", "DUPLICATE", "NULL"].map(|error| [error; 2]);
+    assert_eq!(errors.await, expected.as_flattened());
+    relay.until_logged("DUPLICATE").await;
+    assert_eq!(store.payloads("invoices").await, [1]);
+}
+
+#[tokio::test]
+#[ignore = "cargo verify outbox"]
+async fn repeated_unique_keys_share_a_transaction() {
+    let (store, postgres) = (Store::dev(), Postgres::start().await);
+    for (queue, replace) in [("first", false), ("last", true)] {
+        let task = format!(
+            "json_build_object('json', n, 'unique_key', 'k' || n % 2, 'replace', {replace})"
+        );
+        postgres.insert(queue, &task, 1_000).await;
+    }
     let _relay = Relay::start(&postgres, &store, &[]);
-    postgres.until_rows(6, "sent_at IS NOT NULL").await;
-    let tasks = store.tasks("ids").await;
-    let tasks: Vec<_> = tasks.iter().map(|it| (&*it.id, &*it.payload)).collect();
-    assert_eq!(tasks, [("order-7", &b"1"[..])]);
-    assert_eq!(store.ids("keys").await, BTreeSet::from([keyed[0].clone()]));
+    postgres.until_rows(2_000, "sent_at IS NOT NULL").await;
+    let transactions = postgres.sql("SELECT count(DISTINCT revision) FROM taskstore_outbox");
+    assert_eq!(transactions.await, ["4"]);
+    assert_eq!(store.payloads("first").await, [1, 2]);
+    assert_eq!(store.payloads("last").await, [999, 1_000]);
+
+    // A row that the store rejects neither holds a key nor replaces a task.
+    let task = "json_build_object('json', n, 'unique_key', 'k', 'replace', n = 3, 'id', (ARRAY['.', 'a', '..'])[n])";
+    postgres.insert("mixed", task, 3).await;
+    postgres.until_rows(2, "error IS NOT NULL").await;
+    assert_eq!(store.payloads("mixed").await, [2]);
+}
+
+#[tokio::test]
+#[ignore = "cargo verify outbox"]
+async fn rows_that_cannot_be_batched_let_other_queues_go_first() {
+    let (store, postgres) = (Store::dev(), Postgres::start().await);
+    let same_id = "json_build_object('id', 'x', 'json', n)";
+    postgres.insert("ids", same_id, 2_000).await;
+    let mixed = "json_build_object('unique_key', 'k', 'unique_running', n % 2 = 0, 'json', repeat('x', 3000))";
+    postgres.insert("keys", mixed, 2_000).await;
+    postgres.insert("urgent", "'{}'", 1).await;
+    let _relay = Relay::start(&postgres, &store, &[]);
+    postgres
+        .until_rows(1, "queue = 'urgent' AND sent_at IS NOT NULL")
+        .await;
+    let pending =
+        "SELECT DISTINCT queue FROM taskstore_outbox WHERE sent_at IS NULL AND error IS NULL";
+    assert_eq!(postgres.sql(pending).await.len(), 2);
+    postgres
+        .until_rows(1, "seq = 20 AND error IS NOT NULL")
+        .await;
+}
+
+#[tokio::test]
+#[ignore = "cargo verify outbox"]
+async fn polls_do_not_read_the_backlog_of_a_full_queue() {
+    const BACKLOG: usize = 20_000;
+    let (store, postgres) = (Store::dev(), Postgres::start().await);
+    store.limit_length("full", 1).await;
+    postgres.insert("full", "'{}'", BACKLOG).await;
+    postgres.sql("ANALYZE").await;
+    let relay = Relay::start(&postgres, &store, &[]);
+    for sent in 1..=3 {
+        postgres.insert("other", "'{}'", 1).await;
+        until("it is sent", async || {
+            store.ids("other").await.len() == sent
+        })
+        .await;
+    }
+    // A backend reports its statistics when it exits.
+    drop(relay);
+    let read = "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_user_tables WHERE n_tup_upd >= 3";
+    until("they are reported", async || {
+        !postgres.sql(read).await.is_empty()
+    })
+    .await;
+    let read: usize = postgres.sql(read).await[0].parse().unwrap();
+    assert!(read < BACKLOG, "{read} rows were read");
 }
 
 #[tokio::test]
@@ -106,7 +185,7 @@ async fn only_sent_rows_are_deleted_after_their_retention() {
     postgres.insert("mail", "'{}'", 6_000).await;
     let age = "UPDATE taskstore_outbox SET created_at = now() - interval '3 days', revision = 1,
                sent_at = now() - interval '25 hours' + (seq <= 2)::int * interval '2 hours';
-               INSERT INTO taskstore_outbox (queue, task, created_at) VALUES ('mail', '1', now() - interval '3 days')";
+               INSERT INTO taskstore_outbox (queue, task, created_at) VALUES ('mail', '{\"id\": \".\"}', now() - interval '3 days')";
     postgres.sql(age).await;
     let _relay = Relay::start(&postgres, &store, &["--keep=1d"]);
     postgres.until_rows(3, "true").await;

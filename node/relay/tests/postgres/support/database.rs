@@ -16,6 +16,8 @@ use super::{RELAY, stdout, temporary_dir, until};
 
 /// PostgreSQL refuses to run as root.
 const NOBODY: u32 = 65534;
+/// A table that was never migrated. It accepts any row.
+pub const FIRST_SCHEMA: &str = include_str!("first_schema.sql");
 
 pub struct Postgres {
     pub address: Ipv4Addr,
@@ -33,6 +35,10 @@ impl Postgres {
     pub const PORT: u16 = 7432;
 
     pub async fn start() -> Postgres {
+        Postgres::with_schema(&stdout(Command::new(RELAY).arg("schema"))).await
+    }
+
+    pub async fn with_schema(schema: &str) -> Postgres {
         let mut postgres = Postgres {
             address: own_address(),
             dir: temporary_dir(),
@@ -44,8 +50,7 @@ impl Postgres {
         stdout(initdb.args(["--auth=trust", "--username=postgres"]));
         fs::write(postgres.url_file(), postgres.url() + "\n").unwrap();
         postgres.restart().await;
-        let schema = stdout(Command::new(RELAY).arg("schema"));
-        postgres.sql(&schema).await;
+        postgres.sql(schema).await;
         postgres
     }
 
@@ -76,6 +81,18 @@ impl Postgres {
 
     pub fn url_file(&self) -> PathBuf {
         self.dir.path().join("url")
+    }
+
+    /// Connects once with the relay's binary, and expects this problem, or none if it is empty.
+    pub fn check_url(&self, url: &str, variables: &[(&str, &str)], problem: &str) {
+        fs::write(self.url_file(), url).unwrap();
+        let mut resend = Command::new(RELAY);
+        resend.args(["resend", "--database-url-file"]);
+        resend.env_clear().envs(variables.iter().copied());
+        let output = resend.arg(self.url_file()).output().unwrap();
+        let error = String::from_utf8_lossy(&output.stderr);
+        let is_expected = output.status.success() == problem.is_empty() && error.contains(problem);
+        assert!(is_expected, "{url}: expected {problem:?}, got {error:?}");
     }
 
     /// Writes a private file to the data directory, and returns its path.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::Context;
 use tempfile::TempDir;
 
-pub use self::database::{Postgres, connect};
+pub use self::database::{FIRST_SCHEMA, Postgres, connect};
 pub use self::relay::{RELAY, Relay};
 pub use self::store::{Store, cluster, taskstore};
 

@@ -102,6 +102,16 @@ impl Store {
         tasks.into_iter().map(|task| task.id).collect()
     }
 
+    /// Returns the payloads of the available tasks, which must be numbers, in ascending order.
+    pub async fn payloads(&self, queue: &str) -> Vec<u64> {
+        let mut tasks = self.tasks(queue).await;
+        tasks.retain(|task| task.state() == v1::TaskState::Available);
+        let number = |task: &v1::Task| serde_json::from_slice(&task.payload).unwrap();
+        let mut payloads: Vec<u64> = tasks.iter().map(number).collect();
+        payloads.sort_unstable();
+        payloads
+    }
+
     pub async fn created_total(&self, queue: &str) -> usize {
         let request = v1::QueueStatsRequest {
             namespace: NAMESPACE.into(),
