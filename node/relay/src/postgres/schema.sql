@@ -14,15 +14,14 @@ CREATE INDEX IF NOT EXISTS {queues_idx} ON {table} (queue, seq) WHERE num_nonnul
 CREATE INDEX IF NOT EXISTS {sent_at_idx} ON {table} (sent_at) WHERE sent_at IS NOT NULL;
 CREATE INDEX IF NOT EXISTS {created_at_idx} ON {table} (created_at) WHERE error IS NOT NULL;
 
--- Rejects a row that can never become a task. Unlike a constraint, it names the field and leaves old rows alone.
+-- Rejects a malformed row. Unlike a constraint, it names the field and leaves old rows alone.
 CREATE OR REPLACE FUNCTION {function}() RETURNS trigger LANGUAGE plpgsql SET search_path = pg_catalog AS $$
 DECLARE
   field text;
   item json;
   content text;
   amount numeric;
-  low numeric;
-  high numeric;
+  bytes_max integer;
   problem text;
 BEGIN
   IF NEW.queue !~ '^[A-Za-z0-9_][A-Za-z0-9_.-]*$' OR length(NEW.queue) > 63 THEN
@@ -48,24 +47,17 @@ BEGIN
       END IF;
     WHEN field IN ('id', 'kind', 'content_type', 'contentType', 'unique_key', 'uniqueKey', 'group',
                    'traceparent', 'tracestate') THEN
-      high := CASE WHEN starts_with(field, 'trace') THEN 4096 ELSE 128 END;
-      IF json_typeof(item) NOT IN ('string', 'null') OR octet_length(content) > high THEN
-        problem := concat('must be a string of at most ', high, ' bytes');
+      bytes_max := CASE WHEN starts_with(field, 'trace') THEN 4096 ELSE 128 END;
+      IF json_typeof(item) NOT IN ('string', 'null') OR octet_length(content) > bytes_max THEN
+        problem := concat('must be a string of at most ', bytes_max, ' bytes');
       END IF;
     WHEN field IN ('priority', 'attempts_max', 'attemptsMax', 'lease_ms', 'leaseMs', 'run_ms_max', 'runMsMax',
                    'not_before_ms', 'notBeforeMs', 'start_by_ms', 'startByMs') THEN
-      CASE
-      WHEN field = 'priority' THEN low := 0; high := 9;
-      WHEN starts_with(field, 'attempts') THEN low := 0; high := 1000;
-      WHEN starts_with(field, 'lease') THEN low := 100; high := 86400000;
-      WHEN starts_with(field, 'run') THEN low := 0; high := 18446744073709551615;
-      -- A time outside this range is in another unit.
-      ELSE low := 1e11; high := 1e13;
-      END CASE;
       amount := CASE WHEN content !~ '^[-+]?[0-9]+([.][0-9]*)?([eE][-+]?[0-9]+)?$' THEN '-1' ELSE content END;
-      IF amount <> 0 AND (amount <> trunc(amount) OR amount NOT BETWEEN low AND high) THEN
-        problem := CASE low WHEN 1e11 THEN 'must be a Unix time in whole milliseconds'
-                   ELSE concat('must be an integer from ', low, ' to ', high) END;
+      IF field ~ '^(not|start)' AND amount <> 0 AND (amount <> trunc(amount) OR amount NOT BETWEEN 1e11 AND 1e13) THEN
+        problem := 'must be a Unix time in whole milliseconds';
+      ELSIF amount < 0 OR amount <> trunc(amount) THEN
+        problem := 'must be a non-negative integer';
       END IF;
     WHEN field IN ('replace', 'unique_running', 'uniqueRunning') THEN
       IF content NOT IN ('true', 'false') THEN

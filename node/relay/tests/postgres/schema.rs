@@ -47,7 +47,7 @@ fn tasks() -> Vec<(String, String)> {
         (r#"{"not_before_ms": 1700000000000.5}"#, "task.not_before_ms must be a Unix time"),
         (r#"{"not_before_ms": 1700000000}"#, "task.not_before_ms must be a Unix time"),
         (r#"{"start_by_ms": "2030-01-01"}"#, "task.start_by_ms must be a Unix time"),
-        (r#"{"lease_ms": 99}"#, "task.lease_ms must be an integer from 100"),
+        (r#"{"lease_ms": 100.5}"#, "task.lease_ms must be a non-negative integer"),
         (r#"{"payload": "two words"}"#, "task.payload must be Base64"),
         (r#"{"labels": ["a,b"]}"#, "task.labels must"),
         (r#"{"labels": [7]}"#, "task.labels must"),
@@ -63,18 +63,17 @@ fn tasks() -> Vec<(String, String)> {
     };
     let text = |bytes| json!("A".repeat(bytes));
     add("json", text((1 << 20) - 2), text((1 << 20) - 1));
-    // The SQL repeats the protocol's fields and limits.
+    // The SQL repeats the protocol's fields and size limits.
     for field in protocol::message("NewTask").fields {
         add(field.name, json!(null), json!({}));
         add(field.camel_name, json!(null), json!({}));
-        for (bound, limit) in field.bounds {
+        for (bound, limit) in field.bounds.iter().filter(|(bound, _)| *bound != "maximum") {
             let value = |size: usize| match (*bound, &field.kind) {
                 ("maxItems", _) => json!(vec!["a"; size]),
                 ("maxLength", _) if field.is_list => json!([text(size)]),
                 // The limit includes the padding.
                 ("maxLength", Kind::Bytes { .. }) => text(size - 2),
-                ("maxLength", _) => text(size),
-                _ => json!(size),
+                _ => text(size),
             };
             let limit = *limit as usize;
             add(field.name, value(limit), value(limit + 1));
