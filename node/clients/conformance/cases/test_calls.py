@@ -10,7 +10,10 @@ from harness.proxy import Proxy
 from harness.store import QUEUE, Store, parsed
 
 OMITTED = {
+    "check_leases": "only workers call it: see test_applications.py",
+    "count": "for operators, who have the CLI",
     "delete_namespace": "for operators, who have the CLI",
+    "list_failures": "for operators, who have the CLI",
     "list_members": "for operators, who have the CLI",
     "list_queues_of_all": "a client belongs to one namespace",
     "settle_batch": "optional: it counts as the operations of its items",

@@ -5,7 +5,7 @@ import time
 import pytest
 
 from harness.driver import LEASE_MS, Driver
-from harness.faults import Gate, drop, reset
+from harness.faults import Gate, drop, reject, reset
 from harness.proxy import ALWAYS, Proxy
 from harness.store import Store
 from harness.wait import until
@@ -52,7 +52,9 @@ def test_lease_is_renewed_at_once_after_a_long_wait(driver: Driver, store: Store
     assert proxy.seen("extend")
 
 
-def test_lost_lease_cancels_only_its_handler(driver: Driver, store: Store) -> None:
+def test_lost_lease_cancels_only_its_handler(driver: Driver, store: Store, proxy: Proxy) -> None:
+    # As with an older store, only a regular renewal finds the loss.
+    proxy.inject("check_leases", reject("PATH_NOT_FOUND"), ALWAYS)
     store.create("lost", "kept")
     driver.work(HOLD, concurrency=2, lease_ms=LEASE_MS)
     driver.until_event("started", count=2)

@@ -42,6 +42,8 @@ class Rejected(NamedTuple):
     """Whether an HTTP/1.1 connection is closed afterwards."""
     is_per_item: bool = False
     """Whether a batch of settles over HTTP/1.1 succeeds, with this error for each item."""
+    is_html: bool = False
+    """Whether the body is a reverse proxy's error page."""
 
 
 class Status(NamedTuple):
@@ -57,10 +59,12 @@ STATUSES = {
     "NOT_READY": Status(503, 14),
     "NO_LEADER": Status(503, 14),
     "OUTCOME_UNKNOWN": Status(504, 4),
+    "PATH_NOT_FOUND": Status(404, 12),
     "QUEUE_FULL": Status(429, 8),
     "QUOTA": Status(429, 8),
     "TOKEN_EXPIRED": Status(401, 16),
     "TOKEN_INVALID": Status(401, 16),
+    "TOO_LARGE": Status(413, 3),
     "WRONG_INCARNATION": Status(421, 9),
 }
 
@@ -88,6 +92,11 @@ async def lose_response(forward: Forward) -> Response:
 async def drop(_: Forward) -> Response:
     """Neither forward nor respond."""
     return await asyncio.Future()
+
+
+async def too_large(_: Forward) -> Response:
+    """Respond as a reverse proxy does to a body over its limit."""
+    return Rejected("TOO_LARGE", is_html=True)
 
 
 def reject(reason: str, *, closes: bool = False, is_per_item: bool = False) -> Fault:

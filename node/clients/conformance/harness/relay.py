@@ -55,6 +55,10 @@ class HttpRelay(Relay):
             self.to_client.write(_message(self._response_head, response.body))
             return
         status, code = STATUSES[response.reason]
+        if response.is_html:
+            page_head = b"HTTP/1.1 %d Rejected\r\ncontent-type: text/html" % status
+            self.to_client.write(_message(page_head, b"<h1>Rejected</h1>"))
+            return
         if response.is_per_item and "settles" in request.content:
             error = {"code": code, "reason": response.reason, "message": "rejected by the proxy"}
             results = [{"error": error}] * len(request.actions)

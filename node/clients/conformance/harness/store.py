@@ -23,10 +23,10 @@ class Store:
         """Send a request for a path in the namespace."""
         return self.cluster.request(method, f"/v1/namespaces/{self.namespace}{path}", body)
 
-    def create(self, *ids: str, payload: object = 1, **fields: object) -> None:
+    def create(self, *ids: str, queue: str = QUEUE, payload: object = 1, **fields: object) -> None:
         """Create tasks with a JSON payload."""
         tasks = [{"id": one, "json": payload, "content_type": "application/json", **fields} for one in ids]
-        results = self.request("POST", f"/queues/{QUEUE}/tasks:batch", {"tasks": tasks})["results"]
+        results = self.request("POST", f"/queues/{queue}/tasks:batch", {"tasks": tasks})["results"]
         assert all("created" in result for result in results), results
 
     def task(self, task_id: str) -> Any:
