@@ -133,8 +133,13 @@ pub const EARLIER_ERROR_BYTES_MAX: usize = 1 << 10;
 /// first. `ERROR_OVERHEAD_BYTES` is the approximate overhead of one error.
 pub const ERRORS_BYTES_MAX: u64 = 64 << 20;
 pub const ERROR_OVERHEAD_BYTES: u64 = 112;
-/// Rows scanned per page of a list. A page with few matches ends early, with a token.
+/// Rows scanned per step of a record list, and per entry of a bulk action.
 pub const LIST_SCAN_ROWS_MAX: usize = 20_000;
+/// Rows per step of a task search. Apply waits for the step, which takes well under a millisecond.
+pub const SEARCH_STEP_ROWS_MAX: usize = 2_000;
+/// Distinct errors that are counted when failures are grouped, and how many of them are returned.
+pub const FAILURE_GROUPS_COUNTED_MAX: usize = 2_000;
+pub const FAILURE_GROUPS_MAX: usize = 100;
 /// Operations whose reserved member ids are kept, and ids per reservation.
 pub const RESERVATIONS_MAX: usize = 64;
 pub const RESERVATION_MEMBERS_MAX: u32 = 64;

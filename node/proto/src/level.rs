@@ -127,4 +127,7 @@ features! {
     7 Budgets                "Memory and storage budgets, and quotas, replace the fixed store-wide limits.";
     7 LargeRecords           "A record's value may have 1 MiB. Before, 256 KiB.";
     7 PredecessorSearch      "A member can search its bucket for predecessors, whatever the store's own level.";
+    7 SearchActions          "A bulk action can select tasks by group, error and time of failure.";
+    7 CountDeletedTasks      "The response to a forwarded queue deletion has the number of deleted tasks.";
+    7 CrashIsolation         "A worker runs only one task at a time whose leases have expired repeatedly.";
 }

@@ -2067,7 +2067,7 @@ pub struct ClaimRequest {
     pub namespace: ::prost::alloc::string::String,
     /// Queues to claim from, tried in order.
     ///
-    /// 1 to 16 items.
+    /// 1 to 128 items.
     #[prost(string, repeated, tag = "2")]
     pub queues: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Maximum number of tasks; 0 means 1.
@@ -2383,6 +2383,59 @@ impl ::prost::Name for SettleResult {
         "/taskstore.v1.SettleResult".into()
     }
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CheckLeasesRequest {
+    #[prost(string, tag = "1")]
+    pub namespace: ::prost::alloc::string::String,
+    /// 1 to 1,000 items.
+    #[prost(message, repeated, tag = "2")]
+    pub leases: ::prost::alloc::vec::Vec<CheckedLease>,
+}
+impl ::prost::Name for CheckLeasesRequest {
+    const NAME: &'static str = "CheckLeasesRequest";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.CheckLeasesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.CheckLeasesRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckedLease {
+    /// Task id.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// Lease token returned by the claim.
+    #[prost(uint64, tag = "2")]
+    pub lease_token: u64,
+}
+impl ::prost::Name for CheckedLease {
+    const NAME: &'static str = "CheckedLease";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.CheckedLease".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.CheckedLease".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckLeasesResponse {
+    /// Ids of the tasks that no longer run under the given lease.
+    #[prost(string, repeated, tag = "1")]
+    pub ended: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for CheckLeasesResponse {
+    const NAME: &'static str = "CheckLeasesResponse";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.CheckLeasesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.CheckLeasesResponse".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RunRequest {
     #[prost(string, tag = "1")]
@@ -2440,8 +2493,8 @@ pub struct Filter {
     /// Queue to select tasks from.
     #[prost(string, tag = "1")]
     pub queue: ::prost::alloc::string::String,
-    /// Only tasks in these states. Empty means DISCARDED (dead-lettered) for a retry, and otherwise every state that the
-    /// action applies to.
+    /// Only tasks in these states. Empty means RETRYABLE and DISCARDED (dead-lettered) with `error` or `fingerprint`,
+    /// DISCARDED for any other retry, and otherwise all.
     #[prost(enumeration = "TaskState", repeated, tag = "2")]
     pub states: ::prost::alloc::vec::Vec<i32>,
     /// Only tasks of this kind.
@@ -2460,6 +2513,27 @@ pub struct Filter {
     /// At most 8 items. Each at most 128 bytes, no control characters.
     #[prost(string, repeated, tag = "6")]
     pub labels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Only tasks in this group.
+    ///
+    /// At most 128 bytes, no control characters.
+    #[prost(string, tag = "7")]
+    pub group: ::prost::alloc::string::String,
+    /// Only tasks whose last error contains this text, ignoring ASCII case.
+    ///
+    /// At most 256 bytes.
+    #[prost(string, tag = "8")]
+    pub error: ::prost::alloc::string::String,
+    /// Only tasks whose last error has this fingerprint, which identifies a failure group.
+    #[prost(string, tag = "9")]
+    pub fingerprint: ::prost::alloc::string::String,
+    /// Unix time in milliseconds: only tasks that finished at or after it. For an unfinished task, its last failure
+    /// counts, or else its creation.
+    #[prost(uint64, tag = "10")]
+    pub since_ms: u64,
+    /// Unix time in milliseconds: only tasks that finished before it. For an unfinished task, its last failure counts, or
+    /// else its creation.
+    #[prost(uint64, tag = "11")]
+    pub before_ms: u64,
 }
 impl ::prost::Name for Filter {
     const NAME: &'static str = "Filter";
@@ -2469,6 +2543,118 @@ impl ::prost::Name for Filter {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/taskstore.v1.Filter".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CountRequest {
+    #[prost(string, tag = "1")]
+    pub namespace: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub filter: ::core::option::Option<Filter>,
+    /// If set, only the tasks that this action would change are counted.
+    #[prost(enumeration = "Action", tag = "3")]
+    pub action: i32,
+}
+impl ::prost::Name for CountRequest {
+    const NAME: &'static str = "CountRequest";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.CountRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.CountRequest".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CountResponse {
+    #[prost(uint64, tag = "1")]
+    pub tasks: u64,
+    /// How many of them are unfinished.
+    #[prost(uint64, tag = "2")]
+    pub unfinished: u64,
+}
+impl ::prost::Name for CountResponse {
+    const NAME: &'static str = "CountResponse";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.CountResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.CountResponse".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListFailuresRequest {
+    #[prost(string, tag = "1")]
+    pub namespace: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub filter: ::core::option::Option<Filter>,
+}
+impl ::prost::Name for ListFailuresRequest {
+    const NAME: &'static str = "ListFailuresRequest";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.ListFailuresRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.ListFailuresRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListFailuresResponse {
+    /// The 100 largest groups, most recent failure first.
+    #[prost(message, repeated, tag = "1")]
+    pub groups: ::prost::alloc::vec::Vec<FailureGroup>,
+    /// Number of failed tasks that are in none of these groups.
+    #[prost(uint64, tag = "2")]
+    pub other_tasks: u64,
+}
+impl ::prost::Name for ListFailuresResponse {
+    const NAME: &'static str = "ListFailuresResponse";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.ListFailuresResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.ListFailuresResponse".into()
+    }
+}
+/// Failed tasks with the same last error, apart from ids and numbers.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FailureGroup {
+    /// Selects this group in a filter. It may change when the store is upgraded.
+    #[prost(string, tag = "1")]
+    pub fingerprint: ::prost::alloc::string::String,
+    /// The error in one line, with `*` in place of ids and numbers.
+    #[prost(string, tag = "2")]
+    pub pattern: ::prost::alloc::string::String,
+    /// Number of tasks that wait for their next attempt.
+    #[prost(uint64, tag = "3")]
+    pub retryable: u64,
+    /// Number of dead-lettered tasks.
+    #[prost(uint64, tag = "4")]
+    pub discarded: u64,
+    /// Unix time in milliseconds of the earliest known failure with this error.
+    #[prost(uint64, tag = "5")]
+    pub first_ms: u64,
+    /// Unix time in milliseconds of the latest failure.
+    #[prost(uint64, tag = "6")]
+    pub last_ms: u64,
+    /// Id of the task that failed last.
+    #[prost(string, tag = "7")]
+    pub example_id: ::prost::alloc::string::String,
+    /// That task's whole error.
+    #[prost(string, tag = "8")]
+    pub example_error: ::prost::alloc::string::String,
+}
+impl ::prost::Name for FailureGroup {
+    const NAME: &'static str = "FailureGroup";
+    const PACKAGE: &'static str = "taskstore.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "taskstore.v1.FailureGroup".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/taskstore.v1.FailureGroup".into()
     }
 }
 /// Set either ids or filter.
@@ -2576,7 +2762,8 @@ pub struct ListRequest {
     pub namespace: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub queue: ::prost::alloc::string::String,
-    /// Only tasks in these states. Empty means all.
+    /// Only tasks in these states. Empty means RETRYABLE and DISCARDED (dead-lettered) with `error` or `fingerprint`, and
+    /// otherwise all.
     #[prost(enumeration = "TaskState", repeated, tag = "3")]
     pub states: ::prost::alloc::vec::Vec<i32>,
     /// Page size; 0 means 100.
@@ -2598,6 +2785,35 @@ pub struct ListRequest {
     /// At most 8 items. Each at most 128 bytes, no control characters.
     #[prost(string, repeated, tag = "8")]
     pub labels: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Only tasks of this kind.
+    ///
+    /// At most 128 bytes, no control characters.
+    #[prost(string, tag = "9")]
+    pub kind: ::prost::alloc::string::String,
+    /// Only tasks in this group.
+    ///
+    /// At most 128 bytes, no control characters.
+    #[prost(string, tag = "10")]
+    pub group: ::prost::alloc::string::String,
+    /// Only tasks whose last error contains this text, ignoring ASCII case.
+    ///
+    /// At most 256 bytes.
+    #[prost(string, tag = "11")]
+    pub error: ::prost::alloc::string::String,
+    /// Only tasks whose last error has this fingerprint, which identifies a failure group.
+    #[prost(string, tag = "12")]
+    pub fingerprint: ::prost::alloc::string::String,
+    /// Unix time in milliseconds: only tasks that finished at or after it. For an unfinished task, its last failure
+    /// counts, or else its creation.
+    #[prost(uint64, tag = "13")]
+    pub since_ms: u64,
+    /// Unix time in milliseconds: only tasks that finished before it. For an unfinished task, its last failure counts, or
+    /// else its creation.
+    #[prost(uint64, tag = "14")]
+    pub before_ms: u64,
+    /// List the most recently created tasks first.
+    #[prost(bool, tag = "15")]
+    pub newest_first: bool,
 }
 impl ::prost::Name for ListRequest {
     const NAME: &'static str = "ListRequest";
@@ -2613,7 +2829,7 @@ impl ::prost::Name for ListRequest {
 pub struct ListResponse {
     #[prost(message, repeated, tag = "1")]
     pub tasks: ::prost::alloc::vec::Vec<Task>,
-    /// Empty on the last page. Earlier pages can be short or empty.
+    /// Empty on the last page. Earlier pages can be short, but a page is empty only if no more tasks match.
     #[prost(string, tag = "2")]
     pub next_page_token: ::prost::alloc::string::String,
     #[prost(uint64, tag = "3")]
@@ -2798,6 +3014,8 @@ pub struct QueueSample {
     pub completed_total: u64,
     #[prost(uint64, tag = "5")]
     pub failed_total: u64,
+    #[prost(uint64, tag = "6")]
+    pub retryable: u64,
 }
 impl ::prost::Name for QueueSample {
     const NAME: &'static str = "QueueSample";
@@ -4250,7 +4468,7 @@ pub mod bounds {
     pub const NEW_TASK_LABELS_MAX: usize = 8;
     pub const NEW_TASK_LABELS_BYTES_MAX: usize = 128;
     pub const CREATE_BATCH_TASKS_MAX: usize = 1000;
-    pub const CLAIM_QUEUES_MAX: usize = 16;
+    pub const CLAIM_QUEUES_MAX: usize = 128;
     pub const CLAIM_TASKS_MAX: u64 = 1000;
     pub const CLAIM_BYTES_MAX: u64 = 3145728;
     pub const CLAIM_WAIT_MS_MAX: u64 = 60000;
@@ -4263,14 +4481,20 @@ pub mod bounds {
     pub const FAIL_RETRY_AFTER_MS_MAX: u64 = 315360000000;
     pub const RELEASE_DELAY_MS_MAX: u64 = 315360000000;
     pub const SETTLE_BATCH_SETTLES_MAX: usize = 1000;
+    pub const CHECK_LEASES_LEASES_MAX: usize = 1000;
     pub const FILTER_KIND_BYTES_MAX: usize = 128;
     pub const FILTER_LABELS_MAX: usize = 8;
     pub const FILTER_LABELS_BYTES_MAX: usize = 128;
+    pub const FILTER_GROUP_BYTES_MAX: usize = 128;
+    pub const FILTER_ERROR_BYTES_MAX: usize = 256;
     pub const ACT_IDS_MAX: usize = 1000;
     pub const GET_WAIT_MS_MAX: u64 = 60000;
     pub const LIST_PAGE_SIZE_MAX: u64 = 1000;
     pub const LIST_LABELS_MAX: usize = 8;
     pub const LIST_LABELS_BYTES_MAX: usize = 128;
+    pub const LIST_KIND_BYTES_MAX: usize = 128;
+    pub const LIST_GROUP_BYTES_MAX: usize = 128;
+    pub const LIST_ERROR_BYTES_MAX: usize = 256;
     pub const LIST_QUEUES_PREFIX_BYTES_MAX: usize = 63;
     pub const LIST_QUEUES_PAGE_SIZE_MAX: u64 = 1000;
     pub const PUT_RECORD_VALUE_BYTES_MAX: usize = 1048576;

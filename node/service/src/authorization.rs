@@ -148,7 +148,10 @@ impl Requirements {
             | Request::DeleteQueue {
                 namespace, queue, ..
             } => self.queue(namespace, queue),
-            Request::Get { namespace, .. } => self.some_queue(permission, namespace),
+            Request::Get { namespace, .. }
+            | Request::Local(LocalRequest::CheckLeases { namespace, .. }) => {
+                self.some_queue(permission, namespace)
+            }
             Request::ListSchedules(list) => self.some_queue(permission, &list.namespace),
             Request::RunSchedule { namespace, .. } => {
                 self.some_queue(Permission::Manage, namespace);
@@ -171,6 +174,9 @@ impl Requirements {
             Request::Local(LocalRequest::Changes { query, .. }) => {
                 let scope = Scope::Records(query.namespace.clone(), query.prefix.clone());
                 self.require(permission, scope);
+            }
+            Request::Local(LocalRequest::Search { search, .. }) => {
+                self.queue(&search.namespace, &search.filter.queue)
             }
             Request::Local(LocalRequest::Read { read, .. }) => self.of_request(read),
             Request::ListNamespaces { .. } => {
@@ -207,6 +213,7 @@ impl Requirements {
             Command::Act(act) => match &act.target {
                 Target::Ids(_) => self.some_queue(permission, &act.namespace),
                 Target::Filter(filter) => self.queue(&act.namespace, &filter.queue),
+                Target::Found(filter, _) => self.queue(&act.namespace, &filter.queue),
             },
             Command::ConfigureQueue(set) => self.queue(&set.namespace, &set.queue),
             Command::Schedule(ScheduleChange::Set(set)) => {

@@ -279,7 +279,7 @@ impl Dispatcher {
             waiter.respond(Vec::new(), false);
         } else {
             self.parked.insert(id, waiter);
-            if self.parked.count() > self.parked_max
+            while self.parked.slots() > self.parked_max
                 && let Some(evicted) = self.parked.take_from_fullest_namespace()
             {
                 evicted.reject(AttemptError::Final(too_many_waiters(self.parked_max)));

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use taskstore_proto::v1::QueueRules;
 
-use crate::request::{Error, Request};
+use crate::request::{Error, LocalRequest, Purpose, Request};
 use state::commands::{Command, Lease, SettingsChange, Settle, SettleAction, Target};
 use state::model::{Feature, Level, Name, Rejection, TaskId};
 use storage::shared_state::SharedState;
@@ -29,6 +29,10 @@ pub fn of_request(request: &Request) -> Level {
         Request::QueueStats { namespace, queue } => of_names(namespace, [queue]),
         Request::WriteRecords { write, .. } => write.level(),
         Request::GetQueue { .. } => Feature::QueueSettings.level(),
+        Request::Local(LocalRequest::Search {
+            purpose: Purpose::Act(_),
+            ..
+        }) => Feature::SearchActions.level(),
         Request::GetRecords { .. } | Request::ListRecords(_) | Request::Local(_) => {
             Feature::Records.level()
         }
@@ -67,6 +71,7 @@ pub fn of_command(command: &Command) -> Level {
         },
         Command::Act(act) => match &act.target {
             Target::Filter(filter) => filter.selection.level().max(Feature::TaskActions.level()),
+            Target::Found(..) => Feature::SearchActions.level(),
             Target::Ids(_) => Feature::TaskActions.level(),
         },
         Command::CreateUnique(_) => Feature::UniqueTasks.level(),

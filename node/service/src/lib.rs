@@ -6,7 +6,7 @@
 //!                  │          └─ leader ─┬─ read ─▶ reader ─▶ state
 //!                  │                     ├─ write ─▶ proposer ─▶ Raft log ─▶ state
 //!                  │                     └─ wait in claims or long_poll, then write
-//!                  └─ local: wait in long_poll, then read
+//!                  └─ local: wait in long_poll, then read or search
 //! ```
 //!
 //! The servers call [`authorization`] first. The [`gate`] decides whether this member may serve. In the background,
@@ -41,6 +41,7 @@ pub mod request;
 pub mod resources;
 mod router;
 pub mod schedules;
+mod searcher;
 mod service;
 pub mod snapshots;
 #[cfg(feature = "testing")]

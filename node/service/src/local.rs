@@ -1,5 +1,5 @@
-//! Serves the requests that stay on the member that received them: watches, and reads that wait for a revision or a
-//! result.
+//! Serves the requests that stay on the member that received them: watches, searches, and reads that wait for a
+//! revision or a result.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,10 +7,15 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::error::AttemptError;
+use crate::leader::writes::ACT_MARGIN;
 use crate::long_poll::LongPolls;
+use crate::pool::Priority;
 use crate::reader::Reader;
-use crate::request::{Error, LocalRequest, Request, Response};
+use crate::request::{Error, LocalRequest, Purpose, Request, Response};
 use crate::router::Router;
+use state::commands::{Action, Command, Outcome, Target, TaskAction};
+use state::model::Permission;
+use state::query::{Failures, Search, StepEnd};
 
 pub struct LocalReads {
     pub long_polls: Arc<LongPolls>,
@@ -41,7 +46,7 @@ impl LocalReads {
                         Some(min_revision) => {
                             self.long_polls.applied(min_revision, deadline).await?;
                             self.reader
-                                .read(&read)
+                                .read(&read, deadline)
                                 .await
                                 .map_err(AttemptError::into_error)?
                         }
@@ -60,6 +65,129 @@ impl LocalReads {
                     }
                 }
             }
+            LocalRequest::Search {
+                search,
+                purpose,
+                min_revision,
+            } => {
+                // Boxed, so that long polls do not hold the memory of this large future.
+                Box::pin(self.search(*search, purpose, min_revision, deadline)).await
+            }
+            LocalRequest::CheckLeases {
+                namespace,
+                mut leases,
+                by,
+            } => {
+                self.reader.state.read(|state| {
+                    let may_work = |id: &_| {
+                        state
+                            .check_task(by.as_ref(), Permission::Work, &namespace, id)
+                            .is_ok()
+                    };
+                    leases.retain(|(id, token)| {
+                        !(may_work(id) && state.is_leased(&namespace, id, *token))
+                    });
+                });
+                Ok(Response::EndedLeases(
+                    leases.into_iter().map(|(id, _)| id).collect(),
+                ))
+            }
         }
+    }
+
+    async fn search(
+        &self,
+        search: Search,
+        purpose: Purpose,
+        min_revision: Option<u64>,
+        deadline: Instant,
+    ) -> Result<Response, Error> {
+        let revision = match min_revision {
+            Some(revision) => revision,
+            None => self.router.leader_revision(deadline).await?,
+        };
+        self.long_polls.applied(revision, deadline).await?;
+        let Reader {
+            gate,
+            searcher,
+            pool,
+            ..
+        } = &self.reader;
+        gate.check_namespace(&search.namespace)?;
+        match purpose {
+            Purpose::List {
+                page_size,
+                with_payload,
+            } => {
+                let page = self.reader.page(search, page_size, with_payload, deadline);
+                page.await.map_err(AttemptError::into_error)
+            }
+            Purpose::Count(action) => {
+                let count = searcher.count(search, action, deadline).await?;
+                Ok(Response::Count(count))
+            }
+            Purpose::GroupFailures => {
+                let _permit = pool.reserve(None, Failures::BYTES_MAX, Priority::Normal)?;
+                Ok(Response::Failures(
+                    searcher.failures(search, deadline).await?,
+                ))
+            }
+            Purpose::Act(action) => self.act(search, action, deadline).await,
+        }
+    }
+
+    /// Sends the leader one command for each batch of tasks. If time runs out or a later batch fails, the outcome
+    /// reports partial progress.
+    async fn act(
+        &self,
+        mut search: Search,
+        action: Action,
+        deadline: Instant,
+    ) -> Result<Response, Error> {
+        let left = deadline.saturating_duration_since(Instant::now());
+        let (filter, until) = (
+            Box::new(search.filter.clone()),
+            deadline - ACT_MARGIN.min(left / 2),
+        );
+        let mut tasks = 0;
+        let batches = async {
+            loop {
+                let (found, end) = self
+                    .reader
+                    .searcher
+                    .next_batch(&mut search, action, until)
+                    .await?;
+                let act = Command::Act(TaskAction {
+                    namespace: search.namespace.clone(),
+                    target: Target::Found(filter.clone(), found),
+                    action,
+                });
+                let response = self.router.route(Request::Write(act), deadline).await?;
+                let Response::Outcome(Outcome::ActedOnAll {
+                    tasks: more,
+                    next_after_seq,
+                }) = response
+                else {
+                    let reason = "unexpected response from the leader".into();
+                    return Err(Error::OutcomeUnknown { reason });
+                };
+                tasks += more;
+                if next_after_seq != 0 || end == StepEnd::Finished {
+                    return Ok(next_after_seq);
+                }
+                if Instant::now() >= until {
+                    return Ok(search.filter.after_seq);
+                }
+            }
+        };
+        let next_after_seq = match batches.await {
+            // Returning the error would claim that nothing was applied.
+            Err(_) if tasks > 0 => search.filter.after_seq,
+            result => result?,
+        };
+        Ok(Response::Outcome(Outcome::ActedOnAll {
+            tasks,
+            next_after_seq,
+        }))
     }
 }

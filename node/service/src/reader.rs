@@ -6,6 +6,7 @@ use std::slice;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use tokio::time::Instant;
 
 use self::records::{get_records, list_records};
 use crate::clock::now_ms;
@@ -14,12 +15,13 @@ use crate::gate::{Gate, RequestClass};
 use crate::pool::{Exhausted, Permit, Pool, Priority, RESPONSE_COPIES, SMALL_RESPONSE_BYTES};
 use crate::recent_stats::RecentStats;
 use crate::request::{
-    Error, List, ListQueues, ListSchedules, Request, Response, Schedules, UnavailableCause,
+    Error, ListQueues, ListSchedules, Request, Response, Schedules, UnavailableCause,
 };
+use crate::searcher::Searcher;
 use limits::{BATCH_BYTES_MAX, RESPONSE_ROW_BYTES};
 use state::State;
 use state::model::{Caller, Encoded, Permission, Rejection, TaskView};
-use state::query::QueuePage;
+use state::query::{QueuePage, Search, TaskFilter};
 use storage::shared_state::SharedState;
 
 #[derive(Clone)]
@@ -27,12 +29,17 @@ pub struct Reader {
     pub state: Arc<SharedState>,
     pub gate: Arc<Gate>,
     pub recent: Arc<RecentStats>,
+    pub searcher: Arc<Searcher>,
     pub pool: Arc<Pool>,
 }
 
 impl Reader {
     /// Reads local state. For a linearizable read, confirm the leadership first.
-    pub async fn read(&self, request: &Request) -> Result<Response, AttemptError> {
+    pub async fn read(
+        &self,
+        request: &Request,
+        deadline: Instant,
+    ) -> Result<Response, AttemptError> {
         // The namespace may have moved while the leadership was being confirmed.
         self.gate.check_request(RequestClass::Attempt, request)?;
         let (request, by) = request.content();
@@ -54,7 +61,13 @@ impl Reader {
                 }
                 Ok(Response::Task(view))
             }
-            Request::List(list) => self.page(list).await,
+            Request::List(list) => {
+                let mut filter = TaskFilter::new(list.queue.clone(), list.selection.clone());
+                filter.after_seq = list.after_seq;
+                let search = Search::new(list.namespace.clone(), filter);
+                self.page(search, list.page_size, list.with_payload, deadline)
+                    .await
+            }
             Request::ListQueues(ListQueues {
                 filter,
                 from,
@@ -120,11 +133,14 @@ impl Reader {
         Schedules { schedules, next }
     }
 
-    async fn page(&self, list: &List) -> Result<Response, AttemptError> {
-        let (location, size) = ((&list.namespace, &list.queue), list.page_size as usize);
-        let (after, full) = (list.after_seq, list.with_payload);
-        let read = |state: &State| state.list(location, &list.selection, after, size, full);
-        let mut page = self.state.read(read);
+    pub async fn page(
+        &self,
+        search: Search,
+        size: u32,
+        full: bool,
+        deadline: Instant,
+    ) -> Result<Response, AttemptError> {
+        let mut page = self.searcher.page(search, size, full, deadline).await?;
         if full {
             self.attach_payloads(&mut page.tasks).await?;
         }

@@ -47,6 +47,7 @@ impl RecentStats {
                     created_total: stats.created_total,
                     completed_total: stats.completed_total,
                     failed_total: stats.failed_total,
+                    retryable: stats.retryable,
                 })
             });
             queue.recent = samples.collect();

@@ -4,11 +4,12 @@
 use serde::{Deserialize, Serialize};
 use taskstore_proto::v1;
 
-use state::commands::{Claim, Claimed, Command, Outcome, Write, WriteResult};
+use state::commands::{Action, Claim, Claimed, Command, Outcome, Write, WriteResult};
 use state::model::{
     ByResource, Caller, Carried, Encoded, Key, Name, Rejection, ScheduleRow, TaskId, TaskView,
+    Token,
 };
-use state::query::{QueueCursor, QueueFilter, Record, RecordChanges, Selection, TaskPage};
+use state::query::{QueueCursor, QueueFilter, Record, RecordChanges, Search, Selection, TaskPage};
 use storage::types::MemberId;
 
 /// Where a request comes from. A request from a peer is never forwarded again.
@@ -122,6 +123,30 @@ pub enum LocalRequest {
         min_revision: Option<u64>,
         wait_ms: u64,
     },
+    /// Searches local state once `min_revision` is applied, or the leader's current revision if it is `None`.
+    Search {
+        search: Box<Search>,
+        purpose: Purpose,
+        min_revision: Option<u64>,
+    },
+    CheckLeases {
+        namespace: Name,
+        leases: Vec<(TaskId, Token)>,
+        by: Option<Caller>,
+    },
+}
+
+/// What becomes of the tasks that a search finds.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub enum Purpose {
+    List {
+        page_size: u32,
+        with_payload: bool,
+    },
+    /// Counts those that the action would change, or all.
+    Count(Option<Action>),
+    GroupFailures,
+    Act(Action),
 }
 
 impl Request {
@@ -154,6 +179,16 @@ impl Request {
                 min_revision,
                 wait_ms,
             }),
+            Request::Local(LocalRequest::CheckLeases {
+                namespace, leases, ..
+            }) => {
+                let by = Some(by);
+                Request::Local(LocalRequest::CheckLeases {
+                    namespace,
+                    leases,
+                    by,
+                })
+            }
             request => Request::WithCaller {
                 by,
                 request: Box::new(request),
@@ -176,7 +211,9 @@ impl Request {
             | Request::GetRecords { namespace, .. }
             | Request::GetQueue { namespace, .. }
             | Request::DeleteQueue { namespace, .. }
-            | Request::RunSchedule { namespace, .. } => Some(namespace),
+            | Request::RunSchedule { namespace, .. }
+            | Request::Local(LocalRequest::CheckLeases { namespace, .. }) => Some(namespace),
+            Request::Local(LocalRequest::Search { search, .. }) => Some(&search.namespace),
             Request::Claim { claim, .. } => Some(&claim.namespace),
             Request::List(list) => Some(&list.namespace),
             Request::ListRecords(list) => Some(&list.namespace),
@@ -255,6 +292,14 @@ pub enum Response {
     Budgets(Option<ByResource<u64>>),
     /// A page of namespaces, and the first name of the next page.
     Namespaces(Vec<Encoded<v1::ListedNamespace>>, Option<Name>),
+    Count(v1::CountResponse),
+    Failures(v1::ListFailuresResponse),
+    EndedLeases(Vec<TaskId>),
+    /// The queue afterwards, and how many of its tasks were deleted.
+    QueueDeleted {
+        outcome: Box<Outcome>,
+        tasks: u64,
+    },
 }
 
 // A response is copied several times on its way, so rare, large variants are boxed.

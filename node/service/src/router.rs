@@ -108,6 +108,15 @@ impl Router {
         }
     }
 
+    pub async fn leader_revision(&self, deadline: Instant) -> Result<u64, Error> {
+        let response = self.route(Request::GetRevision, deadline).await?;
+        let Response::Revision(revision) = response else {
+            let reason = "unexpected response from the leader";
+            return Err(unavailable(UnavailableCause::NotReady, reason));
+        };
+        Ok(revision)
+    }
+
     /// Serves a request from a member that believes this one is the leader.
     pub async fn serve_forwarded(
         &self,

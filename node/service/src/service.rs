@@ -30,6 +30,7 @@ use crate::recent_stats::{self, RecentStats};
 use crate::request::{Error, Origin, Request, Response, UnavailableCause};
 use crate::resources::{Capacity, Resources};
 use crate::router::Router;
+use crate::searcher::Searcher;
 use crate::{peer, ticker};
 use raft::consensus::{Consensus, Role};
 use raft::transport::peers::Peers;
@@ -104,6 +105,7 @@ impl Service {
             state: state.clone(),
             gate: gate.clone(),
             recent,
+            searcher: Arc::new(Searcher::new(state.clone())),
             pool: pool.clone(),
         };
         let leader = Arc::new(Leader {
@@ -201,12 +203,7 @@ impl Service {
 
     /// Reads the store's revision from a leader that is serving clients.
     pub async fn leader_revision(&self, deadline: Instant) -> Result<u64, Error> {
-        let response = self.router.route(Request::GetRevision, deadline).await?;
-        let Response::Revision(revision) = response else {
-            let reason = "unexpected response from the leader";
-            return Err(unavailable(UnavailableCause::NotReady, reason));
-        };
-        Ok(revision)
+        self.router.leader_revision(deadline).await
     }
 
     /// Decodes and serves a forwarded request, and encodes the response.

@@ -17,7 +17,9 @@ use server::handlers::dispatch::Dispatcher;
 use server::net::listen::{AtLimit, Security, Settings, serve};
 use service::AccessRules;
 use service::metrics::Metrics;
-use service::request::{Error, LocalRequest, MemberView, Records, Request, Response, Schedules};
+use service::request::{
+    Error, LocalRequest, MemberView, Purpose, Records, Request, Response, Schedules,
+};
 use service::testing::FakeBackend;
 use state::commands::{
     Claimed, Command, Created, Effect, ExtendLease, Outcome, Settle, Settled, Target, Write,
@@ -352,6 +354,17 @@ pub fn success(request: &Request) -> Response {
                 },
             });
             Response::Outcomes(each.collect())
+        }
+        Request::Local(LocalRequest::Search { purpose, .. }) => match purpose {
+            Purpose::Count(_) => Response::Count(Default::default()),
+            Purpose::GroupFailures => Response::Failures(v1::ListFailuresResponse {
+                groups: vec![Default::default()],
+                other_tasks: 1,
+            }),
+            other => panic!("{other:?}"),
+        },
+        Request::Local(LocalRequest::CheckLeases { leases, .. }) => {
+            Response::EndedLeases(vec![leases[0].0.clone()])
         }
         Request::Local(LocalRequest::Read { read, .. }) => success(read),
         Request::Local(LocalRequest::Changes { .. }) => Response::Changes(RecordChanges {

@@ -103,6 +103,8 @@ pub fn body(operation: &str) -> Value {
         "extend" | "complete" | "fail" | "release" | "extend_of_key" | "release_record" => {
             json!({"lease_token": "5"})
         }
+        "count" | "list_failures" => json!({"filter": {"queue": "q"}}),
+        "check_leases" => json!({"leases": [{"id": "a", "lease_token": "5"}]}),
         "get_records" => json!({"keys": ["a"]}),
         "write" => json!({"effects": [{"delete": {"key": "a"}}]}),
         "act" => json!({"ids": ["a"], "action": "RUN"}),

@@ -89,14 +89,16 @@ fn needs(operation: &str, path: &str) -> Needs {
         "create" | "create_batch" => &[("Create", Resource::Queue)],
         "claim" => &[("Work", Resource::Queue)],
         "extend" if path.contains("{key}") => &[("Write", Resource::Record)],
-        "extend" | "complete" | "fail" | "release" | "settle_batch" => {
+        "extend" | "complete" | "fail" | "release" | "settle_batch" | "check_leases" => {
             &[("Work", Resource::SomeQueue)]
         }
         "run" | "cancel" | "delete" | "act" | "delete_schedule" => {
             &[("Manage", Resource::SomeQueue)]
         }
         "get" | "get_schedule" | "list_schedules" => &[("Read", Resource::SomeQueue)],
-        "list" | "queue_stats" | "get_queue" => &[("Read", Resource::Queue)],
+        "list" | "count" | "list_failures" | "queue_stats" | "get_queue" => {
+            &[("Read", Resource::Queue)]
+        }
         "list_queues" if path.contains("{namespace}") => &[("Read", Resource::SomeQueue)],
         "list_queues" | "list_namespaces" => &[("Read", Resource::QueuesOfAllNamespaces)],
         "list_members" => &[("Read", Resource::Store)],
@@ -293,7 +295,9 @@ impl Protocols {
 fn names_caller(request: &Request) -> bool {
     match request {
         Request::Local(LocalRequest::Read { read, .. }) => names_caller(read),
-        Request::Local(LocalRequest::Changes { by, .. }) => by.is_some(),
+        Request::Local(LocalRequest::Changes { by, .. } | LocalRequest::CheckLeases { by, .. }) => {
+            by.is_some()
+        }
         request => request.content().1.is_some(),
     }
 }

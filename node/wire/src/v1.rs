@@ -2267,6 +2267,32 @@ pub mod tasks_client {
                 .insert(GrpcMethod::new("taskstore.v1.Tasks", "SettleBatch"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns which of a worker's leases may have ended, for example by a cancellation. It writes nothing, so a worker
+        /// can call it every second. The result is a hint: extend such a lease to find out.
+        pub async fn check_leases(
+            &mut self,
+            request: impl tonic::IntoRequest<crate::v1::CheckLeasesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::CheckLeasesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/taskstore.v1.Tasks/CheckLeases",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("taskstore.v1.Tasks", "CheckLeases"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Retries a task now. A dead-lettered or cancelled task is redriven with all its attempts, and an expired one loses
         /// its expiration.
         pub async fn run(
@@ -2379,7 +2405,7 @@ pub mod tasks_client {
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Tasks", "Get"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists a queue's tasks in creation order. Paginated.
+        /// Lists a queue's tasks that match all given fields, in creation order or newest first. Paginated.
         pub async fn list(
             &mut self,
             request: impl tonic::IntoRequest<crate::v1::ListRequest>,
@@ -2399,6 +2425,53 @@ pub mod tasks_client {
             let path = http::uri::PathAndQuery::from_static("/taskstore.v1.Tasks/List");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Tasks", "List"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Counts the tasks that match a filter. With an action, it is a dry run of that bulk action.
+        pub async fn count(
+            &mut self,
+            request: impl tonic::IntoRequest<crate::v1::CountRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::CountResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/taskstore.v1.Tasks/Count");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("taskstore.v1.Tasks", "Count"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Groups a queue's retrying and dead-lettered tasks by their last error, ignoring ids and numbers in its text.
+        pub async fn list_failures(
+            &mut self,
+            request: impl tonic::IntoRequest<crate::v1::ListFailuresRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::ListFailuresResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/taskstore.v1.Tasks/ListFailures",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("taskstore.v1.Tasks", "ListFailures"));
             self.inner.unary(req, path, codec).await
         }
         /// Returns a queue's task counts.
@@ -2557,6 +2630,15 @@ pub mod tasks_server {
             tonic::Response<crate::v1::SettleBatchResponse>,
             tonic::Status,
         >;
+        /// Returns which of a worker's leases may have ended, for example by a cancellation. It writes nothing, so a worker
+        /// can call it every second. The result is a hint: extend such a lease to find out.
+        async fn check_leases(
+            &self,
+            request: tonic::Request<crate::v1::CheckLeasesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::CheckLeasesResponse>,
+            tonic::Status,
+        >;
         /// Retries a task now. A dead-lettered or cancelled task is redriven with all its attempts, and an expired one loses
         /// its expiration.
         async fn run(
@@ -2592,12 +2674,28 @@ pub mod tasks_server {
             &self,
             request: tonic::Request<crate::v1::GetRequest>,
         ) -> std::result::Result<tonic::Response<crate::v1::Task>, tonic::Status>;
-        /// Lists a queue's tasks in creation order. Paginated.
+        /// Lists a queue's tasks that match all given fields, in creation order or newest first. Paginated.
         async fn list(
             &self,
             request: tonic::Request<crate::v1::ListRequest>,
         ) -> std::result::Result<
             tonic::Response<crate::v1::ListResponse>,
+            tonic::Status,
+        >;
+        /// Counts the tasks that match a filter. With an action, it is a dry run of that bulk action.
+        async fn count(
+            &self,
+            request: tonic::Request<crate::v1::CountRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::CountResponse>,
+            tonic::Status,
+        >;
+        /// Groups a queue's retrying and dead-lettered tasks by their last error, ignoring ids and numbers in its text.
+        async fn list_failures(
+            &self,
+            request: tonic::Request<crate::v1::ListFailuresRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::ListFailuresResponse>,
             tonic::Status,
         >;
         /// Returns a queue's task counts.
@@ -3053,6 +3151,51 @@ pub mod tasks_server {
                     };
                     Box::pin(fut)
                 }
+                "/taskstore.v1.Tasks/CheckLeases" => {
+                    #[allow(non_camel_case_types)]
+                    struct CheckLeasesSvc<T: Tasks>(pub Arc<T>);
+                    impl<
+                        T: Tasks,
+                    > tonic::server::UnaryService<crate::v1::CheckLeasesRequest>
+                    for CheckLeasesSvc<T> {
+                        type Response = crate::v1::CheckLeasesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<crate::v1::CheckLeasesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tasks>::check_leases(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CheckLeasesSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/taskstore.v1.Tasks/Run" => {
                     #[allow(non_camel_case_types)]
                     struct RunSvc<T: Tasks>(pub Arc<T>);
@@ -3296,6 +3439,94 @@ pub mod tasks_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ListSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/taskstore.v1.Tasks/Count" => {
+                    #[allow(non_camel_case_types)]
+                    struct CountSvc<T: Tasks>(pub Arc<T>);
+                    impl<T: Tasks> tonic::server::UnaryService<crate::v1::CountRequest>
+                    for CountSvc<T> {
+                        type Response = crate::v1::CountResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<crate::v1::CountRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tasks>::count(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CountSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/taskstore.v1.Tasks/ListFailures" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListFailuresSvc<T: Tasks>(pub Arc<T>);
+                    impl<
+                        T: Tasks,
+                    > tonic::server::UnaryService<crate::v1::ListFailuresRequest>
+                    for ListFailuresSvc<T> {
+                        type Response = crate::v1::ListFailuresResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<crate::v1::ListFailuresRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tasks>::list_failures(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListFailuresSvc(inner);
                         let codec = crate::codec::BoundedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -43,6 +43,11 @@ impl crate::method::Method for SettleBatchRequest {
     const PATH: &str = "/taskstore.v1.Tasks/SettleBatch";
     const CHANGES: bool = true;
 }
+impl crate::method::Method for CheckLeasesRequest {
+    type Answer = CheckLeasesResponse;
+    const PATH: &str = "/taskstore.v1.Tasks/CheckLeases";
+    const CHANGES: bool = false;
+}
 impl crate::method::Method for RunRequest {
     type Answer = SettleResponse;
     const PATH: &str = "/taskstore.v1.Tasks/Run";
@@ -77,6 +82,16 @@ impl crate::method::Method for ListRequest {
 impl crate::method::Paged for ListRequest {
     fn page_token(&mut self) -> &mut String { &mut self.page_token }
     fn next(page: &ListResponse) -> &str { &page.next_page_token }
+}
+impl crate::method::Method for CountRequest {
+    type Answer = CountResponse;
+    const PATH: &str = "/taskstore.v1.Tasks/Count";
+    const CHANGES: bool = false;
+}
+impl crate::method::Method for ListFailuresRequest {
+    type Answer = ListFailuresResponse;
+    const PATH: &str = "/taskstore.v1.Tasks/ListFailures";
+    const CHANGES: bool = false;
 }
 impl crate::method::Method for QueueStatsRequest {
     type Answer = QueueStatsResponse;
@@ -212,6 +227,10 @@ impl crate::TaskStoreClient {
     pub async fn settle_batch(&self, request: SettleBatchRequest) -> Result<SettleBatchResponse, crate::CallError> {
         self.call(request).await
     }
+    /// Returns which of a worker's leases may have ended, for example by a cancellation. It writes nothing, so a worker can call it every second. The result is a hint: extend such a lease to find out.
+    pub async fn check_leases(&self, request: CheckLeasesRequest) -> Result<CheckLeasesResponse, crate::CallError> {
+        self.call(request).await
+    }
     /// Retries a task now. A dead-lettered or cancelled task is redriven with all its attempts, and an expired one loses its expiration.
     pub async fn run(&self, request: RunRequest) -> Result<SettleResponse, crate::CallError> {
         self.call(request).await
@@ -232,8 +251,16 @@ impl crate::TaskStoreClient {
     pub async fn get(&self, request: GetRequest) -> Result<Task, crate::CallError> {
         self.call(request).await
     }
-    /// Lists a queue's tasks in creation order. Paginated.
+    /// Lists a queue's tasks that match all given fields, in creation order or newest first. Paginated.
     pub async fn list(&self, request: ListRequest) -> Result<ListResponse, crate::CallError> {
+        self.call(request).await
+    }
+    /// Counts the tasks that match a filter. With an action, it is a dry run of that bulk action.
+    pub async fn count(&self, request: CountRequest) -> Result<CountResponse, crate::CallError> {
+        self.call(request).await
+    }
+    /// Groups a queue's retrying and dead-lettered tasks by their last error, ignoring ids and numbers in its text.
+    pub async fn list_failures(&self, request: ListFailuresRequest) -> Result<ListFailuresResponse, crate::CallError> {
         self.call(request).await
     }
     /// Returns a queue's task counts.

@@ -21,6 +21,7 @@ use http::header::AUTHORIZATION;
 use http::request::Parts;
 use tokio::sync::watch;
 
+use crate::audit::DenialLog;
 use crate::error::{ApiResult, Problem, Reason};
 use limits::{TOKEN_CHARS_MIN, TOKENS_KNOWN_MAX};
 use service::clock::now_ms;
@@ -93,6 +94,7 @@ pub struct Authenticator {
     cache: Mutex<TokenCache>,
     /// Reports the last unknown key id, so that the operator refreshes the JWKS.
     unknown_key: watch::Sender<String>,
+    pub(crate) denials: DenialLog,
 }
 
 impl Authenticator {

@@ -17,9 +17,11 @@ use tokio_util::task::AbortOnDropHandle;
 use super::RequestContext;
 use super::operations::{Call, Operation};
 use super::unknown_fields::RawTask;
+use crate::audit::{AuditEntry, Sender};
 use crate::auth::sigv4::Signature;
 use crate::auth::{Authenticator, Credentials};
 use crate::error::{ApiResult, Problem, Reason};
+use crate::json::JsonMessage;
 use crate::net::connection::ConnectionState;
 use limits::{BufferPlan, CALL_MS_MAX};
 use service::clock::now_ms;
@@ -186,6 +188,7 @@ impl Dispatcher {
     pub fn authenticate(&self, operation: Option<&'static Operation>) -> ApiResult<()> {
         let started = self.credentials.is_some().then(Instant::now);
         self.caller().map(drop).inspect_err(|problem| {
+            self.log_denial(problem, operation);
             if let Some(operation) = operation {
                 let reason = problem.reason.as_str();
                 let took = started.map_or(Duration::ZERO, |started| started.elapsed());
@@ -208,11 +211,13 @@ impl Dispatcher {
         else {
             return self.authenticate(None).map(|()| Cow::Borrowed(self));
         };
-        let signature = Signature::parse(&head.headers)?;
+        let log = |problem: &Problem| self.log_denial(problem, None);
+        let signature = Signature::parse(&head.headers).inspect_err(log)?;
         let body = body.as_ref().map_err(Problem::clone)?;
         let token = self
             .authenticator
-            .verify_signature(&signature, head, body)?;
+            .verify_signature(&signature, head, body)
+            .inspect_err(log)?;
         Ok(self.for_client(|| Credentials {
             token: Some(token),
             certificate: None,
@@ -223,9 +228,33 @@ impl Dispatcher {
     pub fn authorize(&self, permission: Permission, scope: Scope) -> ApiResult<()> {
         if let Some((row, caller)) = self.caller()? {
             let checked = row.access.check(&caller, permission, scope);
-            checked.map_err(Rejection::NotAllowed)?;
+            let checked = checked.map_err(|denial| Problem::from(Rejection::NotAllowed(denial)));
+            checked.inspect_err(|problem| self.log_denial(problem, None))?;
         }
         Ok(())
+    }
+
+    fn log_denial(&self, problem: &Problem, operation: Option<&Operation>) {
+        let action = operation.map(|it| it.name.as_str());
+        self.authenticator
+            .denials
+            .record(problem, action, || self.sender());
+    }
+
+    fn sender(&self) -> Sender {
+        Sender {
+            caller: self.caller().ok().flatten().map(|(_, caller)| caller),
+            address: self.connection.as_ref().map(|it| it.client.address),
+        }
+    }
+
+    fn begin_audit(&self, operation: &'static Operation, request: &[u8]) -> Box<AuditEntry> {
+        let without_payloads = JsonMessage::new(operation.request, request, false);
+        Box::new(AuditEntry::new(
+            self.sender(),
+            &operation.name,
+            without_payloads,
+        ))
     }
 
     /// Returns the access rules and the authenticated caller, or `None` if authorization is disabled.
@@ -292,6 +321,7 @@ impl Dispatcher {
             level: *level.as_ref().unwrap_or(&Level::LATEST),
             sent,
         };
+        let audited = (Q::PERMISSION == Permission::Manage).then(|| request.encode_to_vec());
         let dispatched = request.prepare(context).and_then(|(request, convert)| {
             // A request that was prepared for a guessed level must not run, even if the member is ready by now. The
             // list of members is the same at every level, and is needed most while a member is not ready.
@@ -300,14 +330,25 @@ impl Dispatcher {
             }
             Ok((self.dispatch(Q::PERMISSION, deadline, request)?, convert))
         });
+        let audited = audited.filter(|_| dispatched.is_ok());
+        let mut audit = audited.map(|request| self.begin_audit(Q::operation(), &request));
         async move {
             let result = match dispatched {
                 Ok((response, convert)) => response.await.and_then(|response| {
+                    if let Some(audit) = &mut audit {
+                        audit.count(&response);
+                    }
                     let carried = response.carried();
                     Ok((convert(response)?, carried))
                 }),
                 Err(problem) => Err(problem),
             };
+            if let Some(audit) = audit {
+                audit.finish(result.as_ref().err());
+            }
+            if let Err(problem) = &result {
+                self.log_denial(problem, Some(Q::operation()));
+            }
             let code = result
                 .as_ref()
                 .map_or_else(|problem| problem.reason.as_str(), |_| "OK");

@@ -10,6 +10,7 @@ mod queues;
 mod records;
 mod responses;
 mod schedules;
+mod search;
 mod tasks;
 mod unknown_fields;
 

@@ -24,7 +24,7 @@ use super::records::{self, single};
 use super::responses;
 use super::schedules;
 use super::unknown_fields;
-use super::{RequestContext, local_read, tasks};
+use super::{RequestContext, search, tasks};
 use crate::error::{ApiResult, Problem};
 use crate::protocol::{self, Kind};
 use service::pool::Priority;
@@ -102,30 +102,34 @@ operations! {
         => |request, _| (tasks::settle_batch(request)?, responses::settle_batch);
     RunRequest -> SettleResponse, Manage,
         POST "/v1/namespaces/{namespace}/tasks/{id}:run"
-        => |request, _| (tasks::act_on_one(&request.namespace, &request.id, Action::Run)?, responses::act_on_one);
+        => |request, _| (search::act_on_one(&request.namespace, &request.id, Action::Run)?, responses::act_on_one);
     CancelRequest -> SettleResponse, Manage,
         POST "/v1/namespaces/{namespace}/tasks/{id}:cancel"
-        => |request, _| (tasks::act_on_one(&request.namespace, &request.id, Action::Cancel)?, responses::act_on_one);
+        => |request, _| (search::act_on_one(&request.namespace, &request.id, Action::Cancel)?, responses::act_on_one);
     DeleteRequest -> SettleResponse, Manage,
         DELETE "/v1/namespaces/{namespace}/tasks/{id}"
-        => |request, _| (tasks::act_on_one(&request.namespace, &request.id, Action::Delete)?, responses::act_on_one);
+        => |request, _| (search::act_on_one(&request.namespace, &request.id, Action::Delete)?, responses::act_on_one);
     ActRequest -> ActResponse, Manage,
         POST "/v1/namespaces/{namespace}/tasks:act"
-        => |request, _| (tasks::act(request)?, responses::act);
+        => |request, _| (search::act(request)?, responses::act);
     GetRequest -> Task, Read,
         GET "/v1/namespaces/{namespace}/tasks/{id}"
         => |request, _| (tasks::get(request)?, responses::get);
     ListRequest -> ListResponse, Read,
         GET "/v1/namespaces/{namespace}/queues/{queue}/tasks"
-        => |request, _| {
-            let min_revision = request.min_revision;
-            let list = tasks::list(request)?;
-            let query = Request::List(list.clone());
-            (local_read(query, min_revision, 0), move |response| responses::list(response, &list))
-        };
+        => |request, _| search::list(request)?;
     QueueStatsRequest -> QueueStatsResponse, Read,
         GET "/v1/namespaces/{namespace}/queues/{queue}/stats"
         => |request, _| (tasks::queue_stats(request)?, responses::queue_stats);
+    CountRequest -> CountResponse, Read,
+        POST "/v1/namespaces/{namespace}/tasks:count"
+        => |request, _| (search::count(request)?, responses::count);
+    ListFailuresRequest -> ListFailuresResponse, Read,
+        POST "/v1/namespaces/{namespace}/tasks:failures"
+        => |request, _| (search::failures(request)?, responses::failures);
+    CheckLeasesRequest -> CheckLeasesResponse, Work,
+        POST "/v1/namespaces/{namespace}/tasks:check"
+        => |request, _| (tasks::check_leases(request)?, responses::check_leases);
     ListQueuesRequest -> ListQueuesResponse, Read,
         GET "/v1/namespaces/{namespace}/queues",
         GET "/v1/queues"

@@ -6,21 +6,21 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use crate::error::{ApiResult, Problem, Reason};
 use limits::KEY_BYTES_MAX;
-use service::request::{List, ListRecords};
+use service::request::ListRecords;
 use state::model::{Key, Name};
-use state::query::{QueueCursor, QueueFilter};
+use state::query::{QueueCursor, QueueFilter, Search};
 
 const VERSION: u8 = 1;
 const CHECKSUM_BYTES: usize = 8;
 const NAMESPACES_SCOPE: &str = "namespaces";
 
-pub fn encode_tasks(after_seq: u64, list: &List) -> String {
-    encode(&after_seq.to_be_bytes(), tasks_scope(list))
+pub fn encode_tasks(after_seq: u64, search: &Search) -> String {
+    encode(&after_seq.to_be_bytes(), tasks_scope(search))
 }
 
-pub fn decode_tasks(token: &str, list: &List) -> ApiResult<u64> {
-    let position = decode(token, tasks_scope(list)).and_then(|position| position.try_into().ok());
-    let position = position.ok_or_else(|| invalid("queue and states"))?;
+pub fn decode_tasks(token: &str, search: &Search) -> ApiResult<u64> {
+    let position = decode(token, tasks_scope(search)).and_then(|position| position.try_into().ok());
+    let position = position.ok_or_else(|| invalid("queue, states and order"))?;
     Ok(u64::from_be_bytes(position))
 }
 
@@ -96,10 +96,21 @@ fn checksum(position: &[u8], scope: &[u8]) -> [u8; CHECKSUM_BYTES] {
     *hash.as_bytes().first_chunk().expect("32 bytes")
 }
 
-fn tasks_scope(list: &List) -> Vec<u8> {
-    let names = [list.namespace.as_str(), "\0", list.queue.as_str(), "\0"];
-    let states = list.selection.states.iter().map(|state| *state as u8);
-    names.concat().bytes().chain(states).collect()
+fn tasks_scope(search: &Search) -> Vec<u8> {
+    let names = [
+        search.namespace.as_str(),
+        "\0",
+        search.filter.queue.as_str(),
+        "\0",
+    ];
+    let states = search
+        .filter
+        .selection
+        .states
+        .iter()
+        .map(|state| *state as u8);
+    let order = search.newest_first.then_some(u8::MAX);
+    names.concat().bytes().chain(states).chain(order).collect()
 }
 
 fn records_scope(list: &ListRecords) -> Vec<u8> {
@@ -121,16 +132,11 @@ fn schedules_scope(namespace: &Name) -> Vec<u8> {
 mod tests {
     use super::*;
     use state::model::TaskState;
+    use state::query::{Selection, TaskFilter};
 
-    fn list(queue: &str, states: Vec<TaskState>) -> List {
-        List {
-            namespace: Name::parse("n").unwrap(),
-            queue: Name::parse(queue).unwrap(),
-            selection: state::query::Selection::of_states(states),
-            page_size: 10,
-            after_seq: 0,
-            with_payload: false,
-        }
+    fn list(queue: &str, states: Vec<TaskState>) -> Search {
+        let filter = TaskFilter::new(Name::parse(queue).unwrap(), Selection::of_states(states));
+        Search::new(Name::parse("n").unwrap(), filter)
     }
 
     #[test]

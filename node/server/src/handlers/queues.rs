@@ -69,5 +69,6 @@ pub fn queue(response: Response) -> ApiResult<v1::Queue> {
     expect_response!(response,
         Response::Queue(queue) => queue.0,
         Response::Outcome(Outcome::Queue(result)) => result?.0,
+        Response::QueueDeleted { outcome, .. } => queue(Response::Outcome(*outcome))?,
     )
 }

@@ -7,10 +7,10 @@ use taskstore_wire::v1::settle_result::Result as SettleItem;
 
 use super::page_token;
 use crate::error::{ApiResult, Problem};
-use service::request::{List, MemberView, Response};
+use service::request::{MemberView, Response};
 use state::commands::{Created, Outcome, Settled};
 use state::model::Rejection;
-use state::query::QueueFilter;
+use state::query::{QueueFilter, Search};
 
 /// Matches the expected variants of a response. Any other is an internal error.
 macro_rules! expect_response {
@@ -166,17 +166,31 @@ pub fn get(response: Response) -> ApiResult<v1::Task> {
     expect_response!(response, Response::Task(view) => view.task)
 }
 
-pub fn list(response: Response, list: &List) -> ApiResult<v1::ListResponse> {
+pub fn list(response: Response, search: &Search) -> ApiResult<v1::ListResponse> {
     let page = expect_response!(response, Response::Page(page) => page)?;
     let next_page_token = match page.next_after_seq {
         0 => String::new(),
-        after_seq => page_token::encode_tasks(after_seq, list),
+        after_seq => page_token::encode_tasks(after_seq, search),
     };
     Ok(v1::ListResponse {
         tasks: page.tasks.into_iter().map(|view| view.task).collect(),
         next_page_token,
         revision: page.revision,
     })
+}
+
+pub fn count(response: Response) -> ApiResult<v1::CountResponse> {
+    expect_response!(response, Response::Count(count) => count)
+}
+
+pub fn failures(response: Response) -> ApiResult<v1::ListFailuresResponse> {
+    expect_response!(response, Response::Failures(failures) => failures)
+}
+
+pub fn check_leases(response: Response) -> ApiResult<v1::CheckLeasesResponse> {
+    let ids = expect_response!(response, Response::EndedLeases(ids) => ids)?;
+    let ended = ids.iter().map(|id| id.to_text()).collect();
+    Ok(v1::CheckLeasesResponse { ended })
 }
 
 pub fn queue_stats(response: Response) -> ApiResult<v1::QueueStatsResponse> {

@@ -3,19 +3,14 @@
 
 use taskstore_wire::v1;
 
-use super::{
-    create, local_read, or_default, or_new_id, page_size, page_token, queue_name, records,
-};
+use super::{local_read, or_default, or_new_id, page_size, page_token, queue_name, records};
 use crate::error::ApiResult;
 use limits::*;
-use service::request::{List, ListQueues, Request};
-use state::commands::{
-    Action, Claim, Command, Extend, HeldLease, Lease, Settle, SettleAction, Target, TaskAction,
-    TaskFilter,
-};
-use state::model::{TaskState, Token, failure};
-use state::query::{QueueCursor, QueueFilter, Selection};
-use state::validate::{Bounded, Fields, REQUEST, each, shortened};
+use service::request::{ListQueues, LocalRequest, Request};
+use state::commands::{Claim, Command, Extend, HeldLease, Lease, Settle, SettleAction};
+use state::model::{Token, failure};
+use state::query::{QueueCursor, QueueFilter};
+use state::validate::{Fields, REQUEST, each, shortened};
 
 pub fn claim(request: v1::ClaimRequest) -> ApiResult<Request> {
     let namespace = REQUEST.name("namespace", &request.namespace)?;
@@ -138,63 +133,15 @@ pub fn settle_batch(request: v1::SettleBatchRequest) -> ApiResult<Request> {
     Ok(Request::Write(Command::Settle(settles)))
 }
 
-pub fn act_on_one(namespace: &str, id: &str, action: Action) -> ApiResult<Request> {
-    let id = REQUEST.task_id("id", id)?;
-    act_on(namespace, Target::Ids(vec![id]), action)
-}
-
-pub fn act(request: v1::ActRequest) -> ApiResult<Request> {
-    let action = match v1::Action::try_from(request.action) {
-        Ok(v1::Action::Run) => Action::Run,
-        Ok(v1::Action::Cancel) => Action::Cancel,
-        Ok(v1::Action::Delete) => Action::Delete,
-        Ok(v1::Action::Unspecified) | Err(_) => {
-            let constraint = "must be RUN, CANCEL or DELETE";
-            return Err(REQUEST.invalid("action", constraint).into());
-        }
-    };
-    let target = match request.filter {
-        Some(_) if !request.ids.is_empty() => {
-            let constraint = "cannot be combined with filter";
-            return Err(REQUEST.invalid("ids", constraint).into());
-        }
-        Some(filter) => self::filter(filter, action)?,
-        None if request.ids.is_empty() => {
-            return Err(REQUEST.invalid("ids", "must not be empty").into());
-        }
-        None => Target::Ids(each("ids", &request.ids, |at, id| at.task_id("", id))?),
-    };
-    act_on(&request.namespace, target, action)
-}
-
-/// Without states, a bulk retry selects only discarded tasks, because making every scheduled task due cannot be undone.
-fn filter(filter: v1::Filter, action: Action) -> ApiResult<Target> {
-    let at = Fields::Member("filter");
-    filter.check(at)?;
-    let mut selection = selection(at, &filter.states, filter.labels)?;
-    if selection.states.is_empty() && action == Action::Run {
-        selection.states = vec![TaskState::Discarded];
-    }
-    Ok(Target::Filter(TaskFilter {
-        queue: at.name("queue", &filter.queue)?,
-        selection,
-        kind: filter.kind,
-        // Unfinished tasks have a finish time of 0, and must not match.
-        finished_from_ms: match filter.finished_before_ms {
-            0 => filter.finished_from_ms,
-            _ => filter.finished_from_ms.max(1),
-        },
-        finished_before_ms: filter.finished_before_ms,
-        after_seq: 0,
+pub fn check_leases(request: v1::CheckLeasesRequest) -> ApiResult<Request> {
+    Ok(Request::Local(LocalRequest::CheckLeases {
+        namespace: REQUEST.name("namespace", &request.namespace)?,
+        leases: each("leases", &request.leases, |at, lease| {
+            at.task_id("id", &lease.id)
+                .map(|id| (id, Token(lease.lease_token)))
+        })?,
+        by: None,
     }))
-}
-
-fn act_on(namespace: &str, target: Target, action: Action) -> ApiResult<Request> {
-    Ok(Request::Write(Command::Act(TaskAction {
-        namespace: REQUEST.name("namespace", namespace)?,
-        target,
-        action,
-    })))
 }
 
 pub fn one_settle(settle: Settle) -> Request {
@@ -226,23 +173,6 @@ pub fn get(request: v1::GetRequest) -> ApiResult<Request> {
         with_payload: view(request.view)? == v1::View::Full,
     };
     Ok(local_read(get, request.min_revision, request.wait_ms))
-}
-
-pub fn list(request: v1::ListRequest) -> ApiResult<List> {
-    let (namespace, queue) = queue_name(&request.namespace, &request.queue)?;
-    let selection = selection(REQUEST, &request.states, request.labels)?;
-    let mut list = List {
-        namespace,
-        queue,
-        selection,
-        page_size: page_size(request.page_size),
-        after_seq: 0,
-        with_payload: view(request.view)? == v1::View::Full,
-    };
-    if !request.page_token.is_empty() {
-        list.after_seq = page_token::decode_tasks(&request.page_token, &list)?;
-    }
-    Ok(list)
 }
 
 pub fn queue_stats(request: v1::QueueStatsRequest) -> ApiResult<Request> {
@@ -281,20 +211,6 @@ pub fn view(view: i32) -> ApiResult<v1::View> {
             Err(REQUEST.invalid("view", constraint).into())
         }
     }
-}
-
-fn selection(at: Fields, states: &[i32], labels: Vec<String>) -> ApiResult<Selection> {
-    create::labels(at, &labels)?;
-    if states.len() > TaskState::ALL.len() {
-        let constraint = "must not contain duplicates";
-        return Err(REQUEST.invalid("states", constraint).into());
-    }
-    let states = each("states", states, |at, number| {
-        let mut all = TaskState::ALL.into_iter();
-        let state = all.find(|state| v1::TaskState::from(*state) as i32 == *number);
-        state.ok_or_else(|| at.invalid("", format!("must be a task state, got {number}")))
-    })?;
-    Ok(Selection { states, labels })
 }
 
 #[cfg(test)]

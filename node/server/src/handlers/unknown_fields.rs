@@ -1,7 +1,8 @@
 //! Handles fields from newer clients, which prost would silently drop.
 //!
-//! An unknown queue setting or task field is rejected, because ignoring it could lift a limit that the client asked
-//! for. The exception is a task's pass-through ("carried") fields, which are stored as sent and added to responses.
+//! An unknown queue setting, filter field or task field is rejected, because ignoring it could lift a limit or widen a
+//! bulk action. The exception is a task's pass-through ("carried") fields, which are stored as sent and added to
+//! responses.
 
 use std::slice;
 
@@ -36,9 +37,9 @@ impl RawTask {
     }
 }
 
-/// Whether a message can contain new tasks or queue settings.
+/// Whether a message can contain new tasks, queue settings or a filter.
 pub fn needs_scan(message: &Message) -> bool {
-    [v1::NewTask::NAME, v1::QueueRules::NAME].contains(&message.name)
+    [v1::NewTask::NAME, v1::QueueRules::NAME, v1::Filter::NAME].contains(&message.name)
         || messages_in(message).any(|(_, inner)| needs_scan(inner))
 }
 
@@ -63,6 +64,9 @@ fn scan(
     }
     if message.name == v1::QueueRules::NAME {
         return reject_unknown("rules", message, fields(encoded));
+    }
+    if message.name == v1::Filter::NAME {
+        return reject_unknown("filter", message, fields(encoded));
     }
     for (outer, inner) in messages_in(message) {
         let items = fields(encoded).filter(|(number, _)| *number == outer.number);

@@ -21,7 +21,7 @@ pub struct Clients {
 }
 
 pub struct Client {
-    address: IpAddr,
+    pub address: IpAddr,
     clients: Arc<Clients>,
     /// Its part of the member's pool.
     pub usage: Arc<Usage>,

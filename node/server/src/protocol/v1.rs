@@ -91,7 +91,7 @@ pub static MESSAGES: &[Message] = &[
     ] },
     Message { name: "ClaimRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "queues", camel_name: "queues", number: 2, within: None, kind: Kind::Text, is_list: true, is_optional: false, is_required: false, bounds: &[("minItems", 1), ("maxItems", 16)], about: "Queues to claim from, tried in order. 1 to 16 items." },
+        Field { name: "queues", camel_name: "queues", number: 2, within: None, kind: Kind::Text, is_list: true, is_optional: false, is_required: false, bounds: &[("minItems", 1), ("maxItems", 128)], about: "Queues to claim from, tried in order. 1 to 128 items." },
         Field { name: "tasks_max", camel_name: "tasksMax", number: 3, within: None, kind: Kind::Number { max: u32::MAX as u64 }, is_list: false, is_optional: false, is_required: false, bounds: &[("maximum", 1000)], about: "Maximum number of tasks; 0 means 1. At most 1,000." },
         Field { name: "bytes_max", camel_name: "bytesMax", number: 4, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[("maximum", 3145728)], about: "Maximum total payload size; 0 means the server's limit. The first task is returned even if it is larger. At most 3 MiB." },
         Field { name: "wait_ms", camel_name: "waitMs", number: 5, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[("maximum", 60000)], about: "Long polling: how long to wait for the first task. At most 60,000 ms." },
@@ -168,6 +168,17 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "error", camel_name: "error", number: 2, within: None, kind: Kind::Message(8), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
         Field { name: "extended", camel_name: "extended", number: 3, within: None, kind: Kind::Message(14), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
     ] },
+    Message { name: "CheckLeasesRequest", is_choice: false, about: "", fields: &[
+        Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "leases", camel_name: "leases", number: 2, within: None, kind: Kind::Message(24), is_list: true, is_optional: false, is_required: false, bounds: &[("minItems", 1), ("maxItems", 1000)], about: "1 to 1,000 items." },
+    ] },
+    Message { name: "CheckedLease", is_choice: false, about: "", fields: &[
+        Field { name: "id", camel_name: "id", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Task id." },
+        Field { name: "lease_token", camel_name: "leaseToken", number: 2, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Lease token returned by the claim." },
+    ] },
+    Message { name: "CheckLeasesResponse", is_choice: false, about: "", fields: &[
+        Field { name: "ended", camel_name: "ended", number: 1, within: None, kind: Kind::Text, is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Ids of the tasks that no longer run under the given lease." },
+    ] },
     Message { name: "RunRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "id", camel_name: "id", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
@@ -182,20 +193,52 @@ pub static MESSAGES: &[Message] = &[
     ] },
     Message { name: "Filter", is_choice: false, about: "Selects the tasks in a queue that match all given fields.", fields: &[
         Field { name: "queue", camel_name: "queue", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Queue to select tasks from." },
-        Field { name: "states", camel_name: "states", number: 2, within: None, kind: Kind::Name(Names { of_enum: "TASK_STATE_", values: &[("UNSPECIFIED", 0), ("SCHEDULED", 1), ("AVAILABLE", 2), ("RUNNING", 3), ("RETRYABLE", 4), ("COMPLETED", 5), ("DISCARDED", 6), ("CANCELLED", 7), ("PENDING", 8)] }), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Only tasks in these states. Empty means DISCARDED (dead-lettered) for a retry, and otherwise every state that the action applies to." },
+        Field { name: "states", camel_name: "states", number: 2, within: None, kind: Kind::Name(Names { of_enum: "TASK_STATE_", values: &[("UNSPECIFIED", 0), ("SCHEDULED", 1), ("AVAILABLE", 2), ("RUNNING", 3), ("RETRYABLE", 4), ("COMPLETED", 5), ("DISCARDED", 6), ("CANCELLED", 7), ("PENDING", 8)] }), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Only tasks in these states. Empty means RETRYABLE and DISCARDED (dead-lettered) with `error` or `fingerprint`, DISCARDED for any other retry, and otherwise all." },
         Field { name: "kind", camel_name: "kind", number: 3, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[("maxLength", 128)], about: "Only tasks of this kind. At most 128 bytes, no control characters." },
         Field { name: "finished_from_ms", camel_name: "finishedFromMs", number: 4, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds: only tasks that finished at or after it." },
         Field { name: "finished_before_ms", camel_name: "finishedBeforeMs", number: 5, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds: only tasks that finished before it." },
         Field { name: "labels", camel_name: "labels", number: 6, within: None, kind: Kind::Text, is_list: true, is_optional: false, is_required: false, bounds: &[("maxItems", 8), ("maxLength", 128)], about: "Only tasks that have all of these labels. At most 8 items. Each at most 128 bytes, no control characters." },
+        Field { name: "group", camel_name: "group", number: 7, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[("maxLength", 128)], about: "Only tasks in this group. At most 128 bytes, no control characters." },
+        Field { name: "error", camel_name: "error", number: 8, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[("maxLength", 256)], about: "Only tasks whose last error contains this text, ignoring ASCII case. At most 256 bytes." },
+        Field { name: "fingerprint", camel_name: "fingerprint", number: 9, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Only tasks whose last error has this fingerprint, which identifies a failure group." },
+        Field { name: "since_ms", camel_name: "sinceMs", number: 10, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds: only tasks that finished at or after it. For an unfinished task, its last failure counts, or else its creation." },
+        Field { name: "before_ms", camel_name: "beforeMs", number: 11, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds: only tasks that finished before it. For an unfinished task, its last failure counts, or else its creation." },
+    ] },
+    Message { name: "CountRequest", is_choice: false, about: "", fields: &[
+        Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "filter", camel_name: "filter", number: 2, within: None, kind: Kind::Message(29), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "action", camel_name: "action", number: 3, within: None, kind: Kind::Name(Names { of_enum: "ACTION_", values: &[("UNSPECIFIED", 0), ("RUN", 1), ("CANCEL", 2), ("DELETE", 3)] }), is_list: false, is_optional: false, is_required: false, bounds: &[], about: "If set, only the tasks that this action would change are counted." },
+    ] },
+    Message { name: "CountResponse", is_choice: false, about: "", fields: &[
+        Field { name: "tasks", camel_name: "tasks", number: 1, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "unfinished", camel_name: "unfinished", number: 2, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "How many of them are unfinished." },
+    ] },
+    Message { name: "ListFailuresRequest", is_choice: false, about: "", fields: &[
+        Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "filter", camel_name: "filter", number: 2, within: None, kind: Kind::Message(29), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+    ] },
+    Message { name: "ListFailuresResponse", is_choice: false, about: "", fields: &[
+        Field { name: "groups", camel_name: "groups", number: 1, within: None, kind: Kind::Message(34), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The 100 largest groups, most recent failure first." },
+        Field { name: "other_tasks", camel_name: "otherTasks", number: 2, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Number of failed tasks that are in none of these groups." },
+    ] },
+    Message { name: "FailureGroup", is_choice: false, about: "Failed tasks with the same last error, apart from ids and numbers.", fields: &[
+        Field { name: "fingerprint", camel_name: "fingerprint", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Selects this group in a filter. It may change when the store is upgraded." },
+        Field { name: "pattern", camel_name: "pattern", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The error in one line, with `*` in place of ids and numbers." },
+        Field { name: "retryable", camel_name: "retryable", number: 3, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Number of tasks that wait for their next attempt." },
+        Field { name: "discarded", camel_name: "discarded", number: 4, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Number of dead-lettered tasks." },
+        Field { name: "first_ms", camel_name: "firstMs", number: 5, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds of the earliest known failure with this error." },
+        Field { name: "last_ms", camel_name: "lastMs", number: 6, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds of the latest failure." },
+        Field { name: "example_id", camel_name: "exampleId", number: 7, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Id of the task that failed last." },
+        Field { name: "example_error", camel_name: "exampleError", number: 8, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "That task's whole error." },
     ] },
     Message { name: "ActRequest", is_choice: false, about: "Set either ids or filter.", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "ids", camel_name: "ids", number: 2, within: None, kind: Kind::Text, is_list: true, is_optional: false, is_required: false, bounds: &[("maxItems", 1000)], about: "At most 1,000 items." },
-        Field { name: "filter", camel_name: "filter", number: 3, within: None, kind: Kind::Message(26), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "filter", camel_name: "filter", number: 3, within: None, kind: Kind::Message(29), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
         Field { name: "action", camel_name: "action", number: 4, within: None, kind: Kind::Name(Names { of_enum: "ACTION_", values: &[("UNSPECIFIED", 0), ("RUN", 1), ("CANCEL", 2), ("DELETE", 3)] }), is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
     ] },
     Message { name: "ActResponse", is_choice: false, about: "", fields: &[
-        Field { name: "results", camel_name: "results", number: 1, within: None, kind: Kind::Message(29), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "One result per id, in request order." },
+        Field { name: "results", camel_name: "results", number: 1, within: None, kind: Kind::Message(37), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "One result per id, in request order." },
         Field { name: "tasks", camel_name: "tasks", number: 2, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Number of tasks changed through the filter." },
         Field { name: "more", camel_name: "more", number: 3, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "True if the call ran out of time before it reached every matching task. Repeat it to continue." },
     ] },
@@ -213,16 +256,23 @@ pub static MESSAGES: &[Message] = &[
     Message { name: "ListRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "queue", camel_name: "queue", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "states", camel_name: "states", number: 3, within: None, kind: Kind::Name(Names { of_enum: "TASK_STATE_", values: &[("UNSPECIFIED", 0), ("SCHEDULED", 1), ("AVAILABLE", 2), ("RUNNING", 3), ("RETRYABLE", 4), ("COMPLETED", 5), ("DISCARDED", 6), ("CANCELLED", 7), ("PENDING", 8)] }), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Only tasks in these states. Empty means all." },
+        Field { name: "states", camel_name: "states", number: 3, within: None, kind: Kind::Name(Names { of_enum: "TASK_STATE_", values: &[("UNSPECIFIED", 0), ("SCHEDULED", 1), ("AVAILABLE", 2), ("RUNNING", 3), ("RETRYABLE", 4), ("COMPLETED", 5), ("DISCARDED", 6), ("CANCELLED", 7), ("PENDING", 8)] }), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Only tasks in these states. Empty means RETRYABLE and DISCARDED (dead-lettered) with `error` or `fingerprint`, and otherwise all." },
         Field { name: "page_size", camel_name: "pageSize", number: 4, within: None, kind: Kind::Number { max: u32::MAX as u64 }, is_list: false, is_optional: false, is_required: false, bounds: &[("maximum", 1000)], about: "Page size; 0 means 100. At most 1,000." },
         Field { name: "page_token", camel_name: "pageToken", number: 5, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The next_page_token of the previous page." },
         Field { name: "view", camel_name: "view", number: 6, within: None, kind: Kind::Name(Names { of_enum: "VIEW_", values: &[("UNSPECIFIED", 0), ("BASIC", 1), ("FULL", 2)] }), is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "min_revision", camel_name: "minRevision", number: 7, within: None, kind: Kind::Token, is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Follower read: the member that receives the request serves it as soon as it has applied this revision. If unset, the leader serves the latest state." },
         Field { name: "labels", camel_name: "labels", number: 8, within: None, kind: Kind::Text, is_list: true, is_optional: false, is_required: false, bounds: &[("maxItems", 8), ("maxLength", 128)], about: "Only tasks that have all of these labels. At most 8 items. Each at most 128 bytes, no control characters." },
+        Field { name: "kind", camel_name: "kind", number: 9, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[("maxLength", 128)], about: "Only tasks of this kind. At most 128 bytes, no control characters." },
+        Field { name: "group", camel_name: "group", number: 10, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[("maxLength", 128)], about: "Only tasks in this group. At most 128 bytes, no control characters." },
+        Field { name: "error", camel_name: "error", number: 11, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[("maxLength", 256)], about: "Only tasks whose last error contains this text, ignoring ASCII case. At most 256 bytes." },
+        Field { name: "fingerprint", camel_name: "fingerprint", number: 12, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Only tasks whose last error has this fingerprint, which identifies a failure group." },
+        Field { name: "since_ms", camel_name: "sinceMs", number: 13, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds: only tasks that finished at or after it. For an unfinished task, its last failure counts, or else its creation." },
+        Field { name: "before_ms", camel_name: "beforeMs", number: 14, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Unix time in milliseconds: only tasks that finished before it. For an unfinished task, its last failure counts, or else its creation." },
+        Field { name: "newest_first", camel_name: "newestFirst", number: 15, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "List the most recently created tasks first." },
     ] },
     Message { name: "ListResponse", is_choice: false, about: "", fields: &[
         Field { name: "tasks", camel_name: "tasks", number: 1, within: None, kind: Kind::Message(1), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "next_page_token", camel_name: "nextPageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Empty on the last page. Earlier pages can be short or empty." },
+        Field { name: "next_page_token", camel_name: "nextPageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Empty on the last page. Earlier pages can be short, but a page is empty only if no more tasks match." },
         Field { name: "revision", camel_name: "revision", number: 3, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
     ] },
     Message { name: "QueueStatsRequest", is_choice: false, about: "", fields: &[
@@ -256,14 +306,14 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "recent", camel_name: "recent", number: 5, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Include samples from the last ten minutes. With more than 200 queues, only the busiest are sampled." },
     ] },
     Message { name: "ListQueuesResponse", is_choice: false, about: "", fields: &[
-        Field { name: "queues", camel_name: "queues", number: 1, within: None, kind: Kind::Message(37), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "queues", camel_name: "queues", number: 1, within: None, kind: Kind::Message(45), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "next_page_token", camel_name: "nextPageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
     ] },
     Message { name: "ListedQueue", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "queue", camel_name: "queue", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "stats", camel_name: "stats", number: 3, within: None, kind: Kind::Message(34), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
-        Field { name: "recent", camel_name: "recent", number: 4, within: None, kind: Kind::Message(38), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Samples, oldest first." },
+        Field { name: "stats", camel_name: "stats", number: 3, within: None, kind: Kind::Message(42), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "recent", camel_name: "recent", number: 4, within: None, kind: Kind::Message(46), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Samples, oldest first." },
         Field { name: "paused", camel_name: "paused", number: 5, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "has_rules", camel_name: "hasRules", number: 6, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Whether the queue has non-default settings." },
         Field { name: "max_length", camel_name: "maxLength", number: 7, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Queue length limit; 0 means unlimited." },
@@ -275,11 +325,12 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "created_total", camel_name: "createdTotal", number: 3, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "completed_total", camel_name: "completedTotal", number: 4, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "failed_total", camel_name: "failedTotal", number: 5, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "retryable", camel_name: "retryable", number: 6, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
     ] },
     Message { name: "ListMembersRequest", is_choice: false, about: "", fields: &[
     ] },
     Message { name: "ListMembersResponse", is_choice: false, about: "", fields: &[
-        Field { name: "members", camel_name: "members", number: 1, within: None, kind: Kind::Message(41), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "members", camel_name: "members", number: 1, within: None, kind: Kind::Message(49), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
     ] },
     Message { name: "ListedMember", is_choice: false, about: "", fields: &[
         Field { name: "id", camel_name: "id", number: 1, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
@@ -355,8 +406,8 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "queue", camel_name: "queue", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "paused", camel_name: "paused", number: 3, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "rules", camel_name: "rules", number: 4, within: None, kind: Kind::Message(49), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Queue settings." },
-        Field { name: "stats", camel_name: "stats", number: 5, within: None, kind: Kind::Message(34), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "rules", camel_name: "rules", number: 4, within: None, kind: Kind::Message(57), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Queue settings." },
+        Field { name: "stats", camel_name: "stats", number: 5, within: None, kind: Kind::Message(42), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
     ] },
     Message { name: "GetQueueRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
@@ -365,7 +416,7 @@ pub static MESSAGES: &[Message] = &[
     Message { name: "SetQueueRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "queue", camel_name: "queue", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "rules", camel_name: "rules", number: 3, within: None, kind: Kind::Message(49), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "rules", camel_name: "rules", number: 3, within: None, kind: Kind::Message(57), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
     ] },
     Message { name: "PauseQueueRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
@@ -391,13 +442,13 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "page_token", camel_name: "pageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The next_page_token of the previous page." },
     ] },
     Message { name: "ListNamespacesResponse", is_choice: false, about: "", fields: &[
-        Field { name: "namespaces", camel_name: "namespaces", number: 1, within: None, kind: Kind::Message(60), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "namespaces", camel_name: "namespaces", number: 1, within: None, kind: Kind::Message(68), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "next_page_token", camel_name: "nextPageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
     ] },
     Message { name: "ListedNamespace", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
-        Field { name: "memory", camel_name: "memory", number: 2, within: None, kind: Kind::Message(61), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
-        Field { name: "storage", camel_name: "storage", number: 3, within: None, kind: Kind::Message(61), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "memory", camel_name: "memory", number: 2, within: None, kind: Kind::Message(69), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "storage", camel_name: "storage", number: 3, within: None, kind: Kind::Message(69), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
         Field { name: "history_bytes", camel_name: "historyBytes", number: 4, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Finished tasks and error texts. They count against neither limit, and are evicted when the store needs space." },
     ] },
     Message { name: "NamespaceUsage", is_choice: false, about: "", fields: &[
@@ -420,7 +471,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "min_revision", camel_name: "minRevision", number: 3, within: None, kind: Kind::Token, is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Follower read: the member that receives the request serves it as soon as it has applied this revision. If unset, the leader serves the latest state." },
     ] },
     Message { name: "GetRecordsResponse", is_choice: false, about: "", fields: &[
-        Field { name: "records", camel_name: "records", number: 1, within: None, kind: Kind::Message(62), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The records, in request order." },
+        Field { name: "records", camel_name: "records", number: 1, within: None, kind: Kind::Message(70), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The records, in request order." },
         Field { name: "revision", camel_name: "revision", number: 2, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Store revision of the snapshot." },
     ] },
     Message { name: "ListRecordsRequest", is_choice: false, about: "", fields: &[
@@ -432,19 +483,19 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "min_revision", camel_name: "minRevision", number: 6, within: None, kind: Kind::Token, is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Follower read: the member that receives the request serves it as soon as it has applied this revision. If unset, the leader serves the latest state." },
     ] },
     Message { name: "ListRecordsResponse", is_choice: false, about: "", fields: &[
-        Field { name: "records", camel_name: "records", number: 1, within: None, kind: Kind::Message(62), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "records", camel_name: "records", number: 1, within: None, kind: Kind::Message(70), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "next_page_token", camel_name: "nextPageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Empty on the last page." },
         Field { name: "revision", camel_name: "revision", number: 3, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Store revision at which this page was read. To watch the records, request changes after the first page's revision." },
     ] },
     Message { name: "WriteRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "request_id", camel_name: "requestId", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[("maxLength", 128)], about: "Idempotency key: a retry with the same id within three minutes is applied once and gets the same response. Without one, a retry is a new transaction. At most 128 bytes, no control characters." },
-        Field { name: "conditions", camel_name: "conditions", number: 3, within: None, kind: Kind::Message(68), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Preconditions, which must all hold." },
-        Field { name: "effects", camel_name: "effects", number: 4, within: None, kind: Kind::Message(70), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Operations to apply, at most 1,000 including the conditions. No two may change the same record or task. Queue limits apply to the net effect on each queue." },
+        Field { name: "conditions", camel_name: "conditions", number: 3, within: None, kind: Kind::Message(76), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Preconditions, which must all hold." },
+        Field { name: "effects", camel_name: "effects", number: 4, within: None, kind: Kind::Message(78), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "Operations to apply, at most 1,000 including the conditions. No two may change the same record or task. Queue limits apply to the net effect on each queue." },
         Field { name: "wait_ms", camel_name: "waitMs", number: 5, within: None, kind: Kind::Number { max: u64::MAX }, is_list: false, is_optional: false, is_required: false, bounds: &[("maximum", 60000)], about: "How long to wait until the transaction can commit; 0 means respond immediately. At most 60,000 ms." },
     ] },
     Message { name: "Condition", is_choice: true, about: "", fields: &[
-        Field { name: "record", camel_name: "record", number: 1, within: None, kind: Kind::Message(69), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Compare-and-swap: the record has this revision, or does not exist." },
+        Field { name: "record", camel_name: "record", number: 1, within: None, kind: Kind::Message(77), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Compare-and-swap: the record has this revision, or does not exist." },
         Field { name: "lease", camel_name: "lease", number: 2, within: None, kind: Kind::Message(12), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "The lease on a task or record is still held. Required to change a leased record." },
     ] },
     Message { name: "RecordIs", is_choice: false, about: "", fields: &[
@@ -452,11 +503,11 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "revision", camel_name: "revision", number: 2, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Expected revision; 0 means that the record must not exist." },
     ] },
     Message { name: "Effect", is_choice: true, about: "", fields: &[
-        Field { name: "put", camel_name: "put", number: 1, within: None, kind: Kind::Message(71), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
-        Field { name: "delete", camel_name: "delete", number: 2, within: None, kind: Kind::Message(72), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
-        Field { name: "add", camel_name: "add", number: 3, within: None, kind: Kind::Message(73), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
-        Field { name: "acquire", camel_name: "acquire", number: 4, within: None, kind: Kind::Message(74), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
-        Field { name: "create", camel_name: "create", number: 5, within: None, kind: Kind::Message(75), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "put", camel_name: "put", number: 1, within: None, kind: Kind::Message(79), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "delete", camel_name: "delete", number: 2, within: None, kind: Kind::Message(80), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "add", camel_name: "add", number: 3, within: None, kind: Kind::Message(81), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "acquire", camel_name: "acquire", number: 4, within: None, kind: Kind::Message(82), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
+        Field { name: "create", camel_name: "create", number: 5, within: None, kind: Kind::Message(83), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "" },
         Field { name: "settle", camel_name: "settle", number: 6, within: None, kind: Kind::Message(19), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "Settles a task, or extends or releases a lease. From feature level 6, an extend can report progress, which commits a checkpoint atomically with the other effects." },
     ] },
     Message { name: "Put", is_choice: false, about: "Sets a record's value. The store keeps values in memory.", fields: &[
@@ -487,7 +538,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "done", camel_name: "done", number: 1, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Whether the transaction committed. If not, nothing changed: a condition failed, a record was leased by another holder, or a counter would have exceeded its limit." },
         Field { name: "revision", camel_name: "revision", number: 2, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Revision of everything that the transaction changed, and the token of each lease that it acquired." },
         Field { name: "added", camel_name: "added", number: 3, within: None, kind: Kind::Signed, is_list: true, is_optional: false, is_required: false, bounds: &[], about: "New value of each counter." },
-        Field { name: "found", camel_name: "found", number: 4, within: None, kind: Kind::Message(62), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The conflicting records, if they exist." },
+        Field { name: "found", camel_name: "found", number: 4, within: None, kind: Kind::Message(70), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The conflicting records, if they exist." },
     ] },
     Message { name: "ChangesRequest", is_choice: false, about: "", fields: &[
         Field { name: "namespace", camel_name: "namespace", number: 1, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
@@ -497,13 +548,13 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "after_key", camel_name: "afterKey", number: 5, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The last_key from the previous response." },
     ] },
     Message { name: "ChangesResponse", is_choice: false, about: "", fields: &[
-        Field { name: "changes", camel_name: "changes", number: 1, within: None, kind: Kind::Message(79), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The changes, in revision order." },
+        Field { name: "changes", camel_name: "changes", number: 1, within: None, kind: Kind::Message(87), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "The changes, in revision order." },
         Field { name: "revision", camel_name: "revision", number: 2, within: None, kind: Kind::Token, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The after_revision for the next request." },
         Field { name: "more", camel_name: "more", number: 3, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Whether more changes are already available." },
         Field { name: "last_key", camel_name: "lastKey", number: 4, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "Set if the response ends between two changes with the same revision." },
     ] },
     Message { name: "Change", is_choice: false, about: "", fields: &[
-        Field { name: "record", camel_name: "record", number: 1, within: None, kind: Kind::Message(62), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "The record. A deleted one is a tombstone, with only its key and the revision of the deletion." },
+        Field { name: "record", camel_name: "record", number: 1, within: None, kind: Kind::Message(70), is_list: false, is_optional: true, is_required: false, bounds: &[], about: "The record. A deleted one is a tombstone, with only its key and the revision of the deletion." },
         Field { name: "removed", camel_name: "removed", number: 2, within: None, kind: Kind::Flag, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
     ] },
     Message { name: "Schedule", is_choice: false, about: "", fields: &[
@@ -551,7 +602,7 @@ pub static MESSAGES: &[Message] = &[
         Field { name: "page_token", camel_name: "pageToken", number: 3, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "The next_page_token of the previous page." },
     ] },
     Message { name: "ListSchedulesResponse", is_choice: false, about: "", fields: &[
-        Field { name: "schedules", camel_name: "schedules", number: 1, within: None, kind: Kind::Message(80), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
+        Field { name: "schedules", camel_name: "schedules", number: 1, within: None, kind: Kind::Message(88), is_list: true, is_optional: false, is_required: false, bounds: &[], about: "" },
         Field { name: "next_page_token", camel_name: "nextPageToken", number: 2, within: None, kind: Kind::Text, is_list: false, is_optional: false, is_required: false, bounds: &[], about: "" },
     ] },
 ];
@@ -565,12 +616,15 @@ pub static METHODS: &[Method] = &[
     Method { service: "Tasks", path: "/taskstore.v1.Tasks/Fail", request: "FailRequest", is_read: false, about: "Fails the current attempt. The task is retried with exponential backoff, or dead-lettered after its last attempt." },
     Method { service: "Tasks", path: "/taskstore.v1.Tasks/Release", request: "ReleaseRequest", is_read: false, about: "Returns a task to its queue, immediately or after a delay, without using up an attempt." },
     Method { service: "Tasks", path: "/taskstore.v1.Tasks/SettleBatch", request: "SettleBatchRequest", is_read: false, about: "Completes, fails, releases or extends several leases. Each succeeds or fails on its own, and the results are in request order." },
+    Method { service: "Tasks", path: "/taskstore.v1.Tasks/CheckLeases", request: "CheckLeasesRequest", is_read: true, about: "Returns which of a worker's leases may have ended, for example by a cancellation. It writes nothing, so a worker can call it every second. The result is a hint: extend such a lease to find out." },
     Method { service: "Tasks", path: "/taskstore.v1.Tasks/Run", request: "RunRequest", is_read: false, about: "Retries a task now. A dead-lettered or cancelled task is redriven with all its attempts, and an expired one loses its expiration." },
     Method { service: "Tasks", path: "/taskstore.v1.Tasks/Cancel", request: "CancelRequest", is_read: false, about: "Cancels a task. If it is running, its worker loses the lease." },
     Method { service: "Tasks", path: "/taskstore.v1.Tasks/Delete", request: "DeleteRequest", is_read: false, about: "Deletes a task in any state and frees its id." },
     Method { service: "Tasks", path: "/taskstore.v1.Tasks/Act", request: "ActRequest", is_read: false, about: "Bulk action: retries, cancels or deletes tasks by id or by filter. Each succeeds or fails on its own." },
     Method { service: "Tasks", path: "/taskstore.v1.Tasks/Get", request: "GetRequest", is_read: true, about: "Returns a task. A finished task can be read until its retention ends." },
-    Method { service: "Tasks", path: "/taskstore.v1.Tasks/List", request: "ListRequest", is_read: true, about: "Lists a queue's tasks in creation order. Paginated." },
+    Method { service: "Tasks", path: "/taskstore.v1.Tasks/List", request: "ListRequest", is_read: true, about: "Lists a queue's tasks that match all given fields, in creation order or newest first. Paginated." },
+    Method { service: "Tasks", path: "/taskstore.v1.Tasks/Count", request: "CountRequest", is_read: true, about: "Counts the tasks that match a filter. With an action, it is a dry run of that bulk action." },
+    Method { service: "Tasks", path: "/taskstore.v1.Tasks/ListFailures", request: "ListFailuresRequest", is_read: true, about: "Groups a queue's retrying and dead-lettered tasks by their last error, ignoring ids and numbers in its text." },
     Method { service: "Tasks", path: "/taskstore.v1.Tasks/QueueStats", request: "QueueStatsRequest", is_read: true, about: "Returns a queue's task counts." },
     Method { service: "Tasks", path: "/taskstore.v1.Tasks/ListQueues", request: "ListQueuesRequest", is_read: true, about: "Lists queues with their task counts, sorted by name. Paginated." },
     Method { service: "Tasks", path: "/taskstore.v1.Tasks/ListMembers", request: "ListMembersRequest", is_read: true, about: "Returns the status of every cluster member. Works without a leader." },

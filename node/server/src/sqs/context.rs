@@ -11,6 +11,7 @@ use crate::handlers;
 use crate::handlers::dispatch::{Deadline, Dispatcher};
 use crate::handlers::operations::Call;
 use limits::CLAIM_CLAIM_ID_BYTES_MAX;
+use state::model::sqs::WORKER_PREFIX;
 use state::model::{Permission, Scope};
 
 const NAMESPACE: &str = "default";
@@ -68,7 +69,7 @@ impl<'a> Context<'a> {
                 "" => text(&head.headers, PHP_INVOCATION),
                 invocation => invocation,
             }),
-            worker: id(product.unwrap_or_default()),
+            worker: id(&[WORKER_PREFIX, product.unwrap_or_default()].concat()),
         }
     }
 

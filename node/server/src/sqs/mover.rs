@@ -91,7 +91,7 @@ impl Mover {
             lease_ms: LEASE_MS,
             // After a failover, this returns the messages that an unanswered call has left leased.
             claim_id: self.task.mover.clone(),
-            worker: "sqs-move-task".into(),
+            worker: [state::model::sqs::WORKER_PREFIX, "move-task"].concat(),
             ..v1::ClaimRequest::default()
         };
         let claimed = ctx.call(claim).await?.tasks;

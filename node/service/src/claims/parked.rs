@@ -8,8 +8,12 @@ use super::grant::ClaimKey;
 use super::{QueueKey, Waiter};
 use state::model::Name;
 
+/// A claim counts once against the limit of waiting claims for each such number of queues, because each takes memory.
+const QUEUES_PER_SLOT: usize = 16;
+
 #[derive(Default)]
 pub struct Parked {
+    slots: usize,
     /// Keyed by arrival order.
     waiters: BTreeMap<u64, Waiter>,
     by_namespace: BTreeMap<Name, Namespace>,
@@ -18,7 +22,7 @@ pub struct Parked {
 
 #[derive(Default)]
 struct Namespace {
-    waiters: usize,
+    slots: usize,
     by_queue: BTreeMap<Name, BTreeSet<u64>>,
 }
 
@@ -27,10 +31,15 @@ impl Parked {
         self.waiters.len()
     }
 
+    pub fn slots(&self) -> usize {
+        self.slots
+    }
+
     pub fn insert(&mut self, id: u64, waiter: Waiter) {
         let namespace = self.by_namespace.entry(waiter.claim.namespace.clone());
         let namespace = namespace.or_default();
-        namespace.waiters += 1;
+        namespace.slots += slots(&waiter);
+        self.slots += slots(&waiter);
         for queue in &waiter.claim.queues {
             namespace
                 .by_queue
@@ -46,8 +55,9 @@ impl Parked {
         let waiter = self.waiters.remove(&id)?;
         self.by_deadline.remove(&(waiter.deadline, id));
         let namespace = self.by_namespace.get_mut(&waiter.claim.namespace)?;
-        namespace.waiters -= 1;
-        if namespace.waiters == 0 {
+        namespace.slots -= slots(&waiter);
+        self.slots -= slots(&waiter);
+        if namespace.slots == 0 {
             self.by_namespace.remove(&waiter.claim.namespace);
             return Some(waiter);
         }
@@ -84,7 +94,7 @@ impl Parked {
 
     /// Removes the oldest claim of the namespace with the most.
     pub fn take_from_fullest_namespace(&mut self) -> Option<Waiter> {
-        let fullest = self.by_namespace.values().max_by_key(|one| one.waiters)?;
+        let fullest = self.by_namespace.values().max_by_key(|one| one.slots)?;
         let id = *fullest
             .by_queue
             .values()
@@ -121,4 +131,8 @@ impl Parked {
         let taken = ids.into_iter().map(|id| Some((id, self.remove(id)?)));
         taken.flatten().collect()
     }
+}
+
+fn slots(waiter: &Waiter) -> usize {
+    waiter.claim.queues.len().div_ceil(QUEUES_PER_SLOT).max(1)
 }

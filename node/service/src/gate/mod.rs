@@ -20,7 +20,7 @@ use crate::error::unavailable;
 use crate::request::{Error, Origin, Request, UnavailableCause};
 use raft::transport::wire::MemberReport;
 use state::commands::Command;
-use state::model::{Rejection, TakeoverSummary};
+use state::model::{Name, Rejection, TakeoverSummary};
 use storage::shared_state::SharedState;
 
 /// How long a watch may outlast the clearance, whose expiration is not an event.
@@ -144,6 +144,14 @@ impl Gate {
             Some(row) => ownership::check(&row, request).map_err(ownership::moved),
             None => Ok(()),
         }
+    }
+
+    /// For a read that has waited, because its namespace may have moved meanwhile.
+    pub(crate) fn check_namespace(&self, namespace: &Name) -> Result<(), Error> {
+        let row = self
+            .ownership
+            .get(&self.state, self.check(RequestClass::Attempt)?);
+        row.map_or(Ok(()), |row| row.check(namespace).map_err(ownership::moved))
     }
 
     /// For one item of a batch, which fails on its own.

@@ -151,9 +151,14 @@ impl RequestClass {
             }
             (Request::ListMembers, Origin::Client) => RequestClass::MemberList,
             (
-                Request::Local(LocalRequest::Read {
-                    min_revision: None, ..
-                }),
+                Request::Local(
+                    LocalRequest::Read {
+                        min_revision: None, ..
+                    }
+                    | LocalRequest::Search {
+                        min_revision: None, ..
+                    },
+                ),
                 _,
             ) => RequestClass::Routed,
             (Request::Local(_), _) => RequestClass::Local,

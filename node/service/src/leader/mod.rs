@@ -108,7 +108,9 @@ impl Leader {
                 with_tasks,
             } => {
                 let location = (namespace, queue);
-                self.delete_queue(location, *with_tasks, deadline).await
+                let (outcome, tasks) = self.delete_queue(location, *with_tasks, deadline).await?;
+                let outcome = Box::new(outcome);
+                return Ok(Response::QueueDeleted { outcome, tasks });
             }
             Request::RunSchedule {
                 namespace,
@@ -118,7 +120,7 @@ impl Leader {
             Request::WriteEach(commands) => return self.write_each(commands, by, deadline).await,
             _ => {
                 self.confirm(deadline).await?;
-                return self.reader.read(outer).await;
+                return self.reader.read(outer, deadline).await;
             }
         };
         outcome.map(Response::Outcome)

@@ -118,8 +118,10 @@ impl Leader {
             if next_after_seq == 0 || Instant::now() + ACT_MARGIN >= deadline {
                 break;
             }
-            if let Target::Filter(filter) = &mut act.target {
-                filter.after_seq = next_after_seq;
+            match &mut act.target {
+                Target::Filter(filter) => filter.after_seq = next_after_seq,
+                Target::Found(filter, _) => filter.after_seq = next_after_seq,
+                Target::Ids(_) => {}
             }
         }
         Ok(Outcome::ActedOnAll {
@@ -129,13 +131,14 @@ impl Leader {
     }
 
     /// Deletes a queue: first its tasks, in several entries if there are many, and then its settings. If this is
-    /// interrupted, the queue stays paused and limited, and is returned with its remaining tasks.
+    /// interrupted, the queue stays paused and limited, and is returned with its remaining tasks. Also returns the
+    /// number of deleted tasks.
     pub(super) async fn delete_queue(
         &self,
         (namespace, queue): (&Name, &Name),
         with_tasks: bool,
         deadline: Instant,
-    ) -> Result<Outcome, AttemptError> {
+    ) -> Result<(Outcome, u64), AttemptError> {
         self.confirm(deadline).await?;
         let unfinished = |state: &State| state.unfinished(namespace, queue);
         let tasks = self.state.read(unfinished);
@@ -144,30 +147,27 @@ impl Leader {
             let in_use = Rejection::QueueInUse { queue, tasks };
             return Err(AttemptError::Final(Error::Rejected(in_use)));
         }
-        let filter = TaskFilter {
-            queue: queue.clone(),
-            selection: match with_tasks {
-                true => Selection::default(),
-                false => Selection::of_states(TaskState::FINISHED),
-            },
-            kind: String::new(),
-            finished_from_ms: 0,
-            finished_before_ms: 0,
-            after_seq: 0,
+        let selection = match with_tasks {
+            true => Selection::default(),
+            false => Selection::of_states(TaskState::FINISHED),
         };
         let delete = TaskAction {
             namespace: namespace.clone(),
-            target: Target::Filter(filter),
+            target: Target::Filter(TaskFilter::new(queue.clone(), selection)),
             action: Action::Delete,
         };
-        let deleted = self.act(delete, None, deadline).await?;
-        let is_done =
-            matches!(deleted, Outcome::ActedOnAll { next_after_seq, .. } if next_after_seq == 0);
+        let (deleted, is_done) = match self.act(delete, None, deadline).await? {
+            Outcome::ActedOnAll {
+                tasks,
+                next_after_seq,
+            } => (tasks, next_after_seq == 0),
+            _ => (0, false),
+        };
         if !is_done {
             let left = self
                 .state
                 .read(|state| state.queue(namespace, queue, now_ms()));
-            return Ok(Outcome::Queue(Ok(Box::new(Encoded(left)))));
+            return Ok((Outcome::Queue(Ok(Box::new(Encoded(left)))), deleted));
         }
         let set = |change| {
             Command::ConfigureQueue(ConfigureQueue {
@@ -177,13 +177,14 @@ impl Leader {
             })
         };
         let reset_settings = set(SettingsChange::Settings(Encoded::default()));
-        match self.write(&reset_settings, deadline).await? {
+        let outcome = match self.write(&reset_settings, deadline).await? {
             Outcome::Queue(Ok(_)) => {
                 self.write(&set(SettingsChange::Paused(false)), deadline)
-                    .await
+                    .await?
             }
-            rejected => Ok(rejected),
-        }
+            rejected => rejected,
+        };
+        Ok((outcome, deleted))
     }
 
     pub(super) async fn claim(

@@ -17,6 +17,9 @@ use state::model::{Encoded, Feature, Level, TaskView};
 pub fn at_level(response: Response, level: Level) -> PeerResponse {
     let mut more: Vec<Bytes> = Vec::new();
     let first = match response {
+        Response::QueueDeleted { outcome, .. } if !level.has(Feature::CountDeletedTasks) => {
+            PeerResponse::Outcome(*outcome)
+        }
         response if level.has(Feature::ProtobufResponses) => return response.into(),
         Response::Claimed(tasks) => {
             let in_claim = |rest| v1::ClaimedTask {
@@ -113,6 +116,10 @@ pub fn read(response: PeerResponse) -> Result<Response, DecodeError> {
         PeerResponse::Time { unix_ms } => Response::Time { unix_ms },
         PeerResponse::Budgets(budgets) => Response::Budgets(budgets),
         PeerResponse::Namespaces(namespaces, next) => Response::Namespaces(namespaces, next),
+        PeerResponse::Count(count) => Response::Count(count.0),
+        PeerResponse::Failures(failures) => Response::Failures(failures.0),
+        PeerResponse::EndedLeases(ids) => Response::EndedLeases(ids),
+        PeerResponse::QueueDeleted { outcome, tasks } => Response::QueueDeleted { outcome, tasks },
     })
 }
 

@@ -7,7 +7,7 @@ use taskstore_proto::v1;
 use crate::request::{MemberView, Records, Response, Schedules};
 use state::commands::{Claimed, Outcome, WriteResult};
 use state::legacy::{LegacyCounters, LegacyTask};
-use state::model::{ByResource, Encoded, Name, TaskView};
+use state::model::{ByResource, Encoded, Name, TaskId, TaskView};
 use state::query::{QueueCursor, RecordChanges, TaskPage};
 
 pub type Task = (LegacyTask, Bytes);
@@ -49,6 +49,13 @@ pub enum PeerResponse {
     // From feature level 7 on:
     Budgets(Option<ByResource<u64>>),
     Namespaces(Vec<Encoded<v1::ListedNamespace>>, Option<Name>),
+    Count(Encoded<v1::CountResponse>),
+    Failures(Encoded<v1::ListFailuresResponse>),
+    EndedLeases(Vec<TaskId>),
+    QueueDeleted {
+        outcome: Box<Outcome>,
+        tasks: u64,
+    },
 }
 
 /// The format from feature level 5 on.
@@ -71,6 +78,10 @@ impl From<Response> for PeerResponse {
             Response::Budgets(budgets) => Self::Budgets(budgets),
             Response::Namespaces(namespaces, next) => Self::Namespaces(namespaces, next),
             Response::Revision(revision) => Self::Page(revision_page(revision)),
+            Response::Count(count) => Self::Count(Encoded(count)),
+            Response::Failures(failures) => Self::Failures(Encoded(failures)),
+            Response::EndedLeases(ids) => Self::EndedLeases(ids),
+            Response::QueueDeleted { outcome, tasks } => Self::QueueDeleted { outcome, tasks },
         }
     }
 }

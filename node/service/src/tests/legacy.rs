@@ -147,6 +147,7 @@ fn queues_and_acquires_use_the_legacy_format_below_level_5() {
             created_total: 3,
             completed_total: 4,
             failed_total: 5,
+            retryable: 0,
         }],
         ..rest.clone()
     };

@@ -991,8 +991,10 @@ async fn an_interrupted_queue_delete_keeps_the_pause_and_the_limits() {
         .application
         .serve(delete.clone(), Origin::Client, deadline)
         .await;
-    if let Ok(Response::Outcome(Outcome::Queue(Ok(left)))) = response {
-        assert_eq!(left.0.stats.unwrap().available, 1);
+    if let Ok(Response::QueueDeleted { outcome, .. }) = response {
+        assert!(
+            matches!(*outcome, Outcome::Queue(Ok(left)) if left.0.stats.unwrap().available == 1)
+        );
     }
     assert_eq!((queue().paused, queue().rules), (true, Some(settings)));
 

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::outcome::{Outcome, Settled};
 use crate::data::{State, Tier};
 use crate::model::{Caller, Name, Permission, Phase, Rejection, Seq, TaskId, TaskRow, TaskState};
-use crate::query::Selection;
+pub use crate::query::TaskFilter;
 use limits::LIST_SCAN_ROWS_MAX;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,30 +20,9 @@ pub enum Target {
     Ids(Vec<TaskId>),
     /// All matching tasks, up to a limit per entry.
     Filter(TaskFilter),
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TaskFilter {
-    pub queue: Name,
-    pub selection: Selection,
-    /// Empty matches every kind.
-    pub kind: String,
-    /// 0 also matches unfinished tasks.
-    pub finished_from_ms: u64,
-    /// 0 means no upper bound.
-    pub finished_before_ms: u64,
-    /// Where the previous entry stopped.
-    pub after_seq: u64,
-}
-
-impl TaskFilter {
-    fn matches(&self, row: &TaskRow, state: &State) -> bool {
-        let finished_ms = row.finished_ms().map_or(0, |finished| finished.0);
-        self.selection.matches(row, state)
-            && (self.kind.is_empty() || *self.kind == *row.texts.kind)
-            && finished_ms >= self.finished_from_ms
-            && (self.finished_before_ms == 0 || finished_ms < self.finished_before_ms)
-    }
+    // From feature level 7 on:
+    /// The tasks that a search found, in ascending order, if they still match the filter.
+    Found(Box<TaskFilter>, Vec<u64>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,6 +33,12 @@ pub enum Action {
     Cancel,
     /// Deletes the task immediately, which frees its id.
     Delete,
+}
+
+impl Action {
+    pub fn changes(self, row: &TaskRow) -> bool {
+        !matches!(plan(row, self), Err(_) | Ok(ActionPlan::Unchanged(_)))
+    }
 }
 
 enum ActionPlan {
@@ -140,7 +125,10 @@ impl State {
                 });
                 Outcome::Acted(acted.collect())
             }
-            Target::Filter(filter) => self.act_on_all(namespace, &filter, action),
+            Target::Filter(filter) => self.act_on_all(namespace, &filter, None, action),
+            Target::Found(filter, found) => {
+                self.act_on_all(namespace, &filter, Some(&found), action)
+            }
         }
     }
 
@@ -158,8 +146,14 @@ impl State {
         Ok(plan.act(self))
     }
 
-    fn act_on_all(&mut self, namespace: &Name, filter: &TaskFilter, action: Action) -> Outcome {
-        let (plans, mut next_after_seq) = self.plan_all(namespace, filter, action);
+    fn act_on_all(
+        &mut self,
+        namespace: &Name,
+        filter: &TaskFilter,
+        among: Option<&[u64]>,
+        action: Action,
+    ) -> Outcome {
+        let (plans, mut next_after_seq) = self.plan_all(namespace, filter, among, action);
         let mut tasks = 0;
         for plan in plans {
             match plan.check_space(self, namespace) {
@@ -184,6 +178,7 @@ impl State {
         &self,
         namespace: &Name,
         filter: &TaskFilter,
+        among: Option<&[u64]>,
         action: Action,
     ) -> (Vec<ActionPlan>, u64) {
         let mut plans = Vec::new();
@@ -191,13 +186,20 @@ impl State {
             return (plans, 0);
         };
         let mut last = filter.after_seq;
-        let seqs = &self.index.queues[queue].tasks;
-        for (scanned, seq) in seqs.after(filter.after_seq).enumerate() {
+        let seqs: &mut dyn Iterator<Item = Seq> = match among {
+            Some(found) => &mut found
+                .iter()
+                .copied()
+                .filter(|seq| *seq > filter.after_seq)
+                .map(Seq),
+            None => &mut self.index.queues[queue].tasks.after(filter.after_seq),
+        };
+        for (scanned, seq) in seqs.enumerate() {
             if plans.len() == self.limits.tick_items_max || scanned == LIST_SCAN_ROWS_MAX {
                 return (plans, last);
             }
             let row = self.tables.tasks.get(seq);
-            let wanted = row.filter(|row| filter.matches(row, self));
+            let wanted = row.filter(|row| row.queue == queue && filter.matches(row, self));
             match wanted.map(|row| plan(row, action)) {
                 None | Some(Err(_) | Ok(ActionPlan::Unchanged(_))) => {}
                 Some(Ok(plan)) => plans.push(plan),

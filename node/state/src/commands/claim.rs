@@ -27,6 +27,13 @@ pub struct Claim {
     pub worker: String,
 }
 
+#[derive(Default)]
+struct ClaimPlan {
+    lease: Vec<Seq>,
+    expire: Vec<Seq>,
+    defer: Vec<Seq>,
+}
+
 impl State {
     /// Takes tasks from the queues in the given order. A retry gets the tasks still running under its claim id, and no
     /// new ones.
@@ -44,10 +51,11 @@ impl State {
             });
         }
         if seqs.is_empty() {
-            let (chosen, expired) = self.choose(namespace, claim);
-            expired.into_iter().for_each(|seq| self.expire(seq));
-            self.lease(&chosen, claim);
-            seqs = chosen;
+            let plan = self.choose(namespace, claim);
+            plan.expire.into_iter().for_each(|seq| self.expire(seq));
+            plan.defer.into_iter().for_each(|seq| self.defer(seq));
+            self.lease(&plan.lease, claim);
+            seqs = plan.lease;
         }
         let claimed = seqs.into_iter().filter_map(|seq| self.claimed(seq, claim));
         claimed.collect()
@@ -96,12 +104,11 @@ impl State {
         }
     }
 
-    /// Returns the tasks to lease, and the expired tasks found along the way.
-    fn choose(&self, namespace: NamespaceId, claim: &Claim) -> (Vec<Seq>, Vec<Seq>) {
+    fn choose(&self, namespace: NamespaceId, claim: &Claim) -> ClaimPlan {
         let tasks_max = (claim.tasks_max.max(1) as usize).min(BATCH_ITEMS_MAX);
         let tasks_max = (tasks_max as u64).min(self.lease_capacity(namespace)) as usize;
         let (mut bytes, mut response_bytes) = (0, 0);
-        let (mut chosen, mut expired) = (Vec::new(), Vec::new());
+        let (mut plan, mut suspects) = (ClaimPlan::default(), 0);
         let mut seen: Vec<QueueId> = Vec::new();
         for name in &claim.queues {
             let Some(queue) = self.index.queue(namespace, name) else {
@@ -116,23 +123,30 @@ impl State {
             let dispatch_order =
                 self.index.queues[queue].dispatch_order(&self.tables.tasks, self.new_token.0);
             for row in dispatch_order.take(start_capacity as usize) {
-                if chosen.len() == tasks_max {
-                    return (chosen, expired);
+                if plan.lease.len() == tasks_max || plan.defer.len() == BATCH_ITEMS_MAX {
+                    return plan;
                 }
                 if self.is_expired(row) {
-                    expired.push(row.seq);
+                    plan.expire.push(row.seq);
                     continue;
+                }
+                if row.is_suspect() {
+                    suspects += 1;
+                    if suspects > self.suspect_capacity(namespace, &claim.worker) {
+                        plan.defer.push(row.seq);
+                        continue;
+                    }
                 }
                 bytes += u64::from(row.payload_bytes);
                 response_bytes += self.response_bytes(row, true);
                 let over = bytes > claim.bytes_max || response_bytes > RESPONSE_BYTES_MAX as u64;
-                if over && !chosen.is_empty() {
-                    return (chosen, expired);
+                if over && !plan.lease.is_empty() {
+                    return plan;
                 }
-                chosen.push(row.seq);
+                plan.lease.push(row.seq);
             }
         }
-        (chosen, expired)
+        plan
     }
 
     fn claimed(&self, seq: Seq, claim: &Claim) -> Option<Claimed> {

@@ -14,6 +14,7 @@ mod demand;
 mod eviction;
 mod feature_level;
 mod incarnation;
+mod isolation;
 mod legacy_admission;
 mod legacy_eviction;
 mod length_limits;

@@ -55,6 +55,8 @@ pub(crate) struct TaskIndex {
     pub ended_payload_bytes: u64,
     /// Running tasks by (namespace, claim id, position in the response, seq).
     pub claims: BTreeSet<(NamespaceId, ClaimId, u32, Seq)>,
+    /// Running suspects by (namespace, worker, seq).
+    pub suspects: BTreeSet<(NamespaceId, Arc<str>, Seq)>,
     /// Unfinished tasks with a unique key, by (queue, key, seq).
     pub keys: BTreeSet<(QueueId, Arc<str>, Seq)>,
     /// Queues in which a task may have become claimable since the last `take_ready_queues`.
@@ -170,6 +172,14 @@ impl TaskIndex {
             .collect()
     }
 
+    pub fn runs_suspect(&self, namespace: NamespaceId, worker: &str) -> bool {
+        let first = self
+            .suspects
+            .range((namespace, worker.into(), Seq::MIN)..)
+            .next();
+        first.is_some_and(|(of, name, _)| *of == namespace && **name == *worker)
+    }
+
     /// The namespaces that have running tasks.
     pub fn running_namespaces(&self) -> impl Iterator<Item = NamespaceId> {
         let first_from = |id: u32| {
@@ -247,6 +257,10 @@ impl TaskIndex {
                 let claim_id = ClaimId::new(running.holder.claim_id.clone());
                 let claim = (queue.namespace, claim_id, running.position, seq);
                 direction.entry(&mut self.claims, claim);
+                if row.is_suspect() {
+                    let worker = running.holder.worker.clone();
+                    direction.entry(&mut self.suspects, (namespace, worker, seq));
+                }
                 self.accounts.charge(
                     direction,
                     Some(namespace),

@@ -2,16 +2,22 @@
 
 mod authorization;
 mod capacity;
+mod failures;
+mod fingerprint;
 mod legacy_memory;
 mod ownership;
 mod queues;
 mod records;
 mod schedules;
+mod search;
 mod selection;
 mod task_view;
 mod tasks;
 
+pub use self::failures::*;
+pub use self::fingerprint::*;
 pub use self::queues::*;
 pub use self::records::*;
+pub use self::search::*;
 pub use self::selection::*;
 pub use self::tasks::*;

@@ -9,7 +9,7 @@ use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::data::State;
-use crate::model::{Feature, Level, TaskRow, TaskState};
+use crate::model::{Feature, Level, Name, TaskRow, TaskState};
 
 /// Lower tags are reserved for states.
 const LABEL: u32 = 64;
@@ -44,6 +44,42 @@ impl Selection {
     pub(crate) fn matches(&self, row: &TaskRow, state: &State) -> bool {
         (self.states.is_empty() || self.states.contains(&row.state()))
             && state.has_labels(row.seq, &self.labels)
+    }
+}
+
+/// The criteria that apply evaluates. Persisted as postcard, so no field can be added.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TaskFilter {
+    pub queue: Name,
+    pub selection: Selection,
+    /// Empty matches every kind.
+    pub kind: String,
+    /// 0 also matches unfinished tasks.
+    pub finished_from_ms: u64,
+    /// 0 means no upper bound.
+    pub finished_before_ms: u64,
+    /// Where the previous entry stopped.
+    pub after_seq: u64,
+}
+
+impl TaskFilter {
+    pub fn new(queue: Name, selection: Selection) -> TaskFilter {
+        TaskFilter {
+            queue,
+            selection,
+            kind: String::new(),
+            finished_from_ms: 0,
+            finished_before_ms: 0,
+            after_seq: 0,
+        }
+    }
+
+    pub(crate) fn matches(&self, row: &TaskRow, state: &State) -> bool {
+        let finished_ms = row.finished_ms().map_or(0, |finished| finished.0);
+        self.selection.matches(row, state)
+            && (self.kind.is_empty() || *self.kind == *row.texts.kind)
+            && finished_ms >= self.finished_from_ms
+            && (self.finished_before_ms == 0 || finished_ms < self.finished_before_ms)
     }
 }
 

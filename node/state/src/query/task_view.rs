@@ -35,7 +35,7 @@ impl State {
                 Phase::Completed(done) if with_result => Bytes::copy_from_slice(&done.result),
                 _ => Bytes::new(),
             },
-            error: failure::message(history.error.as_deref().unwrap_or_default()),
+            error: failure::message(history.error.as_deref().unwrap_or_default()).into(),
             payload_bytes: row.payload_bytes.into(),
             revision: row.revision,
             errors: self.errors(row),
@@ -84,11 +84,11 @@ impl State {
         };
         let errors = found.errors.iter().map(|error| v1::TaskError {
             failed_ms: error.failed_ms.0,
-            message: failure::message(&error.text),
+            message: failure::message(&error.text).into(),
         });
         let mut errors: Vec<_> = errors.collect();
         if let (Some(last), Some(text)) = (errors.last_mut(), &row.history().error) {
-            last.message = failure::message(text);
+            last.message = failure::message(text).into();
         }
         errors
     }

@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::selection::Selection;
+use super::search::{Search, StepEnd};
 use crate::data::State;
-use crate::model::{Name, Seq, TaskId, TaskView};
-use limits::{LIST_SCAN_ROWS_MAX, PAGE_SIZE_MAX, RESPONSE_BYTES_MAX};
+use crate::model::{Name, Seq, TaskId, TaskState, TaskView, Token};
+use limits::RESPONSE_BYTES_MAX;
 
 /// The snapshot size of a row, excluding its payload, result and error.
 const ROW_BYTES_ESTIMATE: u64 = 512;
@@ -13,7 +13,7 @@ const ROW_BYTES_ESTIMATE: u64 = 512;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct TaskPage<T = TaskView> {
     pub tasks: Vec<T>,
-    /// The cursor for the next page, or 0 on the last page. Earlier pages may be short or even empty.
+    /// The cursor for the next page, or 0 on the last page. Earlier pages may be short.
     pub next_after_seq: u64,
     pub revision: u64,
 }
@@ -37,45 +37,39 @@ impl State {
         Some(self.view(self.tables.tasks.get(Seq(seq))?, true))
     }
 
-    /// Lists the selected tasks of a queue by `seq`. Only a `full` page includes results and leaves space for payloads.
-    pub fn list(
-        &self,
-        (namespace, queue): (&Name, &Name),
-        selection: &Selection,
-        after_seq: u64,
-        size: usize,
-        full: bool,
-    ) -> TaskPage {
-        let mut page = TaskPage {
+    /// Makes a page of the `found` tasks that still match. Only a `full` page includes results and leaves space for
+    /// payloads.
+    pub fn page(&self, search: &Search, end: StepEnd, found: &[u64], full: bool) -> TaskPage {
+        let mut page: TaskPage = TaskPage {
             tasks: Vec::new(),
-            next_after_seq: 0,
+            next_after_seq: match end {
+                StepEnd::Finished => 0,
+                StepEnd::Stopped | StepEnd::Paused => search.filter.after_seq,
+            },
             revision: self.revision(),
         };
-        let Some(id) = self.queue_id(namespace, queue) else {
-            return page;
-        };
-        let size = size.clamp(1, PAGE_SIZE_MAX);
-        let mut last = after_seq;
         let mut bytes = 0;
-        let rows = self.index.queues[id].tasks.after(after_seq);
-        for (scanned, seq) in rows.enumerate() {
-            if page.tasks.len() == size || scanned == LIST_SCAN_ROWS_MAX {
-                page.next_after_seq = last;
+        let rows = found
+            .iter()
+            .filter_map(|seq| self.tables.tasks.get(Seq(*seq)));
+        for row in rows.filter(|row| search.matches(row, self)) {
+            bytes += self.response_bytes(row, full);
+            if let Some(last) = page
+                .tasks
+                .last()
+                .filter(|_| bytes > RESPONSE_BYTES_MAX as u64)
+            {
+                page.next_after_seq = last.seq;
                 break;
             }
-            if let Some(row) = self.tables.tasks.get(seq)
-                && selection.matches(row, self)
-            {
-                bytes += self.response_bytes(row, full);
-                if bytes > RESPONSE_BYTES_MAX as u64 && !page.tasks.is_empty() {
-                    page.next_after_seq = last;
-                    break;
-                }
-                page.tasks.push(self.view(row, full));
-            }
-            last = seq.0;
+            page.tasks.push(self.view(row, full));
         }
         page
+    }
+
+    pub fn is_leased(&self, namespace: &Name, id: &TaskId, token: Token) -> bool {
+        let row = self.task(namespace, id);
+        row.is_some_and(|row| row.state() == TaskState::Running && row.history().token == token.0)
     }
 
     /// How many of the queue's tasks could be claimed now.

@@ -42,6 +42,24 @@ impl SeqSet {
         self.from(seq.saturating_add(1)).map(Seq)
     }
 
+    /// The tasks before `seq`, in descending order.
+    pub fn before(&self, seq: u64) -> impl Iterator<Item = Seq> + '_ {
+        let below = (1 << (seq % BITS)) - 1;
+        let words = self.0.range(..=seq / BITS).rev();
+        words.flat_map(move |(at, word)| {
+            let mut left = if *at == seq / BITS {
+                word & below
+            } else {
+                *word
+            };
+            iter::from_fn(move || {
+                let bit = left.checked_ilog2()?;
+                left ^= 1 << bit;
+                Some(Seq(at * BITS + u64::from(bit)))
+            })
+        })
+    }
+
     /// The numbers from `first` on, in ascending order.
     pub fn from(&self, first: u64) -> impl Iterator<Item = u64> + '_ {
         let below_first = (1 << (first % BITS)) - 1;

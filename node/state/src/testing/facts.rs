@@ -42,7 +42,7 @@ impl TaskIndex {
             self.due.clone(),
             self.leases.clone(),
             self.finished.clone(),
-            self.claims.clone(),
+            (self.claims.clone(), self.suspects.clone()),
             self.delays.clone(),
             self.ended_with_payload.clone(),
             self.keys.clone(),

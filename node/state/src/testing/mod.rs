@@ -16,6 +16,7 @@ use crate::model::{
     Backoff, Creation, Level, Limits, LogPosition, Name, NewTask, Rejection, Seq, TaskId, Token,
     UniqueKey,
 };
+use crate::query::{Search, Selection, TaskFilter, TaskPage, collect};
 
 mod commands;
 mod facts;
@@ -101,6 +102,28 @@ pub fn discard() -> SettleAction {
 }
 
 impl State {
+    /// A page from one step of a search.
+    pub fn list(
+        &self,
+        (namespace, queue): (&Name, &Name),
+        selection: &Selection,
+        after_seq: u64,
+        size: usize,
+        full: bool,
+    ) -> TaskPage {
+        let filter = TaskFilter::new(queue.clone(), selection.clone());
+        let mut search = Search::new(
+            namespace.clone(),
+            TaskFilter {
+                after_seq,
+                ..filter
+            },
+        );
+        let mut found = Vec::new();
+        let end = search.step(self, |row| collect(&mut found, size, row));
+        self.page(&search, end, &found, full)
+    }
+
     /// `None` if the queue does not exist.
     pub fn queue_stats(
         &self,

@@ -94,6 +94,13 @@ impl Bounded for v1::SettleBatchRequest {
     }
 }
 
+impl Bounded for v1::CheckLeasesRequest {
+    fn check(&self, at: Fields) -> Result<(), Invalid> {
+        at.items("leases", self.leases.len(), CHECK_LEASES_LEASES_MAX)?;
+        Ok(())
+    }
+}
+
 impl Bounded for v1::RunRequest {
     fn check(&self, at: Fields) -> Result<(), Invalid> {
         Ok(())
@@ -117,6 +124,22 @@ impl Bounded for v1::Filter {
         at.text("kind", &self.kind, FILTER_KIND_BYTES_MAX)?;
         at.at_most_items("labels", self.labels.len(), FILTER_LABELS_MAX)?;
         for text in &self.labels { at.text("labels", text, FILTER_LABELS_BYTES_MAX)?; }
+        at.text("group", &self.group, FILTER_GROUP_BYTES_MAX)?;
+        at.fits("error", self.error.len(), FILTER_ERROR_BYTES_MAX)?;
+        Ok(())
+    }
+}
+
+impl Bounded for v1::CountRequest {
+    fn check(&self, at: Fields) -> Result<(), Invalid> {
+        if let Some(inner) = &self.filter { inner.check(at)?; }
+        Ok(())
+    }
+}
+
+impl Bounded for v1::ListFailuresRequest {
+    fn check(&self, at: Fields) -> Result<(), Invalid> {
+        if let Some(inner) = &self.filter { inner.check(at)?; }
         Ok(())
     }
 }
@@ -140,6 +163,9 @@ impl Bounded for v1::ListRequest {
         at.at_most("page_size", self.page_size, LIST_PAGE_SIZE_MAX)?;
         at.at_most_items("labels", self.labels.len(), LIST_LABELS_MAX)?;
         for text in &self.labels { at.text("labels", text, LIST_LABELS_BYTES_MAX)?; }
+        at.text("kind", &self.kind, LIST_KIND_BYTES_MAX)?;
+        at.text("group", &self.group, LIST_GROUP_BYTES_MAX)?;
+        at.fits("error", self.error.len(), LIST_ERROR_BYTES_MAX)?;
         Ok(())
     }
 }

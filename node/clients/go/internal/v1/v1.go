@@ -13,7 +13,7 @@ const NewTaskGroupBytesMax = 128
 const NewTaskLabelsMax = 8
 const NewTaskLabelsBytesMax = 128
 const CreateBatchTasksMax = 1000
-const ClaimQueuesMax = 16
+const ClaimQueuesMax = 128
 const ClaimTasksMax = 1000
 const ClaimBytesMax = 3145728
 const ClaimWaitMsMax = 60000
@@ -26,14 +26,20 @@ const CompleteResultBytesMax = 65536
 const FailRetryAfterMsMax = 315360000000
 const ReleaseDelayMsMax = 315360000000
 const SettleBatchSettlesMax = 1000
+const CheckLeasesLeasesMax = 1000
 const FilterKindBytesMax = 128
 const FilterLabelsMax = 8
 const FilterLabelsBytesMax = 128
+const FilterGroupBytesMax = 128
+const FilterErrorBytesMax = 256
 const ActIDsMax = 1000
 const GetWaitMsMax = 60000
 const ListPageSizeMax = 1000
 const ListLabelsMax = 8
 const ListLabelsBytesMax = 128
+const ListKindBytesMax = 128
+const ListGroupBytesMax = 128
+const ListErrorBytesMax = 256
 const ListQueuesPrefixBytesMax = 63
 const ListQueuesPageSizeMax = 1000
 const PutRecordValueBytesMax = 1048576
@@ -244,6 +250,20 @@ type SettleResult struct {
 	Extended *ExtendResponse `json:"extended,omitzero"`
 }
 
+type CheckLeasesRequest struct {
+	Namespace string         `json:"namespace,omitzero"`
+	Leases    []CheckedLease `json:"leases,omitzero"`
+}
+
+type CheckedLease struct {
+	ID         string `json:"id,omitzero"`
+	LeaseToken uint64 `json:"lease_token,omitzero,string"`
+}
+
+type CheckLeasesResponse struct {
+	Ended []string `json:"ended,omitzero"`
+}
+
 type RunRequest struct {
 	Namespace string `json:"namespace,omitzero"`
 	ID        string `json:"id,omitzero"`
@@ -266,6 +286,43 @@ type Filter struct {
 	FinishedFromMs   Time     `json:"finished_from_ms,omitzero"`
 	FinishedBeforeMs Time     `json:"finished_before_ms,omitzero"`
 	Labels           []string `json:"labels,omitzero"`
+	Group            string   `json:"group,omitzero"`
+	Error            string   `json:"error,omitzero"`
+	Fingerprint      string   `json:"fingerprint,omitzero"`
+	SinceMs          Time     `json:"since_ms,omitzero"`
+	BeforeMs         Time     `json:"before_ms,omitzero"`
+}
+
+type CountRequest struct {
+	Namespace string  `json:"namespace,omitzero"`
+	Filter    *Filter `json:"filter,omitzero"`
+	Action    Enum    `json:"action,omitzero"`
+}
+
+type CountResponse struct {
+	Tasks      uint64 `json:"tasks,omitzero"`
+	Unfinished uint64 `json:"unfinished,omitzero"`
+}
+
+type ListFailuresRequest struct {
+	Namespace string  `json:"namespace,omitzero"`
+	Filter    *Filter `json:"filter,omitzero"`
+}
+
+type ListFailuresResponse struct {
+	Groups     []FailureGroup `json:"groups,omitzero"`
+	OtherTasks uint64         `json:"other_tasks,omitzero"`
+}
+
+type FailureGroup struct {
+	Fingerprint  string `json:"fingerprint,omitzero"`
+	Pattern      string `json:"pattern,omitzero"`
+	Retryable    uint64 `json:"retryable,omitzero"`
+	Discarded    uint64 `json:"discarded,omitzero"`
+	FirstMs      Time   `json:"first_ms,omitzero"`
+	LastMs       Time   `json:"last_ms,omitzero"`
+	ExampleID    string `json:"example_id,omitzero"`
+	ExampleError string `json:"example_error,omitzero"`
 }
 
 type ActRequest struct {
@@ -303,6 +360,13 @@ type ListRequest struct {
 	View        Enum     `json:"view,omitzero"`
 	MinRevision *uint64  `json:"min_revision,omitzero,string"`
 	Labels      []string `json:"labels,omitzero"`
+	Kind        string   `json:"kind,omitzero"`
+	Group       string   `json:"group,omitzero"`
+	Error       string   `json:"error,omitzero"`
+	Fingerprint string   `json:"fingerprint,omitzero"`
+	SinceMs     Time     `json:"since_ms,omitzero"`
+	BeforeMs    Time     `json:"before_ms,omitzero"`
+	NewestFirst bool     `json:"newest_first,omitzero"`
 }
 
 type ListResponse struct {
@@ -366,6 +430,7 @@ type QueueSample struct {
 	CreatedTotal   uint64   `json:"created_total,omitzero"`
 	CompletedTotal uint64   `json:"completed_total,omitzero"`
 	FailedTotal    uint64   `json:"failed_total,omitzero"`
+	Retryable      uint64   `json:"retryable,omitzero"`
 }
 
 type ListMembersRequest struct{}

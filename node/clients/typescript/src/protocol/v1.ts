@@ -11,7 +11,7 @@ export const NEW_TASK_GROUP_BYTES_MAX = 128;
 export const NEW_TASK_LABELS_MAX = 8;
 export const NEW_TASK_LABELS_BYTES_MAX = 128;
 export const CREATE_BATCH_TASKS_MAX = 1000;
-export const CLAIM_QUEUES_MAX = 16;
+export const CLAIM_QUEUES_MAX = 128;
 export const CLAIM_TASKS_MAX = 1000;
 export const CLAIM_BYTES_MAX = 3145728;
 export const CLAIM_WAIT_MS_MAX = 60000;
@@ -24,14 +24,20 @@ export const COMPLETE_RESULT_BYTES_MAX = 65536;
 export const FAIL_RETRY_AFTER_MS_MAX = 315360000000;
 export const RELEASE_DELAY_MS_MAX = 315360000000;
 export const SETTLE_BATCH_SETTLES_MAX = 1000;
+export const CHECK_LEASES_LEASES_MAX = 1000;
 export const FILTER_KIND_BYTES_MAX = 128;
 export const FILTER_LABELS_MAX = 8;
 export const FILTER_LABELS_BYTES_MAX = 128;
+export const FILTER_GROUP_BYTES_MAX = 128;
+export const FILTER_ERROR_BYTES_MAX = 256;
 export const ACT_IDS_MAX = 1000;
 export const GET_WAIT_MS_MAX = 60000;
 export const LIST_PAGE_SIZE_MAX = 1000;
 export const LIST_LABELS_MAX = 8;
 export const LIST_LABELS_BYTES_MAX = 128;
+export const LIST_KIND_BYTES_MAX = 128;
+export const LIST_GROUP_BYTES_MAX = 128;
+export const LIST_ERROR_BYTES_MAX = 256;
 export const LIST_QUEUES_PREFIX_BYTES_MAX = 63;
 export const LIST_QUEUES_PAGE_SIZE_MAX = 1000;
 export const PUT_RECORD_VALUE_BYTES_MAX = 1048576;
@@ -97,8 +103,8 @@ export interface Filter {
   /** Queue to select tasks from. */
   queue: string;
   /**
-   * Only tasks in these states. Empty means DISCARDED (dead-lettered) for a retry, and otherwise every state that
-   * the action applies to.
+   * Only tasks in these states. Empty means RETRYABLE and DISCARDED (dead-lettered) with `error` or `fingerprint`,
+   * DISCARDED for any other retry, and otherwise all.
    */
   states: TaskState[];
   /** Only tasks of this kind. At most 128 bytes, no control characters. */
@@ -109,6 +115,22 @@ export interface Filter {
   finishedBeforeMs: number;
   /** Only tasks that have all of these labels. At most 8 items. Each at most 128 bytes, no control characters. */
   labels: string[];
+  /** Only tasks in this group. At most 128 bytes, no control characters. */
+  group: string;
+  /** Only tasks whose last error contains this text, ignoring ASCII case. At most 256 bytes. */
+  error: string;
+  /** Only tasks whose last error has this fingerprint, which identifies a failure group. */
+  fingerprint: string;
+  /**
+   * Unix time in milliseconds: only tasks that finished at or after it. For an unfinished task, its last failure
+   * counts, or else its creation.
+   */
+  sinceMs: number;
+  /**
+   * Unix time in milliseconds: only tasks that finished before it. For an unfinished task, its last failure
+   * counts, or else its creation.
+   */
+  beforeMs: number;
 }
 
 export interface FilterJson {
@@ -118,6 +140,11 @@ export interface FilterJson {
   finished_from_ms?: number;
   finished_before_ms?: number;
   labels?: string[];
+  group?: string;
+  error?: string;
+  fingerprint?: string;
+  since_ms?: number;
+  before_ms?: number;
 }
 
 export function decodeFilter(json: FilterJson): Filter {
@@ -128,6 +155,11 @@ export function decodeFilter(json: FilterJson): Filter {
     finishedFromMs: json.finished_from_ms ?? 0,
     finishedBeforeMs: json.finished_before_ms ?? 0,
     labels: json.labels ?? [],
+    group: json.group ?? "",
+    error: json.error ?? "",
+    fingerprint: json.fingerprint ?? "",
+    sinceMs: json.since_ms ?? 0,
+    beforeMs: json.before_ms ?? 0,
   };
 }
 
@@ -138,6 +170,11 @@ export const FILTER_FIELDS = {
   finishedFromMs: "finished_from_ms",
   finishedBeforeMs: "finished_before_ms",
   labels: "labels",
+  group: "group",
+  error: "error",
+  fingerprint: "fingerprint",
+  sinceMs: "since_ms",
+  beforeMs: "before_ms",
 };
 
 export interface ListedQueue {
@@ -439,6 +476,7 @@ export interface QueueSample {
   createdTotal: number;
   completedTotal: number;
   failedTotal: number;
+  retryable: number;
 }
 
 export interface QueueSampleJson {
@@ -447,6 +485,7 @@ export interface QueueSampleJson {
   created_total?: number;
   completed_total?: number;
   failed_total?: number;
+  retryable?: number;
 }
 
 export function decodeQueueSample(json: QueueSampleJson): QueueSample {
@@ -456,6 +495,7 @@ export function decodeQueueSample(json: QueueSampleJson): QueueSample {
     createdTotal: json.created_total ?? 0,
     completedTotal: json.completed_total ?? 0,
     failedTotal: json.failed_total ?? 0,
+    retryable: json.retryable ?? 0,
   };
 }
 

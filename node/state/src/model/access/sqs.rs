@@ -10,6 +10,9 @@ use crate::model::id::{Key, Name};
 /// The prefix that all SQS records share.
 pub(crate) const PREFIX: &str = "sqs/";
 
+/// The names of SQS consumers begin with this.
+pub const WORKER_PREFIX: &str = "sqs:";
+
 /// One kind of SQS record, and the queue permissions that give access to it. Any one permission in a list is enough.
 pub struct RecordKind {
     pub prefix: &'static str,

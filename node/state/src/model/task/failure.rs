@@ -1,6 +1,8 @@
 //! The errors that the store itself assigns to tasks. From feature level 5 on they are stored as fixed codes, and
 //! turned into messages when a task is read.
 
+use std::borrow::Cow;
+
 use crate::model::{Feature, Level};
 
 /// The first character of every code. A worker's error never starts with it.
@@ -17,17 +19,17 @@ pub(crate) fn too_many_expirations(level: Level, leases: u32) -> String {
     let code = format!("{TOO_MANY_EXPIRATIONS}{leases}");
     match level.has(Feature::TypedErrors) {
         // These levels store the message itself, so no release may reword it.
-        false => message(&code),
+        false => message(&code).into(),
         true => code,
     }
 }
 
-pub(crate) fn message(error: &str) -> String {
+pub(crate) fn message(error: &str) -> Cow<'_, str> {
     match error {
         EXPIRED => "expired before it started".into(),
         TIMED_OUT => "the attempt timed out".into(),
         error => match error.strip_prefix(TOO_MANY_EXPIRATIONS) {
-            Some(leases) => format!("abandoned: {leases} leases ran out"),
+            Some(leases) => format!("abandoned: {leases} leases ran out").into(),
             None => error.into(),
         },
     }

@@ -32,6 +32,11 @@ pub struct TaskRow {
 }
 
 impl TaskRow {
+    /// Whether the task may be what crashes its workers. One lease expiration is ordinary, as in a node failure.
+    pub(crate) fn is_suspect(&self) -> bool {
+        self.history().abandonments >= 2
+    }
+
     pub fn history(&self) -> &History {
         self.history.as_deref().unwrap_or(self.fresh.history())
     }

@@ -45,6 +45,7 @@ impl TaskState {
         TaskState::Cancelled,
         TaskState::Pending,
     ];
+    pub const FAILED: [TaskState; 2] = [TaskState::Retryable, TaskState::Discarded];
     pub const FINISHED: [TaskState; 3] = [
         TaskState::Completed,
         TaskState::Discarded,

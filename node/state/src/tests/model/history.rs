@@ -395,6 +395,8 @@ impl Step {
                 queues: queues.into_iter().map(queue_name).collect(),
                 bytes_max,
                 lease_ms,
+                // The model does not isolate suspects, and neither does a claim without a worker name.
+                worker: String::new(),
                 ..claim_of(&[], &format!("c{claim_id}"), tasks_max)
             }),
             Step::Settle(lease, action) => {

@@ -1,0 +1,143 @@
+//! Searches a queue for lists, counts and bulk actions. A search runs in short steps, and apply continues between them.
+
+use std::borrow::Cow;
+use std::ops::ControlFlow;
+
+use serde::{Deserialize, Serialize};
+
+use super::fingerprint::Fingerprint;
+use super::selection::TaskFilter;
+use crate::data::State;
+use crate::model::{Name, Seq, TaskRow, TaskState, failure};
+use limits::SEARCH_STEP_ROWS_MAX;
+
+/// Examining this much error text costs about as much as visiting a row.
+const ERROR_BYTES_PER_ROW: usize = 16;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Search {
+    pub namespace: Name,
+    /// Its `after_seq` is the position of the search, in either order.
+    pub filter: TaskFilter,
+    pub criteria: Criteria,
+    pub newest_first: bool,
+}
+
+/// The criteria that only a search evaluates. The default of each matches every task.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Criteria {
+    pub group: String,
+    /// A part of the last error, in ASCII lower case.
+    pub error: String,
+    pub fingerprint: Option<Fingerprint>,
+    pub since_ms: u64,
+    pub before_ms: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StepEnd {
+    /// No task is left.
+    Finished,
+    /// The visitor has declined a task. The next step would begin with it.
+    Stopped,
+    /// The step has reached its limit.
+    Paused,
+}
+
+impl Criteria {
+    pub fn has_error(&self) -> bool {
+        !self.error.is_empty() || self.fingerprint.is_some()
+    }
+
+    fn matches(&self, row: &TaskRow, state: &State) -> bool {
+        let is_wanted = |error: Cow<str>| {
+            (self.error.is_empty() || error.to_ascii_lowercase().contains(&self.error))
+                && self
+                    .fingerprint
+                    .is_none_or(|it| it == Fingerprint::of(&error))
+        };
+        (self.group.is_empty() || state.group(row.seq).is_some_and(|it| **it == self.group))
+            && (self.since_ms == 0 || state.last_event_ms(row) >= self.since_ms)
+            && (self.before_ms == 0 || state.last_event_ms(row) < self.before_ms)
+            && (!self.has_error() || last_error(row).is_some_and(is_wanted))
+    }
+}
+
+impl Search {
+    pub fn new(namespace: Name, filter: TaskFilter) -> Search {
+        Search {
+            namespace,
+            filter,
+            criteria: Criteria::default(),
+            newest_first: false,
+        }
+    }
+
+    pub(super) fn matches(&self, row: &TaskRow, state: &State) -> bool {
+        self.filter.matches(row, state) && self.criteria.matches(row, state)
+    }
+
+    /// Visits the next matching tasks, and advances the position.
+    pub fn step(
+        &mut self,
+        state: &State,
+        mut visit: impl FnMut(&TaskRow) -> ControlFlow<()>,
+    ) -> StepEnd {
+        let Some(id) = state.queue_id(&self.namespace, &self.filter.queue) else {
+            return StepEnd::Finished;
+        };
+        let (queue, states) = (&state.index.queues[id], &self.filter.selection.states);
+        if !states.is_empty() && states.iter().all(|it| queue.counts[*it as usize] == 0) {
+            return StepEnd::Finished;
+        }
+        let seqs: &mut dyn Iterator<Item = Seq> = match (self.newest_first, self.filter.after_seq) {
+            (false, seq) => &mut queue.tasks.after(seq),
+            (true, 0) => &mut queue.tasks.before(u64::MAX),
+            (true, seq) => &mut queue.tasks.before(seq),
+        };
+        let mut cost = 0;
+        for row in seqs.filter_map(|seq| state.tables.tasks.get(seq)) {
+            if cost >= SEARCH_STEP_ROWS_MAX {
+                return StepEnd::Paused;
+            }
+            if self.matches(row, state) && visit(row).is_break() {
+                return StepEnd::Stopped;
+            }
+            cost += 1 + row.history().error.as_deref().map_or(0, str::len) / ERROR_BYTES_PER_ROW;
+            self.filter.after_seq = row.seq.0;
+        }
+        StepEnd::Finished
+    }
+}
+
+/// A visitor that adds tasks to `found` until it has `max`.
+pub fn collect(found: &mut Vec<u64>, max: usize, row: &TaskRow) -> ControlFlow<()> {
+    if found.len() == max {
+        return ControlFlow::Break(());
+    }
+    found.push(row.seq.0);
+    ControlFlow::Continue(())
+}
+
+/// A lease expiration stores no error, but a crashing worker must not look like no failure at all.
+pub(super) fn last_error(row: &TaskRow) -> Option<Cow<'_, str>> {
+    let history = row.history();
+    match (&history.error, row.state()) {
+        (Some(error), _) => Some(failure::message(error)),
+        (None, TaskState::Retryable) if history.abandonments > 0 => {
+            Some("the lease expired".into())
+        }
+        (None, _) => (history.failures > 0).then(Cow::default),
+    }
+}
+
+impl State {
+    /// When the task finished, or else last failed, or else was created.
+    pub(super) fn last_event_ms(&self, row: &TaskRow) -> u64 {
+        let failed = || Some(self.tables.errors.get(&row.seq)?.errors.last()?.failed_ms);
+        row.finished_ms()
+            .or_else(failed)
+            .unwrap_or(row.created_ms)
+            .0
+    }
+}
