@@ -91,6 +91,7 @@ fn hidden_and_missing_objects_get_the_same_response() {
     let put = json!({"put": {"key": "mine/a"}});
     let others = [
         ("tasks:act", json!({"ids": ["NAME"], "action": "CANCEL"})),
+        ("tasks:check", json!({"leases": [lease]})),
         ("tasks:settle", json!({"settles": [{"complete": lease}]})),
         (
             "records:write",

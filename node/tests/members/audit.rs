@@ -1,0 +1,95 @@
+//! Tests the audit log.
+
+use serde_json::{Value, json};
+
+use crate::access_file::{http_as, start_with_rules, token};
+use crate::support::Store;
+
+fn start() -> Store {
+    let rule =
+        |caller, may: &[&str]| json!({"to": [{"token": caller}], "may": may, "namespaces": ["n"]});
+    let rules = json!([
+        rule("owner", &["Create", "Manage"]),
+        rule("guest", &["Read"])
+    ]);
+    start_with_rules(tempfile::tempdir().unwrap(), &rules)
+}
+
+fn lines_of(store: &Store, caller: &str) -> Vec<String> {
+    let start = format!(r#" audit: caller="{caller}" address=127.0.0.1 "#);
+    store
+        .log()
+        .lines()
+        .filter_map(|line| Some(line.split_once(&start)?.1.to_owned()))
+        .collect()
+}
+
+#[test]
+fn each_action_is_one_line_without_payloads_or_tokens() {
+    let store = start();
+    let send =
+        |method, path, body: Value| http_as(&store, "owner", method, path, &body.to_string());
+    send(
+        "POST",
+        "queues/q/tasks:batch",
+        json!({"tasks": [{"kind": "a"}, {"kind": "a"}, {}]}),
+    );
+    let cancel = json!({"action": "CANCEL", "filter": {"queue": "q", "kind": "a"}});
+    send("POST", "tasks:act", cancel.clone());
+    let forged =
+        json!({"action": "RUN", "filter": {"queue": "q", "error": "\n\u{1b}[2J\u{9b}\u{2028}"}});
+    send("POST", "tasks:act", forged.clone());
+    send("POST", "tasks/none:cancel", json!({}));
+    send(
+        "PUT",
+        "schedules/s",
+        json!({"queue": "p", "every_ms": 3_600_000, "task": {"json": "secret"}}),
+    );
+    send("DELETE", "queues/q?with_tasks=true", json!({}));
+
+    let lines = lines_of(&store, "token owner");
+    let (heads, requests): (Vec<_>, Vec<_>) = lines
+        .iter()
+        .map(|line| line.split_once(" request=").unwrap())
+        .unzip();
+    assert_eq!(
+        heads,
+        [
+            r#"action="act" result="OK" tasks=2"#,
+            r#"action="act" result="OK" tasks=0"#,
+            r#"action="cancel" result="TASK_NOT_FOUND" tasks=0"#,
+            r#"action="set_schedule" result="OK""#,
+            r#"action="delete_queue" result="OK" tasks=3"#,
+        ]
+    );
+    for (logged, mut sent) in requests.into_iter().zip([cancel, forged]) {
+        sent["namespace"] = "n".into();
+        assert!(logged.chars().all(|it| it.is_ascii_graphic()), "{logged}");
+        assert_eq!(serde_json::from_str::<Value>(logged).unwrap(), sent);
+    }
+    for hidden in ["secret", "InNlY3JldCI", &token("owner")] {
+        assert!(!store.log().contains(hidden), "{hidden}");
+    }
+}
+
+#[test]
+fn denials_are_logged_within_a_rate_limit() {
+    let store = start();
+    assert_eq!(http_as(&store, "unknown", "GET", "queues/q", "").0, 401);
+    for _ in 0..100 {
+        assert_eq!(
+            http_as(&store, "guest", "POST", "queues/q:pause", "").0,
+            403
+        );
+    }
+    assert!(
+        lines_of(&store, "anonymous")
+            .contains(&r#"action="get_queue" result="TOKEN_INVALID""#.into())
+    );
+    let lines = lines_of(&store, "token guest");
+    assert!(
+        lines[0].starts_with(r#"action="pause_queue" result="NOT_ALLOWED" detail="#),
+        "{lines:?}"
+    );
+    assert!(lines.len() < 100 && !store.log().contains(&token("unknown")));
+}

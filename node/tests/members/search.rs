@@ -1,0 +1,191 @@
+//! Tests the filter of lists, counts and bulk actions, and lease checks, through a follower.
+
+use taskstore_api::{TaskStoreClient, v1};
+
+use crate::support::{Cluster, claim, claim_one, create, lease_of, stats};
+
+/// Creates tasks of a kind and a group, and fails them if there is an error.
+async fn add(client: &TaskStoreClient, kind: &str, count: u32, error: &str, discard: bool) {
+    let task = v1::NewTask {
+        kind: kind.into(),
+        group: format!("of-{kind}"),
+        ..Default::default()
+    };
+    let batch = v1::CreateBatchRequest {
+        namespace: "shop".into(),
+        queue: "mail".into(),
+        tasks: vec![task; count as usize],
+    };
+    client.create_batch(batch).await.unwrap();
+    if error.is_empty() {
+        return;
+    }
+    let request = v1::ClaimRequest {
+        tasks_max: count,
+        lease_ms: 600_000,
+        ..claim(0)
+    };
+    let claimed = client.claim(request).await.unwrap().tasks;
+    let settles = claimed.into_iter().map(lease_of).map(|lease| v1::Settle {
+        action: Some(v1::settle::Action::Fail(v1::FailRequest {
+            error: format!("{error} {}", lease.id),
+            lease: Some(lease),
+            retry_after_ms: Some(3_600_000),
+            discard,
+        })),
+    });
+    client
+        .call(v1::SettleBatchRequest {
+            settles: settles.collect(),
+        })
+        .await
+        .unwrap();
+}
+
+fn filter(set: impl FnOnce(&mut v1::Filter)) -> v1::Filter {
+    let mut filter = v1::Filter {
+        queue: "mail".into(),
+        ..Default::default()
+    };
+    set(&mut filter);
+    filter
+}
+
+async fn count(client: &TaskStoreClient, filter: &v1::Filter, action: v1::Action) -> (u64, u64) {
+    let request = v1::CountRequest {
+        namespace: "shop".into(),
+        filter: Some(filter.clone()),
+        action: action.into(),
+    };
+    let count = client.call(request).await.unwrap();
+    (count.tasks, count.unfinished)
+}
+
+async fn list(client: &TaskStoreClient, filter: v1::Filter, newest_first: bool) -> Vec<String> {
+    let request = v1::ListRequest {
+        namespace: "shop".into(),
+        queue: filter.queue,
+        states: filter.states,
+        kind: filter.kind,
+        group: filter.group,
+        error: filter.error,
+        fingerprint: filter.fingerprint,
+        since_ms: filter.since_ms,
+        before_ms: filter.before_ms,
+        page_size: 700,
+        newest_first,
+        ..Default::default()
+    };
+    let mut ids = Vec::new();
+    let add = |page: v1::ListResponse| {
+        assert!(!page.tasks.is_empty() || page.next_page_token.is_empty());
+        ids.extend(page.tasks.into_iter().map(|task| task.id));
+    };
+    client.pages(request, add).await.unwrap();
+    ids
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lists_counts_and_actions_agree() {
+    let cluster = Cluster::serving(3).await;
+    let follower = (cluster.leader().await + 1) % 3;
+    let client = &cluster.client(&[follower]);
+    add(client, "old", 30, "Bounced:", true).await;
+    add(client, "new", 600, "no template for", true).await;
+    add(client, "new", 600, "no template for", false).await;
+    add(client, "waiting", 5, "", false).await;
+
+    let request = v1::ListFailuresRequest {
+        namespace: "shop".into(),
+        filter: Some(filter(|_| ())),
+    };
+    let groups = client.call(request).await.unwrap().groups;
+    let sizes = Vec::from_iter(
+        groups
+            .iter()
+            .map(|it| (&*it.pattern, it.retryable, it.discarded)),
+    );
+    assert_eq!(
+        sizes,
+        [("no template for *", 600, 600), ("Bounced: *", 0, 30)]
+    );
+    let new = filter(|it| it.fingerprint = groups[0].fingerprint.clone());
+    for (filter, expected) in [
+        (new.clone(), (1_200, 600)),
+        (filter(|it| it.error = "bOUNCED".into()), (30, 0)),
+        (filter(|it| it.error = "nothing".into()), (0, 0)),
+        (filter(|it| it.kind = "waiting".into()), (5, 5)),
+        (filter(|it| it.group = "of-old".into()), (30, 0)),
+        (filter(|it| it.before_ms = groups[0].first_ms), (30, 0)),
+        (filter(|it| it.since_ms = groups[0].last_ms), (605, 605)),
+        (
+            filter(|it| it.push_states(v1::TaskState::Available)),
+            (5, 5),
+        ),
+    ] {
+        assert_eq!(
+            count(client, &filter, v1::Action::Unspecified).await,
+            expected,
+            "{filter:?}"
+        );
+        let oldest_first = list(client, filter.clone(), false).await;
+        assert_eq!(oldest_first.len() as u64, expected.0, "{filter:?}");
+        assert!(
+            list(client, filter, true)
+                .await
+                .iter()
+                .rev()
+                .eq(&oldest_first)
+        );
+    }
+
+    assert_eq!(count(client, &new, v1::Action::Cancel).await, (600, 600));
+    let retry = v1::ActRequest {
+        namespace: "shop".into(),
+        filter: Some(new),
+        action: v1::Action::Run.into(),
+        ids: Vec::new(),
+    };
+    while client.call(retry.clone()).await.unwrap().more {}
+    let stats = stats(client).await;
+    assert_eq!(
+        (stats.available, stats.retryable, stats.discarded),
+        (1_205, 0, 30)
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_check_finds_the_leases_that_have_ended() {
+    let cluster = Cluster::serving(1).await;
+    let (client, mut leases) = (cluster.client(&[0]), Vec::new());
+    for id in ["runs", "cancelled", "deleted"] {
+        client.create(create(id)).await.unwrap();
+        let v1::Lease {
+            id, lease_token, ..
+        } = claim_one(&client).await;
+        leases.push(v1::CheckedLease { id, lease_token });
+    }
+    let namespace = || "shop".into();
+    client
+        .call(v1::CancelRequest {
+            namespace: namespace(),
+            id: "cancelled".into(),
+        })
+        .await
+        .unwrap();
+    client
+        .call(v1::DeleteRequest {
+            namespace: namespace(),
+            id: "deleted".into(),
+        })
+        .await
+        .unwrap();
+    let check = v1::CheckLeasesRequest {
+        namespace: namespace(),
+        leases,
+    };
+    assert_eq!(
+        client.call(check).await.unwrap().ended,
+        ["cancelled", "deleted"]
+    );
+}
