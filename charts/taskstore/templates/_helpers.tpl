@@ -131,7 +131,7 @@ watched: RBAC cannot restrict that by label, so it would expose every Secret of 
 {{- print "TaskStore cluster {{ $labels.namespace }}/{{ $labels.taskstore_dev_cluster }} " . | quote -}}
 {{- end -}}
 
-{{/* URL of a page of the manual. Takes a list of the root context and the page. */}}
-{{- define "taskstore.page" -}}
-{{- printf "%sdocs/%s" ((index . 0).Values.metrics.alerts.docsUrl | default "") (index . 1) | quote -}}
+{{/* URL of an alert's runbook. Takes a list of the root context and the alert's name. */}}
+{{- define "taskstore.runbook" -}}
+{{- printf "%sdocs/runbooks.md#%s" ((index . 0).Values.metrics.alerts.docsUrl | default "") (index . 1 | lower) | quote -}}
 {{- end -}}

@@ -40,7 +40,7 @@ spec:
           annotations:
             summary: {{ "Outbox {{ $labels.namespace }}/{{ $labels.outbox }} has rows that are not being sent, or its relays cannot read the table." | quote }}
             description: The store or the database is unreachable, a queue is full, or a permission is missing. See the relay's log.
-            runbook_url: {{ include "taskstore.page" (list . "outbox.md#monitoring") }}
+            runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreOutboxStalled") }}
         - alert: TaskStoreOutboxRowsFailed
           expr: max by (namespace, outbox) (taskstore_outbox_failed_rows) > 0
           for: 1m
@@ -48,6 +48,6 @@ spec:
           annotations:
             summary: {{ "Outbox {{ $labels.namespace }}/{{ $labels.outbox }} has {{ $value }} rows with an error and no task." | quote }}
             description: See the error column of the table, then fix, resend or delete the rows.
-            runbook_url: {{ include "taskstore.page" (list . "outbox.md#failed-rows") }}
+            runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreOutboxRowsFailed") }}
 {{- end }}
 {{- end }}

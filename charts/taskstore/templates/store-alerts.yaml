@@ -18,7 +18,7 @@ spec:
           annotations:
             summary: {{ include "taskstore.store" "has {{ $value }} available tasks in queue {{ $labels.queue_namespace }}/{{ $labels.queue }}, more than twice as many as an hour ago." }}
             description: Tasks arrive faster than workers complete them. Add workers, or find out why they are slow.
-            runbook_url: {{ include "taskstore.page" (list . "monitoring.md#growing-backlog") }}
+            runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreBacklogGrows") }}
         - alert: TaskStoreTaskWaitsTooLong
           expr: max by (namespace, taskstore_dev_cluster, queue_namespace, queue) (taskstore_queue_oldest_available_seconds) > {{ int (.Values.metrics.alerts.taskAgeSecondsMax | default 3600) }}
           for: 5m
@@ -26,15 +26,15 @@ spec:
           annotations:
             summary: {{ include "taskstore.store" "has a task in queue {{ $labels.queue_namespace }}/{{ $labels.queue }} that has been unclaimed for {{ $value | humanizeDuration }}." }}
             description: No worker is claiming from the queue, or higher-priority tasks are starving this one.
-            runbook_url: {{ include "taskstore.page" (list . "monitoring.md#growing-backlog") }}
+            runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreTaskWaitsTooLong") }}
         - alert: TaskStoreTasksFail
           expr: sum by (namespace, taskstore_dev_cluster, queue_namespace, queue) (increase(taskstore_queue_events_total{event=~"failed|abandoned"}[15m])) > 10 and sum by (namespace, taskstore_dev_cluster, queue_namespace, queue) (increase(taskstore_queue_events_total{event=~"failed|abandoned"}[15m])) > sum by (namespace, taskstore_dev_cluster, queue_namespace, queue) (increase(taskstore_queue_events_total{event="completed"}[15m]))
           for: 5m
           labels: {severity: warning}
           annotations:
             summary: {{ include "taskstore.store" "had {{ $value | humanize }} failed attempts in queue {{ $labels.queue_namespace }}/{{ $labels.queue }} in 15 minutes, more than it completed." }}
-            description: See the last error of the tasks. Lease expirations count as failed attempts.
-            runbook_url: {{ include "taskstore.page" (list . "monitoring.md#failing-tasks") }}
+            description: Run `taskstore task failures` on the queue. Lease expirations count as failed attempts.
+            runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreTasksFail") }}
         # The ratios are computed per pod, so a queue is not counted twice during a failover.
         - alert: TaskStoreQueueNearLimit
           expr: max by (namespace, taskstore_dev_cluster, queue_namespace, queue, setting) (label_replace(sum without (state) (taskstore_queue_tasks) / taskstore_queue_max_length, "setting", "max_length", "", "") or label_replace(taskstore_queue_unfinished_bytes / taskstore_queue_max_bytes, "setting", "max_bytes", "", "")) >= 0.8
@@ -43,7 +43,7 @@ spec:
           annotations:
             summary: {{ include "taskstore.store" "has queue {{ $labels.queue_namespace }}/{{ $labels.queue }} at {{ $value | humanizePercentage }} of its {{ $labels.setting }}." }}
             description: At the limit, new tasks for this queue are rejected with QUEUE_FULL. Add workers, slow down the producers, or raise the limit.
-            runbook_url: {{ include "taskstore.page" (list . "queues.md#queue-length-and-size-limits") }}
+            runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreQueueNearLimit") }}
         - alert: TaskStoreDiskNearlyFull
           expr: max by (namespace, taskstore_dev_cluster, pod) (taskstore_disk_high_water) > 0
           for: 1m
@@ -51,7 +51,7 @@ spec:
           annotations:
             summary: {{ include "taskstore.store" "is rejecting new tasks because the disk of {{ $labels.pod }} is nearly full." }}
             description: Increase spec.storage.size of the TaskStoreCluster, or settle tasks.
-            runbook_url: {{ include "taskstore.page" (list . "monitoring.md#disk") }}
+            runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreDiskNearlyFull") }}
         # Only the leader rejects creates. A slowly draining store reopens for moments, hence the range.
         - alert: TaskStoreMemoryFull
           expr: max by (namespace, taskstore_dev_cluster) (max_over_time(taskstore_memory_full[2m]) and taskstore_raft_leads == 1) > 0
@@ -60,7 +60,7 @@ spec:
           annotations:
             summary: {{ include "taskstore.store" "is rejecting new tasks because its memory is full." }}
             description: Raise spec.resources.limits.memory of the TaskStoreCluster, add workers, or delete tasks or records. Its CapacityAvailable condition names the fullest namespace.
-            runbook_url: {{ include "taskstore.page" (list . "monitoring.md#full-namespaces") }}
+            runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreMemoryFull") }}
         # A store below feature level 7 has no storage budget and no limits per namespace, so the part after `or` checks the
         # whole store. That part must not apply later, when history fills the free space.
         - alert: TaskStoreMemoryNearlyFull
@@ -70,7 +70,7 @@ spec:
           annotations:
             summary: {{ include "taskstore.store" "is at {{ $value | humanizePercentage }} of {{ with $labels.queue_namespace }}the memory limit of namespace {{ . }}{{ else }}its memory budget{{ end }}." }}
             description: At the limit, new tasks are rejected. Add workers, delete dead letters or records, or raise spec.quotas or spec.resources.limits.memory.
-            runbook_url: {{ include "taskstore.page" (list . "monitoring.md#full-namespaces") }}
+            runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreMemoryNearlyFull") }}
         - alert: TaskStoreNearlyFull
           expr: max by (namespace, taskstore_dev_cluster, queue_namespace) (clamp_max(taskstore_namespace_used_bytes{resource="storage"} / taskstore_namespace_limit_bytes, 1)) > 0.9 or ((max by (namespace, taskstore_dev_cluster) (sum by (namespace, taskstore_dev_cluster, pod) (taskstore_tasks)) / 4e6 > 0.9 or max by (namespace, taskstore_dev_cluster) (taskstore_payload_bytes) / 2 ^ 32 > 0.9 or max by (namespace, taskstore_dev_cluster) (taskstore_records) / 2e6 > 0.9 or max by (namespace, taskstore_dev_cluster) (taskstore_record_bytes) / 2 ^ 28 > 0.9) unless on (namespace, taskstore_dev_cluster) (taskstore_storage_budget_bytes > 0))
           for: 5m
@@ -78,7 +78,7 @@ spec:
           annotations:
             summary: {{ include "taskstore.store" "is at {{ $value | humanizePercentage }} of {{ with $labels.queue_namespace }}the storage limit of namespace {{ . }}{{ else }}its capacity for tasks, payloads or records{{ end }}." }}
             description: At the limit, new tasks are rejected. Add workers, delete dead letters or records, raise spec.quotas or spec.storage.size, or split the store. After a split, delete the old copy of the moved namespaces.
-            runbook_url: {{ include "taskstore.page" (list . "monitoring.md#full-namespaces") }}
+            runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreNearlyFull") }}
         # The counter is replicated, so `increase` would count it again on each member that restarts and catches up.
         - alert: TaskStoreEvicting
           expr: max by (namespace, taskstore_dev_cluster, what) (taskstore_evicted_total) - max by (namespace, taskstore_dev_cluster, what) (max_over_time(taskstore_evicted_total[15m] offset 15m)) > 0
@@ -86,7 +86,7 @@ spec:
           annotations:
             summary: {{ include "taskstore.store" "ran out of space and evicted {{ $labels.what }}: {{ $value | humanize }} in 15 minutes." }}
             description: History is deleted before its retention ends, or progress reports are dropped. Unfinished tasks, dead letters and records are safe. Shorten retention, or raise spec.resources.limits.memory or spec.storage.size.
-            runbook_url: {{ include "taskstore.page" (list . "monitoring.md#evictions") }}
+            runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreEvicting") }}
         - alert: TaskStoreStandbyLagging
           expr: max by (namespace, taskstore_dev_cluster) (taskstore_standby_lag_seconds) > 120
           for: 1m
@@ -94,7 +94,7 @@ spec:
           annotations:
             summary: {{ include "taskstore.store" "is a standby that is {{ $value | humanizeDuration }} behind its primary." }}
             description: The primary is down or not shipping its log, or the standby cannot read the bucket.
-            runbook_url: {{ include "taskstore.page" (list . "standby.md#monitor-and-troubleshoot") }}
+            runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreStandbyLagging") }}
         - alert: TaskStoreMemberBehind
           expr: max by (namespace, taskstore_dev_cluster) (taskstore_raft_last_log_index) - on (namespace, taskstore_dev_cluster) group_right () max by (namespace, taskstore_dev_cluster, pod) (taskstore_raft_applied_index) > 10000
           for: 10m
@@ -102,5 +102,5 @@ spec:
           annotations:
             summary: {{ include "taskstore.store" "has a member, {{ $labels.pod }}, that is {{ $value }} log entries behind." }}
             description: Its disk, node or network is too slow. The cluster has less redundancy until it catches up.
-            runbook_url: {{ include "taskstore.page" (list . "operating.md#member-replacement") }}
+            runbook_url: {{ include "taskstore.runbook" (list . "TaskStoreMemberBehind") }}
 {{- end }}

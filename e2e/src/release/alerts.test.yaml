@@ -37,7 +37,7 @@ tests:
             exp_annotations:
               summary: 'TaskStore cluster shop/dead is not ready: NoLeader.'
               description: See the Ready condition of the TaskStoreCluster.
-              runbook_url: https://docs.example.com/taskstore/docs/operating.md#status-conditions
+              runbook_url: https://docs.example.com/taskstore/docs/runbooks.md#taskstorenotready
 
   - name: a pause and a missing restore test alert late, a missing operator early
     interval: 4m
@@ -116,7 +116,7 @@ tests:
             exp_annotations:
               summary: TaskStore cluster shop/demo has a task in queue default/idle that has been unclaimed for 1h 40m 0s.
               description: No worker is claiming from the queue, or higher-priority tasks are starving this one.
-              runbook_url: https://docs.example.com/taskstore/docs/monitoring.md#growing-backlog
+              runbook_url: https://docs.example.com/taskstore/docs/runbooks.md#taskstoretaskwaitstoolong
 
   - name: memory alerts need a full leader, or a budget
     interval: 1m
@@ -182,7 +182,7 @@ tests:
             exp_annotations:
               summary: TaskStore cluster shop/demo is at 81% of the memory limit of namespace mail.
               description: &remedy At the limit, new tasks are rejected. Add workers, delete dead letters or records, or raise spec.quotas or spec.resources.limits.memory.
-              runbook_url: &runbook https://docs.example.com/taskstore/docs/monitoring.md#full-namespaces
+              runbook_url: &runbook https://docs.example.com/taskstore/docs/runbooks.md#taskstorememorynearlyfull
           - exp_labels: {severity: warning, namespace: shop, taskstore_dev_cluster: old}
             exp_annotations:
               summary: TaskStore cluster shop/old is at 90% of its memory budget.

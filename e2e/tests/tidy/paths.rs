@@ -49,21 +49,22 @@ fn paths_in_the_manual_exist() {
 }
 
 #[test]
-fn every_alert_links_to_an_existing_runbook() {
-    let alerts = ["alerts", "store-alerts", "outbox"]
-        .map(|name| read(&root().join(format!("charts/taskstore/templates/{name}.yaml"))))
-        .concat();
-    let links: Vec<&str> = alerts
-        .lines()
-        .filter(|line| line.contains("runbook_url:"))
-        .filter_map(|line| line.rsplit('"').nth(1))
-        .collect();
-    assert_eq!(links.len(), alerts.matches("- alert:").count());
-    for link in links {
-        assert!(
-            is_target(&root().join("README.md"), &format!("docs/{link}")),
-            "{link}"
-        );
+fn every_alert_links_to_its_own_runbook() {
+    let templates = fs::read_dir(root().join("charts/taskstore/templates")).expect("a chart");
+    let templates: String = templates.flatten().map(|it| read(&it.path())).collect();
+    let runbooks = read(&root().join("docs/runbooks.md"));
+    let alerts = Vec::from_iter(templates.split("- alert: ").skip(1));
+    assert_eq!(alerts.len(), runbooks.matches("\n### ").count());
+    for alert in alerts {
+        let name = alert.lines().next().unwrap_or_default();
+        let link = format!(r#"runbook_url: {{{{ include "taskstore.runbook" (list . "{name}")"#);
+        assert!(alert.contains(&link), "{name} lacks {link}");
+        let severity = match alert.contains("severity: critical") {
+            true => "Critical",
+            false => "Warning",
+        };
+        let start = format!("\n### {name}\n\n{severity}. ");
+        assert!(runbooks.contains(&start), "the runbooks lack {start:?}");
     }
 }
 
