@@ -12,7 +12,7 @@ import (
 
 // ClaimOptions say which tasks to claim.
 type ClaimOptions struct {
-	// Queues are tried in order. At most 16.
+	// Queues are tried in order. At most 128.
 	Queues []string
 	// MaxTasks defaults to 1. At most 1,000.
 	MaxTasks int

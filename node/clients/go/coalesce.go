@@ -35,6 +35,9 @@ type pendingCreate struct {
 }
 
 func (s *Store) create(ctx context.Context, queue string, task *v1.NewTask) (Created, error) {
+	if s.recorder != nil {
+		return s.recorder.record(queue, *task)
+	}
 	if err := checkUTF8(task); err != nil {
 		return Created{}, err
 	}

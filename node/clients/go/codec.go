@@ -44,6 +44,15 @@ func decode(data []byte, target any) error {
 	return json.Unmarshal(data, target)
 }
 
+// canBeEmpty reports whether no data is a valid T.
+func canBeEmpty[T any]() bool {
+	switch any((*T)(nil)).(type) {
+	case *[]byte, *json.RawMessage, *any:
+		return true
+	}
+	return reflect.TypeFor[T]().Size() == 0
+}
+
 // checkUTF8 rejects a request with text that encoding/json would alter, which could make two ids or keys the same.
 func checkUTF8(request any) error {
 	if field := invalidText(reflect.ValueOf(request)); field != nil {
@@ -98,7 +107,18 @@ func newID() string {
 	var id [16]byte
 	binary.BigEndian.PutUint64(id[:], uint64(time.Now().UnixMilli())<<16)
 	rand.Read(id[6:])
-	id[6] = id[6]&0x0f | 0x70 // version
+	return formatUUID(id, 7)
+}
+
+// newRandomID returns a UUIDv4, which the store accepts at any age.
+func newRandomID() string {
+	var id [16]byte
+	rand.Read(id[:])
+	return formatUUID(id, 4)
+}
+
+func formatUUID(id [16]byte, version byte) string {
+	id[6] = id[6]&0x0f | version<<4
 	id[8] = id[8]&0x3f | 0x80 // variant
 	text := hex.EncodeToString(id[:])
 	return text[:8] + "-" + text[8:12] + "-" + text[12:16] + "-" + text[16:20] + "-" + text[20:]

@@ -55,6 +55,9 @@ type Config struct {
 	// OnCreate may change the options of each new task, for example to add the trace context. It is not called for
 	// schedules.
 	OnCreate func(ctx context.Context, queue string, options *Options)
+
+	// OutboxTable is the table of [CreateTx], as TABLE or SCHEMA.TABLE. Defaults to taskstore_outbox.
+	OutboxTable string
 }
 
 func (c Config) withDefaults() Config {
@@ -71,6 +74,7 @@ func (c Config) withDefaults() Config {
 	fill(&c.KeyFile, "KEY_FILE", "")
 	fill(&c.TokenFile, "TOKEN_FILE", defaultTokenFile)
 	c.Timeout = cmp.Or(c.Timeout, defaultTimeout)
+	c.OutboxTable = cmp.Or(c.OutboxTable, "taskstore_outbox")
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	return c
 }

@@ -14,14 +14,16 @@ import (
 const holdFor = 24 * time.Hour
 
 // newTask fixes the id and the start time, so that every retry sends the same task.
-func (s *Store) newTask(ctx context.Context, queue string, payload any, options Options) (v1.NewTask, error) {
+func (s *Store) newTask(
+	ctx context.Context, queue string, payload any, options Options, defaultID func() string,
+) (v1.NewTask, error) {
 	if s.config.OnCreate != nil {
 		// The caller may share the slice between tasks, and the hook may append to it.
 		options.Labels = slices.Clone(options.Labels)
 		s.config.OnCreate(ctx, queue, &options)
 	}
 	if options.ID == "" {
-		options.ID = newID()
+		options.ID = defaultID()
 	}
 	return encodeTask(payload, options)
 }
@@ -63,6 +65,12 @@ func newCreateBatch(s *Store, queue string, size int) *createBatch {
 }
 
 func (b *createBatch) run(ctx context.Context) error {
+	if r := b.store.recorder; r != nil {
+		for i := range b.tasks {
+			b.created[i], b.errs[i] = r.record(b.queue, b.tasks[i])
+		}
+		return batchError(b.errs)
+	}
 	requests, held := planCreates(b.tasks)
 	if len(held) > 0 {
 		if err := b.checkPermission(ctx); err != nil {

@@ -4,10 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
-	"sync/atomic"
 	"time"
-
-	v1 "taskstore.dev/go/internal/v1"
 )
 
 const (
@@ -29,39 +26,26 @@ const (
 	flushing
 )
 
-// An attempt is a claimed task.
-type attempt struct {
-	task TaskInfo
-	// Written by the handler's goroutine. The outcome is read only after it has ended.
-	checkpoint atomic.Pointer[string]
-	outcome    v1.Settle
-
-	cancel context.CancelCauseFunc
-	// The last checkpoint that needs no more sending.
-	saved *string
-	lost  bool
-	// The current lease duration.
-	lease                         time.Duration
-	claimedAt, renewAt, expiresAt time.Time
-}
-
 // An engine is one run of a worker.
 //
 //	claim ─▶ wait for a slot ──▶ handler runs ─returned─────────▶ settle
 //	               │                 │  ├─lease lost──▶ cancel ─▶ nothing: another worker gets the task
 //	               │                 │  └─grace over──▶ cancel ─▶ settle if it succeeded after all, else release
-//	               │                 └─ renew after each third of the lease
+//	               │                 └─ renew after each third of the lease, on progress, and if it may have ended
 //	               └─ no slot soon ─▶ release
 //
 // One goroutine owns all state, and never blocks on I/O. Handlers and requests run in goroutines of their own. At most
-// one claim, one renewal and one settle are in flight, so batches grow with the load.
+// one claim, renewal, lease check and settle each are in flight, so batches grow with the load.
 type engine struct {
 	store    *Store
 	log      *slog.Logger
 	config   WorkerConfig
-	handlers map[string]handler
+	handlers routes
+	health   *health
 
 	ended chan *attempt
+	// The result of a lease check. It is buffered, because a shutdown does not wait for it.
+	checked chan []*attempt
 	// A request's goroutine sends the function that applies its response.
 	responses chan func()
 	// The context of handlers, and of requests. The latter ends at the last moment of a shutdown.
@@ -81,18 +65,21 @@ type engine struct {
 	prefetch prefetch
 	waiting  []*attempt
 	running  map[*attempt]struct{}
-	outcomes []v1.Settle
+	outcomes []settlement
 
-	claiming, renewing, settling bool
+	hasClaimed                             bool
+	claiming, renewing, checking, settling bool
 }
 
-func runEngine(ctx context.Context, store *Store, config WorkerConfig, handlers map[string]handler) error {
+func runEngine(ctx context.Context, store *Store, config WorkerConfig, handlers routes, health *health) error {
 	e := &engine{
 		store:     store,
 		log:       store.log,
 		config:    config,
 		handlers:  handlers,
 		ended:     make(chan *attempt, config.Concurrency),
+		health:    health,
+		checked:   make(chan []*attempt, 1),
 		responses: make(chan func()),
 		values:    context.WithoutCancel(ctx),
 		timer:     time.NewTimer(time.Hour),
@@ -106,6 +93,8 @@ func runEngine(ctx context.Context, store *Store, config WorkerConfig, handlers 
 	defer e.stopClaims()
 	e.log.Info("taskstore: worker started", "name", config.Name, "queues", e.order.queues())
 
+	polls := time.NewTicker(pollInterval)
+	defer polls.Stop()
 	stop := e.claims.Done()
 	for e.phase == working || len(e.running) > 0 || e.claiming || e.renewing || e.settling {
 		if e.claims.Err() == nil {
@@ -117,6 +106,10 @@ func runEngine(ctx context.Context, store *Store, config WorkerConfig, handlers 
 			e.finish(a)
 		case apply := <-e.responses:
 			apply()
+		case <-polls.C:
+			e.poll(time.Now())
+		case ended := <-e.checked:
+			e.finishCheck(ended)
 		case <-e.timer.C:
 			e.wakeAt = time.Time{}
 			e.tick(time.Now())
@@ -159,7 +152,7 @@ func (e *engine) tick(now time.Time) {
 		}
 	}
 	e.releaseWaiting(now)
-	e.checkLeases(now)
+	e.maintainLeases(now)
 }
 
 // advance ends the current phase.
@@ -178,7 +171,7 @@ func (e *engine) advance(now time.Time) {
 	case cancelling:
 		e.phase, length = flushing, workerTimeout
 		for a := range e.running {
-			e.log.Warn("taskstore: abandoning a handler that ignores its context", "id", a.task.ID)
+			e.warn(a, "abandoning a handler that ignores its context", ErrShutdown)
 			e.report(a, incompletion(a.task.lease(), Release(0)))
 		}
 		clear(e.running)
@@ -222,6 +215,8 @@ func (e *engine) finish(a *attempt) {
 	if _, ok := e.running[a]; ok {
 		delete(e.running, a)
 		e.prefetch.ended++
+		// Thousands of attempts may wait to be settled.
+		a.task.RawPayload = nil
 		e.report(a, a.outcome)
 	}
 }

@@ -33,6 +33,10 @@ func (e *engine) startClaim() {
 	options := ClaimOptions{
 		Queues: e.order.queues(), MaxTasks: wanted, Wait: claimWait, Lease: e.config.Lease, Worker: e.config.Name, ID: newID(),
 	}
+	if !e.hasClaimed {
+		// Without a long poll, an idle worker is healthy at once.
+		e.hasClaimed, options.Wait = true, 0
+	}
 	e.background(&e.claiming, func() func() {
 		sent := time.Now()
 		tasks, err := e.claim(options)
@@ -45,11 +49,7 @@ func (e *engine) startClaim() {
 			e.order.record(tasks)
 			e.prefetch.resize(now, now.Sub(sent), len(tasks) == wanted)
 			for _, task := range tasks {
-				// The lease started at an unknown point of the long poll, so after a long one it is renewed at once.
-				e.waiting = append(e.waiting, &attempt{
-					task: task, lease: task.Lease, claimedAt: now,
-					renewAt: sent.Add(task.Lease / 3), expiresAt: now.Add(task.Lease),
-				})
+				e.waiting = append(e.waiting, newAttempt(task, sent, now))
 			}
 			if e.claims.Err() == nil {
 				e.startHandlers()
@@ -68,8 +68,12 @@ func (e *engine) claim(options ClaimOptions) ([]TaskInfo, error) {
 	inDoubt := false
 	for e.claims.Err() == nil {
 		tasks, err := e.store.Claim(ctx, options)
-		if err == nil || !isTransient(err) && ctx.Err() == nil {
-			return tasks, err
+		if err == nil {
+			e.health.confirm(time.Now())
+			return tasks, nil
+		}
+		if !isTransient(err) && ctx.Err() == nil {
+			return nil, err
 		}
 		inDoubt = inDoubt || errors.Is(err, ErrOutcomeUnknown)
 		if e.claims.Err() == nil {
@@ -121,7 +125,7 @@ type fairOrder struct {
 	shares map[string]float64
 }
 
-func newFairOrder(handlers map[string]handler, weights map[string]float64) fairOrder {
+func newFairOrder(handlers routes, weights map[string]float64) fairOrder {
 	o := fairOrder{map[string]float64{}, map[string]float64{}}
 	for queue := range handlers {
 		o.weights[queue], o.shares[queue] = cmp.Or(weights[queue], 1), 0

@@ -13,7 +13,7 @@ import (
 func (e *engine) execute(ctx context.Context, a *attempt) {
 	if a.task.Timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, a.claimedAt.Add(a.task.Timeout))
+		ctx, cancel = context.WithDeadline(ctx, a.deadline())
 		defer cancel()
 	}
 	// This error remains if the handler calls runtime.Goexit.
@@ -25,51 +25,62 @@ func (e *engine) execute(ctx context.Context, a *attempt) {
 		e.ended <- a
 	}()
 	// The middleware, the encoding of a result and the methods of an error can panic too.
-	crash = recovered(func() error {
-		a.outcome = e.outcome(ctx, a)
+	crash = recovered(func() (err error) {
+		if a.outcome, err = a.run(ctx, e.handlers.dispatch, e.config.Middleware); err != nil {
+			a.outcome = e.failed(ctx, a, err)
+		}
 		return nil
 	})
 }
 
-// outcome runs the handler inside the middleware.
-func (e *engine) outcome(ctx context.Context, a *attempt) v1.Settle {
+// run runs the handler inside the middleware, if there is one, and returns the settle for its result.
+func (a *attempt) run(ctx context.Context, handle handler, wrap middleware) (settle v1.Settle, err error) {
 	var result any
 	next := func(ctx context.Context) error {
 		return recovered(func() (err error) {
-			result, err = e.handlers[a.task.Queue](ctx, a)
+			result, err = handle(ctx, a)
 			return err
 		})
 	}
-	var err error
-	if e.config.Middleware != nil {
-		err = e.config.Middleware(ctx, a.task, next)
+	if wrap != nil {
+		err = wrap(ctx, a.task, next)
 	} else {
 		err = next(ctx)
 	}
 	if err != nil {
-		return e.failed(ctx, a, err)
+		return settle, err
 	}
-	settle, err := completion(a.task.lease(), result)
-	if err != nil {
+	if settle, err = completion(a.task.lease(), result); err != nil {
 		// A retry would repeat the work and fail the same way.
-		return e.failed(ctx, a, Discard(fmt.Errorf("the handler succeeded, but its result cannot be stored: %w", err)))
+		err = Discard(fmt.Errorf("the handler succeeded, but its result cannot be stored: %w", err))
 	}
-	return settle
+	return settle, err
 }
 
 // failed returns the settle for a handler's error.
 func (e *engine) failed(ctx context.Context, a *attempt, err error) v1.Settle {
-	cause := context.Cause(ctx)
 	settle := incompletion(a.task.lease(), err)
 	switch fail := settle.Fail; {
-	case fail == nil || cause == ErrLeaseLost:
-	case cause == ErrShutdown && !fail.Discard && fail.RetryAfterMs == nil:
+	case fail == nil:
+	case context.Cause(ctx) == ErrShutdown && !fail.Discard && fail.RetryAfterMs == nil:
 		// The task is not to blame.
 		return incompletion(a.task.lease(), Release(0))
 	default:
-		e.log.Warn("taskstore: a task failed", "queue", a.task.Queue, "id", a.task.ID, "error", fail.Error)
+		e.logFailure(a, "a task failed", err)
 	}
 	return settle
+}
+
+// logFailure logs only an attempt's first failure. Later ones are its consequences.
+func (e *engine) logFailure(a *attempt, message string, err error) {
+	if !a.logged.Swap(true) {
+		e.warn(a, message, err)
+	}
+}
+
+func (e *engine) warn(a *attempt, message string, err error) {
+	t := &a.task
+	e.log.Warn("taskstore: "+message, "queue", t.Queue, "kind", t.Kind, "id", t.ID, "attempt", t.Attempts, "error", err)
 }
 
 var errExited = errors.New("the handler exited its goroutine")

@@ -1,28 +1,36 @@
 package taskstore
 
 import (
+	"context"
 	"time"
 
 	v1 "taskstore.dev/go/internal/v1"
 )
 
-// Near a task's timeout, its lease shrinks towards 0. It is not renewed more often than this.
 const minRenewInterval = 10 * time.Millisecond
 
-// checkLeases cancels the handlers whose leases have expired, and renews the leases that are due.
-func (e *engine) checkLeases(now time.Time) {
+// maintainLeases cancels the handlers whose leases have expired, and renews the leases that are due.
+func (e *engine) maintainLeases(now time.Time) {
 	var batch []*attempt
 	isDue := false
 	for a := range e.running {
 		if !a.lost && !now.Before(a.expiresAt) {
-			e.lose(a)
+			e.lose(a, now)
 		}
 		if a.lost {
 			continue
 		}
 		e.wakeBy(a.expiresAt)
+		if a.hasTimedOut(now) {
+			a.timeOut(now)
+		} else if a.task.Timeout > 0 {
+			e.wakeBy(a.timeoutAt)
+		}
 		if e.renewing {
 			continue
+		}
+		if a.urgent {
+			a.urgent, a.renewAt = false, now
 		}
 		if now.Before(a.renewAt) {
 			e.wakeBy(a.renewAt)
@@ -40,20 +48,24 @@ func (e *engine) checkLeases(now time.Time) {
 }
 
 // lose cancels a handler. Its slot stays taken until it returns.
-func (e *engine) lose(a *attempt) {
-	e.log.Warn("taskstore: lease lost; cancelling the handler", "queue", a.task.Queue, "id", a.task.ID)
+func (e *engine) lose(a *attempt, now time.Time) {
 	a.lost = true
-	a.cancel(ErrLeaseLost)
+	if a.hasTimedOut(now) {
+		e.logFailure(a, "a task timed out", context.DeadlineExceeded)
+		a.timeOut(now)
+	} else {
+		e.logFailure(a, "lease lost; cancelling the handler", ErrLeaseLost)
+		a.cancel(ErrLeaseLost)
+	}
 }
 
-// extension returns the renewal of an attempt's lease, and the checkpoint that it saves.
-func (e *engine) extension(a *attempt) (v1.Settle, *string) {
+// extension returns the renewal of an attempt's lease, with the checkpoint that is due.
+func (e *engine) extension(a *attempt) v1.Settle {
 	extend := &v1.ExtendRequest{Lease: a.task.lease(), LeaseMs: v1.Duration(e.config.Lease)}
-	checkpoint := a.checkpoint.Load()
-	if checkpoint != a.saved {
-		extend.Progress = *checkpoint
+	if a.due != a.saved {
+		extend.Progress = *a.due
 	}
-	return v1.Settle{Extend: extend}, checkpoint
+	return v1.Settle{Extend: extend}
 }
 
 func (e *engine) renew(sent time.Time, batch []*attempt) {
@@ -61,7 +73,7 @@ func (e *engine) renew(sent time.Time, batch []*attempt) {
 	// Leave time to fail over from a member that hangs, before the first lease expires.
 	timeout := workerTimeout
 	for i, a := range batch {
-		extends[i], checkpoints[i] = e.extension(a)
+		extends[i], checkpoints[i] = e.extension(a), a.due
 		timeout = min(timeout, max(a.expiresAt.Sub(sent), time.Second))
 	}
 	e.background(&e.renewing, func() func() {
@@ -72,6 +84,7 @@ func (e *engine) renew(sent time.Time, batch []*attempt) {
 			if more, err = e.store.settleBatch(e.requests, rest[:batchLen(rest, settleSize)], timeout); err != nil {
 				e.log.Warn("taskstore: failed to renew leases", "tasks", len(rest), "error", err)
 			} else {
+				e.health.confirm(time.Now())
 				results = append(results, more...)
 			}
 		}
@@ -88,7 +101,7 @@ func (e *engine) renew(sent time.Time, batch []*attempt) {
 				}
 				e.renewed(a, sent, now, result.Extended, err)
 			}
-			e.checkLeases(now)
+			e.maintainLeases(now)
 		}
 	})
 }
@@ -98,10 +111,9 @@ func (e *engine) renewed(a *attempt, sent, now time.Time, extended *v1.ExtendRes
 	switch {
 	case !isRunning || a.lost:
 	case extended != nil:
-		a.lease = time.Duration(extended.LeaseMs)
-		a.renewAt, a.expiresAt = sent.Add(max(a.lease/3, minRenewInterval)), sent.Add(a.lease)
+		a.extend(sent, now, time.Duration(extended.LeaseMs))
 	case isLeaseLost(err):
-		e.lose(a)
+		e.lose(a, now)
 	default:
 		// The lease is valid until it expires, so keep trying.
 		a.renewAt = now.Add(min(retryDelay, max(a.lease/10, minRenewInterval)))

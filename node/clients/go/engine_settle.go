@@ -1,30 +1,37 @@
 package taskstore
 
 import (
+	"context"
 	"errors"
 	"slices"
+	"time"
 
 	v1 "taskstore.dev/go/internal/v1"
 )
+
+// A settlement is an item of a settle request.
+type settlement struct {
+	v1.Settle
+	attempt *attempt
+}
 
 // report queues an attempt's outcome, unless its lease is lost.
 func (e *engine) report(a *attempt, outcome v1.Settle) {
 	if a.lost {
 		return
 	}
-	if outcome.Complete == nil && a.checkpoint.Load() != a.saved {
+	if a.due = a.checkpoint.Load(); outcome.Complete == nil && a.due != a.saved {
 		// Save the checkpoint for the next attempt. The store applies a batch in order.
-		extend, _ := e.extension(a)
-		e.outcomes = append(e.outcomes, extend)
+		e.outcomes = append(e.outcomes, settlement{e.extension(a), a})
 	}
-	e.outcomes = append(e.outcomes, outcome)
+	e.outcomes = append(e.outcomes, settlement{outcome, a})
 }
 
 func (e *engine) startSettle() {
 	if e.settling || len(e.outcomes) == 0 {
 		return
 	}
-	n := batchLen(e.outcomes, settleSize)
+	n := batchLen(e.outcomes, func(s *settlement) int { return settleSize(&s.Settle) })
 	batch := slices.Clone(e.outcomes[:n])
 	e.outcomes = slices.Delete(e.outcomes, 0, n)
 	e.background(&e.settling, func() func() {
@@ -35,13 +42,14 @@ func (e *engine) startSettle() {
 
 // settle sends a batch until every item has a final response, or the shutdown is over. Retrying for long is safe,
 // because leases pause while the store has no leader.
-func (e *engine) settle(batch []v1.Settle) {
+func (e *engine) settle(batch []settlement) {
 	for len(batch) > 0 {
+		settles := readAll(batch, func(s *settlement) v1.Settle { return s.Settle })
 		// With the worker's short timeout, an overloaded store would get the same large batch again and again.
-		results, err := e.store.settleBatch(e.requests, batch, defaultTimeout)
+		results, err := e.store.settleBatch(e.requests, settles, defaultTimeout)
 		switch {
 		case err == nil:
-			var again []v1.Settle
+			var again []settlement
 			for i, result := range results {
 				if err := itemError(result.Error); isTransient(err) {
 					again = append(again, batch[i])
@@ -71,23 +79,20 @@ func (e *engine) settle(batch []v1.Settle) {
 }
 
 // rejected fails the attempt of an outcome that the store did not accept, with the rejection as its error.
-func (e *engine) rejected(outcome v1.Settle, err error) {
-	var lease v1.Lease
-	canFail := !isLeaseLost(err) && !errors.Is(err, ErrNotAllowed)
-	switch {
-	case outcome.Complete != nil:
-		lease = outcome.Complete.Lease
-	case outcome.Release != nil:
-		lease = outcome.Release.Lease
-	case outcome.Fail != nil:
-		// Only the delay can be at fault.
-		lease, canFail = outcome.Fail.Lease, canFail && outcome.Fail.RetryAfterMs != nil
+func (e *engine) rejected(s settlement, err error) {
+	const message = "the store rejected the outcome of a task"
+	switch a := s.attempt; {
+	case s.Extend != nil:
+	// The next attempt resumes from an earlier checkpoint.
+	case isLeaseLost(err) && a.hasTimedOut(time.Now()):
+		e.logFailure(a, "a task timed out", context.DeadlineExceeded)
+	case isLeaseLost(err):
+		e.logFailure(a, message, err)
 	default:
-		// The next attempt resumes from an earlier checkpoint.
-		return
-	}
-	e.log.Warn("taskstore: the store rejected the outcome of a task", "id", lease.ID, "error", err)
-	if canFail {
-		e.settle([]v1.Settle{incompletion(lease, err)})
+		e.warn(a, message, err)
+		// In a failure, only the delay can be at fault.
+		if !errors.Is(err, ErrNotAllowed) && (s.Fail == nil || s.Fail.RetryAfterMs != nil) {
+			e.settle([]settlement{{incompletion(a.task.lease(), err), a}})
+		}
 	}
 }

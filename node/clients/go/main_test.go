@@ -84,7 +84,8 @@ func setUp(t *testing.T, config Config) (context.Context, *Store) {
 	if config.Endpoints == nil {
 		config.Endpoints = []string{endpoint}
 	}
-	config.Namespace, config.Timeout, config.Logger = newID(), testTimeout, slog.New(slog.DiscardHandler)
+	config.Namespace, config.Timeout = newID(), testTimeout
+	config.Logger = cmp.Or(config.Logger, slog.New(slog.DiscardHandler))
 	s := must(New(config))
 	t.Cleanup(s.Close)
 	return ctx, s

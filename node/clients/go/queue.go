@@ -3,6 +3,8 @@ package taskstore
 import (
 	"context"
 	"fmt"
+	"reflect"
+	"slices"
 	"time"
 )
 
@@ -12,13 +14,43 @@ import (
 // A []byte is stored as it is, struct{} as nothing, and any other type as JSON.
 type Queue[P, R any] struct {
 	name string
+	// A pointer keeps queues comparable.
+	defaults *Options
 }
 
 // NewQueue returns the queue with this name. The store creates a queue on first use.
-func NewQueue[P, R any](name string) Queue[P, R] { return Queue[P, R]{name} }
+func NewQueue[P, R any](name string) Queue[P, R] { return Queue[P, R]{name: name} }
 
 // Name returns the queue's name.
 func (q Queue[P, R]) Name() string { return q.name }
+
+// WithDefaults returns the queue with these default options, in place of any earlier ones. The non-zero options of a
+// call override them. A default Kind also selects the tasks for [Queue.Handle].
+func (q Queue[P, R]) WithDefaults(defaults Options) Queue[P, R] {
+	defaults.Labels = slices.Clone(defaults.Labels)
+	q.defaults = &defaults
+	return q
+}
+
+// fill replaces zero options with the defaults.
+func (q Queue[P, R]) fill(options Options) Options {
+	if q.defaults == nil {
+		return options
+	}
+	filled := *q.defaults
+	if options.Delay != 0 || !options.NotBefore.IsZero() {
+		filled.Delay, filled.NotBefore = 0, time.Time{}
+	}
+	from, to := reflect.ValueOf(options), reflect.ValueOf(&filled).Elem()
+	for i := range from.NumField() {
+		if !from.Field(i).IsZero() {
+			to.Field(i).Set(from.Field(i))
+		}
+	}
+	return filled
+}
+
+func (q Queue[P, R]) kind() string { return q.fill(Options{}).Kind }
 
 // NewTask is an item of [Queue.CreateMany].
 type NewTask[P any] struct {
@@ -28,7 +60,7 @@ type NewTask[P any] struct {
 
 // Create creates a task. Its payload may have up to 1 MiB. Concurrent calls share requests.
 func (q Queue[P, R]) Create(ctx context.Context, s *Store, payload P, options Options) (Created, error) {
-	task, err := s.newTask(ctx, q.name, payload, options)
+	task, err := s.newTask(ctx, q.name, payload, q.fill(options), newID)
 	if err != nil {
 		return Created{}, err
 	}
@@ -44,7 +76,7 @@ func (q Queue[P, R]) CreateMany(ctx context.Context, s *Store, tasks []NewTask[P
 	b := newCreateBatch(s, q.name, len(tasks))
 	for i, task := range tasks {
 		var err error
-		if b.tasks[i], err = s.newTask(ctx, q.name, task.Payload, task.Options); err != nil {
+		if b.tasks[i], err = s.newTask(ctx, q.name, task.Payload, q.fill(task.Options), newID); err != nil {
 			return b.created, fmt.Errorf("task %d: %w", i, err)
 		}
 	}
@@ -53,7 +85,7 @@ func (q Queue[P, R]) CreateMany(ctx context.Context, s *Store, tasks []NewTask[P
 
 // CreateEffect returns an effect that creates a task as part of a [Transaction].
 func (q Queue[P, R]) CreateEffect(payload P, options Options) Effect {
-	return createEffect{q.name, payload, options}
+	return createEffect{q.name, payload, q.fill(options)}
 }
 
 // Result waits for a task to finish, or for the context to end. If the task was discarded or cancelled, the error is a
@@ -78,6 +110,10 @@ func (q Queue[P, R]) Result(ctx context.Context, s *Store, id string) (R, error)
 
 // Decode returns a task with its payload decoded.
 func (q Queue[P, R]) Decode(info TaskInfo) (*Task[P], error) {
+	// A completed or listed task may have had a payload that is not included.
+	if info.State == StateRunning && info.PayloadBytes == 0 && len(info.RawPayload) == 0 && !canBeEmpty[P]() {
+		return nil, fmt.Errorf("taskstore: the payload of task %s is empty, expected %v", info.ID, reflect.TypeFor[P]())
+	}
 	task := &Task[P]{TaskInfo: info}
 	if err := decode(info.RawPayload, &task.Payload); err != nil {
 		return nil, fmt.Errorf("taskstore: decode the payload of task %s: %w", info.ID, err)
@@ -90,23 +126,32 @@ func (q Queue[P, R]) Decode(info TaskInfo) (*Task[P], error) {
 func (q Queue[P, R]) SetSchedule(
 	ctx context.Context, s *Store, name string, payload P, options ScheduleOptions,
 ) (Schedule, error) {
+	// A schedule sets the start times itself, so a default delay does not apply.
+	delay := options.Task.Delay
+	options.Task = q.fill(options.Task)
+	options.Task.Delay = delay
 	return s.setSchedule(ctx, name, q.name, payload, options)
 }
 
-// Handle registers the queue's handler with a worker that is not running yet. It panics if there is one already.
+// Handle registers a handler with a worker that is not running yet. It gets the tasks of the queue's default Kind, or
+// without one, all tasks that no other handler matches. Handle panics if the queue and kind already have a handler.
 //
 // A returned error or a panic fails the attempt, and the task is retried with exponential backoff; see also [Discard],
 // [RetryAfter] and [Release]. So does a payload that is not a valid P, because a newer worker may be able to read it.
 //
-// The handler's context ends when the lease is lost, when the task's timeout passes, or when the grace period of a
+// The handler's context ends when the lease is lost, shortly before the task's timeout, or when the grace period of a
 // shutdown is over.
 func (q Queue[P, R]) Handle(w *Worker, handle func(ctx context.Context, task *Task[P]) (R, error)) {
-	w.register(q.name, func(ctx context.Context, a *attempt) (any, error) {
+	w.register(q.name, q.kind(), q.handler(handle))
+}
+
+func (q Queue[P, R]) handler(handle func(context.Context, *Task[P]) (R, error)) handler {
+	return func(ctx context.Context, a *attempt) (any, error) {
 		task, err := q.Decode(a.task)
 		if err != nil {
 			return nil, err
 		}
 		task.checkpoint = &a.checkpoint
 		return handle(ctx, task)
-	})
+	}
 }

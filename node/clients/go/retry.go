@@ -56,7 +56,9 @@ func rejection(url string, status int, header http.Header, body []byte) *failure
 		// The response is from a proxy, not from a member.
 		text := strings.ToValidUTF8(string(body[:min(len(body), 200)]), "")
 		f := &failure{err: errorf("UNREACHABLE", "%s returned %d: %s", url, status, text)}
-		if status >= http.StatusInternalServerError {
+		if status == http.StatusRequestEntityTooLarge {
+			f.err.Reason = "TOO_LARGE"
+		} else if status >= http.StatusInternalServerError {
 			f.remedy, f.inDoubt = failOver, true
 		}
 		return f

@@ -26,6 +26,8 @@ type Store struct {
 	log       *slog.Logger
 	transport *transport
 	creates   coalescer
+	// If set, it takes the creates, and there are no members.
+	recorder *Recorder
 }
 
 // New checks the configuration and returns a client. It connects on first use.

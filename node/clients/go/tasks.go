@@ -6,6 +6,7 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -22,8 +23,8 @@ type Task[P any] struct {
 	checkpoint *atomic.Pointer[string]
 }
 
-// SetProgress reports a handler's progress, of up to 4 KiB. The worker saves it with the next lease renewal, and when
-// the attempt fails or is released. The next attempt finds it in Progress, as a checkpoint.
+// SetProgress reports a handler's progress, of up to 4 KiB. The worker saves it within a second, and when the
+// attempt fails or is released. The next attempt finds it in Progress, as a checkpoint.
 //
 // It does no I/O, and is safe for concurrent use. Outside a worker, see [Extend].
 func (t *Task[P]) SetProgress(progress string) error {
@@ -63,20 +64,35 @@ type ListOptions struct {
 	Labels []string
 	// Full includes payloads and results.
 	Full bool
+	// Kind and Group select the tasks with exactly this value.
+	Kind, Group string
+	// Error selects the tasks whose last error contains this text, ignoring ASCII case, and Fingerprint those of one
+	// failure group. With either, States defaults to StateRetryable and StateDiscarded.
+	Error, Fingerprint string
+	// Since (inclusive) and Before select by the time that a task finished, or else last failed, or else was created.
+	Since, Before time.Time
+	// NewestFirst reverses the order.
+	NewestFirst bool
 }
 
 // Tasks lists a queue's tasks in creation order. An error ends the sequence.
 func (s *Store) Tasks(ctx context.Context, queue string, options ListOptions) iter.Seq2[TaskInfo, error] {
 	query := url.Values{}
-	if options.Full {
-		query.Set("view", "FULL")
+	set := func(name, value string, isSet bool) {
+		if isSet {
+			query.Set(name, value)
+		}
 	}
-	if len(options.States) > 0 {
-		query.Set("states", strings.Join(convert[string](options.States), ","))
-	}
-	if len(options.Labels) > 0 {
-		query.Set("labels", strings.Join(options.Labels, ","))
-	}
+	set("view", "FULL", options.Full)
+	set("states", strings.Join(convert[string](options.States), ","), len(options.States) > 0)
+	set("labels", strings.Join(options.Labels, ","), len(options.Labels) > 0)
+	set("kind", options.Kind, options.Kind != "")
+	set("group", options.Group, options.Group != "")
+	set("error", options.Error, options.Error != "")
+	set("fingerprint", options.Fingerprint, options.Fingerprint != "")
+	set("since_ms", strconv.FormatInt(options.Since.UnixMilli(), 10), !options.Since.IsZero())
+	set("before_ms", strconv.FormatInt(options.Before.UnixMilli(), 10), !options.Before.IsZero())
+	set("newest_first", "true", options.NewestFirst)
 	if strings.Contains(strings.Join(options.Labels, ""), ",") {
 		return func(yield func(TaskInfo, error) bool) {
 			yield(TaskInfo{}, errorf("INVALID_FIELD", "labels must not contain a comma in a listing"))
@@ -87,7 +103,7 @@ func (s *Store) Tasks(ctx context.Context, queue string, options ListOptions) it
 	})
 }
 
-// Cancel cancels a task. A running handler is cancelled at its next lease renewal.
+// Cancel cancels a task. A running handler is cancelled in about a second.
 func (s *Store) Cancel(ctx context.Context, id string) error {
 	return s.transport.send(ctx, post(taskPath(id)+":cancel", struct{}{}), &struct{}{})
 }
@@ -125,6 +141,9 @@ type Filter struct {
 	Labels []string
 	// FinishedFrom is inclusive, and FinishedBefore exclusive.
 	FinishedFrom, FinishedBefore time.Time
+	// These are as in [ListOptions].
+	Group, Error, Fingerprint string
+	Since, Before             time.Time
 }
 
 // Act retries, cancels or deletes all matching tasks, and returns their number.
@@ -136,6 +155,11 @@ func (s *Store) Act(ctx context.Context, action Action, filter Filter) (int, err
 		Labels:           filter.Labels,
 		FinishedFromMs:   v1.Time(filter.FinishedFrom),
 		FinishedBeforeMs: v1.Time(filter.FinishedBefore),
+		Group:            filter.Group,
+		Error:            filter.Error,
+		Fingerprint:      filter.Fingerprint,
+		SinceMs:          v1.Time(filter.Since),
+		BeforeMs:         v1.Time(filter.Before),
 	}})
 	changed := 0
 	for {

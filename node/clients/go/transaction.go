@@ -122,7 +122,7 @@ func (a Acquire) effect(context.Context, *Store) (v1.Effect, error) {
 }
 
 func (c createEffect) effect(ctx context.Context, s *Store) (v1.Effect, error) {
-	task, err := s.newTask(ctx, c.queue, c.payload, c.options)
+	task, err := s.newTask(ctx, c.queue, c.payload, c.options, newID)
 	return v1.Effect{Create: &v1.CreateTask{Queue: c.queue, Task: &task}}, err
 }
 

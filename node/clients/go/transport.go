@@ -136,6 +136,9 @@ func (t *transport) send(ctx context.Context, r request, out any) error {
 
 // resume is send for a call that has a history.
 func (t *transport) resume(ctx context.Context, r request, out any, start time.Time, history attempts) error {
+	if len(t.members) == 0 {
+		return errRecorder
+	}
 	if r.wait < 0 || r.wait > maxWait {
 		return errorf("INVALID_FIELD", "the wait must be 0 to %v, got %v", maxWait, r.wait)
 	}

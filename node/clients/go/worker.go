@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"math/rand/v2"
 	"os"
 	"sync"
 	"time"
@@ -19,7 +20,7 @@ const (
 	defaultGrace       = 25 * time.Second
 	// Claims and renewals have a short timeout, and the worker repeats them itself.
 	workerTimeout = 5 * time.Second
-	// One each for claims, renewals and settles, and one to spare.
+	// One each for claims, renewals, lease checks and settles.
 	workerConnections = 4
 )
 
@@ -37,7 +38,8 @@ type WorkerConfig struct {
 	// Grace is how long running handlers may continue after a shutdown has begun. Defaults to 25 seconds.
 	Grace time.Duration
 
-	// Name is shown on running tasks. Defaults to the host name.
+	// Name is shown on running tasks. It should differ between processes, because the store gives each name only one
+	// task at a time that is suspected of crashing workers. Defaults to the host name and a random suffix.
 	Name string
 
 	// Weights share the worker between its queues: while both have tasks, a queue of weight 3 gets three times as many
@@ -53,29 +55,33 @@ type WorkerConfig struct {
 type Worker struct {
 	store  *Store
 	config WorkerConfig
+	health health
 
 	mu       sync.Mutex
-	handlers map[string]handler
+	handlers routes
 }
 
-type handler func(context.Context, *attempt) (result any, err error)
+type middleware = func(context.Context, TaskInfo, func(context.Context) error) error
 
 // NewWorker returns a worker without handlers.
 func NewWorker(store *Store, config WorkerConfig) *Worker {
-	host, _ := os.Hostname()
 	config.Concurrency = cmp.Or(config.Concurrency, defaultConcurrency)
 	config.Grace = cmp.Or(config.Grace, defaultGrace)
-	config.Name = truncate(cmp.Or(config.Name, host), v1.ClaimWorkerBytesMax)
-	return &Worker{store: store, config: config, handlers: map[string]handler{}}
+	config.Name = truncate(cmp.Or(config.Name, defaultName()), v1.ClaimWorkerBytesMax)
+	return &Worker{store: store, config: config, handlers: routes{}}
 }
 
-func (w *Worker) register(queue string, h handler) {
+func defaultName() string {
+	host, _ := os.Hostname()
+	// In containers, process ids are all the same.
+	suffix := fmt.Sprintf("-%06x", rand.N(1<<24))
+	return truncate(host, v1.ClaimWorkerBytesMax-len(suffix)) + suffix
+}
+
+func (w *Worker) register(queue, kind string, h handler) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.handlers[queue] != nil {
-		panic("taskstore: queue " + queue + " already has a handler")
-	}
-	w.handlers[queue] = h
+	w.handlers.add(queue, kind, h)
 }
 
 // Run processes tasks until the context ends, and then shuts down: it stops claiming, waits for the running handlers
@@ -95,13 +101,15 @@ func (w *Worker) Run(ctx context.Context) error {
 	config.Timeout = workerTimeout
 	store := newStore(config, w.store.transport.cluster, workerConnections)
 	defer store.Close()
-	return runEngine(ctx, store, w.config, handlers)
+	w.health.runs.Add(1)
+	defer w.health.runs.Add(-1)
+	return runEngine(ctx, store, w.config, handlers, &w.health)
 }
 
-func (c WorkerConfig) check(handlers map[string]handler) error {
+func (c WorkerConfig) check(handlers routes) error {
 	switch {
 	case len(handlers) == 0 || len(handlers) > v1.ClaimQueuesMax:
-		return fmt.Errorf("taskstore: a worker needs 1 to %d handlers, got %d", v1.ClaimQueuesMax, len(handlers))
+		return fmt.Errorf("taskstore: a worker needs handlers for 1 to %d queues, got %d", v1.ClaimQueuesMax, len(handlers))
 	case c.Concurrency < 0:
 		return fmt.Errorf("taskstore: Concurrency must not be negative, got %d", c.Concurrency)
 	case c.Grace < 0:

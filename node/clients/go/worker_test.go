@@ -128,7 +128,7 @@ func TestContextSaysWhyItEnded(t *testing.T) {
 	})
 	stop := start(ctx, t, w)
 
-	try(numbers.Create(ctx, s, 1, Options{ID: "cancelled", Lease: 15 * time.Second})).or(t)
+	try(numbers.Create(ctx, s, 1, Options{ID: "cancelled", Lease: time.Hour})).or(t)
 	equal(t, receive(ctx, t, started), false)
 	ok(t, s.Cancel(ctx, "cancelled"))
 	equal(t, receive(ctx, t, causes), ErrLeaseLost)
@@ -141,7 +141,7 @@ func TestContextSaysWhyItEnded(t *testing.T) {
 
 func TestRunRejectsBadConfiguration(t *testing.T) {
 	ctx, s := setUp(t, Config{})
-	contains(t, NewWorker(s, WorkerConfig{}).Run(ctx), "needs 1 to 16 handlers")
+	contains(t, NewWorker(s, WorkerConfig{}).Run(ctx), "1 to 128 queues")
 	for want, config := range map[string]WorkerConfig{
 		"Concurrency":    {Concurrency: -1},
 		"no handler":     {Weights: map[string]float64{"typo": 1}},
@@ -155,7 +155,7 @@ func TestRunRejectsBadConfiguration(t *testing.T) {
 }
 
 func TestQueuesShareByWeightWithoutCreditForIdleTime(t *testing.T) {
-	order := newFairOrder(map[string]handler{"heavy": nil, "light": nil}, map[string]float64{"heavy": 3})
+	order := newFairOrder(routes{"heavy": nil, "light": nil}, map[string]float64{"heavy": 3})
 	for range 100 {
 		order.record([]TaskInfo{{Queue: "light"}})
 	}

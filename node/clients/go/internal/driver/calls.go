@@ -17,7 +17,9 @@ func (d *driver) call(ctx context.Context, c command) (any, error) {
 	claimed, _ := stored.(taskstore.Leased)
 	switch c.Call {
 	case "create":
-		options := taskstore.Options{ID: c.ID, Kind: c.Kind, Priority: c.Priority, Delay: c.Delay.duration()}
+		options := taskstore.Options{
+			ID: c.ID, Kind: c.Kind, Priority: c.Priority, Delay: c.Delay.duration(), Timeout: c.Timeout.duration(),
+		}
 		created, err := queue.Create(ctx, s, c.Payload.value(), options)
 		return object{"id": created.ID, "revision": fmt.Sprint(created.Revision), "existed": created.Existed}, err
 	case "create_many":
@@ -126,6 +128,9 @@ func (d *driver) call(ctx context.Context, c command) (any, error) {
 	case "watch":
 		return nil, d.watch(ctx, c.Prefix)
 
+	case "health":
+		worker := d.worker.Load()
+		return object{"healthy": worker != nil && worker.Health() == nil}, nil
 	case "abort":
 		cancel, _ := d.cancels.Load(c.Target)
 		cancel.(context.CancelFunc)()

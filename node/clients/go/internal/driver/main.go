@@ -10,6 +10,7 @@ import (
 	"os"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	taskstore "taskstore.dev/go"
@@ -24,9 +25,11 @@ type command struct {
 	Payload, Result                           data
 	Tasks                                     []command
 	Scripts                                   map[string]script
+	Queues                                    []string
 	Typed                                     bool
 	Priority, Concurrency                     int
 
+	ByKind     bool   `json:"by_kind"`
 	TasksMax   int    `json:"tasks_max"`
 	RunningMax int    `json:"running_max"`
 	Revision   uint64 `json:",string"`
@@ -35,6 +38,7 @@ type command struct {
 	Wait       millis `json:"wait_ms"`
 	Lease      millis `json:"lease_ms"`
 	Every      millis `json:"every_ms"`
+	Timeout    millis `json:"timeout_ms"`
 	Grace      millis `json:"grace_ms"`
 }
 
@@ -70,7 +74,8 @@ func dataOf(value any) data {
 }
 
 type driver struct {
-	store *taskstore.Store
+	store  *taskstore.Store
+	worker atomic.Pointer[taskstore.Worker]
 	// Cancel functions by command number, claimed tasks and finish signals by id, and unlock functions by key.
 	cancels, claimed, finishes, locks sync.Map
 

@@ -12,7 +12,7 @@ import (
 )
 
 type script struct {
-	Hold, Then, Message string
+	Hold, Then, Message, Progress string
 
 	Sleep millis `json:"sleep_ms"`
 	Block millis `json:"block_ms"`
@@ -25,12 +25,35 @@ func work[T any](ctx context.Context, d *driver, c command) error {
 	worker := taskstore.NewWorker(d.store, taskstore.WorkerConfig{
 		Concurrency: c.Concurrency, Lease: c.Lease.duration(), Grace: c.Grace.duration(),
 	})
-	taskstore.NewQueue[T, any](c.Queue).Handle(worker, func(ctx context.Context, task *taskstore.Task[T]) (any, error) {
-		s, token, finish := c.Scripts[task.Kind], fmt.Sprint(task.LeaseToken), make(chan struct{})
+	if c.Queues == nil {
+		c.Queues = []string{c.Queue}
+	}
+	for _, name := range c.Queues {
+		queue := taskstore.NewQueue[T, any](name)
+		if !c.ByKind {
+			queue.Handle(worker, handler[T](d, func(kind string) script { return c.Scripts[kind] }))
+			continue
+		}
+		for kind, s := range c.Scripts {
+			queue.WithDefaults(taskstore.Options{Kind: kind}).Handle(worker, handler[T](d, func(string) script { return s }))
+		}
+	}
+	d.worker.Store(worker)
+	return worker.Run(ctx)
+}
+
+func handler[T any](d *driver, scriptOf func(kind string) script) func(context.Context, *taskstore.Task[T]) (any, error) {
+	return func(ctx context.Context, task *taskstore.Task[T]) (any, error) {
+		s, token, finish := scriptOf(task.Kind), fmt.Sprint(task.LeaseToken), make(chan struct{})
 		d.finishes.Store(task.ID, finish)
 		d.emit("started", object{"id": task.ID, "lease_token": token, "payload": dataOf(task.Payload)})
+		if s.Progress != "" {
+			if err := task.SetProgress(s.Progress); err != nil {
+				return nil, err
+			}
+		}
 		if err := s.wait(ctx, finish); err != nil {
-			d.emit("cancelled", object{"id": task.ID})
+			d.emit("cancelled", object{"id": task.ID, "timeout": context.Cause(ctx) == context.DeadlineExceeded})
 			return nil, err
 		}
 		switch err := errors.New(s.Message); s.Then {
@@ -48,8 +71,7 @@ func work[T any](ctx context.Context, d *driver, c command) error {
 			return nil, taskstore.Release(s.Delay.duration())
 		}
 		return task.Payload, nil
-	})
-	return worker.Run(ctx)
+	}
 }
 
 func (s script) wait(ctx context.Context, finish <-chan struct{}) error {

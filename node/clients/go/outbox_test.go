@@ -1,0 +1,81 @@
+package taskstore
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+)
+
+// A statement captures an insert. The examples in docs/outbox.md run it in PostgreSQL.
+type statement struct{ sql, queue, task string }
+
+func (s *statement) exec(_ context.Context, sql string, args ...any) (int, error) {
+	*s = statement{sql, args[0].(string), args[1].(string)}
+	return 1, nil
+}
+
+func TestOutboxRowIsTheSameTaskAsACreate(t *testing.T) {
+	hook := func(_ context.Context, _ string, o *Options) { o.Group = "hooked" }
+	ctx, s := setUp(t, Config{OnCreate: hook, OutboxTable: "shop.order"})
+	queue := NewQueue[any, int]("q").WithDefaults(Options{Kind: "sum", NotBefore: time.Now().Add(time.Hour)})
+	for _, payload := range []any{"<'é'>", "\x00", uint64(1<<64 - 1), json.RawMessage("null"), []byte(" 1"), struct{}{}} {
+		var got statement
+		id := try(CreateTx(ctx, s, got.exec, queue, payload, Options{})).or(t)
+		contains(t, got.sql, `INTO "shop"."order" `)
+		equal(t, id[14], '4')
+		equal(t, strings.Contains(got.task, `\u0000`), false)
+		url := "http://" + endpoint + s.transport.base + queuePath(got.queue) + "/tasks"
+		try(http.Post(url, jsonType, strings.NewReader(got.task))).or(t).Body.Close()
+		// Different content would be a DUPLICATE.
+		equal(t, try(queue.Create(ctx, s, payload, Options{ID: id})).or(t).Existed, true)
+	}
+}
+
+func TestOutboxRejectsWhatTheStoreRejects(t *testing.T) {
+	ctx, s := setUp(t, Config{})
+	check := func(field, name string, payload []byte, options Options) {
+		var got statement
+		queue := NewQueue[[]byte, int](name)
+		_, err := CreateTx(ctx, s, got.exec, queue, payload, options)
+		is(t, err, ErrInvalid)
+		contains(t, err, field)
+		equal(t, got, statement{})
+		_, err = queue.Create(ctx, s, payload, options)
+		is(t, err, ErrInvalid)
+	}
+	check("queue", "-q", nil, Options{})
+	check("payload", "q", make([]byte, 1<<20+1), Options{})
+	long := strings.Repeat("x", 129)
+	for field, all := range map[string][]Options{
+		"id":            {{ID: long}, {ID: ".."}, {ID: "\xff"}},
+		"kind":          {{Kind: "a\n"}},
+		"content_type":  {{ContentType: long}},
+		"group":         {{Group: long}},
+		"unique_key":    {{UniqueKey: long}, {Replace: true}},
+		"labels":        {{Labels: []string{""}}, {Labels: []string{"a,b"}}, {Labels: strings.Split("123456789", "")}},
+		"priority":      {{Priority: 10}, {Priority: -1}},
+		"attempts_max":  {{MaxAttempts: 1001}},
+		"lease_ms":      {{Lease: 99 * time.Millisecond}, {Lease: 25 * time.Hour}},
+		"run_ms_max":    {{Timeout: -1}},
+		"not_before_ms": {{Delay: maxDelay + time.Hour}, {NotBefore: time.UnixMilli(minTimeMs - 1)}},
+		"start_by_ms":   {{Delay: time.Hour, StartBy: time.Now()}},
+		"tracestate":    {{Tracestate: strings.Repeat("x", 4097)}},
+		"parent":        {{ID: "a", Parent: "a"}},
+	} {
+		for _, options := range all {
+			check(field, "q", nil, options)
+		}
+	}
+}
+
+func TestOutboxReportsABadTableAndTheDriversError(t *testing.T) {
+	exec := func(context.Context, string, ...any) (int, error) { return 0, io.EOF }
+	for table, want := range map[string]error{"": io.EOF, `a"b`: ErrInvalid, "a.b.c": ErrInvalid} {
+		_, err := CreateTx(t.Context(), NewRecorder(Config{OutboxTable: table}).Store, exec, numbers, 1, Options{})
+		is(t, err, want)
+	}
+}

@@ -1,0 +1,90 @@
+package taskstore
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	v1 "taskstore.dev/go/internal/v1"
+)
+
+// Limits of the store that have no generated constant.
+const (
+	maxIDBytes      = 128
+	maxDetailsBytes = 4096
+	minLease        = 100 * time.Millisecond
+	minTimeMs       = 100_000_000_000
+	maxDelay        = 3650 * 24 * time.Hour
+)
+
+var namePattern = regexp.MustCompile(`^\w[\w.-]{0,62}$`)
+
+func invalid(format string, args ...any) error { return errorf("INVALID_FIELD", format, args...) }
+
+// validate checks a task where the store cannot: in the outbox, and in a [Recorder].
+func validate(queue string, t *v1.NewTask) error {
+	const maxLease = v1.NewTaskLeaseMsMax * time.Millisecond
+	lease, notBefore, startBy := time.Duration(t.LeaseMs), time.Time(t.NotBeforeMs), time.Time(t.StartByMs)
+	labels := strings.Join(t.Labels, "")
+	switch {
+	case !namePattern.MatchString(queue):
+		return invalid("queue must be 1 to 63 characters from A-Z a-z 0-9 _ . -, not starting with . or -")
+	case t.ID == "." || t.ID == "..":
+		return invalid("id must not be '.' or '..'")
+	case len(t.Payload) > v1.NewTaskPayloadBytesMax:
+		return errorf("TOO_LARGE", "payload must be at most %d bytes, got %d", v1.NewTaskPayloadBytesMax, len(t.Payload))
+	case len(t.Labels) > v1.NewTaskLabelsMax:
+		return errorf("TOO_LARGE", "labels must have at most %d items, got %d", v1.NewTaskLabelsMax, len(t.Labels))
+	case slices.Contains(t.Labels, "") || strings.Contains(labels, ","):
+		return invalid("labels must not be empty strings or contain commas")
+	case len(labels)+len(t.Traceparent)+len(t.Tracestate) > maxDetailsBytes:
+		return errorf("TOO_LARGE", "labels, traceparent and tracestate together must be at most %d bytes", maxDetailsBytes)
+	case lease != 0 && (lease < minLease || lease > maxLease):
+		return invalid("lease_ms must be %v to %v, or 0 for the default, got %v", minLease, maxLease, lease)
+	case t.RunMsMax < 0:
+		return invalid("run_ms_max must not be negative")
+	case !startBy.IsZero() && startBy.Before(notBefore):
+		return invalid("start_by_ms must not be before not_before_ms")
+	case t.UniqueKey == "" && (t.UniqueRunning || t.Replace):
+		return invalid("unique_running and replace require a unique_key")
+	}
+	return cmp.Or(
+		checkUTF8(t),
+		checkText("id", maxIDBytes, t.ID),
+		checkText("kind", v1.NewTaskKindBytesMax, t.Kind),
+		checkText("content_type", v1.NewTaskContentTypeBytesMax, t.ContentType),
+		checkText("unique_key", v1.NewTaskUniqueKeyBytesMax, t.UniqueKey),
+		checkText("group", v1.NewTaskGroupBytesMax, t.Group),
+		checkText("labels", v1.NewTaskLabelsBytesMax, t.Labels...),
+		checkRange("priority", v1.NewTaskPriorityMax, t.Priority),
+		checkRange("attempts_max", v1.NewTaskAttemptsMax, t.AttemptsMax),
+		checkTime("not_before_ms", notBefore),
+		checkTime("start_by_ms", startBy),
+	)
+}
+
+func checkText(field string, limit int, texts ...string) error {
+	for _, text := range texts {
+		if len(text) > limit || strings.ContainsFunc(text, unicode.IsControl) {
+			return invalid("%s must be at most %d bytes, without control characters", field, limit)
+		}
+	}
+	return nil
+}
+
+func checkRange(field string, limit, value int) error {
+	if value < 0 || value > limit {
+		return invalid("%s must be 0 to %d, got %d", field, limit, value)
+	}
+	return nil
+}
+
+func checkTime(field string, t time.Time) error {
+	if !t.IsZero() && (t.UnixMilli() < minTimeMs || time.Until(t) > maxDelay) {
+		return invalid("%s must be between March 1973 and 3650 days from now, got %v", field, t)
+	}
+	return nil
+}
