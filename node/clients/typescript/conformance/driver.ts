@@ -9,6 +9,7 @@ import type { Created, HandlerContext, Task, TaskState } from "../src/index.js";
 type Data = { json: string } | { bytes: string };
 
 interface Script {
+  progress?: string;
   sleep_ms?: number;
   block_ms?: number;
   hold?: "cancellable" | "stubborn";
@@ -21,10 +22,12 @@ interface Script {
 type Command = Record<"call" | "queue" | "id" | "name" | "key" | "prefix" | "message", string> &
   Record<"kind" | "value" | "by" | "revision", string> &
   Record<"n" | "target" | "priority" | "delay_ms" | "tasks_max" | "wait_ms" | "lease_ms", number> &
-  Record<"running_max" | "every_ms" | "concurrency" | "grace_ms", number> &
+  Record<"running_max" | "every_ms" | "concurrency" | "grace_ms" | "timeout_ms", number> &
   Record<"payload" | "result", Data> & {
     as?: "json" | "bytes";
     typed?: boolean;
+    queues?: string[];
+    by_kind?: boolean;
     tasks: { payload: Data; id?: string }[];
     action: "RUN" | "CANCEL" | "DELETE";
     state: TaskState;
@@ -36,6 +39,7 @@ const claimed = new Map<string, Task>();
 const creates = new Map<number, AbortController>();
 const holds = new Map<string, () => void>();
 const locks = new Map<string, () => Promise<void>>();
+let worker: Worker | undefined;
 
 function emit(event: string, fields: object): void {
   console.log(
@@ -69,9 +73,15 @@ async function collect<T>(items: AsyncIterable<T>, field: keyof T): Promise<unkn
   return all;
 }
 
-async function follow(script: Script, task: Task, { signal }: HandlerContext, as: Command["as"]): Promise<unknown> {
+async function follow(
+  script: Script,
+  task: Task,
+  { signal, setProgress }: HandlerContext,
+  as: Command["as"],
+): Promise<unknown> {
   const finished = new Promise<void>((resolve) => holds.set(task.id, resolve));
   emit("started", toTask(task, as));
+  if (script.progress) setProgress(script.progress);
   try {
     if (script.sleep_ms) await sleep(script.sleep_ms, undefined, { signal });
     if (script.block_ms) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, script.block_ms);
@@ -81,7 +91,7 @@ async function follow(script: Script, task: Task, { signal }: HandlerContext, as
       signal.throwIfAborted();
     }
   } catch (error) {
-    emit("cancelled", { id: task.id });
+    emit("cancelled", { id: task.id, timeout: (signal.reason as Error).name === "TimeoutError" || undefined });
     throw error;
   }
   switch (script.then ?? "echo") {
@@ -103,9 +113,16 @@ async function follow(script: Script, task: Task, { signal }: HandlerContext, as
 }
 
 const calls: Record<string, (command: Command) => unknown> = {
-  create: ({ n, queue, payload, id, kind, priority, delay_ms }) => {
+  create: ({ n, queue, payload, id, kind, priority, delay_ms, timeout_ms }) => {
     const { signal } = find(creates.set(n, new AbortController()), n);
-    return store.create(queue, fromData(payload), { id, kind, priority, delayMs: delay_ms, signal });
+    return store.create(queue, fromData(payload), {
+      id,
+      kind,
+      priority,
+      delayMs: delay_ms,
+      runMsMax: timeout_ms,
+      signal,
+    });
   },
   abort: ({ target }) => find(creates, target).abort(),
   create_many: async ({ queue, tasks }) => {
@@ -208,13 +225,20 @@ const calls: Record<string, (command: Command) => unknown> = {
     }
   },
 
-  work: ({ queue: name, concurrency, lease_ms, grace_ms, as, typed, scripts }) => {
+  work: ({ queue: only, queues = [only], by_kind, concurrency, lease_ms, grace_ms, as, typed, scripts }) => {
     const byKind = new Map(Object.entries(scripts));
     const schema = typed ? z.object({ n: z.int() }) : undefined;
-    return new Worker(store, { concurrency, leaseMs: lease_ms, graceMs: grace_ms })
-      .handle(queue(name, { schema }), (task, context) => follow(find(byKind, task.kind), task, context, as))
-      .run();
+    worker = new Worker(store, { concurrency, leaseMs: lease_ms, graceMs: grace_ms });
+    for (const name of queues) {
+      for (const kind of by_kind ? byKind.keys() : [undefined]) {
+        worker.handle(queue(name, { schema, kind }), (task, context) =>
+          follow(find(byKind, kind ?? task.kind), task, context, as),
+        );
+      }
+    }
+    return worker.run();
   },
+  health: () => ({ healthy: worker?.isHealthy ?? false }),
   finish: ({ id }) => find(holds, id)(),
 };
 

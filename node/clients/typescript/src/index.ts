@@ -1,13 +1,15 @@
 export type { CallOptions, StoreOptions } from "./client/base.js";
 export type { Lock } from "./client/lock.js";
 export type { ListedNamespace, NamespaceUsage } from "./client/namespaces.js";
+export type { OutboxOptions, SqlTransaction } from "./client/outbox.js";
 export type { RecordConditions, WriteOptions } from "./client/records.js";
 export type { Schedule, ScheduleOptions } from "./client/schedules.js";
 export { Store, type LockOptions } from "./client/store.js";
 export type { ClaimOptions, ListOptions } from "./client/tasks.js";
 export type { Condition, Effect, KeyValue, Lease, Written } from "./client/transaction.js";
+export type { ErrorInfo } from "./error-info.js";
 export { BatchError, ConflictError, StoreError, TaskFailedError } from "./errors.js";
-export type { Logger } from "./logger.js";
+export type { LogFields, Logger } from "./logger.js";
 export { Failure, Release, type FailureOptions, type Outcome } from "./outcome.js";
 export type {
   ListedQueue,
@@ -16,7 +18,18 @@ export type {
   QueueStatsResponse as QueueStats,
   TaskState,
 } from "./protocol/v1.js";
-export { queue, type Queue, type QueueRef, type Schema } from "./queue.js";
+export {
+  queue,
+  type Destination,
+  type Input,
+  type Json,
+  type NotJson,
+  type Queue,
+  type QueueDefaults,
+  type QueueRef,
+  type Schema,
+} from "./queue.js";
 export type { Created, NewTask, Task, TaskOptions } from "./task.js";
+export { TestStore, runHandler, type HandlerOutcome, type RecordedTask } from "./testing.js";
 export type { Handler, HandlerContext, Middleware } from "./worker/handler.js";
 export { Worker, type WorkerOptions } from "./worker/worker.js";

@@ -1,7 +1,18 @@
-/** Receives the client's warnings and the errors of handlers. `console` and most logging libraries fit. */
+import type { ErrorInfo } from "./error-info.js";
+
+/** The structured form of a message about a failed attempt. */
+export interface LogFields {
+  queue: string;
+  kind: string;
+  id: string;
+  attempt: number;
+  error: ErrorInfo;
+}
+
+/** Receives warnings and failed attempts. A message is complete without its fields, so most loggers fit. */
 export interface Logger {
-  warn(message: string): void;
-  error(message: string): void;
+  warn(message: string, fields?: LogFields): void;
+  error(message: string, fields?: LogFields): void;
 }
 
 export const consoleLogger: Logger = {

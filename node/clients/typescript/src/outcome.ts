@@ -1,4 +1,5 @@
-import { encode, integer, type Body } from "./protocol/codec.js";
+import { describe, errorInfo, type ErrorInfo } from "./error-info.js";
+import { encodeResult, integer, type Body } from "./protocol/codec.js";
 import type { Task } from "./task.js";
 
 /** The store keeps 4,096 bytes of an error, so sending more characters than that is pointless. */
@@ -52,6 +53,8 @@ export interface Settle {
   readonly action: "complete" | "fail" | "release" | "extend";
   readonly fields: Body;
   readonly size: number;
+  /** What a worker logs for a failure. */
+  readonly error?: ErrorInfo;
 }
 
 export const RELEASE: Settle = { action: "release", fields: {}, size: 0 };
@@ -67,11 +70,12 @@ export function settleJson(lease: LeaseJson, { action, fields }: Settle): Body {
 export function encodeOutcome(outcome: Outcome): Settle {
   if (outcome instanceof Release) return { ...RELEASE, fields: { delay_ms: outcome.delayMs || undefined } };
   if (outcome instanceof Failure) {
-    const error = wellFormed(outcome.message.slice(0, ERROR_LENGTH_MAX));
+    const info = errorInfo(outcome);
+    const error = wellFormed(describe({ message: info.message, cause: info.cause }).slice(0, ERROR_LENGTH_MAX));
     const fields = { error, retry_after_ms: outcome.retryAfterMs, discard: outcome.discard };
-    return { action: "fail", fields, size: Buffer.byteLength(error) };
+    return { action: "fail", fields, size: Buffer.byteLength(error), error: info };
   }
-  const result = encode(outcome.result);
+  const result = encodeResult(outcome.result);
   return { action: "complete", fields: { result }, size: result.length };
 }
 

@@ -1,8 +1,10 @@
+import type { TaskOptions } from "./task.js";
+
 /** A validator that implements Standard Schema, as those of Zod, Valibot and ArkType do. */
-export interface Schema<Output> {
+export interface Schema<Output, In = unknown> {
   readonly "~standard": {
     readonly validate: (value: unknown) => Validation<Output> | Promise<Validation<Output>>;
-    readonly types?: { readonly output: Output } | undefined;
+    readonly types?: { readonly input?: In; readonly output: Output } | undefined;
   };
 }
 
@@ -14,10 +16,14 @@ interface Issue {
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
 }
 
+/** Options for each task that is created through a typed queue. `kind` also selects the tasks of its handler. */
+export type QueueDefaults = Omit<TaskOptions, "id" | "parent" | "notBeforeMs" | "startByMs">;
+
 /** A queue's name with the types of its payloads and results. Producers and workers share it. */
 export interface Queue<Payload = unknown, Result = unknown> {
   readonly name: string;
   readonly schema?: Schema<Payload> | undefined;
+  readonly defaults?: QueueDefaults;
   /** Exists only for type inference. */
   readonly "~types"?: { payload: Payload; result: Result };
 }
@@ -25,16 +31,53 @@ export interface Queue<Payload = unknown, Result = unknown> {
 /** A queue, or only its name if the types do not matter. */
 export type QueueRef<Payload = unknown, Result = unknown> = Queue<Payload, Result> | string;
 
-/**
- * Declares a typed queue. This sends no request: the store creates a queue on first use.
- *
- * With a `schema`, payloads are validated when a task is created and again before its handler runs.
- */
+/** The type of payload that producers give, where it differs from what the handler gets. */
+export interface Input<In> {
+  /** Exists only for type inference. */
+  "~input"?(payload: In): void;
+}
+
+/** A queue as its producers see it. */
+export type Destination<Payload, In = Payload> = (Queue<Payload> & Input<In>) | string;
+
+/** No value has this type. The compiler's error shows its field. */
+export interface NotJson {
+  "does not survive JSON: send a string or array, or convert it with a schema": never;
+}
+
+/** `T`, with `NotJson` in place of the types that JSON would turn into others. */
+export type Json<T> = T extends string | number | boolean | ((...args: never) => unknown)
+  ? T
+  : T extends Date | RegExp | bigint | ReadonlySet<unknown> | ReadonlyMap<unknown, unknown> | Uint8Array
+    ? NotJson
+    : T extends readonly (infer Item)[]
+      ? readonly Json<Item>[]
+      : T extends object
+        ? { [Key in keyof T]: Json<T[Key]> }
+        : T;
+
+/** Declares a queue whose payloads a schema validates, when a task is created and again before its handler runs. */
+export function queue<Payload, Result, In>(
+  name: string,
+  options: QueueDefaults & { schema: Schema<Payload, In> },
+): Queue<Payload, Result> & Input<In>;
+// This is an overload of its own, so that generic code, whose payload type is not known yet, gets the next one.
+/** Declares a queue whose payload type has parts that JSON cannot carry. Sending those does not compile. */
+export function queue<Payload = unknown, Result = unknown>(
+  name: [Payload] extends [Json<Payload> | Uint8Array] ? never : string,
+  options?: QueueDefaults & { schema?: undefined },
+): Queue<Payload, Result> & Input<Payload & Json<Payload>>;
+/** Declares a typed queue, with default task options. This sends no request: the store creates a queue on first use. */
 export function queue<Payload = unknown, Result = unknown>(
   name: string,
-  options: { schema?: Schema<Payload> } = {},
-): Queue<Payload, Result> {
-  return { name, schema: options.schema };
+  options?: QueueDefaults & { schema?: Schema<Payload> },
+): Queue<Payload, Result>;
+export function queue(name: string, { schema, ...defaults }: QueueDefaults & Pick<Queue, "schema"> = {}): Queue {
+  return { name, schema, defaults };
+}
+
+export function defaultsOf(queue: QueueRef): QueueDefaults {
+  return typeof queue === "string" ? {} : (queue.defaults ?? {});
 }
 
 export function nameOf(queue: QueueRef): string {

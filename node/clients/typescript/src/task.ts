@@ -1,5 +1,8 @@
-import { JSON_TYPE, decode, encode, integer, newId, toFields, type Body } from "./protocol/codec.js";
+import { types } from "node:util";
+import { unixMs } from "./clock.js";
+import { JSON_TYPE, decode, encodePayload, integer, newId, toFields, withJson, type Body } from "./protocol/codec.js";
 import * as v1 from "./protocol/v1.js";
+import { hasSchema, validate, type QueueRef } from "./queue.js";
 
 /** Options for a new task. */
 export interface TaskOptions extends Partial<Omit<v1.NewTask, "payload">> {
@@ -33,25 +36,44 @@ export interface EncodedTask {
   readonly body: Body;
 }
 
+/** Options override defaults, unless they are `undefined`. */
+export function withDefaults(defaults: TaskOptions | undefined, options: TaskOptions): TaskOptions {
+  const merged: Body = { ...defaults };
+  // Either of these replaces the other.
+  if ((options.delayMs ?? options.notBeforeMs) !== undefined) merged.delayMs = merged.notBeforeMs = undefined;
+  for (const [option, value] of Object.entries(options)) merged[option] = value ?? merged[option];
+  return merged;
+}
+
 export function encodeTask(payload: unknown, { delayMs, ...options }: TaskOptions): EncodedTask {
   const body = toFields(options, v1.NEW_TASK_FIELDS);
   if (delayMs !== undefined) {
     if (options.notBeforeMs !== undefined) throw new TypeError("give either delayMs or notBeforeMs");
     // A delay that was computed from a time may already be negative.
-    if (!(delayMs <= 0)) body.not_before_ms = Date.now() + integer("delayMs", delayMs);
+    if (!(delayMs <= 0)) body.not_before_ms = unixMs() + integer("delayMs", delayMs);
   }
   const id = options.id || newId();
-  const data = encode(payload);
+  const data = encodePayload(payload);
   body.id = id;
   body.payload = data;
-  if (!(payload instanceof Uint8Array)) body.content_type ??= JSON_TYPE;
+  if (!types.isUint8Array(payload)) body.content_type ??= JSON_TYPE;
   return { id, size: data.length, body };
+}
+
+/** Checks the payload against the queue's schema as a worker will: after a JSON round trip. */
+export async function validated(queue: QueueRef, task: EncodedTask): Promise<EncodedTask> {
+  if (hasSchema(queue)) await validate(queue, decodeTask(task.body).payload);
+  return task;
+}
+
+export function decodeCreated(json: v1.CreateResponseJson): Created {
+  return withJson(v1.decodeCreateResponse(json));
 }
 
 export function decodeTask<P, R>(json: v1.TaskJson): Task<P, R> {
   const fields = v1.decodeTask(json);
   const { payload, result, contentType } = fields;
-  return Object.assign(fields, {
+  return Object.assign(withJson(fields), {
     payload: decode(payload, contentType) as P,
     result: fields.state === "COMPLETED" ? (decode(result, contentType) as R) : undefined,
     rawPayload: payload,

@@ -5,38 +5,90 @@ import { test, type TestContext } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
 import { StoreError } from "../src/errors.js";
 import { resolveSettings } from "../src/transport/settings.js";
-import { Transport } from "../src/transport/transport.js";
-import { newHandover, take } from "../src/worker/messages.js";
+import { Transport, type Request } from "../src/transport/transport.js";
+import { newHandover, take, type Report } from "../src/worker/messages.js";
 import { Leases } from "../src/worker/thread/leases.js";
+import { monitor } from "../src/worker/thread/monitor.js";
 
-/** Holds a lease of 30 s for 35 s. Returns the seconds at which it was renewed and lost. */
-async function simulate(t: TestContext, respond: () => Promise<object>): Promise<Record<string, number[]>> {
+interface Scenario {
+  /** Returns the lease that the store grants. */
+  renew?: (now: number) => number;
+  /** Returns the ids of the ended leases. */
+  check?: (now: number) => string[];
+  progressUntil?: number;
+  timeoutMs?: number;
+  claimedMs?: number;
+  isWaiting?: boolean;
+}
+
+/** Holds a lease of 30 s for 35 s. Returns the seconds of each kind of request and report. */
+async function simulate(t: TestContext, scenario: Scenario): Promise<Record<string, number[]>> {
+  const { renew = () => 30_000, check = () => [], progressUntil = 0, timeoutMs, claimedMs = 30_000 } = scenario;
   let now = 0;
-  const [renewed, lost]: [number[], number[]] = [[], []];
+  const times: Record<string, number[]> = {};
+  const record = (event: string) => (times[event] ??= []).push(Math.floor(now / 1_000));
   t.mock.method(performance, "now", () => now);
-  t.mock.timers.enable({ apis: ["setTimeout"] });
+  t.mock.timers.enable({ apis: ["setTimeout", "setInterval"] });
   const settings = resolveSettings({});
-  const transport = new Transport(settings, 1, { warn: () => undefined, error: () => undefined });
-  t.mock.method(transport, "send", () => (renewed.push(now / 1_000), respond()));
-  const { incarnation } = transport;
-  const data = { settings, incarnation, heartbeat: new BigInt64Array(1), name: "", leaseMs: 0, blockedMaxMs: Infinity };
+  const transport = new Transport(settings, 1, { warn: () => record("warning"), error: () => undefined });
+  const respond = ({ path, body }: Request) => {
+    if (path === "/tasks:check") return (record("check"), { ended: check(now) });
+    record(JSON.stringify(body).includes("progress") ? "progress" : "renewal");
+    return { results: [{ extended: { lease_ms: renew(now) } }] };
+  };
+  t.mock.method(transport, "send", (request: Request) => Promise.resolve(request).then(respond));
+  const data = { settings, incarnation: transport.incarnation, name: "", leaseMs: 30_000, blockedMaxMs: Infinity };
   const handover = newHandover(1);
-  const leases = new Leases(transport, data, () => lost.push(now / 1_000));
-  leases.hold([{ task: { id: "a", queue: "q" }, lease_token: "1", lease_ms: 30_000 }], 0, handover, now);
-  take(handover, 0);
+  const report = (report: Report) => record(report.type === "log" ? String(report.fields?.error.name) : report.type);
+  const leases = new Leases(transport, data, report, () => record("release"));
+  monitor(transport, leases);
+  const task = { id: "a", queue: "q", run_ms_max: timeoutMs };
+  leases.hold([{ task, lease_token: "1", lease_ms: claimedMs }], 0, handover, now);
+  if (!scenario.isWaiting) take(handover, 0);
   while ((now += 100) <= 35_000) {
+    if (now < progressUntil) leases.setProgress(0, String(now));
     t.mock.timers.tick(100);
     await turn();
   }
-  return { renewed, lost };
+  return times;
 }
 
-test("a lease is renewed after each third", async (t) => {
-  const times = await simulate(t, () => Promise.resolve({ results: [{ extended: { lease_ms: 30_000 } }] }));
-  assert.deepEqual(times, { renewed: [10, 20, 30], lost: [] });
+const seconds = (first: number, last: number) => Array.from({ length: last - first + 1 }, (_, n) => first + n);
+const reject = (reason: string) => () => {
+  throw new StoreError(reason, "on purpose");
+};
+
+test("a lease is renewed after each third, and failed checks are ignored", async (t) => {
+  const times = await simulate(t, { check: reject("PATH_NOT_FOUND") });
+  assert.deepEqual(times, { renewal: [10, 20, 30], check: seconds(2, 35) });
 });
 
 test("a rejected renewal is repeated every second until the lease ends", async (t) => {
-  const times = await simulate(t, () => Promise.reject(new StoreError("NOT_ALLOWED", "on purpose")));
-  assert.deepEqual(times, { renewed: Array.from({ length: 20 }, (_, second) => 10 + second), lost: [30] });
+  const { renewal, lost } = await simulate(t, { renew: reject("NOT_ALLOWED") });
+  assert.deepEqual({ renewal, lost }, { renewal: seconds(10, 29), lost: [30] });
+});
+
+test("a cancellation is noticed within a second", async (t) => {
+  const times = await simulate(t, { check: (now) => (now > 2_500 ? ["a"] : []), renew: reject("LEASE_LOST") });
+  assert.deepEqual(times, { check: [2, 3], renewal: [3], lost: [3], StoreError: [3] });
+});
+
+test("new progress is sent once a second", async (t) => {
+  assert.deepEqual((await simulate(t, { progressUntil: 3_500 })).progress, [1, 2, 3, 4]);
+});
+
+for (const [claim, claimedMs, end] of [
+  ["prompt", 20_000, 20],
+  ["retried", 1_000, 1],
+  ["slow", 20_000, 15],
+] as const) {
+  test(`after a ${claim} claim, a timeout comes before the store's, and is logged as one`, async (t) => {
+    const times = await simulate(t, { timeoutMs: 20_000, claimedMs, renew: (now) => 1_000 * end - now });
+    assert.deepEqual([times.timeout, times.TimeoutError, times.StoreError], [[end - 1], [end], undefined]);
+  });
+}
+
+test("a task that times out while it waits for a slot is released", async (t) => {
+  const { release, timeout } = await simulate(t, { timeoutMs: 500, claimedMs: 500, isWaiting: true });
+  assert.deepEqual([release, timeout], [[0], undefined]);
 });

@@ -3,7 +3,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { z } from "zod";
-import { BatchError, ConflictError, Failure, StoreError, TaskFailedError, queue } from "../src/index.js";
+import {
+  BatchError,
+  ConflictError,
+  Failure,
+  StoreError,
+  TaskFailedError,
+  queue,
+  type TaskOptions,
+} from "../src/index.js";
 import { LEASE_MS, newStore } from "./member.js";
 
 const mail = queue<{ to: string }, string>("mail");
@@ -157,4 +165,80 @@ test("a lock knows that it is lost while the event loop is blocked", async () =>
     { leaseMs: 2_000 },
   );
   await assert.rejects(work, { reason: "LEASE_LOST" });
+});
+
+test("responses can be serialized as JSON", async () => {
+  const store = newStore();
+  await store.setSchedule("s", "q", 1, { everyMs: 3_600_000 });
+  for (const response of [
+    await store.create("q", 1),
+    await store.createMany("q", [{ payload: 1 }]),
+    await store.runSchedule("s"),
+    await store.claim("q"),
+    await store.write([{ put: "k", value: 1 }]),
+    await store.record("k"),
+    await store.acquire("k"),
+  ]) {
+    assert.match(JSON.stringify(response), /"(revision|token)":"\d+"/);
+  }
+});
+
+test("a queue's defaults apply to transactions and schedules, and lists filter by kind", async () => {
+  const store = newStore();
+  const welcome = queue("q", { kind: "welcome", delayMs: 60_000 });
+  await store.create("q", 1);
+  await store.write([{ create: welcome, payload: 2 }]);
+  await store.setSchedule("s", welcome, 3, { cron: "30 2 29 2 *" });
+  await store.runSchedule("s");
+  const listed = [];
+  for await (const task of store.tasks("q", { kind: "welcome", newestFirst: true, full: true }))
+    listed.push(task.payload);
+  assert.deepEqual(listed, [3, 2]);
+});
+
+test("an outbox row is the same task as a create", async () => {
+  const store = newStore({ onCreate: () => ({ group: "from the hook" }) });
+  const query = (sql: string, [name = "", row = ""]: string[]) => {
+    assert.equal(sql, 'INSERT INTO "shop"."order" (queue, task) VALUES ($1, $2::text::json)');
+    assert.doesNotMatch(row, /\\u/);
+    const body = JSON.parse(row) as Record<string, unknown>;
+    return store.transport.send({ method: "POST", path: `/queues/${name}/tasks`, body });
+  };
+  const jobs = queue("q", { kind: "job" });
+  for (const payload of [{ b: "é'", a: 1e21 }, null, undefined, "\0 \ud800", Buffer.from("1")]) {
+    const id = await store.createInOutbox({ query }, jobs, payload, { table: "shop.order" });
+    assert.match(id, /^.{14}4/);
+    assert.ok((await store.create(jobs, payload, { id })).existed);
+  }
+});
+
+test("the outbox rejects what the store would, before it inserts", async () => {
+  const store = newStore();
+  const insert = () => assert.fail("a row was inserted");
+  const long = "é".repeat(65);
+  const cases: (TaskOptions & { queue?: string; payload?: unknown })[] = [
+    ...["id", "kind", "group", "uniqueKey", "contentType"].flatMap((field) =>
+      [long, "\n", 7].map((bad) => ({ [field]: bad })),
+    ),
+    ...[[""], ["a,b"], [long], Array.from("123456789")].map((labels) => ({ labels })),
+    { queue: "-q" },
+    { id: ".." },
+    { priority: 10 },
+    { attemptsMax: 1_001 },
+    { leaseMs: 99 },
+    { replace: true },
+    { notBeforeMs: Date.now() / 1_000 },
+    { startByMs: Date.now(), delayMs: 60_000 },
+    { tracestate: "x".repeat(5_000) },
+    { payload: new Uint8Array(2 ** 20 + 1) },
+  ];
+  for (const bad of cases) {
+    const { queue = "q", payload, ...options } = bad;
+    const { reason } = (await store.create(queue, payload, options).catch((error: unknown) => error)) as StoreError;
+    const message = new RegExp(String(Object.keys(bad)[0]));
+    await assert.rejects(store.createInOutbox(insert, queue, payload, options), { reason, message });
+  }
+  await assert.rejects(store.createInOutbox(insert, "q", 1, { table: 'a"b' }), /table must be/);
+  // @ts-expect-error The relay does not support dependencies.
+  await assert.rejects(store.createInOutbox(insert, "q", 1, { parent: "p" }), /cannot have a parent/);
 });

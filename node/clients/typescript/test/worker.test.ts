@@ -6,7 +6,8 @@ import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { test, type TestContext } from "node:test";
 import type { Worker as Thread } from "node:worker_threads";
-import { Failure, Worker, type StoreError } from "../src/index.js";
+import { Failure, Worker, queue, type LogFields, type StoreError } from "../src/index.js";
+import { zip } from "../src/protocol/batches.js";
 import { LEASE_MS, TIMEOUT_MS, connection, newStore, until } from "./member.js";
 
 function start(t: TestContext, worker: Worker): void {
@@ -106,14 +107,14 @@ test("progress is reported while a task runs, and reaches the next attempt", asy
 
 test("a result that cannot be serialized dead-letters the task, and a returned error fails it", async (t) => {
   const store = newStore();
-  await store.create("q", 1, { id: "bigint" });
+  await store.create("q", 1, { id: "function" });
   await store.create("q", 1, { id: "error", attemptsMax: 1 });
   const error = Object.assign(new Error("outer", { cause: new Error("inner") }), { headers: "a secret" });
   start(
     t,
-    new Worker(store).handle("q", ({ id }) => (id === "bigint" ? 1n : error)),
+    new Worker(store).handle("q", ({ id }) => (id === "function" ? () => 1 : error)),
   );
-  await assert.rejects(store.result("q", "bigint", timeout()), /its result cannot be serialized/);
+  await assert.rejects(store.result("q", "function", timeout()), /its result cannot be serialized/);
   await assert.rejects(store.result("q", "error", timeout()), /outer.*Caused by: Error: inner/s);
   assert.doesNotMatch((await store.get("q", "error")).error, /a secret/);
 });
@@ -154,4 +155,77 @@ test("a backlog in several queues is completed, and the worker can run again", a
   }
   assert.equal(runs, 3_000);
   assert.equal((await store.stats("a")).completedTotal + (await store.stats("b")).completedTotal, 3_000);
+});
+
+test("a handler can return what the store's calls return", async (t) => {
+  const store = newStore();
+  const { id } = await store.create("q", 1);
+  start(
+    t,
+    new Worker(store).handle("q", async () => [await store.create("next", 1, { id: "b" }), await store.put("k", 1)]),
+  );
+  assert.deepEqual(await store.result("q", id, timeout()), [
+    { id: "b", revision: String((await store.get("next", "b")).revision), existed: false },
+    String((await store.record("k"))?.revision),
+  ]);
+});
+
+test("every failure is logged once, with its causes", async (t) => {
+  const logged: [string, LogFields][] = [];
+  const log = (message: string, fields?: LogFields) => fields && logged.push([message, fields]);
+  const store = newStore({ logger: { warn: log, error: log } });
+  const inner = Object.assign(new Error("inner"), { headers: "a secret" });
+  const worker = new Worker(store)
+    .handle(queue("q", { kind: "failure" }), () => new Failure("outer", { discard: true, cause: inner }))
+    .handle(queue("q", { kind: "aggregate" }), () => Promise.any([Promise.reject(inner)]))
+    .handle(queue("q", { kind: "large" }), () => "x".repeat(100_000))
+    .handle(queue("q", { kind: "slow" }), (_, { signal }) => once(process, "never", { signal }));
+  const expected = Object.entries({
+    failure: /outer.*Error: inner/s,
+    aggregate: /AggregateError.*Error: inner/s,
+    large: /TOO_LARGE/,
+    unknown: /no handler for kind .{1,2}unknown/,
+    slow: /timeout|timed out/,
+  });
+  start(t, worker);
+  for (const [kind, pattern] of expected) {
+    await store.create("q", 1, { id: kind, kind, attemptsMax: 1, runMsMax: kind === "slow" ? 1_500 : 0 });
+    await assert.rejects(store.result("q", kind, timeout()), pattern);
+  }
+  await worker.stop();
+  assert.equal(logged.length, expected.length);
+  for (const [[kind, pattern], [message, { error, ...task }]] of zip(expected, logged)) {
+    assert.deepEqual(task, { queue: "q", kind, id: kind, attempt: 1 });
+    assert.match(message, pattern);
+    assert.match(JSON.stringify(error), pattern);
+  }
+  assert.doesNotMatch(JSON.stringify(logged), /a secret|LEASE_LOST/);
+});
+
+test("a running worker is healthy until the store is silent, unless its slots are busy", async (t) => {
+  const store = newStore();
+  const healthInAMinute = () => {
+    const later = performance.now() + 60_000;
+    const now = t.mock.method(performance, "now", () => later);
+    const { isHealthy } = worker;
+    now.mock.restore();
+    return isHealthy;
+  };
+  const worker: Worker = new Worker(store, { concurrency: 1 }).handle("q", healthInAMinute);
+  start(t, worker);
+  const whileBusy = await store.result("q", (await store.create("q", 1)).id, timeout());
+  assert.deepEqual([whileBusy, worker.isHealthy, healthInAMinute()], [true, true, false]);
+  await worker.stop();
+  assert.equal(worker.isHealthy, false);
+});
+
+test("fake timers and a fake date affect neither the client nor the worker", { timeout: TIMEOUT_MS }, async (t) => {
+  t.mock.timers.enable({ apis: ["Date", "setImmediate", "setInterval", "setTimeout"], now: new Date("2024-02-29") });
+  const store = newStore();
+  const worker = new Worker(store).handle("q", () => "done");
+  start(t, worker);
+  const later = await store.create("q", 1, { delayMs: 3_600_000 });
+  assert.equal(await store.result("q", (await store.create("q", 1)).id), "done");
+  assert.equal((await store.get("q", later.id)).state, "SCHEDULED");
+  await worker.stop();
 });

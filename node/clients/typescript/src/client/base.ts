@@ -1,8 +1,8 @@
 import { consoleLogger, type Logger } from "../logger.js";
 import type { Body } from "../protocol/codec.js";
 import { LIST_PAGE_SIZE_MAX } from "../protocol/v1.js";
-import { nameOf, type QueueRef } from "../queue.js";
-import { encodeTask, type EncodedTask, type TaskOptions } from "../task.js";
+import { defaultsOf, nameOf, type QueueRef } from "../queue.js";
+import { encodeTask, validated, withDefaults, type EncodedTask, type NewTask, type TaskOptions } from "../task.js";
 import { resolveSettings, type ConnectionOptions } from "../transport/settings.js";
 import { Transport, type Query } from "../transport/transport.js";
 
@@ -42,8 +42,21 @@ export class BaseClient {
   }
 
   /** @internal */
-  protected newTask(queue: QueueRef, payload: unknown, options: TaskOptions): EncodedTask {
-    return encodeTask(payload, this.#onCreate ? { ...this.#onCreate(nameOf(queue)), ...options } : options);
+  protected async newTask(
+    queue: QueueRef,
+    payload: unknown,
+    options: TaskOptions,
+    defaultId?: string,
+  ): Promise<EncodedTask> {
+    const merged = withDefaults(this.#onCreate?.(nameOf(queue)), withDefaults(defaultsOf(queue), options));
+    merged.id ||= defaultId;
+    return await validated(queue, encodeTask(payload, merged));
+  }
+
+  /** @internal */
+  protected async newTasks(queue: QueueRef, tasks: Iterable<NewTask>): Promise<EncodedTask[]> {
+    // All are encoded before this returns, so the caller can reuse its list.
+    return Promise.all(Array.from(tasks, async ({ payload, ...options }) => this.newTask(queue, payload, options)));
   }
 
   /** @internal */

@@ -1,8 +1,9 @@
+import { setImmediate } from "../clock.js";
 import { hasReason, isMalformed } from "../errors.js";
 import { batches, zip } from "../protocol/batches.js";
 import type { Body, ItemJson } from "../protocol/codec.js";
-import { decodeCreateResponse, type CreateResponseJson } from "../protocol/v1.js";
-import type { Created, EncodedTask } from "../task.js";
+import type { CreateResponseJson } from "../protocol/v1.js";
+import { decodeCreated, type Created, type EncodedTask } from "../task.js";
 import { path, type History, type Transport } from "../transport/transport.js";
 
 export interface CreateBatchJson {
@@ -30,8 +31,11 @@ export class Coalescer {
     // An abort must not affect other callers.
     if (signal) return this.#sendAlone(queue, body, { inDoubt: false }, signal);
     return new Promise((resolve, reject) => {
-      // Under load, wait for the creates of this whole turn of the event loop.
-      if (this.#waiting.size === 0) (this.#inFlight > 0 ? setImmediate : queueMicrotask)(() => this.#flush());
+      if (this.#waiting.size === 0) {
+        // Under load, wait for the creates of this whole turn of the event loop.
+        if (this.#inFlight > 0) setImmediate(() => this.#flush());
+        else void Promise.resolve().then(() => this.#flush());
+      }
       const waiting = this.#waiting.get(queue) ?? [];
       this.#waiting.set(queue, waiting);
       waiting.push({ size, body, resolve, reject });
@@ -57,7 +61,7 @@ export class Coalescer {
       const { results } = await this.#post<CreateBatchJson>(path`/queues/${queue}/tasks:batch`, body, history);
       for (const [task, result] of zip(batch, results)) {
         if (result.error) alone(task);
-        else task.resolve(decodeCreateResponse(result.created));
+        else task.resolve(decodeCreated(result.created));
       }
     } catch (error) {
       const mayConcernOne = isMalformed(error) || hasReason(error, "FEATURE_NOT_ACTIVE");
@@ -69,7 +73,7 @@ export class Coalescer {
   }
 
   async #sendAlone(queue: string, body: Body, history: History, signal?: AbortSignal): Promise<Created> {
-    return decodeCreateResponse(await this.#post(path`/queues/${queue}/tasks`, body, history, signal));
+    return decodeCreated(await this.#post(path`/queues/${queue}/tasks`, body, history, signal));
   }
 
   async #post<T>(path: string, body: Body, history: History, signal?: AbortSignal): Promise<T> {

@@ -1,4 +1,4 @@
-import { setTimeout as sleep } from "node:timers/promises";
+import { clearTimeout, performance, setTimeout, sleep } from "../clock.js";
 import { StoreError, isLeaseLost } from "../errors.js";
 import type { Logger } from "../logger.js";
 import type { Lease } from "./transaction.js";

@@ -1,13 +1,16 @@
+import { randomUUID } from "node:crypto";
+import { unixMs } from "../clock.js";
 import { StoreError, allSucceeded, hasReason } from "../errors.js";
 import { batches, zip } from "../protocol/batches.js";
 import { itemError, newId, type ItemJson } from "../protocol/codec.js";
-import { decodeCreateResponse, type TaskJson } from "../protocol/v1.js";
-import { hasSchema, nameOf, validate, type QueueRef } from "../queue.js";
-import type { Created, EncodedTask, NewTask, TaskOptions } from "../task.js";
+import type { TaskJson } from "../protocol/v1.js";
+import { nameOf, type Destination } from "../queue.js";
+import { decodeCreated, type Created, type EncodedTask, type NewTask, type TaskOptions } from "../task.js";
 import { afterDoubt, outcomeUnknown } from "../transport/retry.js";
 import { path } from "../transport/transport.js";
 import { BaseClient, type CallOptions } from "./base.js";
 import { Coalescer, type CreateBatchJson } from "./coalescer.js";
+import { outboxInsert, type OutboxOptions, type SqlTransaction } from "./outbox.js";
 import { planCreate } from "./plan.js";
 
 /** How long a producer has to create all children of a task, across restarts. */
@@ -20,13 +23,29 @@ export class ProducerCalls extends BaseClient {
   readonly #coalescer = new Coalescer(this.transport);
 
   /** Creates a task. The payload is a JSON value or a `Uint8Array`, up to 1 MiB. Concurrent calls share requests. */
-  async create<P>(
-    queue: QueueRef<P>,
-    payload: NoInfer<P>,
+  async create<P, I = P>(
+    queue: Destination<P, I>,
+    payload: NoInfer<I>,
     { signal, ...options }: TaskOptions & CallOptions = {},
   ): Promise<Created> {
-    if (hasSchema(queue)) await validate(queue, payload);
-    return this.#coalescer.create(nameOf(queue), this.newTask(queue, payload, options), signal);
+    return this.#coalescer.create(nameOf(queue), await this.newTask(queue, payload, options), signal);
+  }
+
+  /**
+   * Inserts a task into the outbox table within your PostgreSQL transaction, and returns its id. The relay creates the
+   * task after the commit. This sends no request to the store.
+   */
+  async createInOutbox<P, I = P>(
+    transaction: SqlTransaction,
+    queue: Destination<P, I>,
+    payload: NoInfer<I>,
+    { table, ...options }: OutboxOptions = {},
+  ): Promise<string> {
+    // The store would reject a UUIDv7 after a day in the outbox.
+    const { id, body } = await this.newTask(queue, payload, options, randomUUID());
+    const insert = outboxInsert(nameOf(queue), body, table);
+    await ("query" in transaction ? transaction.query(...insert) : transaction(...insert));
+    return id;
   }
 
   /**
@@ -35,21 +54,17 @@ export class ProducerCalls extends BaseClient {
    * A parent waits for all its children, even if they span several requests, which needs the `Manage` permission.
    * After `OUTCOME_UNKNOWN`, repeat the call with the same ids within a day.
    */
-  async createMany<P>(
-    queue: QueueRef<P>,
-    tasks: Iterable<NewTask<NoInfer<P>>>,
+  async createMany<P, I = P>(
+    queue: Destination<P, I>,
+    tasks: Iterable<NewTask<NoInfer<I>>>,
     call: CallOptions = {},
   ): Promise<Created[]> {
-    const encoded: EncodedTask[] = [];
-    for (const { payload, ...options } of tasks) {
-      if (hasSchema(queue)) await validate(queue, payload);
-      encoded.push(this.newTask(queue, payload, options));
-    }
+    const encoded = await this.newTasks(queue, tasks);
     const name = nameOf(queue);
     const { requests, held } = planCreate(encoded);
     const results: Results = new Map();
     if (held.length > 0) await this.#checkManagePermission(name, call);
-    for (const task of held) task.body.not_before_ms = Date.now() + HOLD_MS;
+    for (const task of held) task.body.not_before_ms = unixMs() + HOLD_MS;
     try {
       for (const request of requests) await this.#createBatch(name, request, results, call);
       await this.#releaseHeld(name, held, results, call);
@@ -70,7 +85,7 @@ export class ProducerCalls extends BaseClient {
       signal,
     });
     for (const [task, result] of zip(tasks, response.results)) {
-      if (!result.error) results.set(task, decodeCreateResponse(result.created));
+      if (!result.error) results.set(task, decodeCreated(result.created));
       else results.set(task, history.inDoubt ? afterDoubt(itemError(result.error)) : itemError(result.error));
     }
   }

@@ -1,7 +1,7 @@
 import { ConflictError, hasReason } from "../errors.js";
 import { integer, newId, type Body } from "../protocol/codec.js";
 import type { RecordJson } from "../protocol/v1.js";
-import { hasSchema, nameOf, validate } from "../queue.js";
+import { nameOf } from "../queue.js";
 import type { CallOptions } from "./base.js";
 import { ScheduleCalls } from "./schedules.js";
 import { decodeKeyValue, decodeWritten, encodeCondition, encodeEffect } from "./transaction.js";
@@ -57,8 +57,7 @@ export class RecordCalls extends ScheduleCalls {
     for (const effect of effects) {
       if ("create" in effect) {
         const { create: queue, payload, ...options } = effect;
-        if (hasSchema(queue)) await validate(queue, payload);
-        encoded.push({ create: { queue: nameOf(queue), task: this.newTask(queue, payload, options).body } });
+        encoded.push({ create: { queue: nameOf(queue), task: (await this.newTask(queue, payload, options)).body } });
       } else {
         encoded.push(encodeEffect(effect));
       }

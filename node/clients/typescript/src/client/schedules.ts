@@ -1,8 +1,8 @@
 import { hasReason } from "../errors.js";
 import { decode, integer, newId } from "../protocol/codec.js";
 import * as v1 from "../protocol/v1.js";
-import { hasSchema, nameOf, validate, type QueueRef } from "../queue.js";
-import { encodeTask, type Created, type TaskOptions } from "../task.js";
+import { defaultsOf, nameOf, type Destination } from "../queue.js";
+import { decodeCreated, encodeTask, validated, withDefaults, type Created, type TaskOptions } from "../task.js";
 import { path } from "../transport/transport.js";
 import type { CallOptions } from "./base.js";
 import { NamespaceCalls } from "./namespaces.js";
@@ -27,20 +27,21 @@ export interface Schedule extends Omit<v1.Schedule, "task"> {
 /** The calls on cron and interval schedules. */
 export class ScheduleCalls extends NamespaceCalls {
   /** Creates or replaces a schedule. This is idempotent, so you can call it at every startup. */
-  async setSchedule<P>(
+  async setSchedule<P, I = P>(
     name: string,
-    queue: QueueRef<P>,
-    payload: NoInfer<P>,
+    queue: Destination<P, I>,
+    payload: NoInfer<I>,
     { cron, timeZone, everyMs = 0, paused, signal, ...options }: ScheduleOptions & CallOptions,
   ): Promise<Schedule> {
-    if (hasSchema(queue)) await validate(queue, payload);
+    const defaults = { ...defaultsOf(queue), delayMs: undefined };
+    const task = await validated(queue, encodeTask(payload, withDefaults(defaults, options)));
     const body = {
       queue: nameOf(queue),
       cron,
       time_zone: timeZone,
       every_ms: integer("everyMs", everyMs),
       // Each tick gets its own id. Pass on an explicit one so that the store rejects it.
-      task: { ...encodeTask(payload, options).body, id: (options as TaskOptions).id },
+      task: { ...task.body, id: (options as TaskOptions).id },
       paused: paused ?? (await this.#isPaused(name, { signal })),
     };
     return decodeSchedule(await this.transport.send({ method: "PUT", path: path`/schedules/${name}`, body, signal }));
@@ -70,7 +71,7 @@ export class ScheduleCalls extends NamespaceCalls {
 
   /** Creates a schedule's task now, even if it is paused. The next tick is unaffected. */
   async runSchedule(name: string, call: CallOptions = {}): Promise<Created> {
-    return v1.decodeCreateResponse(await this.post(path`/schedules/${name}:run`, { id: newId() }, call));
+    return decodeCreated(await this.post(path`/schedules/${name}:run`, { id: newId() }, call));
   }
 
   /** Deletes a schedule, if it exists. The tasks that it created remain. */

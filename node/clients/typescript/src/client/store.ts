@@ -1,6 +1,7 @@
 import { hostname } from "node:os";
+import { performance } from "../clock.js";
 import { ConflictError, hasReason } from "../errors.js";
-import { integer } from "../protocol/codec.js";
+import { integer, withJson } from "../protocol/codec.js";
 import { WRITE_WAIT_MS_MAX } from "../protocol/v1.js";
 import { path } from "../transport/transport.js";
 import type { CallOptions } from "./base.js";
@@ -81,7 +82,7 @@ export class Store extends RecordCalls {
       try {
         const wait = { waitMs: Math.min(leftMs, WRITE_WAIT_MS_MAX), signal };
         const { revision } = await this.writeOne(key, { acquire: key, holder, leaseMs, drop }, wait);
-        const lease = { key, token: revision };
+        const lease = withJson({ key, token: revision });
         while (performance.now() - sentAt > (leaseMs || LEASE_MS) / 3) {
           // The lease started at an unknown point in the long poll, so renew it.
           sentAt = performance.now();

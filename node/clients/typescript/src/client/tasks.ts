@@ -22,12 +22,14 @@ export interface ClaimOptions extends CallOptions {
   worker?: string;
 }
 
-export interface ListOptions extends CallOptions {
+export interface ListOptions
+  extends CallOptions, Partial<Pick<Filter, "kind" | "group" | "error" | "fingerprint" | "sinceMs" | "beforeMs">> {
   states?: readonly TaskState[];
   /** Only tasks that have all of these labels. */
   labels?: readonly string[];
   /** Include payloads and results. */
   full?: boolean;
+  newestFirst?: boolean;
 }
 
 /** The calls that read, claim, settle and manage tasks. */
@@ -55,10 +57,16 @@ export class TaskCalls extends ProducerCalls {
     }
   }
 
-  /** Lists a queue's tasks in creation order. */
+  /** Lists a queue's tasks that match all given options, in creation order or newest first. */
   async *tasks<P, R>(queue: QueueRef<P, R>, options: ListOptions = {}): AsyncGenerator<Task<P, R>, void> {
-    const { full, states, labels } = options;
-    const query = { view: full ? "FULL" : "BASIC", states: states?.join(), labels: labels?.join() };
+    const { full, states, labels, kind, group, error, fingerprint, sinceMs, beforeMs, newestFirst } = options;
+    const query = {
+      ...toFields({ kind, group, error, fingerprint, sinceMs, beforeMs }, FILTER_FIELDS),
+      view: full ? "FULL" : "BASIC",
+      states: states?.join(),
+      labels: labels?.join(),
+      newest_first: newestFirst ? true : undefined,
+    };
     for await (const page of this.pages<{ tasks: TaskJson[] }>(path`/queues/${nameOf(queue)}/tasks`, query, options)) {
       yield* page.tasks.map(decodeTask<P, R>);
     }
@@ -123,7 +131,7 @@ export class TaskCalls extends ProducerCalls {
     allSucceeded(errors);
   }
 
-  /** Cancels a task. A running handler's signal is aborted at its next lease renewal. */
+  /** Cancels a task. A running handler's signal is aborted in about a second. */
   async cancel(id: string, call: CallOptions = {}): Promise<void> {
     await this.post(path`/tasks/${id}:cancel`, {}, call);
   }

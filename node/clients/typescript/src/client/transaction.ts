@@ -1,7 +1,7 @@
 // Records, and the conditions and effects of a transaction.
 
 import { encodeOutcome, leaseJson, settleJson, type Outcome, type TaskLease } from "../outcome.js";
-import { encode, integer, parseJson, type Body } from "../protocol/codec.js";
+import { encode, integer, parseJson, withJson, type Body } from "../protocol/codec.js";
 import * as v1 from "../protocol/v1.js";
 import type { QueueRef } from "../queue.js";
 import type { NewTask } from "../task.js";
@@ -61,14 +61,14 @@ export interface WrittenJson {
 
 export function decodeKeyValue(json: v1.RecordJson): KeyValue {
   const record = v1.decodeRecord(json);
-  return { ...record, json: () => parseJson(record.value) };
+  return withJson({ ...record, json: () => parseJson(record.value) });
 }
 
 export function decodeWritten({ done, revision, added, found }: WrittenJson): Written {
   if (!added.every(Number.isSafeInteger)) {
     throw new RangeError("the write committed, but a counter is beyond 2^53; read its exact value from its record");
   }
-  return { done, revision: BigInt(revision), added, found: found.map(decodeKeyValue) };
+  return withJson({ done, revision: BigInt(revision), added, found: found.map(decodeKeyValue) });
 }
 
 export function encodeCondition(condition: Condition): Body {

@@ -1,4 +1,6 @@
 import { randomUUID } from "node:crypto";
+import { types } from "node:util";
+import { unixMs } from "../clock.js";
 import { StoreError } from "../errors.js";
 
 export const JSON_TYPE = "application/json";
@@ -13,13 +15,48 @@ export function itemError({ reason, message }: { reason: string; message: string
   return new StoreError(reason, message);
 }
 
+type Replacer = (key: string, value: unknown) => unknown;
+
 /** Encodes a payload, result or value as Base64: bytes unchanged, `undefined` as empty, and anything else as JSON. */
-export function encode(value: unknown): string {
+export function encode(value: unknown, replacer?: Replacer): string {
   if (value === undefined) return "";
-  if (value instanceof Uint8Array) return Buffer.from(value.buffer, value.byteOffset, value.length).toString("base64");
-  const text = JSON.stringify(value) as string | undefined;
+  if (types.isUint8Array(value)) return Buffer.from(value.buffer, value.byteOffset, value.length).toString("base64");
+  const text = JSON.stringify(value, replacer) as string | undefined;
   if (text === undefined) throw new TypeError(`a ${typeof value} cannot be serialized as JSON`);
   return Buffer.from(text).toString("base64");
+}
+
+/** Rejects a `Set` or `Map`, whose content JSON would drop. */
+export function encodePayload(payload: unknown): string {
+  const data = encode(payload);
+  // A replacer is slow, and such a value leaves `{}`.
+  if (!types.isUint8Array(payload) && Buffer.from(data, "base64").includes("{}")) {
+    JSON.stringify(payload, (key, value: unknown) => {
+      if (!types.isSet(value) && !types.isMap(value)) return value;
+      throw new TypeError(`payload${key && ` field ${key}`} is a Set or Map, which JSON cannot carry: send an array`);
+    });
+  }
+  return data;
+}
+
+/** Turns a `bigint` into a decimal string, since a handler may return a revision from its last call. */
+export function encodeResult(result: unknown): string {
+  try {
+    return encode(result);
+  } catch {
+    return encode(result, (_, value) => (typeof value === "bigint" ? String(value) : value));
+  }
+}
+
+/** Lets `JSON.stringify` serialize a response. As on the wire, a `bigint` is a decimal string and bytes are Base64. */
+export function withJson<T extends object>(response: T): T {
+  return Object.defineProperty(response, "toJSON", { value: toJSON, writable: true, configurable: true });
+}
+
+function toJSON(this: Body): Body {
+  const convert = (value: unknown) =>
+    typeof value === "bigint" ? String(value) : types.isUint8Array(value) ? encode(value) : value;
+  return Object.fromEntries(Object.entries(this).map(([key, value]) => [key, convert(value)]));
 }
 
 const utf8 = new TextDecoder("utf-8", { fatal: true });
@@ -63,6 +100,6 @@ export function integer(name: string, value: number): number {
 
 /** Returns a new UUIDv7. The store rejects one older than a day, as it may no longer deduplicate it. */
 export function newId(): string {
-  const time = Date.now().toString(16).padStart(12, "0");
+  const time = unixMs().toString(16).padStart(12, "0");
   return `${time.slice(0, 8)}-${time.slice(8)}-7${randomUUID().slice(15)}`;
 }

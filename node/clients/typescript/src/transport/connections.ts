@@ -1,5 +1,6 @@
 import net from "node:net";
 import tls from "node:tls";
+import { clearTimeout, performance, setImmediate, setTimeout } from "../clock.js";
 import { END, parseResponse, type Response } from "./http1.js";
 import { loadSecureContext, type Endpoint, type Settings } from "./settings.js";
 

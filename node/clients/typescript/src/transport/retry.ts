@@ -46,7 +46,8 @@ export function classify(url: string, received: Response | NoResponse): FailedAt
   if (!error) {
     // The response is from a proxy, not from a member.
     const mayHaveApplied = received.status >= 500 || received.status < 300;
-    const error = new StoreError("UNREACHABLE", `${url} returned ${received.status}: ${received.text.slice(0, 200)}`);
+    const reason = received.status === 413 ? "TOO_LARGE" : "UNREACHABLE";
+    const error = new StoreError(reason, `${url} returned ${received.status}: ${received.text.slice(0, 200)}`);
     return { error, next: mayHaveApplied ? "fail over" : "final", mayHaveApplied };
   }
   const retryAfterMs = 1_000 * (Number(received.headers.get("retry-after")) || 0);

@@ -3,6 +3,8 @@
 // Each kind of request has its own lane of slots, so that waits cannot block other calls. While a lane is more than half
 // full, its long polls are shortened and repeated, so that every queued wait gets a turn.
 
+import { clearTimeout, performance, setTimeout } from "../clock.js";
+
 /** The longest delay of `setTimeout`. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 

@@ -1,4 +1,4 @@
-import { setTimeout as sleep } from "node:timers/promises";
+import { performance, sleep } from "../clock.js";
 import { StoreError } from "../errors.js";
 import type { Logger } from "../logger.js";
 import { newId, type Body } from "../protocol/codec.js";
@@ -33,6 +33,8 @@ export interface Request {
   readonly signal?: AbortSignal;
   /** Marks a POST that changes nothing. */
   readonly readOnly?: boolean;
+  /** Makes one attempt, whose failure causes no failover and no warning. */
+  readonly once?: boolean;
   /** Shared by requests that repeat the same change. */
   readonly history?: History;
 }
@@ -158,6 +160,7 @@ export class Transport {
       lastError = failed.error;
       history.inDoubt ||= failed.mayHaveApplied && request.method !== "GET" && !request.readOnly;
       signal?.throwIfAborted();
+      if (request.once) throw failed.error;
       if (failed.error.reason === "TOKEN_EXPIRED" && !hasReloadedToken) {
         hasReloadedToken = true;
         this.#token.invalidate();

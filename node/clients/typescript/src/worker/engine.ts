@@ -1,11 +1,13 @@
 import { Worker as Thread } from "node:worker_threads";
+import { clearInterval, clearTimeout, performance, setImmediate, setInterval, setTimeout } from "../clock.js";
 import { StoreError } from "../errors.js";
 import { RELEASE, type Settle } from "../outcome.js";
 import { decodeClaimed, type ClaimedJson } from "../task.js";
 import type { Transport } from "../transport/transport.js";
-import { Attempt, type Handler } from "./handler.js";
+import { Attempt } from "./handler.js";
 import { take, type Command, type Report, type ThreadData, type Ticket } from "./messages.js";
 import { Prefetch } from "./prefetch.js";
+import type { Router } from "./router.js";
 import { THREAD_SOURCE } from "./thread-source.js";
 import { QueueWeights } from "./weights.js";
 
@@ -14,16 +16,12 @@ const CLEANUP_MS = 2_000;
 /** After starting handlers for this long, the engine lets the event loop serve the rest of the application. */
 const TURN_MS = 5;
 const HEARTBEAT_MS = 1_000;
+/** Three long polls. */
+const SILENCE_MS_MAX = 30_000;
 
 export interface EngineOptions extends Pick<ThreadData, "name" | "leaseMs" | "blockedMaxMs"> {
   readonly concurrency: number;
   readonly graceMs: number;
-}
-
-export interface Route {
-  readonly name: string;
-  readonly weight: number;
-  readonly handler: Handler;
 }
 
 /** A claimed task that waits for a slot. */
@@ -50,20 +48,20 @@ export class Engine {
   #isTurnScheduled = false;
   #shutdownTimer?: NodeJS.Timeout;
   #error?: Error;
+  /** When a claim last got a response, or none was needed. */
+  #healthyAt = -Infinity;
 
   constructor(
     private readonly transport: Transport,
-    private readonly routes: ReadonlyMap<string, Route>,
+    private readonly router: Router,
     private readonly options: EngineOptions,
   ) {
-    this.#weights = new QueueWeights(routes.values());
-    const heartbeat = new BigInt64Array(new SharedArrayBuffer(8));
-    const beat = () => Atomics.store(heartbeat, 0, process.hrtime.bigint());
-    beat();
+    this.#weights = new QueueWeights(router.queues());
     const { settings, incarnation } = transport;
-    const workerData: ThreadData = { ...options, settings, incarnation, heartbeat };
+    const workerData: ThreadData = { ...options, settings, incarnation };
     // The application's flags and preloaded modules are not meant for this thread.
     this.#thread = new Thread(THREAD_SOURCE, { eval: true, workerData, execArgv: [], env: {} });
+    const beat = () => this.#send({ type: "heartbeat" });
     const beating = setInterval(beat, Math.min(HEARTBEAT_MS, options.blockedMaxMs / 10));
     this.done = this.#listen().finally(async () => {
       clearInterval(beating);
@@ -71,6 +69,14 @@ export class Engine {
       await this.#thread.terminate();
     });
     this.#scheduleTurn();
+  }
+
+  get isHealthy(): boolean {
+    return this.#phase === "running" && (this.#isBusy || performance.now() - this.#healthyAt < SILENCE_MS_MAX);
+  }
+
+  get #isBusy(): boolean {
+    return this.#running.size >= this.options.concurrency;
   }
 
   /** Stops claiming, and gives running handlers the grace period. */
@@ -111,15 +117,20 @@ export class Engine {
         this.#weights.record(tasks.map(({ task }) => task.queue));
         this.#prefetch.claimed(tasks.length === this.#claim?.tasksMax, this.#claim?.sentAt ?? 0, performance.now());
         this.#claim = undefined;
+        this.#healthyAt = performance.now();
         this.#scheduleTurn();
         break;
       }
       case "lost":
-        this.transport.logger.warn(report.detail);
         this.#running.get(report.ticket)?.abort(new StoreError("LEASE_LOST", report.detail));
         break;
+      case "timeout":
+        this.#running.get(report.ticket)?.abort(new DOMException(report.detail, "TimeoutError"));
+        break;
       case "log":
-        this.transport.logger[report.level](report.message);
+        // A console would print an `undefined` argument.
+        if (report.fields) this.transport.logger[report.level](report.message, report.fields);
+        else this.transport.logger[report.level](report.message);
         break;
       case "failed":
         this.#error = new StoreError(report.reason, report.detail, report.facts);
@@ -150,7 +161,7 @@ export class Engine {
 
   #fillSlots(): void {
     const end = performance.now() + TURN_MS;
-    for (let next; this.#running.size < this.options.concurrency && (next = this.#waiting.shift());) {
+    for (let next; !this.#isBusy && (next = this.#waiting.shift());) {
       if (take(next.handover, next.index)) {
         void this.#run(next);
       } else {
@@ -166,9 +177,9 @@ export class Engine {
 
   async #run({ json, ticket }: Waiting): Promise<void> {
     const attempt = new Attempt((progress) => this.#send({ type: "progress", ticket, progress }));
-    const route = this.routes.get(json.task.queue);
     this.#running.set(ticket, attempt);
-    const outcome = route ? await attempt.run(route.handler, decodeClaimed(json), this.transport.logger) : RELEASE;
+    const outcome = await attempt.run(this.router.dispatch, decodeClaimed(json));
+    if (this.#isBusy) this.#healthyAt = performance.now();
     if (!this.#running.delete(ticket)) return;
     this.#outcomes.push([ticket, outcome]);
     this.#prefetch.ended();

@@ -1,13 +1,12 @@
-import { inspect } from "node:util";
-import type { Logger } from "../logger.js";
+import { describe, errorInfo, isError } from "../error-info.js";
 import { Failure, RELEASE, Release, encodeOutcome, type Settle } from "../outcome.js";
 import { EXTEND_PROGRESS_BYTES_MAX } from "../protocol/v1.js";
 import type { Task } from "../task.js";
 
 export interface HandlerContext {
-  /** Aborted when the lease is lost, or when the grace period of a shutdown ends. */
+  /** Aborted on a cancellation or lost lease, at the task's timeout, or when the grace period of a shutdown ends. */
   readonly signal: AbortSignal;
-  /** Reports progress or a checkpoint of up to 4 KiB with the next renewal. A retry finds it in `task.progress`. */
+  /** Reports progress or a checkpoint of up to 4 KiB within a second. A retry finds it in `task.progress`. */
   readonly setProgress: (progress: string) => void;
 }
 
@@ -18,7 +17,7 @@ export type Handler<Payload = unknown, Result = unknown> = (
 ) => Result | Promise<Result>;
 
 /** Wraps every attempt, for tracing or metrics. `next` runs the handler. */
-export type Middleware = (task: Task, next: () => Promise<unknown>) => Promise<unknown>;
+export type Middleware = (task: Task, next: () => Promise<unknown>, context: HandlerContext) => Promise<unknown>;
 
 /** One run of a handler. */
 export class Attempt implements HandlerContext {
@@ -39,40 +38,31 @@ export class Attempt implements HandlerContext {
     this.onProgress(progress);
   };
 
-  abort(reason: Error): void {
+  abort(reason: unknown): void {
     (this.#controller ??= new AbortController()).abort(reason);
   }
 
   /** Runs the handler and returns its outcome. */
-  async run(handler: Handler, task: Task, logger: Logger): Promise<Settle> {
+  async run(handler: Handler, task: Task): Promise<Settle> {
     let result;
     try {
       result = await handler(task, this);
       // As JSON, an error would be an empty object, and the task would count as completed.
-      if (result instanceof Error) throw result;
+      if (isError(result)) throw result;
     } catch (error) {
       if (error instanceof Failure || error instanceof Release) return encodeOutcome(error);
-      // Libraries wrap the signal's reason in their own errors.
-      if (this.#controller?.signal.aborted) return RELEASE;
-      const message = describe(error);
-      logger.error(`task ${task.id} failed: ${message}`);
-      return encodeOutcome(new Failure(message));
+      // Libraries wrap the signal's reason in their own errors, so any error counts as the abort.
+      const reason = this.#controller?.signal.reason as Error | undefined;
+      if (reason && reason.name !== "TimeoutError") return RELEASE;
+      const info = errorInfo(error);
+      return { ...encodeOutcome(new Failure(describe(info))), error: info };
     }
     try {
       return encodeOutcome({ result });
-    } catch (error) {
+    } catch (cause) {
       // A retry would repeat the work and fail the same way.
-      const message = `the handler succeeded, but its result cannot be serialized: ${describe(error)}`;
-      logger.error(`task ${task.id}: ${message}`);
-      return encodeOutcome(new Failure(message, { discard: true }));
+      const message = "the handler succeeded, but its result cannot be serialized";
+      return encodeOutcome(new Failure(message, { discard: true, cause }));
     }
   }
-}
-
-/** Omits an error's other properties: those of HTTP clients often hold credentials. */
-function describe(error: unknown, depth = 0): string {
-  if (!(error instanceof Error)) return typeof error === "string" ? error : inspect(error, { depth: 1 });
-  const { name, message, stack = "", cause } = error;
-  const text = stack.includes(message) && stack ? stack : `${name}: ${message}\n${stack}`;
-  return cause instanceof Error && depth < 3 ? `${text}\nCaused by: ${describe(cause, depth + 1)}` : text;
 }

@@ -6,17 +6,15 @@
 //   engine: claim ──────────▶ wait for a slot ─▶ handler runs ─▶ settle
 //   thread:   └─▶ claim ─▶ renew after each third of the lease ───┴─▶ settle in batches
 //                            ├─ no slot within a second ─▶ release
-//                            └─ lease lost ─▶ abort the handler's signal
+//                            └─ timeout or lost lease ─▶ abort the handler's signal
 
-import type { Logger } from "../logger.js";
+import type { LogFields, Logger } from "../logger.js";
 import type { Settle } from "../outcome.js";
 import type { Settings } from "../transport/settings.js";
 
 export interface ThreadData {
   readonly settings: Settings;
   readonly incarnation: Uint32Array;
-  /** When the engine's event loop last ran, on the clock of `process.hrtime`. */
-  readonly heartbeat: BigInt64Array;
   readonly name: string;
   readonly leaseMs: number;
   readonly blockedMaxMs: number;
@@ -30,14 +28,15 @@ export type Command =
   | { type: "claim"; queues: string[]; tasksMax: number }
   | { type: "progress"; ticket: Ticket; progress: string }
   | { type: "settle"; outcomes: [Ticket, Settle][] }
+  | { type: "heartbeat" }
   | { type: "stop"; graceMs: number }
   | { type: "finish" };
 
 /** From the thread to the engine. */
 export type Report =
   | { type: "claimed"; response: string; first: Ticket; handover: Uint8Array }
-  | { type: "lost"; ticket: Ticket; detail: string }
-  | { type: "log"; level: keyof Logger; message: string }
+  | { type: "lost" | "timeout"; ticket: Ticket; detail: string }
+  | { type: "log"; level: keyof Logger; message: string; fields?: LogFields }
   | { type: "failed"; reason: string; detail: string; facts: Readonly<Record<string, unknown>> }
   | { type: "finished" };
 

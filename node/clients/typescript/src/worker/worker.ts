@@ -1,9 +1,11 @@
+import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import { Store } from "../client/store.js";
-import { CLAIM_LEASE_MS_MAX, CLAIM_QUEUES_MAX, CLAIM_WORKER_BYTES_MAX } from "../protocol/v1.js";
-import { hasSchema, nameOf, validate, type QueueRef } from "../queue.js";
-import { Engine, type EngineOptions, type Route } from "./engine.js";
+import { CLAIM_LEASE_MS_MAX, CLAIM_WORKER_BYTES_MAX } from "../protocol/v1.js";
+import type { QueueRef } from "../queue.js";
+import { Engine, type EngineOptions } from "./engine.js";
 import type { Handler, Middleware } from "./handler.js";
+import { Router } from "./router.js";
 
 const SIGNALS = ["SIGTERM", "SIGINT"] as const;
 /** A longer timer would fire at once. */
@@ -18,7 +20,7 @@ export interface WorkerOptions {
   graceMs?: number;
   /** How long leases are renewed while the event loop is blocked. Defaults to 5 minutes. */
   blockedMaxMs?: number;
-  /** Shown on running tasks. Defaults to the host name. */
+  /** Shown on running tasks. It must differ between processes. Defaults to the host name with a random suffix. */
   name?: string;
   middleware?: Middleware;
 }
@@ -27,15 +29,15 @@ export interface WorkerOptions {
 export class Worker {
   readonly #store: Store;
   readonly #options: EngineOptions;
-  readonly #middleware: Middleware | undefined;
-  readonly #routes = new Map<string, Route>();
+  /** @internal */
+  readonly router: Router;
   #engine?: Engine;
 
   constructor(store = new Store(), options: WorkerOptions = {}) {
-    const { concurrency = 10, leaseMs = 0, graceMs = 25_000, blockedMaxMs = 300_000, name = hostname() } = options;
+    const { concurrency = 10, leaseMs = 0, graceMs = 25_000, blockedMaxMs = 300_000, name = defaultName() } = options;
     const { read } = new TextEncoder().encodeInto(name, new Uint8Array(CLAIM_WORKER_BYTES_MAX));
     this.#store = store;
-    this.#middleware = options.middleware;
+    this.router = new Router(options.middleware);
     this.#options = {
       concurrency: Math.floor(within("concurrency", concurrency, 1, 1_000_000)),
       leaseMs: Math.round(within("leaseMs", leaseMs, 0, CLAIM_LEASE_MS_MAX)),
@@ -46,27 +48,19 @@ export class Worker {
   }
 
   /**
-   * Registers the handler of a queue.
+   * Registers the handler for a queue's `kind`. Without a kind, it gets the tasks that no other handler matches.
    *
    * Queues share the worker by weight: while both have tasks, a weight of 3 gets three times as many as 1.
    */
-  handle<P, R>(queue: QueueRef<P, R>, handler: NoInfer<Handler<P, R>>, { weight = 1 }: { weight?: number } = {}): this {
-    const name = nameOf(queue);
+  handle<P, R>(queue: QueueRef<P, R>, handler: NoInfer<Handler<P, R>>, { weight }: { weight?: number } = {}): this {
     if (this.#engine) throw new Error("handlers must be registered before the worker runs");
-    if (this.#routes.has(name)) throw new Error(`queue ${name} already has a handler`);
-    if (this.#routes.size === CLAIM_QUEUES_MAX)
-      throw new RangeError(`a worker can serve at most ${CLAIM_QUEUES_MAX} queues`);
-    if (!(weight > 0 && weight < Infinity)) throw new RangeError(`weight must be greater than 0, got ${weight}`);
-    const plain = handler as Handler;
-    const checked: Handler = hasSchema(queue)
-      ? async (task, context) => plain({ ...task, payload: await validate(queue, task.payload) }, context)
-      : plain;
-    const middleware = this.#middleware;
-    const wrapped: Handler = middleware
-      ? (task, context) => middleware(task, async () => await checked(task, context))
-      : checked;
-    this.#routes.set(name, { name, weight, handler: wrapped });
+    this.router.add(queue, handler as Handler, weight);
     return this;
+  }
+
+  /** Whether the worker is running, and the store has responded in the last 30 s or all slots are busy. */
+  get isHealthy(): boolean {
+    return this.#engine?.isHealthy ?? false;
   }
 
   /** Runs until SIGTERM, Ctrl-C or `stop`, then shuts down gracefully. A second signal ends the process. */
@@ -87,8 +81,9 @@ export class Worker {
   /** Runs until `stop`, for an application that handles signals itself. Rejects if the store denies the worker. */
   async serve(): Promise<void> {
     if (this.#engine) throw new Error("the worker is already running");
-    if (this.#routes.size === 0) throw new Error("the worker has no handler: call worker.handle(queue, handler)");
-    this.#engine = new Engine(this.#store.transport, this.#routes, this.#options);
+    if (this.router.queues().length === 0)
+      throw new Error("the worker has no handler: call worker.handle(queue, handler)");
+    this.#engine = new Engine(this.#store.transport, this.router, this.#options);
     try {
       await this.#engine.done;
     } finally {
@@ -101,6 +96,12 @@ export class Worker {
     this.#engine?.stop();
     await this.#engine?.done.catch(() => undefined);
   }
+}
+
+/** A process id would not do: it is the same in every container. */
+function defaultName(): string {
+  const suffix = `-${randomUUID().slice(0, 8)}`;
+  return hostname().slice(0, CLAIM_WORKER_BYTES_MAX - suffix.length) + suffix;
 }
 
 function within(name: string, value: number, min: number, max: number): number {

@@ -39,7 +39,7 @@ export class Claimer {
 
   stop(): void {
     this.#isStopping = true;
-    this.#releaseWaiting(this.leases.tickets());
+    this.#releaseWaiting(this.leases.all().map(({ ticket }) => ticket));
     setTimeout(() => this.#abandoned.abort(), LAST_CLAIM_MS);
   }
 

@@ -1,4 +1,6 @@
+import { describe, type ErrorInfo } from "../../error-info.js";
 import { isLeaseLost } from "../../errors.js";
+import type { LogFields, Logger } from "../../logger.js";
 import { encodeRenewal, settleJson, type LeaseJson } from "../../outcome.js";
 import { batches, zip } from "../../protocol/batches.js";
 import { itemError, type ItemJson } from "../../protocol/codec.js";
@@ -11,23 +13,35 @@ export const RETRY_MS = 1_000;
 /** A lease shrinks to nothing as its task's timeout nears, which must not make renewals spin or time out at once. */
 const INTERVAL_MS_MIN = 20;
 const DEADLINE_MS_MIN = 500;
+/** A handler times out a tenth early, up to this long, so that its outcome reaches the store in time. */
+const TIMEOUT_MARGIN_MS_MAX = 1_000;
 
 /** A lease that this worker holds. Times are on the clock of `performance.now()`. */
 export interface Held extends LeaseJson {
   readonly ticket: Ticket;
   readonly handover: Uint8Array;
   readonly index: number;
+  readonly task: Omit<LogFields, "error">;
+  readonly claimedAt: number;
+  readonly timeoutMs: number;
+  timeoutAt: number;
   leaseMs: number;
   renewAt: number;
   endsAt: number;
   /** Progress that the store does not have yet. */
   progress: string;
   /** Whether the task's outcome is on its way to the store. */
-  isSettling: boolean;
+  isSettling?: boolean;
+  /** Whether to renew at once, and send the progress along. */
+  isUrgent?: boolean;
+  isTimedOut?: boolean;
+  isLogged?: boolean;
 }
 
 /** Renews each lease after a third of its duration, from its claim until it is settled or lost. */
 export class Leases {
+  /** When the engine's event loop last ran. */
+  heartbeatAt = performance.now();
   readonly #held = new Map<Ticket, Held>();
   #isRenewing = false;
   #timer?: NodeJS.Timeout;
@@ -37,27 +51,33 @@ export class Leases {
     private readonly transport: Transport,
     private readonly data: ThreadData,
     private readonly report: (report: Report) => void,
+    private readonly release: (ticket: Ticket) => void,
   ) {}
 
   /** Renewals are timed from when the claim was sent, so one follows a long poll at once. */
   hold(tasks: ClaimedJson[], first: Ticket, handover: Uint8Array, sentAt: number): void {
     const now = performance.now();
-    tasks.forEach(({ task: { id }, lease_token, lease_ms: leaseMs }, index) => {
-      const [ticket, renewAt, endsAt] = [first + index, sentAt + leaseMs / 3, now + leaseMs];
+    tasks.forEach(({ task, lease_token, lease_ms: leaseMs }, index) => {
+      const { id, queue, kind = "", attempts: attempt = 0, run_ms_max: timeoutMs = 0 } = task;
+      // A retried claim returns what is left of the lease, which shows how long the attempt has run.
+      const elapsedMs = Math.max(Math.min(this.data.leaseMs || (task.lease_ms ?? 0), timeoutMs) - leaseMs, 0);
       const held = {
         id,
         lease_token,
-        ticket,
+        ticket: first + index,
         handover,
         index,
+        task: { queue, kind, id, attempt },
+        claimedAt: now,
+        timeoutMs,
+        timeoutAt: beforeTimeout(now - elapsedMs + timeoutMs, timeoutMs),
         leaseMs,
-        renewAt,
-        endsAt,
+        renewAt: sentAt + leaseMs / 3,
+        endsAt: now + leaseMs,
         progress: "",
-        isSettling: false,
       };
-      this.#held.set(ticket, held);
-      this.#wakeBy(renewAt);
+      this.#held.set(held.ticket, held);
+      this.#wakeBy(Math.min(held.renewAt, held.timeoutAt));
     });
   }
 
@@ -65,8 +85,8 @@ export class Leases {
     return this.#held.get(ticket);
   }
 
-  tickets(): Ticket[] {
-    return [...this.#held.keys()];
+  all(): Held[] {
+    return [...this.#held.values()];
   }
 
   drop(ticket: Ticket): void {
@@ -84,6 +104,27 @@ export class Leases {
     if (held) held.progress = progress;
   }
 
+  renewNow(leases: Held[]): void {
+    for (const held of leases) held.isUrgent = true;
+    if (leases.length > 0) this.#wakeBy(performance.now());
+  }
+
+  /** Logs why an attempt failed, unless that is already done. */
+  logFailure(held: Held, error: ErrorInfo, level: keyof Logger = "error"): void {
+    if (held.isLogged) return;
+    held.isLogged = true;
+    const { queue, kind, id, attempt } = held.task;
+    const where = `queue ${queue}, ${kind && `kind ${kind}, `}attempt ${attempt}`;
+    const message = `task ${id} ${level === "warn" ? "lost its lease" : "failed"} (${where}): ${describe(error)}`;
+    this.report({ type: "log", level, message, fields: { ...held.task, error } });
+  }
+
+  /** Logs that the store has ended an attempt. */
+  logLost(held: Held, message: string): void {
+    if (held.isTimedOut) this.logFailure(held, { name: "TimeoutError", message: timeoutMessage(held) });
+    else this.logFailure(held, { name: "StoreError", message }, "warn");
+  }
+
   #wakeBy(time: number): void {
     if (time >= this.#wakeAt) return;
     this.#wakeAt = time;
@@ -93,31 +134,32 @@ export class Leases {
 
   #tick(): void {
     const now = performance.now();
-    const { heartbeat, blockedMaxMs } = this.data;
-    const isHung = Number(process.hrtime.bigint() - Atomics.load(heartbeat, 0)) / 1e6 > blockedMaxMs;
+    const { blockedMaxMs } = this.data;
+    const isHung = now - this.heartbeatAt > blockedMaxMs;
     const due: Held[] = [];
     let wakeAt = Infinity;
     for (const held of this.#held.values()) {
+      if (now >= held.timeoutAt) this.#timeOut(held);
       if (now >= held.endsAt) this.#lose(held, "it could not be renewed in time");
       else if (isHung) this.#lose(held, `the event loop was blocked for more than ${blockedMaxMs} ms`);
       else {
         // Renewing a little early lets one request cover the leases of many claims.
-        if (held.renewAt - held.leaseMs / 12 <= now) due.push(held);
-        wakeAt = Math.min(wakeAt, held.endsAt, held.renewAt > now ? held.renewAt : Infinity);
+        if (held.isUrgent || held.renewAt - held.leaseMs / 12 <= now) due.push(held);
+        wakeAt = Math.min(wakeAt, held.endsAt, held.timeoutAt, held.renewAt > now ? held.renewAt : Infinity);
       }
     }
     this.#wakeAt = Infinity;
     this.#wakeBy(wakeAt);
-    if (!this.#isRenewing && due.some((held) => held.renewAt <= now)) void this.#renewAll(due);
+    if (!this.#isRenewing && due.some((held) => held.renewAt <= now || held.isUrgent)) void this.#renewAll(due);
   }
 
   async #renewAll(due: Held[]): Promise<void> {
     this.#isRenewing = true;
-    const renewals = due.map((held) => ({
-      held,
-      sent: held.progress,
-      ...encodeRenewal(this.data.leaseMs, held.progress),
-    }));
+    const renewals = due.map((held) => {
+      const sent = held.isUrgent ? held.progress : "";
+      held.isUrgent = false;
+      return { held, sent, ...encodeRenewal(this.data.leaseMs, sent) };
+    });
     for (const batch of batches(renewals)) {
       const sentAt = performance.now();
       const deadlineMs = Math.max(Math.min(...batch.map(({ held }) => held.endsAt - sentAt)), DEADLINE_MS_MIN);
@@ -145,6 +187,10 @@ export class Leases {
   }
 
   #onRenewed(held: Held, leaseMs: number, sentAt: number, progress: string): void {
+    // The store shortens a lease to end at the timeout, which is sooner than expected if the claim's response was slow.
+    if (leaseMs < held.leaseMs && !held.isTimedOut) {
+      held.timeoutAt = Math.min(held.timeoutAt, beforeTimeout(sentAt + leaseMs, held.timeoutMs));
+    }
     held.leaseMs = leaseMs;
     held.renewAt = sentAt + leaseMs / 3;
     held.endsAt = sentAt + leaseMs;
@@ -153,7 +199,8 @@ export class Leases {
 
   #onError(leases: Held[], error: unknown): void {
     if (isLeaseLost(error)) {
-      for (const held of leases) this.#lose(held, "the task has expired, or someone else has settled it");
+      for (const held of leases)
+        this.#lose(held, "the task was cancelled, has expired, or was settled by someone else");
       return;
     }
     // A lease remains valid until it expires, so keep trying.
@@ -161,8 +208,26 @@ export class Leases {
     for (const held of leases) held.renewAt = performance.now() + Math.min(RETRY_MS, held.leaseMs / 6);
   }
 
+  #timeOut(held: Held): void {
+    held.timeoutAt = Infinity;
+    held.isTimedOut = true;
+    if (this.withdraw(held.ticket)) this.release(held.ticket);
+    else this.report({ type: "timeout", ticket: held.ticket, detail: timeoutMessage(held) });
+  }
+
   #lose(held: Held, why: string): void {
     if (!this.#held.delete(held.ticket) || held.isSettling || take(held.handover, held.index)) return;
-    this.report({ type: "lost", ticket: held.ticket, detail: `the lease on task ${held.id} was lost: ${why}` });
+    const detail = `the lease on task ${held.id} was lost: ${why}`;
+    this.logLost(held, `LEASE_LOST: ${why}`);
+    this.report({ type: "lost", ticket: held.ticket, detail });
   }
+}
+
+/** Returns when to abort a handler whose attempt the store ends at `end`. */
+function beforeTimeout(end: number, timeoutMs: number): number {
+  return timeoutMs ? end - Math.min(timeoutMs / 10, TIMEOUT_MARGIN_MS_MAX) : Infinity;
+}
+
+function timeoutMessage({ timeoutMs }: Held): string {
+  return `the attempt reached its timeout of ${timeoutMs} ms`;
 }

@@ -36,6 +36,7 @@ export class Settler {
     const held = this.leases.get(ticket);
     if (!held) return;
     held.isSettling = true;
+    if (outcome.error) this.leases.logFailure(held, outcome.error);
     // Save the checkpoint for the next attempt.
     if (held.progress && outcome.action !== "complete")
       this.#waiting.push({ held, ...encodeRenewal(0, held.progress) });
@@ -95,9 +96,10 @@ export class Settler {
 
   #end({ held, action, isFallback }: Item, error: unknown): void {
     if (error instanceof Error) {
-      if (isLeaseLost(error)) this.transport.logger.warn(`dropping the outcome of task ${held.id}: ${error.message}`);
+      if (isLeaseLost(error)) this.leases.logLost(held, `its outcome was dropped: ${error.message}`);
       else if (isFallback) this.transport.logger.error(`failed to settle task ${held.id}: ${error.message}`);
       else {
+        this.leases.logFailure(held, { name: error.name, message: error.message });
         // If the result can never be stored, a retry would only repeat the work.
         const discard = action === "complete" && isMalformed(error);
         this.#waiting.push({ held, isFallback: true, ...encodeOutcome(new Failure(error.message, { discard })) });

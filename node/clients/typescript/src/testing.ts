@@ -1,0 +1,139 @@
+// Helpers for an application's unit tests. They need no store.
+
+import type { CallOptions, StoreOptions } from "./client/base.js";
+import type { OutboxOptions, SqlTransaction } from "./client/outbox.js";
+import { Store } from "./client/store.js";
+import type { Settle } from "./outcome.js";
+import { decode, withJson } from "./protocol/codec.js";
+import { checkNewTask } from "./protocol/limits.js";
+import { COMPLETE_RESULT_BYTES_MAX, decodeNewTask, type NewTaskJson } from "./protocol/v1.js";
+import { defaultsOf, nameOf, type Destination, type Input, type Queue } from "./queue.js";
+import {
+  decodeTask,
+  encodeTask,
+  withDefaults,
+  type Created,
+  type NewTask,
+  type Task,
+  type TaskOptions,
+} from "./task.js";
+import { Attempt, type Handler } from "./worker/handler.js";
+import { Worker } from "./worker/worker.js";
+
+/** A task that a `TestStore` has recorded. Its payload is as sent, before any schema transforms it. */
+export type RecordedTask<Payload = unknown> = Pick<Task<Payload>, "id" | "queue" | "payload"> &
+  Omit<TaskOptions, "delayMs">;
+
+/** Validates and records the tasks of `create`, `createMany` and `createInOutbox`. Every other call throws. */
+export class TestStore extends Store {
+  readonly #tasks: RecordedTask[] = [];
+
+  constructor({ onCreate }: Pick<StoreOptions, "onCreate"> = {}) {
+    super({ onCreate });
+    Object.defineProperty(this, "transport", {
+      enumerable: false,
+      get() {
+        throw new Error("a TestStore only records new tasks; this call needs a real store, such as `taskstore dev`");
+      },
+    });
+  }
+
+  /** Returns the tasks so far, in order: all, or those with a queue's name and kind. Nothing is deduplicated. */
+  created<P, I = P>(queue?: Destination<P, I>): RecordedTask<I>[] {
+    const kind = queue && defaultsOf(queue).kind;
+    const tasks = this.#tasks.filter(
+      (task) => (!queue || task.queue === nameOf(queue)) && (!kind || task.kind === kind),
+    );
+    return tasks as RecordedTask<I>[];
+  }
+
+  override async create<P, I = P>(
+    queue: Destination<P, I>,
+    payload: NoInfer<I>,
+    { signal, ...options }: TaskOptions & CallOptions = {},
+  ): Promise<Created> {
+    signal?.throwIfAborted();
+    return this.#record(nameOf(queue), (await this.newTask(queue, payload, options)).body);
+  }
+
+  override async createMany<P, I = P>(
+    queue: Destination<P, I>,
+    tasks: Iterable<NewTask<NoInfer<I>>>,
+  ): Promise<Created[]> {
+    return (await this.newTasks(queue, tasks)).map(({ body }) => this.#record(nameOf(queue), body));
+  }
+
+  /** Records the task instead of using the transaction. */
+  override createInOutbox<P, I = P>(
+    _transaction: SqlTransaction,
+    queue: Destination<P, I>,
+    payload: NoInfer<I>,
+    options?: OutboxOptions,
+  ): Promise<string> {
+    const insert = (_: string, [name = "", row = ""]: string[]) => {
+      const { json, ...task } = JSON.parse(row) as NewTaskJson & { json?: unknown };
+      return Promise.resolve(this.#record(name, json === undefined ? task : { ...encodeTask(json, {}).body, ...task }));
+    };
+    return super.createInOutbox(insert, queue, payload, options);
+  }
+
+  override close(): void {
+    // There are no connections.
+  }
+
+  #record(queue: string, json: NewTaskJson): Created {
+    checkNewTask(queue, json);
+    const task = decodeNewTask(json);
+    const count = this.#tasks.push({ ...task, queue, payload: decode(task.payload, task.contentType) });
+    return withJson({ id: task.id, revision: BigInt(count), existed: false });
+  }
+}
+
+/** What a worker would report to the store. */
+export interface HandlerOutcome<Result = unknown> {
+  status: "completed" | "failed" | "discarded" | "released";
+  result?: Result;
+  /** The task's error text. */
+  error?: string;
+  /** The delay that a `Failure` or `Release` asked for. */
+  delayMs?: number;
+  /** The last progress reported. */
+  progress?: string;
+}
+
+/**
+ * Runs one attempt as a worker would, with JSON encoding and the queue's schema. Given a worker instead of a handler,
+ * it also uses its routing and middleware. The options set fields of the task, and `signal` aborts the handler.
+ */
+export async function runHandler<P, R, I = P>(
+  handler: NoInfer<Handler<P, R>> | Worker,
+  queue: (Queue<P, R> & Input<I>) | string,
+  payload: NoInfer<I>,
+  { signal, ...fields }: Partial<Omit<Task, "payload">> & CallOptions = {},
+): Promise<HandlerOutcome<R>> {
+  const worker = handler instanceof Worker ? handler : new Worker(new TestStore()).handle<P, R>(queue, handler);
+  const { body } = encodeTask(payload, withDefaults(defaultsOf(queue), { contentType: fields.contentType }));
+  const task = Object.assign(decodeTask({ ...body, queue: nameOf(queue), state: "RUNNING", attempts: 1 }), fields);
+  const reported: { progress?: string } = {};
+  const attempt = new Attempt((progress) => (reported.progress = progress));
+  const abort = () => attempt.abort(signal?.reason);
+  if (signal?.aborted) abort();
+  signal?.addEventListener("abort", abort);
+  const settle = await attempt.run(worker.router.dispatch, task);
+  signal?.removeEventListener("abort", abort);
+  return { ...(decodeOutcome(settle, task.contentType) as HandlerOutcome<R>), ...reported };
+}
+
+function decodeOutcome({ action, fields }: Settle, contentType: string): HandlerOutcome {
+  const delayMs = (fields.delay_ms ?? fields.retry_after_ms) as number | undefined;
+  const delay = delayMs === undefined ? {} : { delayMs };
+  if (action === "release") return { status: "released", ...delay };
+  if (action === "fail")
+    return { status: fields.discard ? "discarded" : "failed", error: fields.error as string, ...delay };
+  const result = Buffer.from(fields.result as string, "base64");
+  if (result.length <= COMPLETE_RESULT_BYTES_MAX) return { status: "completed", result: decode(result, contentType) };
+  return {
+    status: "discarded",
+    error: `result must be at most ${COMPLETE_RESULT_BYTES_MAX} bytes, got ${result.length}`,
+  };
+}
