@@ -10,6 +10,7 @@ import threading
 import time
 from collections import defaultdict
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 from taskstore import (
@@ -55,8 +56,9 @@ def describe(task: Task) -> dict[str, object]:
 
 def options(command: Command) -> Any:
     """Return the task options in a command."""
-    delay = {"start": command["delay_ms"] / 1_000} if "delay_ms" in command else {}
-    return {name: command[name] for name in ("id", "kind", "priority") if name in command} | delay
+    durations = {"start": "delay_ms", "run_max": "timeout_ms"}
+    seconds = {name: command[field] / 1_000 for name, field in durations.items() if field in command}
+    return {name: command[name] for name in ("id", "kind", "priority") if name in command} | seconds
 
 
 class Driver:
@@ -66,6 +68,7 @@ class Driver:
         self._store = AsyncStore(deadline=int(os.environ["DRIVER_DEADLINE_MS"]) / 1_000)
         self._running: dict[int, asyncio.Task[None]] = {}
         self._claimed: dict[str, Task] = {}
+        self._worker: Worker | None = None
         self._locks: dict[str, Any] = {}
         self._finished: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
 
@@ -195,6 +198,8 @@ class Driver:
                 self._running[command["target"]].cancel()
             case "work":
                 await self._work(command)
+            case "health":
+                return {"healthy": self._worker is not None and self._worker.is_healthy}
             case "finish":
                 self._finished[task_id].set()
             case call:
@@ -214,18 +219,23 @@ class Driver:
 
     async def _work(self, command: Command) -> None:
         lease, grace = command["lease_ms"] / 1_000, command["grace_ms"] / 1_000
-        worker = Worker(self._store, concurrency=command["concurrency"], lease=lease, grace=grace)
+        self._worker = worker = Worker(
+            self._store, concurrency=command["concurrency"], lease=lease, grace=grace
+        )
 
-        @worker.handler(command["queue"])
-        async def handle(task: Task) -> object:
+        async def handle(kind: str | None, task: Task) -> object:
             # Payloads are untyped, so a handler validates its own.
             if command.get("typed") and not isinstance(task.payload["n"], int):
                 raise TypeError("n must be an integer")
-            script = command["scripts"][task.kind]
+            script = command["scripts"][task.kind if kind is None else kind]
             emit("started", **describe(task))
+            task.progress = script.get("progress", task.progress)
             await self._wait(task, script)
             return end(task, script)
 
+        for queue in command.get("queues", [command["queue"]]):
+            for kind in command["scripts"] if command.get("by_kind") else [None]:
+                worker.handler(queue, kind=kind)(partial(handle, kind))
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, worker.stop)
         await worker.serve()
 
@@ -237,7 +247,7 @@ class Driver:
             if script.get("hold") == "cancellable":
                 await finished.wait()
         except asyncio.CancelledError:
-            emit("cancelled", id=task.id)
+            emit("cancelled", id=task.id, timeout=task.timed_out)
             raise
         while script.get("hold") == "stubborn" and not finished.is_set():
             with suppress(asyncio.CancelledError):

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from taskstore import Store
+from taskstore import Store, clock
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -75,6 +75,7 @@ def simulated_waits() -> Iterator[list[float]]:
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(time, "monotonic", now)
+        patch.setattr(clock, "monotonic", now)
         patch.setattr(time, "sleep", wait)
         yield waits
 

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import datetime
 import threading
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 from conftest import LEASE, TIMEOUT, until
@@ -80,3 +80,21 @@ def test_unique_key_deduplicates_waiting_tasks(store: Store) -> None:
     assert (task.id, task.payload, store.get(first.id).state) == (last.id, 3, "CANCELLED")
     store.settle([(task, Release(delay=60))])
     assert store.claim("index") == [], "the task waits"
+
+
+def test_lists_and_bulk_actions_share_their_filters(store: Store) -> None:
+    for name, error in ("a", "Bounced"), ("b", "no route"), ("c", "no route"):
+        store.create("mail", id=name, kind=name, group=name)
+        store.fail(store.claim("mail")[0], error, discard=True)
+
+    def ids(**filters: Any) -> str:
+        return "".join(task.id for task in store.tasks("mail", **filters))
+
+    assert (ids(newest_first=True), ids(kind="b"), ids(group="c"), ids(error="bounce")) == (
+        "cba",
+        "b",
+        "c",
+        "a",
+    )
+    assert (ids(after=3_600), ids(before=3_600)) == ("abc", "")
+    assert store.act("RUN", "mail", error="no route", after=3_600) == 2

@@ -331,10 +331,12 @@ def test_queue_order_strategy(member: Member, strategy: str, expected: str) -> N
 
 def test_idle_consumer_long_polls_all_its_queues(connection: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     polled: list[str] = []
+    sizes: list[int] = []
     claim = Consumer._claim
 
     async def watched(self: Consumer, request: Any, wait: float) -> Any:
         queues = [name for name in request.queues if wait and name.startswith("customer-")]
+        sizes.append(len(request.queues))
         polled.extend(queues)
         try:
             return await claim(self, request, wait)
@@ -352,6 +354,7 @@ def test_idle_consumer_long_polls_all_its_queues(connection: Any, monkeypatch: p
             connection.Producer().publish(name, routing_key=name)
             connection.drain_events(timeout=TIMEOUT)
     assert got == names[::13]
+    assert max(sizes) <= 16, "an older store accepts no more"
 
 
 def test_second_requeue_backs_off(connection: Any, store: Store) -> None:

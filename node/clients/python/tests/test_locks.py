@@ -32,7 +32,7 @@ def silence(member: Member) -> None:
 def near_the_end(monkeypatch: pytest.MonkeyPatch) -> Callable[[], None]:
     """Freezes the lock clock at a time when no long lease of this test has expired."""
     moment = time.monotonic() + 0.99 * LONG_LEASE
-    return lambda: monkeypatch.setattr(locks, "time", SimpleNamespace(monotonic=lambda: moment))
+    return lambda: monkeypatch.setattr(locks, "clock", SimpleNamespace(monotonic=lambda: moment))
 
 
 def test_holder_knows_that_its_lock_is_lost_before_the_lease_ends(

@@ -20,7 +20,7 @@ def test_only_short_tasks_are_prefetched(monkeypatch: pytest.MonkeyPatch) -> Non
         for _ in range(ended):
             tasks.ended()
         now += seconds
-        monkeypatch.setattr(prefetch.time, "monotonic", lambda: now)
+        monkeypatch.setattr(prefetch.clock, "monotonic", lambda: now)
         capacity = tasks.capacity(slots)
         tasks.add(list(range(capacity)), capacity, now - 0.002, lease=30)
         return len(list(tasks.take(capacity)))

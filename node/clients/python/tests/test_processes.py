@@ -77,7 +77,9 @@ def work(task: Task) -> int:
 {TAIL}""")
     store.set_queue("sums", retry_first=0.01)
     assert store.result(store.create("sums", [1, -2]).id) == 3
-    started = [int(line) for line in worker.output.read_text().split()]
+    lines = worker.output.read_text().splitlines()
+    assert lines.count("ChildProcessError: the handler process exited with code -9") == 1
+    started = [int(line) for line in lines if line.isdecimal()]
     assert len(started) >= 2
     until(lambda: all(map(_is_gone, started)), "the end of the processes of a killed handler")
 

@@ -35,6 +35,7 @@ from .client.records import (
 )
 from .client.schedules import Schedule
 from .client.store import AsyncStore, Store
+from .client.typed_queue import TypedQueue
 from .errors import (
     BatchError,
     ConflictError,
@@ -93,6 +94,7 @@ __all__ = [
     "Task",
     "TaskFailedError",
     "TaskNotFoundError",
+    "TypedQueue",
     "UnavailableError",
     "Unchanged",
     "Worker",

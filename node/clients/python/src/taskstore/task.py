@@ -2,29 +2,37 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, Generic, NamedTuple, TypeAlias
 
+from . import clock
 from .protocol.messages import ScheduleOptions as ScheduleOptions
 from .protocol.messages import TaskFields
 from .protocol.messages import TaskOptions as TaskOptions
 from .protocol.tracing import current_trace_fields
+from .protocol.wire import FailedAttempt as FailedAttempt
 from .protocol.wire import (
-    BINARY_TYPES,
-    JSON_TYPE,
     Seconds,
+    content_type_of,
     encode,
+    encode_result,
     milliseconds,
     new_id,
     to_base64,
     to_fields,
 )
-from .protocol.wire import FailedAttempt as FailedAttempt
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from typing_extensions import Unpack
+    from typing_extensions import TypeVar, Unpack
+
+    Payload = TypeVar("Payload", default=Any)
+else:
+    from typing import TypeVar
+
+    Payload = TypeVar("Payload")  # A default needs Python 3.13.
 
 ERROR_BYTES_MAX = 4_096
 FINISHED = frozenset({"COMPLETED", "DISCARDED", "CANCELLED"})
@@ -35,14 +43,13 @@ class NewTask:
 
     def __init__(self, payload: object = None, **options: Unpack[TaskOptions]) -> None:
         data = encode(payload)
-        is_json = not isinstance(payload, BINARY_TYPES)
         self.id = options.get("id") or new_id()
         self.parent = options.get("parent", "")
         self.has_start = "start" in options
         self.size = len(data)
         # Send only the given options, because older stores reject unknown fields.
         self.body: dict[str, object] = {
-            "content_type": JSON_TYPE if is_json else "",
+            "content_type": content_type_of(payload),
             **current_trace_fields(),
             **to_fields(options),
             "id": self.id,
@@ -64,7 +71,7 @@ class Created(NamedTuple):
 
 
 @dataclass(slots=True, kw_only=True)
-class Task(TaskFields):
+class Task(TaskFields, Generic[Payload]):
     """A task. Payload and result are present after a claim, or when requested.
 
     After a claim, `lease` is the time remaining on the lease. A handler may set `progress` (up to 4 KiB) as a
@@ -73,10 +80,18 @@ class Task(TaskFields):
 
     id: str
     queue: str
+    payload: Payload = None  # type: ignore[assignment]
     namespace: str = "default"
     state: str = "RUNNING"
     cancelled: bool = field(default=False, compare=False)
     """True once the handler should stop, because the lease is lost or the worker is shutting down."""
+    deadline: float = field(default=math.inf, compare=False)
+    """When the handler times out, on the monotonic clock: shortly before `run_max` ends the attempt."""
+
+    @property
+    def timed_out(self) -> bool:
+        """Whether the deadline has passed. The handler's outcome still counts if it ends at once."""
+        return clock.monotonic() >= self.deadline
 
     @property
     def lease_body(self) -> dict[str, object]:
@@ -93,7 +108,7 @@ class Complete:
     """The task succeeded. The result is a JSON value or bytes, up to 64 KiB."""
 
     def __init__(self, result: object = None) -> None:
-        self.result = encode(result)
+        self.result = encode_result(result)
         self.size = len(self.result)
 
     def settle(self, lease: dict[str, object]) -> dict[str, object]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -12,6 +11,7 @@ from celery.exceptions import TimeoutError as CeleryTimeoutError
 from celery.states import PENDING, READY_STATES, SUCCESS
 from kombu.utils.encoding import bytes_to_str, ensure_bytes
 
+from taskstore import clock
 from taskstore.client.records import Put, Unchanged
 from taskstore.errors import OutcomeUnknownError, StoreError, UnavailableError
 
@@ -202,7 +202,7 @@ class Backend(KeyValueStoreBackend):
     ) -> dict[str, Any]:
         """Wait for a task's result by watching its record. `on_message` receives each new state."""
         self._ensure_not_eager()
-        end = float("inf") if timeout is None else time.monotonic() + timeout
+        end = float("inf") if timeout is None else clock.monotonic() + timeout
         after = self.client.position(self.get_key_for_task(task_id))
         reported = None
         while True:
@@ -215,7 +215,7 @@ class Backend(KeyValueStoreBackend):
                 on_interval()  # Raises the error of a failed parent task.
             if meta["status"] in READY_STATES:
                 return meta
-            left = end - time.monotonic()
+            left = end - clock.monotonic()
             if left <= 0:
                 message = "The operation timed out."
                 raise CeleryTimeoutError(message)

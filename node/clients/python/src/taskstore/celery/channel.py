@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import socket
 from contextlib import nullcontext
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -16,6 +15,7 @@ from taskstore.protocol.queue_names import to_queue_name
 from taskstore.protocol.wire import JSON_TYPE, new_id
 from taskstore.task import Complete
 from taskstore.v1 import NEW_TASK_KIND_BYTES_MAX
+from taskstore.worker.worker import default_name
 
 from . import envelope
 from .bindings import Binding, bind, bindings, expiry
@@ -82,7 +82,7 @@ class Channel(virtual.Channel):
         if self._consumer is None:
             is_ordered = self.queue_order_strategy != "round_robin"
             self._consumer = Consumer(
-                self._transport.address, socket.gethostname(), self._on_tasks, is_ordered=is_ordered
+                self._transport.address, default_name(), self._on_tasks, is_ordered=is_ordered
             )
             self._consumer.limit(self._prefetch)
         return self._consumer

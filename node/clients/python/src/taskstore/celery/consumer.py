@@ -8,16 +8,15 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-import time
 from collections import deque
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
+from taskstore import clock
 from taskstore.errors import BatchError, StoreError
 from taskstore.protocol.wire import new_id
 from taskstore.task import Complete, Failure, Outcome, Release, Task
-from taskstore.v1 import CLAIM_QUEUES_MAX
 from taskstore.worker.prefetch import PrefetchBuffer
 from taskstore.worker.settler import LEASE_LOST_ERRORS, RETRY_SECONDS, Settler
 
@@ -38,6 +37,8 @@ WAIT_SECONDS = 20.0
 """Long-poll time of a claim."""
 SUBSCRIBE_SECONDS = 0.01
 """Delay before the first claim. Kombu subscribes to queues one by one, and each change restarts claiming."""
+SHARD_QUEUES_MAX = 16
+"""Older stores accept no more queues in a claim."""
 TASKS_MAX = 100
 """Batch size without a prefetch limit."""
 POLL_SECONDS = 0.25
@@ -75,7 +76,7 @@ class Consumer:
         self._is_ordered = is_ordered
         """If true, earlier queues are drained first. Otherwise queues are served round-robin."""
         self._lease = address.lease
-        self._worker = worker[:64]
+        self._worker = worker
         self._on_tasks = on_tasks
         self._process = os.getpid()
         self._loop = background_loop()
@@ -166,8 +167,8 @@ class Consumer:
             self._claiming = None
             await asyncio.gather(*map(self._release_last_claim, self._shards))
             await self._release([delivery_tag_of(task) for task in self._buffer.overdue(float("inf"))])
-        starts = range(0, len(queues), CLAIM_QUEUES_MAX)
-        self._shards = [Shard(start, deque(queues[start : start + CLAIM_QUEUES_MAX])) for start in starts]
+        starts = range(0, len(queues), SHARD_QUEUES_MAX)
+        self._shards = [Shard(start, deque(queues[start : start + SHARD_QUEUES_MAX])) for start in starts]
         if queues:
             self._claiming = asyncio.create_task(self._claim_all())
 
@@ -234,7 +235,7 @@ class Consumer:
         """Claim and deliver tasks, and return whether there were any."""
         claim = shard.open_claim = Claim(new_id(), list(shard.queues), tasks_max)
         while True:
-            sent = time.monotonic()
+            sent = clock.monotonic()
             try:
                 tasks = await self._claim(claim, wait)
                 self.revoked.update(await find_revoked(self._store, tasks))
@@ -272,7 +273,7 @@ class Consumer:
         """Release prefetched tasks that are stuck behind slow ones."""
         while self._buffer:
             await asyncio.sleep(POLL_SECONDS)
-            for task in self._buffer.overdue(time.monotonic()):
+            for task in self._buffer.overdue(clock.monotonic()):
                 self._settle(delivery_tag_of(task), Release())
         self._releasing = None
 

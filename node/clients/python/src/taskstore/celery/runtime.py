@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import time
 from contextlib import contextmanager
 from functools import cache
 from typing import TYPE_CHECKING, TypeVar
 
+from taskstore import clock
 from taskstore.client.batching import batches
 from taskstore.client.records import Delete, Position, Put, Record
 from taskstore.client.store import AsyncStore, Store
@@ -46,13 +46,13 @@ class BrokerStore(Store):
 
     def run(self, flow: Flow[T]) -> T:
         """Run an operation, unless one has just failed."""
-        if self._outage and time.monotonic() < self._outage[0]:
+        if self._outage and clock.monotonic() < self._outage[0]:
             raise UnavailableError("UNREACHABLE", self._outage[1].detail)
         try:
             return super().run(flow)
         except (UnavailableError, OutcomeUnknownError) as error:
             if error.reason != "QUOTA":
-                self._outage = time.monotonic() + FAIL_FAST_SECONDS, error
+                self._outage = clock.monotonic() + FAIL_FAST_SECONDS, error
             raise
 
     def ping(self, seconds: float) -> None:

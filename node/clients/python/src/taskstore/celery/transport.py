@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import os
-import time
 from collections import deque
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from kombu.transport import virtual
 
+from taskstore import clock
 from taskstore.errors import OutcomeUnknownError, StoreError, UnavailableError
 from taskstore.protocol.wire import deadline_after
 
@@ -90,7 +90,7 @@ class Transport(virtual.Transport):
         end = deadline_after(timeout)
         wakeup = self._wakeup = self._wakeup or Wakeup()
         while not self._arrived:
-            if not wakeup.wait(None if timeout is None else max(end - time.monotonic(), 0)):
+            if not wakeup.wait(None if timeout is None else max(end - clock.monotonic(), 0)):
                 raise TimeoutError
         self._deliver_all()
 

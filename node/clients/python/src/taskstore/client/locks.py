@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 import logging
 import threading
-import time
 from typing import TYPE_CHECKING, Any
 
+from taskstore import clock
 from taskstore.errors import LeaseLostError, StoreError, TaskNotFoundError
 
 from .records import Lease, RecordOperations
@@ -41,7 +41,7 @@ class _LockBase:
 
         This uses the local clock, so it also works while the store is unreachable.
         """
-        return self._is_rejected or time.monotonic() >= self._valid_until
+        return self._is_rejected or clock.monotonic() >= self._valid_until
 
     def _acquire(self) -> Flow[None]:
         self.lease, sent_at = yield from self._store._acquire(self._key, **self._options)
@@ -54,7 +54,7 @@ class _LockBase:
         self._valid_until = sent_at + self._length * 0.9
 
     def _extend(self, lease: Lease) -> Flow[None]:
-        sent_at = time.monotonic()
+        sent_at = clock.monotonic()
         yield from RecordOperations.extend_lease(
             self._store, lease, self._length, deadline=self._valid_until - sent_at
         )
@@ -62,12 +62,12 @@ class _LockBase:
             self._mark_extended(sent_at)
 
     def _until_next_extend(self) -> float:
-        return max(self._extend_at - time.monotonic(), 0)
+        return max(self._extend_at - clock.monotonic(), 0)
 
     def _on_extend_error(self, error: StoreError) -> None:
         log.warning("failed to renew lock %s: %s", self._key, error)
         self._is_rejected = isinstance(error, LeaseLostError | TaskNotFoundError)
-        self._extend_at = min(time.monotonic() + min(RETRY_SECONDS, self._length / 10), self._valid_until)
+        self._extend_at = min(clock.monotonic() + min(RETRY_SECONDS, self._length / 10), self._valid_until)
 
     def _release(self, raised: object) -> Flow[None]:
         """Release the lease, without masking an exception from the block."""

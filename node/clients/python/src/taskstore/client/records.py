@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import json
-import time
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
 from urllib.parse import quote
 
+from taskstore import clock
 from taskstore.errors import ConflictError, LeaseLostError
 from taskstore.protocol.messages import RecordFields
 from taskstore.protocol.wire import Seconds, deadline_after, encode, milliseconds, new_id, to_base64
@@ -269,15 +269,15 @@ class RecordOperations(BaseClient):
         end = deadline_after(wait)
         stale_after = (milliseconds(lease) / 1_000 or LEASE_SECONDS) / 3
         while True:
-            sent_at = time.monotonic()
+            sent_at = clock.monotonic()
             left = max(end - sent_at, 0.0)
             try:
                 effect = Acquire(key, holder, lease, drop)
                 written = yield from self._write_one(effect, wait=min(left, WAIT_SECONDS_MAX))
                 acquired = Lease(key, written.revision)
-                while time.monotonic() - sent_at > stale_after:
+                while clock.monotonic() - sent_at > stale_after:
                     # The lease started at an unknown point in the long poll, so renew it.
-                    sent_at = time.monotonic()
+                    sent_at = clock.monotonic()
                     yield from RecordOperations.extend_lease(self, acquired, lease)
             except LeaseLostError:
                 continue

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import time
 from contextlib import suppress
 from datetime import datetime
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, TypedDict, TypeVar
 from urllib.parse import quote
 
+from taskstore import clock
 from taskstore.errors import (
     BatchError,
     DuplicateError,
@@ -19,7 +19,8 @@ from taskstore.errors import (
 )
 from taskstore.protocol.wire import Seconds, deadline_after, milliseconds, new_id, unix_ms
 from taskstore.task import Complete, Created, Failure, NewTask, Outcome, Release, Task, TaskOptions
-from taskstore.v1 import ACT_IDS_MAX
+from taskstore.transport.retry import Request
+from taskstore.v1 import ACT_IDS_MAX, CHECK_LEASES_LEASES_MAX
 
 from .base import WAIT_SECONDS_MAX, BaseClient, Operation
 from .batching import CreatePlan, batches
@@ -35,6 +36,20 @@ T = TypeVar("T")
 
 HOLD_SECONDS = 86_400
 """How long a producer has to create all children of a task, across restarts."""
+
+
+class TaskFilter(TypedDict, total=False):
+    """Filters for lists and bulk actions. A time can also be given as seconds ago."""
+
+    kind: str
+    group: str
+    error: str
+    """Text in the last error, ignoring ASCII case."""
+    fingerprint: str
+    """A failure group."""
+    after: datetime | Seconds
+    """When the task finished. For an unfinished task, its last failure counts, or else its creation."""
+    before: datetime | Seconds
 
 
 class TaskOperations(BaseClient):
@@ -161,6 +176,19 @@ class TaskOperations(BaseClient):
         )
 
     @Operation
+    def check_leases(self, tasks: Sequence[Task]) -> Flow[set[str]]:
+        """Return the ids of the claimed tasks whose leases may have ended. Extend those to find out.
+
+        This is only a hint, and older stores lack the call, so errors are ignored.
+        """
+        ended: set[str] = set()
+        for start in range(0, len(tasks), CHECK_LEASES_LEASES_MAX):
+            body = {"leases": [task.lease_body for task in tasks[start : start + CHECK_LEASES_LEASES_MAX]]}
+            response = yield from self._retrier.try_once(Request("POST", f"{self._base}/tasks:check", body))
+            ended.update(response["ended"] if response else ())
+        return ended
+
+    @Operation
     def settle(self, outcomes: Iterable[tuple[Task, Outcome]]) -> Flow[None]:
         """Settle claimed tasks. Raise `BatchError` if some were rejected."""
         pairs = list(outcomes)
@@ -192,7 +220,7 @@ class TaskOperations(BaseClient):
 
     @Operation
     def cancel(self, task_id: str) -> Flow[None]:
-        """Cancel a task. A running handler is cancelled at its next lease renewal."""
+        """Cancel a task. A running handler is cancelled in about a second."""
         yield from self._post(f"/tasks/{quote(task_id, safe='')}:cancel", {})
 
     @Operation
@@ -213,20 +241,25 @@ class TaskOperations(BaseClient):
         queue: str,
         *,
         states: str | Iterable[str] = (),
-        kind: str = "",
         labels: str | Iterable[str] = (),
         since: datetime | Seconds | None = None,
+        **filters: Unpack[TaskFilter],
     ) -> Flow[int]:
         """Retry, cancel or delete all matching tasks of a queue, and return their number.
 
-        A task must have all given `labels`. Without `states`, `RUN` retries only discarded tasks. `since`
-        matches tasks that finished after this time, or within this many seconds.
+        A task must have all given `labels`. Without `states`, `RUN` retries only discarded tasks, and with
+        `error` or `fingerprint` also retrying ones. `since` matches tasks that finished after this time, or
+        within this many seconds.
         """
-        task_filter: dict[str, object] = {"queue": queue, "states": _as_list(states), "kind": kind}
+        task_filter: dict[str, object] = {
+            "queue": queue,
+            "states": _as_list(states),
+            **_filter_fields(filters),
+        }
         if labels:
             task_filter["labels"] = _as_list(labels)
         if since is not None:
-            task_filter["finished_from_ms"] = unix_ms(since if isinstance(since, datetime) else -since)
+            task_filter["finished_from_ms"] = _past_ms(since)
         changed = 0
         while True:
             response = yield from self._post("/tasks:act", {"action": action, "filter": task_filter})
@@ -252,7 +285,7 @@ class TaskOperations(BaseClient):
         deadline = deadline_after(timeout)
         left = WAIT_SECONDS_MAX
         while left > 0:
-            left = deadline - time.monotonic()
+            left = deadline - clock.monotonic()
             task = yield from TaskOperations.get(self, task_id, wait=max(min(left, WAIT_SECONDS_MAX), 0))
             if task.state == "COMPLETED":
                 return task.result
@@ -269,18 +302,35 @@ class TaskOperations(BaseClient):
         labels: str | Iterable[str] = (),
         limit: int | None = 100,
         full: bool = False,
+        newest_first: bool = False,
+        **filters: Unpack[TaskFilter],
     ) -> Flow[list[Task]]:
         """List up to `limit` tasks of a queue in creation order, or all if it is None.
 
         A task must have all given `labels`. `full` includes payloads and results.
         """
-        query: dict[str, object] = {"view": "FULL" if full else "BASIC"}
+        query: dict[str, object] = {"view": "FULL" if full else "BASIC", **_filter_fields(filters)}
+        if newest_first:
+            query["newest_first"] = "true"
         if states:
             query["states"] = ",".join(_as_list(states))
         if labels:
             query["labels"] = ",".join(_as_list(labels))
         found = yield from self._paginate(_tasks_path(queue), query, "tasks", limit)
         return [Task.read(task) for task in found]
+
+
+def _filter_fields(filters: TaskFilter) -> dict[str, object]:
+    """Return only the given fields, because older stores reject unknown ones."""
+    fields: dict[str, Any] = dict(filters)
+    for name, field in ("after", "since_ms"), ("before", "before_ms"):
+        if name in fields:
+            fields[field] = _past_ms(fields.pop(name))
+    return fields
+
+
+def _past_ms(when: datetime | Seconds) -> int:
+    return unix_ms(when if isinstance(when, datetime) else -when)
 
 
 def _progress(task: Task) -> dict[str, object]:

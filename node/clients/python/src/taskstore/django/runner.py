@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import logging
 from contextlib import suppress
 from dataclasses import replace
 from traceback import format_exception
@@ -26,8 +25,6 @@ if TYPE_CHECKING:
     from taskstore.task import Task
 
     from .backend import Backend
-
-log = logging.getLogger("taskstore")
 
 TRACEBACK_CHARACTERS_MAX = 3_500
 """The store keeps 4,096 bytes, and the end of a traceback is the most useful part."""
@@ -65,7 +62,6 @@ def run(backend: Backend, worker: str, stored: Task) -> dict[str, Any]:
         _finish(backend, result, TaskResultStatus.FAILED)
         if isinstance(error, Failure):
             raise
-        log.error("task %s failed", stored.id, exc_info=error)
         raise Failure(message) from error
     finally:
         close_old_connections()

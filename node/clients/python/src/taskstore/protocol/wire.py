@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import base64
+import dataclasses
 import json
 import os
-import time
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
 
+from taskstore import clock
 from taskstore.v1 import LENGTHS, STARTS
 
 if TYPE_CHECKING:
@@ -42,6 +43,32 @@ def encode(value: object) -> bytes:
     except UnicodeEncodeError:
         # File names can contain lone surrogates, which only JSON escapes can represent.
         return _to_ascii(value).encode()
+
+
+def encode_result(value: object) -> bytes:
+    """Like `encode`, but also for this package's objects: a handler may return its last call's response."""
+    try:
+        return encode(value)
+    except TypeError:
+        return encode(_to_plain(value, is_ours=False))
+
+
+def _to_plain(value: Any, *, is_ours: bool) -> object:
+    if dataclasses.is_dataclass(value) and type(value).__module__.startswith("taskstore."):
+        names = [field.name for field in dataclasses.fields(value) if field.compare]
+        return {name: _to_plain(getattr(value, name), is_ours=True) for name in names}
+    if isinstance(value, dict):
+        return {key: _to_plain(item, is_ours=is_ours) for key, item in value.items()}
+    if isinstance(value, list | tuple):
+        return [_to_plain(item, is_ours=is_ours) for item in value]
+    if is_ours and isinstance(value, datetime):
+        return value.isoformat()
+    return to_base64(value) if is_ours and isinstance(value, bytes) else value
+
+
+def content_type_of(payload: object) -> str:
+    """Return a payload's default content type."""
+    return "" if isinstance(payload, BINARY_TYPES) else JSON_TYPE
 
 
 def decode(data: bytes, content_type: str) -> Any:
@@ -95,14 +122,14 @@ def to_options(fields: Mapping[str, Any]) -> dict[str, Any]:
 
 def deadline_after(wait: Seconds | None) -> float:
     """Return a deadline on the monotonic clock. None means no deadline."""
-    return float("inf") if wait is None else time.monotonic() + milliseconds(wait) / 1_000
+    return float("inf") if wait is None else clock.monotonic() + milliseconds(wait) / 1_000
 
 
 def unix_ms(when: datetime | Seconds) -> int:
     """Convert a time, or a delay from now, to Unix milliseconds."""
     if isinstance(when, datetime):
         return round(when.timestamp() * 1_000)
-    return time.time_ns() // 1_000_000 + milliseconds(when)
+    return clock.time_ns() // 1_000_000 + milliseconds(when)
 
 
 def moment(ms: int) -> datetime | None:
@@ -117,7 +144,7 @@ def failed_attempts(errors: list[Any]) -> list[FailedAttempt]:
 
 def new_id() -> str:
     """Return a new UUIDv7. The store rejects one older than a day, as it may no longer deduplicate it."""
-    bits = time.time_ns() // 1_000_000 << 80 | int.from_bytes(os.urandom(10), "big")
+    bits = clock.time_ns() // 1_000_000 << 80 | int.from_bytes(os.urandom(10), "big")
     bits = bits & ~(0xF << 76) | 0x7 << 76  # version
     bits = bits & ~(0x3 << 62) | 0x2 << 62  # variant
     text = f"{bits:032x}"

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import ipaddress
-import time
 from typing import TYPE_CHECKING, cast
 from urllib.parse import urlsplit
+
+from taskstore import clock
 
 from .connection import CONNECT_SECONDS, no_response
 from .http1 import ParsedResponse, Parser, encode_request, parse_response
@@ -47,7 +48,7 @@ class AsyncConnection(asyncio.Protocol):
             # A cancelled race leaves its socket to the garbage collector, so one address does not race.
             happy_eyeballs_delay=None if _is_ip_address(url.hostname or "") else HAPPY_EYEBALLS_SECONDS,
         )
-        seconds = min(CONNECT_SECONDS, attempt.timeout, attempt.end - time.monotonic())
+        seconds = min(CONNECT_SECONDS, attempt.timeout, attempt.end - clock.monotonic())
         try:
             return (await asyncio.wait_for(opening, seconds))[1]
         except asyncio.TimeoutError:
@@ -108,7 +109,7 @@ class AsyncConnection(asyncio.Protocol):
     def _check_progress(self, attempt: Attempt, before: tuple[int, int] | None) -> None:
         """Time out if no bytes have moved since the last check, or the deadline has passed."""
         now = self._reads, self._transport.get_write_buffer_size()
-        left = attempt.end - time.monotonic()
+        left = attempt.end - clock.monotonic()
         if now == before or left <= 0:
             self._fail(TimeoutError("timed out waiting for a response"))
         else:

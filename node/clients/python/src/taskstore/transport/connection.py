@@ -6,10 +6,11 @@ import select
 import socket
 import ssl
 import threading
-import time
 from contextlib import suppress
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
+
+from taskstore import clock
 
 from .http1 import ParsedResponse, encode_request, parse_response
 from .pool import IdlePool
@@ -42,7 +43,7 @@ class Connection:
         url = urlsplit(attempt.member)
         host, port = url.hostname or "", url.port or 0
         failure = OSError(f"{host} resolves to no address")
-        for address in _resolve(host, port, attempt.end - time.monotonic()):
+        for address in _resolve(host, port, attempt.end - clock.monotonic()):
             try:
                 sock = socket.create_connection((address, port), min(CONNECT_SECONDS, _step_timeout(attempt)))
             except OSError as error:
@@ -138,7 +139,7 @@ def no_response(error: OSError, kind: TransportFailure) -> NoResponse:
 
 
 def _step_timeout(attempt: Attempt) -> float:
-    left = attempt.end - time.monotonic()
+    left = attempt.end - clock.monotonic()
     if left <= 0:
         raise TimeoutError("the request timed out")
     return min(attempt.timeout, left)

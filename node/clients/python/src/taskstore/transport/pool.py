@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import threading
-import time
 from collections import defaultdict, deque
 from typing import Generic, Protocol, TypeVar
+
+from taskstore import clock
 
 IDLE_SECONDS = 5.0
 IDLE_MAX = 100
@@ -43,13 +44,13 @@ class IdlePool(Generic[C]):
                 if not idle:
                     return None
                 connection = idle.pop()
-            if time.monotonic() - connection.idle_since < IDLE_SECONDS and connection.is_open():
+            if clock.monotonic() - connection.idle_since < IDLE_SECONDS and connection.is_open():
                 return connection
             connection.close()
 
     def keep(self, member: str, connection: C) -> None:
         """Return a connection to the pool, and close expired ones."""
-        connection.idle_since = now = time.monotonic()
+        connection.idle_since = now = clock.monotonic()
         with self._lock:
             idle = self._connections[member]
             idle.append(connection)

@@ -12,14 +12,15 @@ from __future__ import annotations
 import json
 import logging
 import random
-import time
 from collections.abc import Generator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from enum import Enum, auto
 from http import HTTPStatus
 from typing import Any, NamedTuple, TypeAlias, TypeVar
 from urllib.parse import urlencode
 
+from taskstore import clock
 from taskstore.errors import NotAllowedError, OutcomeUnknownError, StoreError, error_for
 from taskstore.protocol.wire import new_id
 from taskstore.task import FINISHED
@@ -165,13 +166,15 @@ class RequestFailure:
     decision: RetryDecision
     may_have_applied: bool = False
     retry_after: float = 0.0
+    is_from_proxy: bool = False
 
     @property
     def is_conclusive(self) -> bool:
         """Whether the error also holds for earlier attempts. Others only show that this one did nothing."""
         return (
             self.decision is RetryDecision.FINAL
-            and self.error.reason not in {"DISK_HIGH_WATER", "UNREACHABLE"}
+            and not self.is_from_proxy
+            and self.error.reason != "DISK_HIGH_WATER"
             and not isinstance(self.error, NotAllowedError)
         )
 
@@ -186,10 +189,12 @@ class RequestFailure:
         seconds = received.headers.get("retry-after", "")
         retry_after = float(seconds) if seconds.isdecimal() else 0.0
         if not reason:
-            # The response is from a proxy, not from a member.
-            error = error_for("UNREACHABLE", f"{url} returned {received.status}: {detail}")
+            reason = "TOO_LARGE" if received.status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE else "UNREACHABLE"
+            error = error_for(reason, f"{url} returned {received.status}: {detail}")
             decision = RetryDecision.FAIL_OVER if received.status >= 500 else RetryDecision.FINAL  # noqa: PLR2004
-            return cls(error, decision, may_have_applied=decision is RetryDecision.FAIL_OVER)
+            return cls(
+                error, decision, may_have_applied=decision is RetryDecision.FAIL_OVER, is_from_proxy=True
+            )
         decision = RetryDecision.FINAL
         if reason in {"NO_LEADER", "NOT_READY", "WRONG_INCARNATION"}:
             decision = RetryDecision.FAIL_OVER
@@ -241,7 +246,7 @@ class Retrier:
 
     def send(self, request: Request) -> Flow[Any]:
         """Send a request and return the parsed JSON. A long poll is repeated if it had to be shortened."""
-        wait_end = time.monotonic() + request.wait
+        wait_end = clock.monotonic() + request.wait
         # The first poll does not queue, so that a wait for something that is ready returns at once.
         queue_end = 0.0
         while True:
@@ -251,15 +256,28 @@ class Retrier:
             if _ends_wait(response):
                 if request.body is not None:
                     return response
-                wait_end = time.monotonic()  # The short poll left out the task's payload and result.
+                wait_end = clock.monotonic()  # The short poll left out the task's payload and result.
             queue_end = wait_end
             if request.lane is TRANSACTIONS and request.body:
                 # The store remembers that the transaction with this id did not commit.
                 request = request._replace(body={**request.body, "request_id": new_id()})
 
+    def try_once(self, request: Request) -> Flow[Any]:
+        """Make one attempt, and return the JSON or None. A failure does not affect other requests."""
+        end = clock.monotonic() + ATTEMPT_SECONDS
+        url = self._urls[self._current]
+        with suppress(StoreError, ValueError):
+            headers = {**self._headers(), **auth_header(self._token_file, url)}
+            attempt = Attempt(request.method, url, *request.encode(0), headers, ATTEMPT_SECONDS, end)
+            if (yield SlotRequest(PROBES, end)) is not None:
+                received = yield attempt
+                if isinstance(received, Response) and received.status in SUCCESSFUL:
+                    return json.loads(received.content)
+        return None
+
     def _retry(self, request: Request, wait_end: float, queue_end: float) -> Flow[tuple[Any, bool]]:
         """Retry until success or the deadline. Return the JSON, and whether the poll was cut short."""
-        start = time.monotonic()
+        start = clock.monotonic()
         seconds = min(self._seconds, request.seconds)
         deadline = wait_end + seconds
         backoff: Backoff | None = None
@@ -272,7 +290,7 @@ class Retrier:
                 last_error = last_error or error_for("QUOTA", "timed out waiting for a free connection")
                 raise _unknown_outcome(last_error) if may_have_applied else last_error
             member = self._current
-            now = time.monotonic()
+            now = clock.monotonic()
             wait = min(max(wait_end - now, 0.0), poll_max)
             is_shortened = poll_max < wait_end - now
             timeout = min(max(deadline - now, 0.001), min(ATTEMPT_SECONDS, seconds / 2) + wait)
@@ -288,7 +306,7 @@ class Retrier:
                 # Only a success counts: an incarnation that never serves must not fence off one that does.
                 self._incarnation = max(self._incarnation, int(received.headers.get(INCARNATION_HEADER, "0")))
                 # The store rejects a transaction early if waiting cannot help.
-                is_early = request.lane is TRANSACTIONS and time.monotonic() - now < wait / 2
+                is_early = request.lane is TRANSACTIONS and clock.monotonic() - now < wait / 2
                 return from_json(received.content.decode()), is_shortened and not is_early
             if isinstance(received, NoResponse) and received.kind is TransportFailure.TLS:
                 tls_failures.add(url)
@@ -304,7 +322,7 @@ class Retrier:
                 self._current = (member + 1) % len(self._urls)
             backoff = backoff or Backoff(len(self._urls))
             pause = backoff.after(failure)
-            now = time.monotonic()
+            now = clock.monotonic()
             is_final = failure.decision is RetryDecision.FINAL or tls_failures.issuperset(self._urls)
             if is_final or now + pause >= deadline:
                 is_unknown = may_have_applied and not failure.is_conclusive
@@ -333,7 +351,7 @@ def _ends_wait(response: Mapping[str, object]) -> bool:
 
 def _acquire_slot(request: Request, wait_end: float, queue_end: float, deadline: float) -> Flow[float | None]:
     """Return the longest poll that the slot allows, or None if none was free before the deadline."""
-    if request.wait and time.monotonic() < wait_end:
+    if request.wait and clock.monotonic() < wait_end:
         poll_max: float | None = yield SlotRequest(request.lane, queue_end)
         if poll_max is not None:
             return poll_max

@@ -9,9 +9,10 @@ from __future__ import annotations
 import asyncio
 import math
 import threading
-import time
 from collections import OrderedDict
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
+
+from taskstore import clock
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -70,7 +71,7 @@ class Slots:
         wake = granted.release
         try:
             if not self._enter(wake):
-                granted.acquire(timeout=min(max(end - time.monotonic(), 0), threading.TIMEOUT_MAX))
+                granted.acquire(timeout=min(max(end - clock.monotonic(), 0), threading.TIMEOUT_MAX))
             return send(self._poll_max()) if wake in self._held else None
         finally:
             self._leave(wake)
@@ -80,7 +81,7 @@ class Slots:
         granted = asyncio.Event()
         wake = granted.set
         try:
-            if not self._enter(wake) and (left := end - time.monotonic()) > 0:
+            if not self._enter(wake) and (left := end - clock.monotonic()) > 0:
                 timer = asyncio.get_running_loop().call_later(left, wake)
                 try:
                     await granted.wait()

@@ -5,6 +5,7 @@ The engine has its own thread and event loop, so a blocking handler cannot delay
 ```text
 claim ─▶ wait for a slot ──▶ handler runs ─ended────────────▶ settle
                │                 │  ├─lease lost──▶ cancel ─▶ nothing: another worker gets the task
+               │                 │  ├─timeout─────▶ cancel ─▶ settle if it ends before its lease
                │                 │  └─grace over──▶ cancel ─▶ settle if it ended after all, else release
                │                 └─ renew after each third of the lease
                └─ no slot soon ─▶ release
@@ -15,24 +16,28 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import time
+import math
 from collections import deque
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from taskstore import clock
 from taskstore.errors import BatchError, StoreError
 from taskstore.protocol.wire import new_id
 from taskstore.task import Complete, Outcome, Release, Task
 from taskstore.v1 import CLAIM_TASKS_MAX
 
-from .batcher import TRANSIENT_REASONS, Batcher
+from .batcher import TRANSIENT_REASONS
+from .executors import outcome_of_error
+from .failures import log_failure, timeout_error
+from .leases import HeldLease, LeaseKeeper, set_deadline
 from .prefetch import WAIT_SECONDS, PrefetchBuffer
-from .settler import LEASE_LOST_ERRORS, RETRY_SECONDS, Settler
+from .settler import RETRY_SECONDS, Settler
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine, Mapping
+    from collections.abc import Callable, Coroutine
     from concurrent.futures import Future
 
     from taskstore.client.store import AsyncStore
@@ -47,9 +52,11 @@ LAST_CLAIM_SECONDS = 0.25
 CLEANUP_SECONDS = 2.0
 """How long cancelled handlers get to clean up."""
 POLL_SECONDS = 0.25
-"""How often to check for overdue prefetched tasks and long-running handlers."""
+"""How often to check for overdue prefetched tasks, long-running handlers and new progress."""
 SHORT_LEASE_SECONDS = 12 * POLL_SECONDS
 """Tasks with a shorter lease are supervised from the start."""
+HEALTH_SECONDS = 20.0
+"""How long a claim's response may be overdue in a healthy worker. It covers a failover."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -83,18 +90,18 @@ class Engine:
     def __init__(
         self,
         store: AsyncStore,
-        runs: Mapping[str, Callable[[Task], Execution]],
+        start: Callable[[Task], Execution],
         weights: QueueWeights,
         options: Options,
         stop: Future[None],
     ) -> None:
         self._store = store
-        self._runs = runs
+        self._start = start
         self._weights = weights
         self._options = options
         self._stop = stop
         self._settler = Settler(store)
-        self._extends = Batcher(self._extend)
+        self._leases = LeaseKeeper(store, options.lease)
         self._unsupervised: dict[Future[Outcome], ActiveTask] = {}
         """Handlers that just started. Most finish before their lease needs renewing."""
         self._ended: deque[Future[Outcome]] = deque()
@@ -107,6 +114,16 @@ class Engine:
         self._has_capacity = asyncio.Event()
         self._open_claim: Callable[..., Coroutine[Any, Any, list[Task]]] | None = None
         """Repeats the claim that has no response yet."""
+        self._has_connected = False
+        self._waiting_since = math.inf
+        """When that claim was first sent."""
+
+    @property
+    def is_healthy(self) -> bool:
+        """Whether the store responds to claims, or none is needed. Any thread may read this."""
+        is_overdue = clock.monotonic() - self._waiting_since > self._options.wait + HEALTH_SECONDS
+        is_busy = self._running >= self._options.concurrency or self._stop.done()
+        return self._has_connected and (is_busy or not is_overdue)
 
     async def run(self) -> None:
         """Process tasks until stopped, then finish or release the running ones."""
@@ -114,14 +131,13 @@ class Engine:
         self._grace_expired: asyncio.Future[None] = loop.create_future()
         self._fatal_error: asyncio.Future[None] = loop.create_future()
         claiming = asyncio.create_task(self._claim())
-        maintenance = asyncio.create_task(self._maintain())
-        log.info("worker %s started on queues %s", self._options.name, ", ".join(self._runs))
+        maintenance = {asyncio.create_task(self._maintain()), asyncio.create_task(self._leases.check())}
+        log.info("worker %s started on queues %s", self._options.name, ", ".join(self._weights.order()))
         ends = {asyncio.wrap_future(self._stop), claiming, self._fatal_error}
         ended, _ = await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
         await asyncio.wait({claiming}, timeout=LAST_CLAIM_SECONDS)
         claiming.cancel()
-        maintenance.cancel()
-        await asyncio.wait({claiming, maintenance})
+        await asyncio.wait({claiming})
         self._release_overdue(float("inf"))
         self._supervise_all(float("inf"))
         self._spawn(self._settler.flush())
@@ -130,13 +146,16 @@ class Engine:
             log.info(
                 "shutting down; %d running tasks have %.0f s to finish", self._running, self._options.grace
             )
-        last = time.monotonic() + self._options.grace
-        while self._background and (left := last - time.monotonic()) > 0:
+        last = clock.monotonic() + self._options.grace
+        while self._background and (left := last - clock.monotonic()) > 0:
             await asyncio.wait(self._background, timeout=left)
         self._grace_expired.set_result(None)
         self._settler.retry_transient = False
         while self._background:
             await asyncio.wait(self._background)
+        for work in maintenance:
+            work.cancel()
+        await asyncio.wait(maintenance)
         await self._store.close()
         for end in ended:
             end.result()
@@ -152,7 +171,8 @@ class Engine:
                 self._has_capacity.clear()
                 await self._has_capacity.wait()
                 continue
-            sent = time.monotonic()
+            sent = clock.monotonic()
+            self._waiting_since = min(self._waiting_since, sent)
             self._open_claim = partial(
                 self._store.claim,
                 self._weights.order(),
@@ -162,7 +182,8 @@ class Engine:
                 worker=self._options.name,
             )
             try:
-                tasks = await self._open_claim(wait=self._options.wait)
+                # The first claim does not wait, so that an idle worker becomes healthy at once.
+                tasks = await self._open_claim(wait=self._options.wait if self._has_connected else 0)
             except StoreError as error:
                 if error.reason not in TRANSIENT_REASONS:
                     raise
@@ -171,6 +192,10 @@ class Engine:
                 await asyncio.sleep(RETRY_SECONDS)
                 continue
             claim_id, self._open_claim = new_id(), None
+            self._has_connected, self._waiting_since = True, math.inf
+            for task in tasks:
+                if task.run_max:
+                    set_deadline(task, clock.monotonic() + task.run_max)
             self._weights.record(task.queue for task in tasks)
             lease = min((task.lease for task in tasks), default=0)
             self._buffer.add([(task, sent) for task in tasks], capacity, sent, lease)
@@ -205,9 +230,10 @@ class Engine:
     async def _maintain(self) -> None:
         while True:
             await asyncio.sleep(POLL_SECONDS)
-            now = time.monotonic()
+            now = clock.monotonic()
             self._release_overdue(now)
             self._supervise_all(now - POLL_SECONDS)
+            self._leases.report_progress(now)
 
     def _release_overdue(self, now: float) -> None:
         for task, _ in self._buffer.overdue(now):
@@ -231,7 +257,7 @@ class Engine:
 
     def _start_handler(self, task: Task, sent: float) -> None:
         progress = task.progress
-        work = ActiveTask(task, self._runs[task.queue](task), progress, sent, time.monotonic())
+        work = ActiveTask(task, self._start(task), progress, sent, clock.monotonic())
         if task.lease < SHORT_LEASE_SECONDS:
             self._spawn(self._supervise(work))
         else:
@@ -277,16 +303,20 @@ class Engine:
         ended: asyncio.Future[Outcome] = asyncio.wrap_future(run.ended)
         # Release the task if no thread has picked it up by then.
         overdue = self._loop.call_later(
-            started + WAIT_SECONDS - time.monotonic(), self._withdraw_overdue, run
+            started + WAIT_SECONDS - clock.monotonic(), self._withdraw_overdue, run
         )
-        lost = asyncio.create_task(self._heartbeat(task, sent, started))
+        lease = HeldLease(task, started, progress)
+        lost = asyncio.create_task(self._leases.keep(lease, sent, on_timeout=run.cancel))
         try:
             await _wait_any(ended, lost, self._grace_expired)
             if not ended.done():
                 task.cancelled = True
                 run.cancel()
                 if lost.done():
-                    log.warning("task %s: lease lost; cancelling its handler", task.id)
+                    if task.timed_out:
+                        log_failure(task, timeout_error(task))
+                    else:
+                        log.warning("task %s: lease lost; cancelling its handler", task.id)
                     await self._hold_slot(work, ended)
                     return
                 await asyncio.wait({ended}, timeout=CLEANUP_SECONDS)
@@ -296,16 +326,17 @@ class Engine:
             ended.cancel()
             self._free_slot()
         outcome = Release() if ended.cancelled() else ended.result()
-        if task.progress != progress and not isinstance(outcome, Complete):
-            # Save the checkpoint for the next attempt. If this fails, it resumes from the previous one.
-            with suppress(StoreError):
-                await self._extends.add(task)
+        if task.timed_out and isinstance(outcome, Release):
+            # A release uses no attempt, so the task would time out forever.
+            outcome = outcome_of_error(task, timeout_error(task))
+        if not isinstance(outcome, Complete):
+            await self._leases.save_checkpoint(lease)
         await self._settler.settle(task, outcome)
 
     async def _hold_slot(self, work: ActiveTask, ended: asyncio.Future[Outcome]) -> None:
         """Keep the slot while a cancelled handler still runs. Abandon one that outlives its timeout."""
         task = work.task
-        left = max(work.started + task.run_max - time.monotonic(), 0) + CLEANUP_SECONDS
+        left = max(work.started + task.run_max - clock.monotonic(), 0) + CLEANUP_SECONDS
         if await _wait_any(ended, self._grace_expired, seconds=left if task.run_max else None):
             return
         log.error("task %s: its handler is still running after its timeout", task.id)
@@ -316,34 +347,6 @@ class Engine:
     def _withdraw_overdue(self, run: Execution) -> None:
         if run.withdraw():
             self._buffer.reset()
-
-    async def _heartbeat(self, task: Task, sent: float, started: float) -> None:
-        """Renew the lease after each third of its duration, and return once it is lost.
-
-        Time is measured from when the request was sent, so a long-polled claim may be renewed at once.
-        """
-        end = started + task.lease
-        while True:
-            # Align renewals of equal leases, so that one request covers them all.
-            tick = max(task.lease / 12, 0.001)  # The lease can be 0 at the task's timeout.
-            due = (sent + task.lease / 3) // tick * tick
-            await asyncio.sleep(due - time.monotonic())
-            extend_sent = time.monotonic()
-            try:
-                task.lease = await asyncio.wait_for(self._extends.add(task), end - extend_sent)
-            except (*LEASE_LOST_ERRORS, asyncio.TimeoutError):
-                return
-            except StoreError as error:
-                # The lease remains valid until it expires, so keep trying.
-                log.warning("failed to renew the lease of task %s: %s", task.id, error)
-                await asyncio.sleep(min(RETRY_SECONDS, end - time.monotonic()))
-            else:
-                sent, end = extend_sent, extend_sent + task.lease
-
-    async def _extend(self, tasks: list[Task]) -> list[float]:
-        if len(tasks) == 1:
-            return [await self._store.extend(tasks[0], self._options.lease)]
-        return await self._store.extend_many(tasks, self._options.lease)
 
 
 async def _wait_any(*ends: asyncio.Future[Any], seconds: float | None = None) -> bool:

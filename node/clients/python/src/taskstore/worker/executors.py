@@ -7,9 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-import logging
 import threading
-import traceback
 from collections.abc import AsyncIterator, Awaitable, Iterator
 from concurrent.futures import Future
 from dataclasses import dataclass
@@ -19,11 +17,12 @@ from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
 from taskstore.protocol.tracing import attempt_span
 from taskstore.task import Complete, Failure, Outcome, Release, Task
 
+from .failures import describe, log_failure
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
 T = TypeVar("T")
-log = logging.getLogger("taskstore")
 
 Handler: TypeAlias = "Callable[[Task], object]"
 
@@ -56,16 +55,14 @@ def running_future() -> Future[T]:
 
 
 def outcome_of_error(task: Task, error: BaseException) -> Outcome:
-    """Convert a handler's exception to an outcome."""
+    """Convert a handler's exception to an outcome, and log it if it is a failure."""
     # Application subclasses may not be picklable, so copy them to the base class.
-    if isinstance(error, Failure):
-        return Failure(error.error or str(error), retry_after=error.retry_after, discard=error.discard)
     if isinstance(error, Release):
         return Release(error.delay)
-    log.error("task %s failed", task.id, exc_info=error)
-    # The message goes first, because a store under memory pressure truncates errors.
-    message = "".join(traceback.format_exception_only(type(error), error))
-    return Failure(message + "".join(reversed(traceback.format_tb(error.__traceback__))))
+    log_failure(task, error)
+    if isinstance(error, Failure):
+        return Failure(error.error or str(error), retry_after=error.retry_after, discard=error.discard)
+    return Failure(describe(error))
 
 
 def outcome_of_result(task: Task, result: object) -> Outcome:
@@ -78,8 +75,8 @@ def outcome_of_result(task: Task, result: object) -> Outcome:
     try:
         return result if isinstance(result, Complete) else Complete(result)
     except Exception as error:
+        log_failure(task, error)
         # A retry would repeat the work and fail the same way.
-        log.exception("failed to serialize the result of task %s", task.id)
         message = f"{type(error).__name__}: {error}"
         return Failure(f"the handler succeeded, but its result cannot be serialized: {message}", discard=True)
 
@@ -160,7 +157,7 @@ def run_on_loop(
             with attempt_span(task):
                 result = await handler(task)
         except asyncio.CancelledError as error:
-            is_stopping = task.cancelled or _is_cancelled()
+            is_stopping = task.cancelled or task.timed_out or _is_cancelled()
             ended.set_result(Release() if is_stopping else outcome_of_error(task, error))
         except KeyboardInterrupt:  # The application's SIGINT handler can raise this anywhere.
             ended.set_result(Release())

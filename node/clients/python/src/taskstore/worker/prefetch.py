@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from collections import deque
 from typing import TYPE_CHECKING, Generic, TypeVar
+
+from taskstore import clock
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -25,7 +26,7 @@ class PrefetchBuffer(Generic[T]):
         """Each task with the time at which it is released."""
         self._prefetch = 0
         self._ended = 0
-        self._since = time.monotonic()
+        self._since = clock.monotonic()
 
     def __len__(self) -> int:
         return len(self._waiting)
@@ -44,7 +45,7 @@ class PrefetchBuffer(Generic[T]):
 
         A claim that returned fewer tasks than requested drained the queue, which turns prefetching off.
         """
-        now = time.monotonic()
+        now = clock.monotonic()
         factor = max(PREFETCH_SECONDS, 2 * (now - sent)) / max(now - self._since, 0.001)
         self._prefetch = int(self._ended * factor) if len(items) == requested else 0
         self._ended, self._since = 0, now

@@ -10,11 +10,12 @@ import pickle
 import signal
 import socket
 import threading
-import time
 from collections import deque
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
+
+from taskstore import clock
 
 from .child import HAS_PROCESS_GROUPS, LENGTH_BYTES, NO_TICKET, block_signals, serve
 from .executors import running_future
@@ -23,7 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
     from concurrent.futures import Future
 
-    from taskstore.task import Outcome
+    from taskstore.task import Outcome, Task
 
 CLEANUP_SECONDS = 5.0
 """How long a cancelled handler may clean up before its process is killed."""
@@ -37,6 +38,7 @@ PREFETCH_SECONDS = 0.01
 class Job:
     """A pickled handler and task, with the future for its outcome."""
 
+    task: Task
     message: bytes
     ended: Future[Outcome]
 
@@ -102,7 +104,7 @@ class Process(asyncio.Protocol):
             ticket = next(self._ticket_numbers)
             self._unsent_tickets += ticket
         else:
-            self._since = time.monotonic()
+            self._since = clock.monotonic()
         self.jobs.append(job)
         self._unsent += ticket, job.message
 
@@ -126,7 +128,7 @@ class Process(asyncio.Protocol):
 
     def is_stalled(self) -> bool:
         """Return whether prefetched jobs have waited longer than expected."""
-        return len(self.jobs) > 1 and time.monotonic() - self._since > PREFETCH_SECONDS
+        return len(self.jobs) > 1 and clock.monotonic() - self._since > PREFETCH_SECONDS
 
     def data_received(self, data: bytes) -> None:
         """Read the outcomes of finished handlers."""
@@ -142,7 +144,7 @@ class Process(asyncio.Protocol):
             count += 1
         del received[:start]
         if count:
-            now = time.monotonic()
+            now = clock.monotonic()
             self._prefetch = min(int(PREFETCH_SECONDS * count / max(now - self._since, 1e-6)), PREFETCH_MAX)
             self._since = now
             self._on_outcomes()

@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING
 from taskstore.task import Failure, Release
 
 from .executors import Execution, Handler, running_future
+from .failures import log_failure
 from .process import PREFETCH_MAX, PREFETCH_SECONDS, Job, Process
 
 if TYPE_CHECKING:
@@ -55,7 +56,7 @@ class ProcessPool:
 
     def run(self, handler: Handler, task: Task) -> Execution:
         """Run a handler in a process."""
-        job = Job(pickle.dumps((handler, task)), running_future())
+        job = Job(task, pickle.dumps((handler, task)), running_future())
         self._waiting.append(job)
         self._dispatch_soon()
         return Execution(job.ended, withdraw=partial(self._withdraw, job), cancel=partial(self._cancel, job))
@@ -135,8 +136,12 @@ class ProcessPool:
         """Settle the job that was running when its process exited."""
         code = await asyncio.wrap_future(process.exit_code)
         for job in process.jobs:
-            failure = Failure(f"the handler process exited with code {code}")
-            job.ended.set_result(Release() if process.is_stopped else failure)
+            if process.is_stopped:
+                job.ended.set_result(Release())
+            else:
+                error = ChildProcessError(f"the handler process exited with code {code}")
+                log_failure(job.task, error)
+                job.ended.set_result(Failure(str(error)))
 
     def close(self) -> None:
         """Stop all processes."""

@@ -10,6 +10,7 @@ from taskstore.errors import LeaseLostError, StoreError, TaskNotFoundError
 from taskstore.task import Complete, Failure, Outcome, Task
 
 from .batcher import TRANSIENT_REASONS, Batcher
+from .failures import log_failure, timeout_error
 
 if TYPE_CHECKING:
     from taskstore.client.store import AsyncStore
@@ -61,7 +62,11 @@ class Settler:
             try:
                 return await self._batcher.add((task, fallback or outcome))
             except LEASE_LOST_ERRORS as error:
-                return log.warning("dropping the outcome of task %s: %s", task.id, error)
+                if not task.timed_out:
+                    log.warning("dropping the outcome of task %s: %s", task.id, error)
+                elif not isinstance(fallback or outcome, Failure):
+                    log_failure(task, timeout_error(task))
+                return None
             except StoreError as error:
                 is_transient = error.reason in TRANSIENT_REASONS
                 if fallback or (is_transient and not self.retry_transient):
@@ -73,3 +78,5 @@ class Settler:
                     # retry would only repeat the work, so discard the task.
                     is_permanent = isinstance(outcome, Complete) and error.reason in PERMANENT_REASONS
                     fallback = Failure(str(error), discard=is_permanent)
+                    if not isinstance(outcome, Failure):
+                        log_failure(task, error)

@@ -12,16 +12,18 @@ import threading
 from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import asdict, replace
-from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar, overload
 
+from taskstore import clock
 from taskstore.client.store import AsyncStore, Store
+from taskstore.client.typed_queue import TypedQueue
 from taskstore.protocol.wire import Seconds, milliseconds
-from taskstore.v1 import CLAIM_QUEUES_MAX, CLAIM_WORKER_BYTES_MAX
+from taskstore.v1 import CLAIM_WORKER_BYTES_MAX
 
 from .engine import Engine, Options
 from .executors import Handler, ThreadPool, run_on_loop
 from .process_pool import ProcessPool
+from .router import Router
 from .weights import QueueWeights
 
 if TYPE_CHECKING:
@@ -33,9 +35,21 @@ if TYPE_CHECKING:
     from .executors import Execution
 
 H = TypeVar("H", bound=Handler)
+P = TypeVar("P")
+R = TypeVar("R")
 
 DEADLINE_SECONDS = 5.0
 """Retry deadline of the worker's requests. It is short, so that the engine regains control often."""
+
+
+class _TypedDecorator(Protocol[P]):
+    def __call__(self, function: Callable[[Task[P]], R], /) -> Callable[[Task[P]], R]: ...
+
+
+def default_name() -> str:
+    """Return a name that differs between processes, which the store needs to isolate crashing tasks."""
+    # Pod names differ at their end.
+    return f"{socket.gethostname()}:{os.getpid()}".encode()[-CLAIM_WORKER_BYTES_MAX:].decode(errors="ignore")
 
 
 class Worker:
@@ -61,7 +75,7 @@ class Worker:
     ) -> None:
         self._settings = (store or Store()).settings
         self._processes = processes
-        worker_name = (name or socket.gethostname()).encode()[:CLAIM_WORKER_BYTES_MAX].decode(errors="ignore")
+        worker_name = (name or "").encode()[:CLAIM_WORKER_BYTES_MAX].decode(errors="ignore")
         self._options = Options(
             concurrency=concurrency or ((os.cpu_count() or 1) if processes else 10),
             lease=milliseconds(lease) / 1_000,
@@ -69,28 +83,48 @@ class Worker:
             grace=milliseconds(grace) / 1_000,
             name=worker_name,
         )
-        self._handlers: dict[str, Handler] = {}
+        self._router = Router()
+        self._engine: Engine | None = None
         self._weights: dict[str, float] = {}
         self._stop: Future[None] = Future()
 
-    def handler(self, queue: str, *, weight: float = 1) -> Callable[[H], H]:
-        """Register the decorated function as the handler of a queue.
+    @overload
+    def handler(
+        self, queue: str, *, kind: str | None = None, weight: float | None = None
+    ) -> Callable[[H], H]: ...
+    @overload
+    def handler(
+        self, queue: TypedQueue[P], *, kind: str | None = None, weight: float | None = None
+    ) -> _TypedDecorator[P]: ...
+    def handler(
+        self, queue: str | TypedQueue, *, kind: str | None = None, weight: float | None = None
+    ) -> Any:
+        """Register the decorated function as the handler of a queue, or of one kind of task in it.
 
+        `kind` defaults to that of a typed queue. A handler without a kind is the queue's fallback.
         Queues share the worker by weight: while both have tasks, `weight=3` gets three times as many as 1.
         """
-        if not 0 < weight < float("inf"):
-            raise ValueError(f"the weight of queue {queue} must be greater than 0, but is {weight}")
+        typed = TypedQueue(queue) if isinstance(queue, str) else queue
+        name, routed_kind = typed.name, typed.defaults.get("kind", "") if kind is None else kind
+        if weight is not None and not 0 < weight < float("inf"):
+            raise ValueError(f"the weight of queue {name} must be greater than 0, but is {weight}")
 
         def add(function: H) -> H:
-            if queue in self._handlers:
-                raise ValueError(f"queue {queue} already has a handler")
-            if len(self._handlers) == CLAIM_QUEUES_MAX:
-                raise ValueError(f"a worker can serve at most {CLAIM_QUEUES_MAX} queues")
-            self._handlers[queue] = function
-            self._weights[queue] = weight
+            self._router.add(name, routed_kind, function, typed.parse)
+            self._weights[name] = weight or self._weights.get(name, 1)
             return function
 
         return add
+
+    def handler_for(self, task: Task) -> Handler:
+        """Return the function that the worker would call with this task."""
+        return self._router.find(task)
+
+    @property
+    def is_healthy(self) -> bool:
+        """Whether the worker is running, and the store has responded recently or all slots are busy."""
+        engine = self._engine
+        return engine is not None and engine.is_healthy
 
     def run(self) -> None:
         """Run until SIGTERM or Ctrl-C, then shut down gracefully. A second signal exits immediately."""
@@ -117,10 +151,11 @@ class Worker:
 
     async def serve(self) -> None:
         """Run inside an asyncio application, until `stop` is called or this is cancelled."""
-        if not self._handlers:
+        handlers = self._router.handlers.values()
+        if not handlers:
             raise ValueError("the worker has no handler: decorate a function with @worker.handler(queue)")
         loop = asyncio.get_running_loop()
-        functions = [one for one in self._handlers.values() if not inspect.iscoroutinefunction(one)]
+        functions = [one for one in handlers if not inspect.iscoroutinefunction(one)]
         pool = (
             ProcessPool(self._options.concurrency)
             if self._processes
@@ -129,17 +164,22 @@ class Worker:
         if functions and isinstance(pool, ProcessPool):
             # Fail at startup if a handler cannot be pickled, rather than on every task.
             pickle.dumps(functions)
-        runs: dict[str, Callable[[Task], Execution]] = {
-            queue: partial(pool.run if handler in functions else partial(run_on_loop, loop), handler)
-            for queue, handler in self._handlers.items()
-        }
+
+        def start(task: Task) -> Execution:
+            handler = self.handler_for(task)
+            if inspect.iscoroutinefunction(handler):
+                return run_on_loop(loop, handler, task)
+            return pool.run(handler, task)
+
         store = AsyncStore(**asdict(self._settings), deadline=DEADLINE_SECONDS)
         # The event loop starts coroutines immediately, so queuing would exceed the concurrency limit.
-        queued = pool.queued if len(functions) == len(runs) else 0
-        options = replace(self._options, queued=queued)
-        engine = Engine(store, runs, QueueWeights(self._weights), options, self._stop)
+        queued = pool.queued if len(functions) == len(handlers) else 0
+        options = replace(self._options, queued=queued, name=self._options.name or default_name())
+        self._engine = engine = Engine(store, start, QueueWeights(self._weights), options, self._stop)
 
         async def work() -> None:
+            # Leases must be renewed even while a test has frozen the clock.
+            asyncio.get_running_loop().time = clock.monotonic  # type: ignore[method-assign]
             try:
                 if functions and isinstance(pool, ProcessPool):
                     await pool.start()
@@ -155,7 +195,7 @@ class Worker:
             await working
             raise
         finally:
-            self._stop = Future()
+            self._stop, self._engine = Future(), None
 
 
 def _run(main: Coroutine[None, None, None]) -> None:

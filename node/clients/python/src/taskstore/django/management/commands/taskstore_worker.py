@@ -45,9 +45,8 @@ class Command(BaseCommand):
             message = f"--queue is required, because TASKS[{backend.alias!r}] does not list its queues"
             raise CommandError(message)
         Backend.default_deadline = DEADLINE_SECONDS
-        name = socket.gethostname()
-        worker = Worker(backend.store, concurrency=options["concurrency"], grace=options["grace"], name=name)
+        worker = Worker(backend.store, concurrency=options["concurrency"], grace=options["grace"])
         for queue in queues:
-            worker.handler(to_queue_name(queue))(partial(run, backend, name))
+            worker.handler(to_queue_name(queue))(partial(run, backend, socket.gethostname()))
         self.stdout.write(f"processing queues: {', '.join(queues)}")
         worker.run()

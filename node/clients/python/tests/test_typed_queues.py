@@ -1,0 +1,149 @@
+"""Typed queues, their outbox helper, and the test helpers."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import uuid
+from datetime import date
+from typing import Any
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+from conftest import TIMEOUT
+from test_worker import running_worker
+
+from taskstore import Failure, Release, Store, StoreError, Task, TaskFailedError, TypedQueue, Worker
+from taskstore.testing import AsyncRecordingStore, RecordingStore, run_task, run_task_async
+
+DAY = date(2024, 2, 29)
+days = TypedQueue[date]("days", kind="day", priority=3, parse=date.fromisoformat, dump=date.isoformat)
+
+
+def year(task: Task[date]) -> int:
+    return task.payload.year
+
+
+async def year_async(task: Task[date]) -> int:
+    return task.payload.year
+
+
+def test_defaults_apply_and_payloads_are_parsed(store: Store) -> None:
+    worker = Worker(store)
+    worker.handler(days)(year)
+    worker.handler(days, kind="async")(year_async)
+    ids = [days.create(store, DAY).id, days.create(store, DAY, kind="async", priority=0).id]
+    assert [(task.kind, task.priority) for task in store.tasks("days")] == [("day", 3), ("async", 0)]
+    with running_worker(worker):
+        assert [store.result(one, TIMEOUT) for one in ids] == [2024, 2024]
+        with pytest.raises(TaskFailedError, match="TypeError: fromisoformat"):
+            store.result(store.create("days", None, kind="day", attempts_max=1).id, TIMEOUT)
+
+
+def test_payload_that_the_worker_cannot_read_is_rejected() -> None:
+    with pytest.raises(KeyError):
+        TypedQueue("counts", parse=lambda counts: {7: counts[7]}).task({7: 1})
+    for payload in DAY, {1}:
+        with pytest.raises(TypeError, match="not JSON serializable"):
+            TypedQueue("any").task(payload)
+
+
+def test_handlers_are_unique_and_queues_limited() -> None:
+    worker = Worker(RecordingStore())
+    for number in range(128):
+        worker.handler(str(number))(year)
+    worker.handler("0", kind="day")(year)
+    with pytest.raises(ValueError, match="queue 0 already has a handler for kind day"):
+        worker.handler("0", kind="day")(year)
+    with pytest.raises(ValueError, match="at most 128 queues"):
+        worker.handler(days)(year)
+
+
+def test_outbox_row_is_the_body_of_a_create(store: Store) -> None:
+    cursor = Mock()
+    task_id = days.create_in_outbox(cursor, DAY, start=60.0005, table="shop.order")
+    sql, (queue, body) = cursor.execute.call_args.args
+    assert sql.startswith('INSERT INTO "shop"."order" ')
+    assert uuid.UUID(task_id).version == 4
+    store.run(store._post(f"/queues/{queue}/tasks", json.loads(body)))
+    task = store.get(task_id)
+    assert (task.queue, task.kind, task.payload, task.state) == ("days", "day", "2024-02-29", "SCHEDULED")
+
+
+def test_outbox_insert_is_never_left_unawaited() -> None:
+    cursor = AsyncMock()
+    with pytest.raises(TypeError, match="await create_in_outbox_async"):
+        days.create_in_outbox(cursor, DAY)
+    assert asyncio.run(days.create_in_outbox_async(cursor, DAY, id="a")) == "a"
+    cursor.execute.assert_awaited_once()
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        {"queue": "No Queue"},
+        {"payload": bytes(2**20 + 1)},
+        {"id": 7},
+        {"id": ".."},
+        {"id": "x" * 129},
+        {"group": 7},
+        {"kind": "a\n"},
+        {"kind": "é" * 65},
+        {"priority": 10},
+        {"attempts_max": 1.5},
+        {"lease": 0.01},
+        {"labels": "a"},
+        {"labels": [""]},
+        {"labels": ["a,b"]},
+        {"labels": list("123456789")},
+        {"replace": 1},
+        {"replace": True},
+        {"unique_running": True},
+        {"start": 1e9},
+        {"start_by": 1e9},
+        {"start": 100, "start_by": 10},
+        {"delay": 1},
+    ],
+)
+def test_outbox_rejects_what_the_store_rejects(store: Store, options: dict[str, Any]) -> None:
+    options = {"payload": 1, **options}
+    queue, cursor = TypedQueue(options.pop("queue", "mail")), Mock()
+    with pytest.raises(StoreError) as expected:
+        queue.create(store, **options)
+    with pytest.raises(StoreError) as found:
+        queue.create_in_outbox(cursor, **options)
+    assert found.value.reason == expected.value.reason
+    assert found.value.facts["field"] in expected.value.detail
+    cursor.execute.assert_not_called()
+
+
+@pytest.mark.parametrize("option", ["table", "parent"])
+def test_outbox_rejects_an_invalid_table_and_any_parent(option: str) -> None:
+    with pytest.raises(StoreError, match=f"INVALID_FIELD: {option}"):
+        days.create_in_outbox(Mock(), DAY, **{option: 'a"b'})
+
+
+@pytest.mark.parametrize("handler", [year, year_async])
+def test_recorded_tasks_run_without_a_store(handler: Any) -> None:
+    store = RecordingStore()
+    worker = Worker(store)
+    worker.handler(days)(handler)
+    worker.handler("days", kind="later")(lambda _: Release(5))
+    store.create_many("days", [days.task(DAY, kind=kind) for kind in ("day", "later", "new")])
+    known, later, unknown = store.created
+    assert run_task(worker, known) == 2024
+    with pytest.raises(Release):
+        run_task(worker, later)
+    with pytest.raises(Failure, match='no handler for kind "new"'):
+        run_task(worker, unknown)
+    with pytest.raises(StoreError, match="priority"):
+        days.create(store, DAY, priority=10)
+    with pytest.raises(NotImplementedError):
+        store.tasks("days")
+
+    async def main() -> None:
+        store = AsyncRecordingStore()
+        await days.create(store, DAY)
+        assert await run_task_async(worker, store.created[0]) == 2024
+
+    asyncio.run(main())
