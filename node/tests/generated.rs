@@ -12,7 +12,8 @@ const INTRO: &str = "\
 
 <!-- Generated from the help text by `cargo cli-docs`. Do not edit. -->
 
-`taskstore COMMAND --help` prints the same information. Values have these forms:
+`taskstore COMMAND --help` prints the same information. `get` and `show` are interchangeable. `-n`, `--json` and the
+connection options may also come before the command. Values have these forms:
 
 | Placeholder | Examples |
 |---|---|
@@ -22,7 +23,11 @@ const INTRO: &str = "\
 ";
 
 /// Help headings of flags that several commands share. Each gets one section, from the first command that has it.
-const SHARED: [&str; 2] = ["Connection options", "Object storage options"];
+const SHARED: [&str; 3] = [
+    "Filter options",
+    "Connection options",
+    "Object storage options",
+];
 
 #[test]
 fn cli_reference_is_up_to_date() {
@@ -50,8 +55,10 @@ fn page() -> String {
         page += &section(command, None);
     }
     for heading in SHARED {
-        let mut commands = root.get_subcommands();
-        let command = commands
+        let nested = root.get_subcommands().flat_map(Command::get_subcommands);
+        let command = root
+            .get_subcommands()
+            .chain(nested)
             .find(|command| has_heading(command, heading))
             .unwrap();
         let flags = command
@@ -83,7 +90,7 @@ fn section(command: &Command, parent: Option<&Command>) -> String {
         !is_shared && !is_inherited
     }));
     for heading in SHARED {
-        if parent.is_none() && has_heading(command, heading) {
+        if parent.is_none_or(|it| !has_heading(it, heading)) && has_heading(command, heading) {
             let name = heading.to_lowercase();
             out += &format!("\nAlso takes the [{name}](#{}).\n", name.replace(' ', "-"));
         }

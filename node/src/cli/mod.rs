@@ -20,6 +20,7 @@ pub mod dev;
 mod fields;
 pub mod lock;
 pub mod member;
+mod members;
 pub mod memory;
 pub mod namespace;
 mod output;
@@ -31,6 +32,7 @@ pub mod task;
 pub mod test_restore;
 pub mod workers;
 
+use std::ffi::OsString;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -38,7 +40,7 @@ use std::process::ExitCode;
 use clap::{ArgGroup, Args, Parser, Subcommand};
 use clap_complete::Shell;
 
-use self::connection::ClientArgs;
+use self::connection::{ClientArgs, ClientOptions};
 use ::member::config::Ports;
 use limits::LOG_BUDGET_BYTES;
 use raft::config::Timings;
@@ -92,6 +94,9 @@ pub enum Command {
     /// List running tasks by worker.
     #[command(after_help = EXIT_CODES)]
     Workers(workers::WorkersArgs),
+    /// List the members of the store, with their roles and status.
+    #[command(after_help = EXIT_CODES)]
+    Members(ClientOptions),
     /// Apply queue settings and schedules from YAML files.
     #[command(after_help = EXIT_CODES)]
     Apply(apply::ApplyArgs),
@@ -123,8 +128,32 @@ pub enum Command {
 }
 
 pub fn main() -> ExitCode {
-    let command = Cli::parse().command;
+    let command = Cli::parse_from(command_first(std::env::args_os().collect())).command;
     output::catch_stdout_error(|| run(command))
+}
+
+/// Moves the command ahead of any client options, as in `taskstore -n shop task list mail`. They cannot be global:
+/// `backup` has an `--endpoint` of its own.
+fn command_first(mut words: Vec<OsString>) -> Vec<OsString> {
+    let options = ClientOptions::augment_args(clap::Command::default());
+    let count_words = |word: &OsString| {
+        let word = word.to_str()?;
+        options.get_arguments().find_map(|option| {
+            let long = || word.strip_prefix("--")?.strip_prefix(option.get_long()?);
+            let short = || word.strip_prefix('-')?.strip_prefix(option.get_short()?);
+            let is_value_next =
+                long().or_else(short)?.is_empty() && option.get_action().takes_values();
+            Some(1 + usize::from(is_value_next))
+        })
+    };
+    let mut command = 1;
+    while let Some(count) = words.get(command).and_then(count_words) {
+        command += count;
+    }
+    if let Some(leading) = words.get_mut(1..=command) {
+        leading.rotate_right(1);
+    }
+    words
 }
 
 fn run(command: Command) -> ExitCode {
@@ -135,6 +164,7 @@ fn run(command: Command) -> ExitCode {
         Command::Queue(args) => member::block_on(args.run(queue::execute)),
         Command::Namespace(args) => member::block_on(args.run(namespace::execute)),
         Command::Workers(args) => member::block_on(workers::run(args)),
+        Command::Members(args) => member::block_on(args.run(members::list)),
         Command::Apply(args) => member::block_on(apply::run(args)),
         Command::Record(args) => member::block_on(record::run(args)),
         Command::Schedule(args) => member::block_on(args.run(schedule::execute)),

@@ -1,4 +1,6 @@
 //! Command output. A command exits quietly when its stdout is closed, as in `| head -1`.
+//!
+//! Lines have their control characters escaped even in a pipe, because it may end in a terminal.
 
 pub mod columns;
 pub mod hexdump;
@@ -16,7 +18,7 @@ use serde::Serialize;
 struct StdoutError(io::Error);
 
 pub fn stdout_line(args: Arguments) {
-    if let Err(error) = writeln!(io::stdout(), "{args}") {
+    if let Err(error) = writeln!(io::stdout(), "{}", escaped(&args.to_string())) {
         resume_unwind(Box::new(StdoutError(error)));
     }
 }
@@ -29,19 +31,20 @@ pub fn print_json_or(is_json: bool, value: &impl Serialize, text: impl FnOnce())
     println!("{json}");
 }
 
-/// Prints raw bytes. On a terminal, adds a missing final newline.
+/// Prints raw bytes, except on a terminal.
 pub fn bytes(bytes: &[u8]) {
-    let mut out = io::stdout().lock();
-    let needs_end = out.is_terminal() && !bytes.ends_with(b"\n");
-    let end: &[u8] = if needs_end { b"\n" } else { b"" };
-    let written = out.write_all(bytes).and_then(|()| out.write_all(end));
-    if let Err(error) = written.and_then(|()| out.flush()) {
+    let mut out = io::stdout();
+    if out.is_terminal() {
+        let text = String::from_utf8_lossy(bytes);
+        return text.lines().for_each(|line| println!("{line}"));
+    }
+    if let Err(error) = out.write_all(bytes).and_then(|()| out.flush()) {
         resume_unwind(Box::new(StdoutError(error)));
     }
 }
 
 pub fn stderr_line(args: Arguments) {
-    let _ = writeln!(io::stderr(), "{args}");
+    let _ = writeln!(io::stderr(), "{}", escaped(&args.to_string()));
 }
 
 /// Runs a command, and turns a failed write to stdout into an exit code.
@@ -67,19 +70,12 @@ pub fn time(ms: u64) -> String {
     stamp.map_or_else(|| format!("{ms} ms"), |stamp| format!("{stamp:.0}"))
 }
 
-/// Escapes control characters in user-supplied text if stdout is a terminal.
-pub fn sanitize(text: &str) -> String {
-    match io::stdout().is_terminal() {
-        true => escaped(text),
-        false => text.to_owned(),
-    }
-}
-
+/// Uses JSON's notation, so that JSON output keeps its value.
 fn escaped(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for character in text.replace("\r\n", "\n").chars() {
         match character.is_control() && !matches!(character, '\n' | '\t') {
-            true => out.extend(character.escape_default()),
+            true => out += &format!("\\u{:04x}", u32::from(character)),
             false => out.push(character),
         }
     }
@@ -93,7 +89,10 @@ mod tests {
     #[test]
     fn control_characters_are_escaped() {
         let text = "two\r\nlines\tgrün \u{1b}[31mred\u{7}\r";
-        assert_eq!(escaped(text), "two\nlines\tgrün \\u{1b}[31mred\\u{7}\\r");
+        assert_eq!(
+            escaped(text),
+            "two\nlines\tgrün \\u001b[31mred\\u0007\\u000d"
+        );
     }
 
     #[test]

@@ -1,33 +1,43 @@
 //! `taskstore queue`: configures, pauses, inspects and deletes queues.
 
 mod args;
+mod defaults;
 mod settings;
 
 use anyhow::bail;
 use taskstore_api::{CallError, v1};
 
-pub use self::args::Action;
+pub use self::args::{Action, Selection};
 use self::settings::current_values;
 pub use self::settings::{QueueSettings, queue_settings, validate};
 use super::connection::Session;
+use super::fields::values;
 use super::output::table::{fields, print_lines};
 
-const COLUMNS: [&str; 5] = [
+const COLUMNS: [&str; 7] = [
     "queue",
     "available",
     "running",
+    "retryable",
+    "discarded",
     "oldest_available",
     "paused",
 ];
 
 pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
     match action {
-        Action::List { prefix, columns } => {
-            let what = format!("queues in {}/{prefix}", store.namespace);
-            let print = |queues: &[v1::ListedQueue]| columns.print(queues, &COLUMNS);
-            let queues = |page: v1::ListQueuesResponse| page.queues;
-            let request = store.queues(&prefix);
-            store.list(request, queues, &what, print).await?;
+        Action::List { queues, columns } => {
+            let namespace = if queues.all_namespaces {
+                "*"
+            } else {
+                &store.namespace
+            };
+            let what = format!("queues in {namespace}/{}", queues.prefix);
+            let print = |rows: &[v1::ListedQueue]| columns.print(rows, &queues.columns(&COLUMNS));
+            let rows = |page: v1::ListQueuesResponse| page.queues;
+            store
+                .list(queues.request(store), rows, &what, print)
+                .await?;
         }
         Action::Show(it) => store.call(it.message(&store.namespace)?, print).await?,
         Action::Set(set) => {
@@ -55,17 +65,50 @@ pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
 
 fn print(queue: &v1::Queue) {
     let name = format!("{}/{}", queue.namespace, queue.queue);
+    if !exists(queue) {
+        eprintln!("warning: queue {name} does not exist");
+    }
     let mut lines = vec![("queue".to_owned(), name)];
-    // Show settings in the form that `queue set` accepts.
-    let set = current_values(queue);
-    lines.extend(queue_settings().map(|one| (one.name(), one.format(one.value(&set)))));
+    let (set, rules) = (current_values(queue), queue.rules.unwrap_or_default());
+    let defaults = values(&defaults::of(&rules));
+    lines.extend(queue_settings().map(|it| {
+        let text = match (it.value(&set), it.value(&defaults)) {
+            (value, _) if value != 0 => it.format(value),
+            (_, default) if default != 0 => format!("{} (default)", it.format(default)),
+            _ => "unlimited (default)".to_owned(),
+        };
+        (it.name(), text)
+    }));
     lines.extend(fields(&queue.stats.unwrap_or_default()));
     print_lines(&lines);
 }
 
+/// The store describes an unknown queue as an empty one.
+fn exists(queue: &v1::Queue) -> bool {
+    queue.paused
+        || queue.rules.unwrap_or_default() != v1::QueueRules::default()
+        || queue.stats.unwrap_or_default() != v1::QueueStatsResponse::default()
+}
+
 async fn set_paused(store: &Session, queues: &[String], is_paused: bool) -> anyhow::Result<()> {
     for queue in queues {
+        let get = v1::GetQueueRequest {
+            namespace: store.namespace.clone(),
+            queue: queue.clone(),
+        };
+        // A caller may be allowed to pause a queue, but not to read it.
+        let is_unknown = store.client.call(get).await.is_ok_and(|it| !exists(&it));
         let queue = store.set_paused(queue, is_paused).await?;
+        if is_unknown {
+            let outcome = match is_paused {
+                true => "did not exist, and was created paused",
+                false => "does not exist",
+            };
+            eprintln!(
+                "warning: queue {}/{} {outcome}",
+                store.namespace, queue.queue
+            );
+        }
         store.print(&queue, |queue| match queue.paused {
             true => println!("{} is paused", queue.queue),
             false => println!("{} is not paused", queue.queue),

@@ -1,15 +1,19 @@
 //! `taskstore task`: creates, claims, settles and inspects tasks.
 
+mod actions;
 mod args;
+mod filter;
 mod show;
+mod version;
 mod wait_reason;
 
 use taskstore_api::v1;
 
-use self::args::Targets;
+use self::args::List;
 pub use self::args::{Action, Payload};
+use self::filter::Filter;
 pub use self::show::print_created;
-use self::show::{print_all, print_claimed, print_settled, print_task, state_name};
+use self::show::{print_all, print_claimed, print_failures, print_settled, print_task};
 use super::connection::Session;
 use super::output::table::{fields, print_lines};
 
@@ -46,9 +50,9 @@ pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
             };
             store.call(it.message(namespace)?, print).await?;
         }
-        Action::Retry(on) => bulk_action(store, on, v1::Action::Run).await?,
-        Action::Cancel(on) => bulk_action(store, on, v1::Action::Cancel).await?,
-        Action::Delete(on) => bulk_action(store, on, v1::Action::Delete).await?,
+        Action::Retry(on) => actions::run(store, on, v1::Action::Run).await?,
+        Action::Cancel(on) => actions::run(store, on, v1::Action::Cancel).await?,
+        Action::Delete(on) => actions::run(store, on, v1::Action::Delete).await?,
         Action::Get { of, full } => {
             let view = view(full);
             let request = v1::GetRequest {
@@ -58,15 +62,19 @@ pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
             let task = client.get(request).await?;
             store.print_view(view, &task, |task| print_task(task, full));
         }
-        Action::List { of, columns, full } => {
-            let view = view(full);
-            let request = v1::ListRequest {
-                view: view.into(),
-                ..of.message(namespace)?
+        Action::List(it) => list(store, it).await?,
+        Action::Failures {
+            queue,
+            columns,
+            filter,
+        } => {
+            let what = describe(store, "failed tasks", &queue, &filter);
+            let request = v1::ListFailuresRequest {
+                namespace: namespace.clone(),
+                filter: Some(filter.message(queue)),
             };
-            let of = format!("{namespace}/{}", request.queue);
-            let page = client.list(request).await?;
-            store.print_view(view, &page, |page| print_all(page, &columns, full, &of));
+            let failures = version::explain(client.call(request).await, "`task failures`")?;
+            store.print(&failures, |it| print_failures(it, &columns, &what));
         }
         Action::Stats(it) => {
             let print = |stats: &v1::QueueStatsResponse| print_lines(&fields(stats));
@@ -76,42 +84,50 @@ pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Applies an action to all tasks that match the filter, or to each id until one is rejected.
-async fn bulk_action(store: &Session, on: Targets, action: v1::Action) -> anyhow::Result<()> {
-    let (client, namespace) = (&store.client, &store.namespace);
-    if on.ids.is_empty() {
-        let filter = v1::Filter {
-            finished_from_ms: on.since.unwrap_or(0),
-            ..on.filter.message(namespace)?
-        };
-        let request = v1::ActRequest {
-            namespace: namespace.clone(),
-            filter: Some(filter),
-            action: action.into(),
-            ..v1::ActRequest::default()
-        };
-        let mut all = client.act(request.clone()).await?;
-        while all.more {
-            let next = client.act(request.clone()).await?;
-            (all.tasks, all.more) = (all.tasks + next.tasks, next.more);
-        }
-        store.print(&all, |all| println!("{} changed", all.tasks));
-        return Ok(());
+async fn list(store: &Session, list: List) -> anyhow::Result<()> {
+    let what = describe(store, "tasks", &list.queue, &list.filter);
+    let (filter, view) = (list.filter.message(list.queue), view(list.full));
+    let new_flag = version::new_flag(&filter)
+        .or((!filter.kind.is_empty()).then_some("--kind"))
+        .or(list.newest_first.then_some("--newest-first"));
+    if let Some(flag) = new_flag {
+        version::check_read(store, flag).await?;
     }
-    for id in on.ids {
-        let print = |settled: &v1::SettleResponse| match action {
-            v1::Action::Delete => println!("{id} deleted"),
-            _ => println!("{id} {}", state_name(settled.state)),
-        };
-        let (namespace, id) = (namespace.clone(), id.clone());
-        let settled = match action {
-            v1::Action::Cancel => client.cancel(v1::CancelRequest { namespace, id }).await,
-            v1::Action::Delete => client.delete(v1::DeleteRequest { namespace, id }).await,
-            _ => client.run(v1::RunRequest { namespace, id }).await,
-        };
-        store.print(&settled?, print);
+    let mut request = v1::ListRequest {
+        namespace: store.namespace.clone(),
+        queue: filter.queue,
+        states: filter.states,
+        kind: filter.kind,
+        labels: filter.labels,
+        group: filter.group,
+        since_ms: filter.since_ms,
+        before_ms: filter.before_ms,
+        error: filter.error,
+        fingerprint: filter.fingerprint,
+        newest_first: list.newest_first,
+        page_size: list.page_size,
+        page_token: list.page_token,
+        view: view.into(),
+        min_revision: None,
+    };
+    let mut page = store.client.list(request.clone()).await?;
+    // An older store ends a page after one scan, even if it has found nothing.
+    while page.tasks.is_empty() && !page.next_page_token.is_empty() {
+        request.page_token = page.next_page_token;
+        page = store.client.list(request.clone()).await?;
     }
+    store.print_view(view, &page, |page| {
+        print_all(page, &list.columns, list.full, &what)
+    });
     Ok(())
+}
+
+/// Names what a command looked for, in case it finds nothing.
+fn describe(store: &Session, items: &str, queue: &str, filter: &Filter) -> String {
+    match *filter == Filter::default() {
+        true => format!("{items} in {}/{queue}", store.namespace),
+        false => format!("matching {items} in {}/{queue}", store.namespace),
+    }
 }
 
 fn view(full: bool) -> v1::View {

@@ -125,9 +125,15 @@ fn an_alias_means_the_same_as_the_documented_name() {
             "task create q --not-before-ms 60000",
         ),
         (
-            &format!("task delete --queue q --finished-before {MINUTE}"),
-            "task delete --queue q --finished-before-ms 60000",
+            "task list q --state retryable --state discarded",
+            "task list q --state Retrying,dead-lettered",
         ),
+        ("task get a", "task show a"),
+        ("queue show q", "queue get q"),
+        ("record get a", "record show a"),
+        ("schedule get a", "schedule show a"),
+        ("backup inspect a", "backup get a"),
+        ("backup inspect a", "backup show a"),
         (
             "task claim q r --max-tasks 5 --max-bytes 1KiB --wait 1s",
             "task claim q r --tasks-max 5 --bytes-max 1024 --wait-ms 1000",

@@ -77,6 +77,70 @@ fn payloads_round_trip_unchanged() {
 }
 
 #[test]
+fn control_characters_never_reach_the_terminal() {
+    const TEXT: &str = "a\u{1b}[2J\u{9b}\u{7f}\rz";
+    let store = Store::start();
+    store.done(&["record", "put", "key", TEXT]);
+    store.done(&["task", "create", "q", "--id", "a", "--payload", TEXT]);
+    let claimed = store.line("task claim q --json").json();
+    let token = claimed["tasks"][0]["lease_token"].as_str().unwrap();
+    store.done(&[
+        "task",
+        "fail",
+        "a",
+        "--token",
+        token,
+        "--error",
+        TEXT,
+        "--discard",
+    ]);
+    for line in [
+        "record get key",
+        "task get a --full",
+        "task get a --json",
+        "task list q | cat",
+        "task failures q",
+    ] {
+        let screen = store.on_terminal(line, "").ok().replace("\r\n", "");
+        let is_escaped = screen.contains(r"a\u001b") && !screen.contains(char::is_control);
+        assert!(is_escaped, "{line}: {screen:?}");
+    }
+    assert_eq!(store.line("record get key").ok(), TEXT);
+    assert!(store.line("task get a --full").ok().contains(TEXT));
+    assert_eq!(store.line("task get a --json").json()["error"], TEXT);
+}
+
+#[test]
+fn a_namespace_may_precede_the_command_and_lists_can_span_all() {
+    let store = Store::start();
+    let mut create = store.command(&["-n", "queue", "task", "create", "q", "--id", "a"]);
+    Output::of(create.env("TASKSTORE_NAMESPACE", "other")).ok();
+    store
+        .line("--json --namespace=shop task create q --id b")
+        .json();
+    store.line("-nshop task claim q --worker w").ok();
+    let queues = store.line("queue list -A").rows();
+    assert!(
+        queues[1].starts_with("queue q 1 0") && queues[2].starts_with("shop q 0 1"),
+        "{queues:?}"
+    );
+    assert_eq!(
+        store.line("workers -A").rows(),
+        ["namespace worker queue id", "shop w q b"]
+    );
+}
+
+#[test]
+fn members_are_listed_with_their_role_and_status() {
+    let store = Store::start();
+    store.until(|| store.line("members").rows()[1].contains(" leader ready "));
+    assert_eq!(
+        store.line("members --json").json()["members"][0]["leads"],
+        true
+    );
+}
+
+#[test]
 fn an_empty_list_is_reported_on_stderr() {
     let store = Store::start();
     let output = store.run(&["task", "list", "none"]);

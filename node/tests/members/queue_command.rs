@@ -91,6 +91,40 @@ fn a_pause_shows_in_the_queue_list_and_in_the_wait_reason() {
 }
 
 #[test]
+fn an_unknown_queue_is_reported_and_can_still_be_paused() {
+    let store = Store::start();
+    for line in ["queue show mial", "queue resume mial"] {
+        assert_eq!(
+            store.line(line).err,
+            "warning: queue default/mial does not exist\n"
+        );
+    }
+    let paused = store.line("queue pause mial");
+    assert!(paused.err.contains("mial did not exist"), "{paused:?}");
+    assert_eq!(paused.ok(), "mial is paused\n");
+    store.line("task create used").ok();
+    store.line("queue set configured --retention 2d").ok();
+    assert_eq!(store.line("queue pause mial used configured").err, "");
+}
+
+#[test]
+fn a_queue_shows_its_effective_settings() {
+    let store = Store::start();
+    store
+        .line("queue set mail --max-attempts 3 --backoff-initial 2h")
+        .ok();
+    let rows = store.line("queue get mail").rows();
+    let expected = [
+        "max_attempts 3",
+        "max_lease_expirations 5 (default)",
+        "backoff_initial 2h",
+        "backoff_max 2h (default)",
+        "max_concurrency unlimited (default)",
+    ];
+    assert_eq!(rows[1..6], expected);
+}
+
+#[test]
 fn apply_validates_first_and_is_idempotent() {
     let store = Store::start();
     let apply = |text: &str, more: &[&str]| apply(&store, text, more);

@@ -71,6 +71,7 @@ pub enum Action {
     /// List all backups, including unfinished and unreadable ones.
     List,
     /// Show a backup's manifest.
+    #[command(aliases = ["get", "show"])]
     Inspect {
         /// Backup name.
         name: String,

@@ -59,7 +59,8 @@ fn check_tokens(rules: &[v1::AccessRule], dir: Option<&Path>) -> anyhow::Result<
         ensure!(file.file_name() == Some(name.as_ref()), "not a file name");
         let token = fs::read_to_string(&file);
         let token = token.with_context(|| format!("cannot read {}", file.display()))?;
-        let is_long_enough = token.trim().chars().count() >= TOKEN_CHARS_MIN;
+        let token = token.trim_start_matches('\u{feff}').trim();
+        let is_long_enough = token.chars().count() >= TOKEN_CHARS_MIN;
         ensure!(
             is_long_enough,
             "must have at least {TOKEN_CHARS_MIN} characters"
@@ -86,7 +87,11 @@ mod tests {
         let (file, tokens) = (dir.path().join("access.yaml"), dir.path().join("tokens"));
         fs::create_dir(&tokens).unwrap();
         fs::write(tokens.join("good"), "x".repeat(32)).unwrap();
-        fs::write(tokens.join("short"), format!("{}\n", "x".repeat(31))).unwrap();
+        fs::write(
+            tokens.join("short"),
+            format!("\u{feff}{}\n", "x".repeat(31)),
+        )
+        .unwrap();
         let read = |secret: &str, token: &str| {
             let rule = format!("{{to: [{{certificate: a}}, {{token: {token}}}], may: [Read]}}");
             fs::write(

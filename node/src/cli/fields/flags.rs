@@ -4,14 +4,13 @@ use std::marker::PhantomData;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::error::Error;
 use clap::{Arg, ArgAction, ArgMatches, Command, FromArgMatches};
 use prost::{Message, Name};
 use serde_json::Value;
 use taskstore_api::{Method, v1};
 
-use super::{InvalidValue, Setting, Values, duration, message, names};
+use super::{Setting, Values, duration, message, names};
 use server::json::read_parameters;
 use server::protocol::{self, Field, Kind};
 
@@ -21,10 +20,6 @@ pub trait Flags: Clone + Send + Sync + 'static {
     const POSITIONAL: &[&str] = &[];
     /// Fields that the command does not offer, or handles itself.
     const OMITTED: &[&str] = &[];
-    /// A flag that all the others require.
-    const REQUIRES: Option<&str> = None;
-    /// Arguments that cannot be combined with any of these flags.
-    const CONFLICTS_WITH: &[&str] = &[];
     /// Whether every flag takes a value as in an `apply` file, so that it can also be reset.
     const IS_SETTINGS: bool = false;
 }
@@ -96,9 +91,6 @@ fn help(message: &str, field: &'static Field) -> &'static str {
         (_, "start_by_ms") => {
             "Discard the task if it has not started by then: a duration from now, or a timestamp"
         }
-        (_, "finished_before_ms") => {
-            "Only tasks that finished before then: an age such as 7d, or a timestamp"
-        }
         (_, "run_ms_max") => {
             "Fail an attempt that runs longer than this, even if its lease is extended"
         }
@@ -122,14 +114,7 @@ fn arguments<O: Flags>(field: &'static Field) -> impl Iterator<Item = Arg> {
         let argument = Arg::new(ms_id(field)).long(flag(field.name, false));
         with_api_value::<O>(argument.hide(true).conflicts_with(field.name), field)
     });
-    let arguments = std::iter::once(documented::<O>(field)).chain(ms_flag);
-    arguments.map(|argument| {
-        let argument = argument.conflicts_with_all(O::CONFLICTS_WITH);
-        match O::REQUIRES.filter(|required| *required != field.name) {
-            Some(required) => argument.requires(required),
-            None => argument,
-        }
-    })
+    std::iter::once(documented::<O>(field)).chain(ms_flag)
 }
 
 fn ms_id(field: &Field) -> String {
@@ -150,13 +135,10 @@ fn documented<O: Flags>(field: &'static Field) -> Arg {
     let has_alias = alias != name && (O::IS_SETTINGS || !setting.is_time());
     let argument = argument.long(name).aliases(has_alias.then_some(alias));
     let argument = argument.required(field.is_required);
-    let time = |argument: Arg, parse: fn(&str) -> Result<u64, InvalidValue>| {
-        let parser = move |text: &str| parse(text).map(Value::from);
-        argument.value_name("TIME").value_parser(parser)
-    };
     match field.name {
-        "not_before_ms" | "start_by_ms" => time(argument, duration::parse_future),
-        "finished_before_ms" => time(argument, duration::parse_past),
+        "not_before_ms" | "start_by_ms" => argument
+            .value_name("TIME")
+            .value_parser(|text: &str| duration::parse_future(text).map(Value::from)),
         _ if O::IS_SETTINGS || setting.is_time() || setting.is_size() => argument
             .value_name(setting.value_name())
             .value_parser(move |text: &str| setting.parse(text)),
@@ -168,11 +150,6 @@ fn documented<O: Flags>(field: &'static Field) -> Arg {
 
 /// Makes an argument accept what the HTTP API accepts for the field as a query parameter.
 fn with_api_value<O: Flags>(argument: Arg, field: &'static Field) -> Arg {
-    if let Kind::Name(names) = &field.kind {
-        let names = names.all().into_iter().map(str::to_lowercase);
-        let names = PossibleValuesParser::new(names);
-        return argument.value_parser(names.map(|name| Value::from(name.to_uppercase())));
-    }
     argument.value_parser(move |text: &str| {
         let text = match field.kind {
             Kind::Bytes { .. } => STANDARD.encode(text),

@@ -10,6 +10,8 @@ use super::table::{Line, cell, fields, print_table};
 use crate::cli::fields::names::{alias, name};
 use server::protocol::{self, Kind};
 
+const ERROR_CHARS_MAX: usize = 200;
+
 #[derive(Debug, Clone, Args)]
 pub struct Columns<M: Name> {
     /// Comma-separated columns to show.
@@ -22,12 +24,30 @@ pub struct Columns<M: Name> {
 
 impl<M: Message + Name> Columns<M> {
     pub fn print(&self, rows: &[M], default: &[&str]) {
-        let rows = rows.iter().map(fields);
+        let rows = rows.iter().map(fields).map(|mut row| {
+            for (_, error) in row.iter_mut().filter(|(name, _)| name.ends_with("error")) {
+                *error = summary(error);
+            }
+            row
+        });
         let chosen: Vec<&str> = self.columns.iter().map(String::as_str).collect();
         match chosen.is_empty() {
             true => print_table(rows, default),
             false => print_table(rows.map(|row| filled(&row, &chosen)), &chosen),
         }
+    }
+}
+
+/// Returns the line with an error's message: the last one of a Python traceback, and otherwise the first.
+fn summary(error: &str) -> String {
+    let mut lines = error.trim().lines();
+    let line = match lines.next().unwrap_or_default() {
+        first if first.starts_with("Traceback (") => lines.next_back().unwrap_or(first),
+        first => first,
+    };
+    match line.char_indices().nth(ERROR_CHARS_MAX) {
+        Some((end, _)) => format!("{}…", &line[..end]),
+        None => line.to_owned(),
     }
 }
 

@@ -1,13 +1,11 @@
 //! Prints payloads and results: text as is, binary data as a hex dump.
 
-use super::sanitize;
-
 const ROW_BYTES: usize = 16;
 
 pub fn print_bytes(bytes: &[u8]) {
     match std::str::from_utf8(bytes) {
         Ok("") => {}
-        Ok(text) if !text.contains('\0') => println!("{}", sanitize(text)),
+        Ok(text) if !text.contains('\0') => super::bytes(format!("{text}\n").as_bytes()),
         _ => {
             for (row, bytes) in bytes.chunks(ROW_BYTES).enumerate() {
                 println!("{}", hex_row(row * ROW_BYTES, bytes));

@@ -4,7 +4,7 @@ use jiff::SignedDuration;
 use prost::{Message, Name};
 use serde_json::Value;
 
-use super::{sanitize, time};
+use super::{escaped, time};
 use crate::cli::fields::{Values, names, values};
 use server::protocol::{self, Kind};
 
@@ -66,7 +66,7 @@ pub fn print_lines(lines: &[Line]) {
     let width = names.max().unwrap_or(0).max(NAME_WIDTH);
     let next = format!("\n{:width$} ", "");
     for (name, text) in lines {
-        println!("{name:<width$} {}", sanitize(text).replace('\n', &next));
+        println!("{name:<width$} {}", text.replace('\n', &next));
     }
 }
 
@@ -91,10 +91,7 @@ fn table(rows: impl IntoIterator<Item = Vec<Line>>, columns: &[&str]) -> Vec<Str
             continue;
         }
         let cells = cells.map(|text| if text.is_empty() { "-" } else { text });
-        let cells: Vec<String> = std::iter::once(*column)
-            .chain(cells)
-            .map(sanitize)
-            .collect();
+        let cells: Vec<String> = std::iter::once(*column).chain(cells).map(escaped).collect();
         let widths = cells.iter().map(|cell| cell.chars().count());
         let width = widths.max().unwrap_or(0);
         for (line, cell) in lines.iter_mut().zip(&cells) {

@@ -3,20 +3,21 @@
 use clap::{ArgGroup, Args, Subcommand};
 use taskstore_api::v1;
 
+use crate::cli::connection::Session;
 use crate::cli::fields::flags::{Fields, Flags, Request, ids};
 use crate::cli::output::columns::Columns;
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum Action {
-    /// List queues with their backlog, running tasks and pause state.
+    /// List queues with their backlog, running and failed tasks, and pause state.
     List {
-        /// Only queues with this name prefix.
-        #[arg(default_value = "", hide_default_value = true)]
-        prefix: String,
+        #[command(flatten)]
+        queues: Selection,
         #[command(flatten)]
         columns: Columns<v1::ListedQueue>,
     },
-    /// Show a queue's settings and task counts.
+    /// Show a queue's effective settings and task counts.
+    #[command(alias = "get")]
     Show(Request<v1::GetQueueRequest>),
     /// Change queue settings: rate, concurrency and length limits, retries, retention and ordering.
     Set(Set),
@@ -52,6 +53,35 @@ pub struct Targets {
     /// Queue names.
     #[arg(required = true, value_name = "QUEUE")]
     pub queues: Vec<String>,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct Selection {
+    /// Only queues with this name prefix.
+    #[arg(default_value = "")]
+    pub prefix: String,
+    /// Include all namespaces.
+    #[arg(long, short = 'A')]
+    pub all_namespaces: bool,
+}
+
+impl Selection {
+    pub fn request(&self, store: &Session) -> v1::ListQueuesRequest {
+        let mut request = store.queues(&self.prefix);
+        if self.all_namespaces {
+            request.namespace.clear();
+        }
+        request
+    }
+
+    /// Adds the namespace column if the rows may differ in it.
+    pub fn columns(&self, others: &[&'static str]) -> Vec<&'static str> {
+        [
+            self.all_namespaces.then_some("namespace").as_slice(),
+            others,
+        ]
+        .concat()
+    }
 }
 
 impl Flags for v1::QueueRules {

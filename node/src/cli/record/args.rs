@@ -16,6 +16,7 @@ const PUT_USAGE: &str = "taskstore record put [OPTIONS] <KEY> <VALUE>
 #[derive(Debug, Clone, Subcommand)]
 pub enum Action {
     /// Print a record's raw value. With --json, also its revision, expiry and lease.
+    #[command(alias = "show")]
     Get {
         /// Record key.
         key: String,

@@ -2,7 +2,7 @@
 
 use taskstore_api::v1;
 
-use crate::cli::output::{sanitize, time};
+use crate::cli::output::time;
 
 const INLINE_BYTES_MAX: usize = 200;
 
@@ -29,7 +29,7 @@ pub fn line(record: &v1::Record) -> String {
     let value = match std::str::from_utf8(&record.value) {
         Ok("") => "(empty)".to_owned(),
         Ok(text) if text.len() <= INLINE_BYTES_MAX && !text.contains(char::is_control) => {
-            sanitize(text)
+            text.to_owned()
         }
         _ => format!("({} bytes)", record.value.len()),
     };

@@ -14,6 +14,7 @@ pub enum Action {
     /// Create or replace a schedule. Each tick creates a task.
     Set(Box<Set>),
     /// Show a schedule, its next tick and its task template.
+    #[command(alias = "show")]
     Get(Request<v1::GetScheduleRequest>),
     /// List the schedules of the namespace.
     List,

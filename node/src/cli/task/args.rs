@@ -8,9 +8,17 @@ use bytes::Bytes;
 use clap::{Args, Subcommand};
 use taskstore_api::v1;
 
+use super::filter::Filter;
 use crate::cli::fields::duration;
 use crate::cli::fields::flags::{Fields, Flags, Request};
 use crate::cli::output::columns::Columns;
+
+const RETRY_HELP: &str =
+    "Without --state, --error or --fingerprint, --queue selects only discarded tasks.";
+const DELETE_HELP: &str =
+    "Without --state, --error or --fingerprint, --since and --before select only finished tasks.";
+const FAILURES_HELP: &str =
+    "To retry a group: `taskstore task retry --queue QUEUE --fingerprint FINGERPRINT`";
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum Action {
@@ -26,14 +34,16 @@ pub enum Action {
     Release(Request<v1::ReleaseRequest>),
     /// Extend the lease of a claimed task, and optionally report progress.
     Extend(Request<v1::ExtendRequest>),
-    /// Retry (redrive) discarded or cancelled tasks with their attempts reset, or run delayed tasks now.
-    #[command(alias = "run")]
+    /// Retry (redrive) discarded or cancelled tasks with their attempts reset, or run retrying and delayed tasks now.
+    #[command(alias = "run", after_help = RETRY_HELP)]
     Retry(Targets),
     /// Cancel tasks. A running task loses its lease.
     Cancel(Targets),
     /// Delete tasks in any state. Their ids can be reused.
+    #[command(after_help = DELETE_HELP)]
     Delete(Targets),
     /// Show a task.
+    #[command(alias = "show")]
     Get {
         #[command(flatten)]
         of: Request<v1::GetRequest>,
@@ -41,32 +51,66 @@ pub enum Action {
         #[arg(long)]
         full: bool,
     },
-    /// List the tasks of a queue.
-    List {
+    /// List the tasks of a queue, in creation order.
+    List(List),
+    /// Group a queue's retrying and dead-lettered tasks by error, most recent first.
+    #[command(after_help = FAILURES_HELP)]
+    Failures {
+        /// Queue name.
+        queue: String,
         #[command(flatten)]
-        of: Request<v1::ListRequest>,
+        columns: Columns<v1::FailureGroup>,
         #[command(flatten)]
-        columns: Columns<v1::Task>,
-        /// Include payloads and results.
-        #[arg(long, conflicts_with = "columns")]
-        full: bool,
+        filter: Filter,
     },
     /// Show a queue's task counts.
     Stats(Request<v1::QueueStatsRequest>),
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct List {
+    /// Queue name.
+    pub queue: String,
+    /// List the most recently created tasks first.
+    #[arg(long)]
+    pub newest_first: bool,
+    /// Maximum number of tasks, up to 1000.
+    #[arg(long, value_name = "NUMBER", default_value_t = limits::PAGE_SIZE_DEFAULT as u32)]
+    pub page_size: u32,
+    /// Continue after the page that printed this token.
+    #[arg(long, value_name = "TOKEN", default_value = "")]
+    pub page_token: String,
+    #[command(flatten)]
+    pub columns: Columns<v1::Task>,
+    /// Include payloads, results and whole errors.
+    #[arg(long, conflicts_with = "columns")]
+    pub full: bool,
+    #[command(flatten)]
+    pub filter: Filter,
 }
 
 /// Selects tasks by id or by filter.
 #[derive(Debug, Clone, Args)]
 pub struct Targets {
     /// Task ids.
-    #[arg(required_unless_present = "queue")]
+    #[arg(required_unless_present = "queue", conflicts_with = "Filter")]
     pub ids: Vec<String>,
+    /// Instead of ids: all tasks in this queue that match the filter options.
+    #[arg(long, conflicts_with = "ids")]
+    pub queue: Option<String>,
+    /// With --queue: count the tasks that would change, and change nothing.
+    #[arg(long, conflicts_with = "ids")]
+    pub dry_run: bool,
+    /// Do not ask. Only `delete --queue` asks, in a terminal, before it deletes unfinished tasks.
+    #[arg(long, short)]
+    pub yes: bool,
+    /// Like --before, but never selects an unfinished task.
+    #[arg(long, hide = true, conflicts_with_all = ["ids", "before"], value_parser = duration::parse_past)]
+    pub finished_before: Option<u64>,
+    #[arg(long, hide = true, conflicts_with_all = ["ids", "before", "finished_before"])]
+    pub finished_before_ms: Option<u64>,
     #[command(flatten)]
-    pub filter: Fields<v1::Filter>,
-    /// Only tasks that finished since then: an age such as 24h, or a timestamp such as 2026-01-31T08:00Z.
-    #[arg(long, value_name = "TIME", requires = "queue", conflicts_with = "ids")]
-    #[arg(value_parser = duration::parse_past)]
-    pub since: Option<u64>,
+    pub filter: Filter,
 }
 
 #[derive(Debug, Clone, Args)]
@@ -93,13 +137,6 @@ pub struct Payload {
 impl Flags for v1::NewTask {
     type Of = Self;
     const OMITTED: &[&str] = &["payload"];
-}
-
-impl Flags for v1::Filter {
-    type Of = Self;
-    const OMITTED: &[&str] = &["finished_from_ms"];
-    const REQUIRES: Option<&str> = Some("queue");
-    const CONFLICTS_WITH: &[&str] = &["ids"];
 }
 
 impl Payload {

@@ -25,7 +25,24 @@ const SUMMARIZED: [&str; 12] = [
     "children_failed",
     "error",
 ];
-const COLUMNS: [&str; 6] = ["id", "state", "priority", "payload_bytes", "kind", "worker"];
+const COLUMNS: [&str; 7] = [
+    "id",
+    "state",
+    "priority",
+    "payload_bytes",
+    "kind",
+    "worker",
+    "error",
+];
+const FAILURE_COLUMNS: [&str; 7] = [
+    "fingerprint",
+    "retryable",
+    "discarded",
+    "first",
+    "last",
+    "example_id",
+    "pattern",
+];
 
 pub fn state_name(state: i32) -> String {
     let name = v1::TaskState::try_from(state).unwrap_or_default();
@@ -94,10 +111,10 @@ pub fn print_task(task: &v1::Task, is_full: bool) {
     }
 }
 
-/// Prints a page of the queue `of` as a table, or task by task in the full view.
-pub fn print_all(page: &v1::ListResponse, columns: &Columns<v1::Task>, is_full: bool, of: &str) {
+/// Prints a page as a table, or task by task in the full view. `what` names the tasks if there are none.
+pub fn print_all(page: &v1::ListResponse, columns: &Columns<v1::Task>, is_full: bool, what: &str) {
     match &page.tasks[..] {
-        [] => eprintln!("no tasks in {of}"),
+        [] => eprintln!("no {what}"),
         tasks if is_full => {
             for task in tasks {
                 print_task(task, true);
@@ -108,6 +125,23 @@ pub fn print_all(page: &v1::ListResponse, columns: &Columns<v1::Task>, is_full: 
     }
     if !page.next_page_token.is_empty() {
         eprintln!("next page: --page-token {}", page.next_page_token);
+    }
+}
+
+pub fn print_failures(
+    failures: &v1::ListFailuresResponse,
+    columns: &Columns<v1::FailureGroup>,
+    what: &str,
+) {
+    match &failures.groups[..] {
+        [] => eprintln!("no {what}"),
+        groups => columns.print(groups, &FAILURE_COLUMNS),
+    }
+    if failures.other_tasks > 0 {
+        eprintln!(
+            "{} tasks have other errors; narrow the filter to see them",
+            failures.other_tasks
+        );
     }
 }
 

@@ -37,6 +37,13 @@ impl Output {
         self.out
     }
 
+    /// Returns the lines of stdout, without the padding between columns.
+    #[track_caller]
+    pub fn rows(self) -> Vec<String> {
+        let unpadded = |line: &str| Vec::from_iter(line.split_whitespace()).join(" ");
+        self.ok().lines().map(unpadded).collect()
+    }
+
     #[track_caller]
     pub fn json(self) -> Value {
         serde_json::from_str(&self.ok()).unwrap()
@@ -101,7 +108,11 @@ impl std::ops::Deref for Store {
 impl Store {
     /// Waits until the store serves.
     pub fn start() -> Store {
-        let store = Store::spawn(tempfile::tempdir().unwrap(), &[]);
+        Store::start_binary(TASKSTORE, &[])
+    }
+
+    pub fn start_binary(binary: &str, arguments: &[&str]) -> Store {
+        let store = Store(Dev::start(binary, tempfile::tempdir().unwrap(), arguments).unwrap());
         store.until(|| store.run(&["task", "stats", "any"]).code == Some(0));
         store
     }
@@ -134,6 +145,25 @@ impl Store {
 
     pub fn run(&self, arguments: &[&str]) -> Output {
         run(&self.address(), arguments)
+    }
+
+    /// Runs a command whose arguments contain no spaces.
+    pub fn line(&self, line: &str) -> Output {
+        self.run(&Vec::from_iter(line.split(' ')))
+    }
+
+    /// Runs a shell command line on a pty, and types `input`. Everything on the screen is in `out`.
+    pub fn on_terminal(&self, line: &str, input: &str) -> Output {
+        let (reader, mut writer) = std::io::pipe().unwrap();
+        writer.write_all(input.as_bytes()).unwrap();
+        drop(writer);
+        let mut script = Command::new("script");
+        script.args(["-qec", &format!("'{TASKSTORE}' {line}"), "/dev/null"]);
+        Output::of(
+            script
+                .env("TASKSTORE_ENDPOINTS", self.address())
+                .stdin(reader),
+        )
     }
 
     /// Runs a command that must succeed, and returns its stdout.

@@ -1,0 +1,141 @@
+//! Retries, cancels and deletes tasks, by id or by filter.
+
+use std::io::{self, IsTerminal, Write};
+use std::mem::take;
+
+use anyhow::ensure;
+use taskstore_api::CallError;
+use taskstore_api::v1::{self, Action, TaskState};
+
+use super::args::Targets;
+use super::show::state_name;
+use super::version;
+use crate::cli::connection::Session;
+
+const FINISHED: [TaskState; 3] = [
+    TaskState::Completed,
+    TaskState::Discarded,
+    TaskState::Cancelled,
+];
+
+pub async fn run(store: &Session, on: Targets, action: Action) -> anyhow::Result<()> {
+    let Some(queue) = on.queue else {
+        return by_id(store, on.ids, action).await;
+    };
+    let mut filter = with_finish_times(on.filter.message(queue), action);
+    if let Some(ms) = on.finished_before.or(on.finished_before_ms) {
+        filter.finished_before_ms = ms;
+    }
+    if on.dry_run {
+        let count = version::explain(count(store, &filter, action).await, "--dry-run")?;
+        store.print(&count, |it| {
+            println!(
+                "{} would change, {} of them unfinished",
+                it.tasks, it.unfinished
+            )
+        });
+        return Ok(());
+    }
+    if let Some(flag) = version::new_flag(&filter) {
+        version::check_write(store, flag).await?;
+    }
+    let can_ask = !on.yes && io::stdin().is_terminal() && io::stderr().is_terminal();
+    if action == Action::Delete && can_ask && !is_finished_only(&filter) {
+        confirm_delete(store, &mut filter).await?;
+    }
+    let request = v1::ActRequest {
+        namespace: store.namespace.clone(),
+        filter: Some(filter),
+        action: action.into(),
+        ..Default::default()
+    };
+    let mut all = store.client.act(request.clone()).await?;
+    while all.more {
+        let next = store.client.act(request.clone()).await?;
+        (all.tasks, all.more) = (all.tasks + next.tasks, next.more);
+    }
+    store.print(&all, |all| println!("{} changed", all.tasks));
+    Ok(())
+}
+
+/// Stops at the first id that is rejected.
+async fn by_id(store: &Session, ids: Vec<String>, action: Action) -> anyhow::Result<()> {
+    let client = &store.client;
+    for id in ids {
+        let print = |settled: &v1::SettleResponse| match action {
+            Action::Delete => println!("{id} deleted"),
+            _ => println!("{id} {}", state_name(settled.state)),
+        };
+        let (namespace, id) = (store.namespace.clone(), id.clone());
+        let settled = match action {
+            Action::Cancel => client.cancel(v1::CancelRequest { namespace, id }).await,
+            Action::Delete => client.delete(v1::DeleteRequest { namespace, id }).await,
+            _ => client.run(v1::RunRequest { namespace, id }).await,
+        };
+        store.print(&settled?, print);
+    }
+    Ok(())
+}
+
+/// Limits a time range to finished tasks, unless the command asks for others. A cleanup by age then spares the backlog,
+/// and works on an older store.
+fn with_finish_times(mut filter: v1::Filter, action: Action) -> v1::Filter {
+    let has_states =
+        !(filter.states.is_empty() && filter.error.is_empty() && filter.fingerprint.is_empty());
+    if is_finished_only(&filter) || (!has_states && action != Action::Cancel) {
+        filter.finished_from_ms = take(&mut filter.since_ms);
+        filter.finished_before_ms = take(&mut filter.before_ms);
+    }
+    filter
+}
+
+fn is_finished_only(filter: &v1::Filter) -> bool {
+    let by_state = !filter.states.is_empty() && filter.states().all(|it| FINISHED.contains(&it));
+    by_state || filter.finished_from_ms > 0 || filter.finished_before_ms > 0
+}
+
+async fn count(
+    store: &Session,
+    filter: &v1::Filter,
+    action: Action,
+) -> Result<v1::CountResponse, CallError> {
+    let request = v1::CountRequest {
+        namespace: store.namespace.clone(),
+        filter: Some(filter.clone()),
+        action: action.into(),
+    };
+    store.client.count(request).await
+}
+
+async fn confirm_delete(store: &Session, filter: &mut v1::Filter) -> anyhow::Result<()> {
+    let tasks = match count(store, filter, Action::Delete).await {
+        Ok(count) if count.unfinished == 0 => {
+            // Nobody is asked, so tasks that are created after the count must be spared.
+            filter.finished_from_ms = 1;
+            return Ok(());
+        }
+        Ok(it) => format!(
+            "{} unfinished and {} finished tasks",
+            it.unfinished,
+            it.tasks - it.unfinished
+        ),
+        Err(error) if matches!(error.reason(), "PATH_NOT_FOUND" | "NOT_ALLOWED") => {
+            "all matching tasks, even unfinished ones,".to_owned()
+        }
+        Err(error) => return Err(error.into()),
+    };
+    let queue = format!("{}/{}", store.namespace, filter.queue);
+    write!(
+        io::stderr(),
+        "Delete {tasks} in {}? [y/N] ",
+        queue.escape_debug()
+    )?;
+    let mut answer = String::new();
+    io::stdin().read_line(&mut answer)?;
+    let is_confirmed = matches!(answer.trim().to_lowercase().as_str(), "y" | "yes");
+    ensure!(
+        is_confirmed,
+        "nothing was deleted; --yes skips the question"
+    );
+    Ok(())
+}

@@ -1,0 +1,249 @@
+//! Tests the filters, failure groups and bulk actions of `taskstore task`.
+
+use serde_json::json;
+use taskstore_api::v1::{self, settle::Action};
+
+use crate::support::{Store, TASKSTORE, claim, complete, lease_of, stats};
+
+const BOUNCE: &str = "550 no mailbox ID@example.com\n    at send (mail.js:1:2)";
+const BUG: &str =
+    "Traceback (most recent call last):\n  File \"mail.py\", line 7\nKeyError: no locale for ID\n";
+
+#[derive(Clone, Copy)]
+enum Outcome<'a> {
+    Completed,
+    Retrying(&'a str),
+    DeadLettered(&'a str),
+}
+use Outcome::*;
+
+/// Runs tasks in shop/mail. `name` is their kind, group, label and id prefix. The id replaces `ID` in an error.
+async fn run_tasks(store: &Store, name: &str, count: usize, outcome: Outcome<'_>) {
+    let client = store.client();
+    let task = |number| v1::NewTask {
+        id: format!("{name}-{number}"),
+        kind: name.into(),
+        group: name.into(),
+        labels: vec![name.into()],
+        ..Default::default()
+    };
+    let settle = |lease: v1::Lease| v1::Settle {
+        action: Some(match outcome {
+            Completed => Action::Complete(complete(lease)),
+            Retrying(error) | DeadLettered(error) => Action::Fail(v1::FailRequest {
+                error: error.replace("ID", &lease.id),
+                lease: Some(lease),
+                retry_after_ms: matches!(outcome, Retrying(_)).then_some(3_600_000),
+                discard: matches!(outcome, DeadLettered(_)),
+            }),
+        }),
+    };
+    for tasks in Vec::from_iter((0..count).map(task)).chunks(1_000) {
+        let create = v1::CreateBatchRequest {
+            namespace: "shop".into(),
+            queue: "mail".into(),
+            tasks: tasks.into(),
+        };
+        client.call(create).await.unwrap();
+        let all = v1::ClaimRequest {
+            tasks_max: 1_000,
+            ..claim(0)
+        };
+        let claimed = client.claim(all).await.unwrap().tasks;
+        assert_eq!(claimed.len(), tasks.len());
+        let settles = claimed.into_iter().map(lease_of).map(settle).collect();
+        client
+            .call(v1::SettleBatchRequest { settles })
+            .await
+            .unwrap();
+    }
+}
+
+async fn run_one_of_each(store: &Store) {
+    run_tasks(store, "sent", 1, Completed).await;
+    run_tasks(store, "bounce", 1, DeadLettered(BOUNCE)).await;
+    run_tasks(store, "bug", 1, Retrying(BUG)).await;
+}
+
+fn ids(store: &Store, flags: &str) -> Vec<String> {
+    let line = format!("-n shop task list mail --columns id {flags}");
+    store.line(line.trim()).rows().into_iter().skip(1).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn three_commands_retry_exactly_the_failures_of_a_deploy() {
+    let store = Store::start();
+    run_tasks(&store, "sent", 30_000, Completed).await;
+    run_tasks(&store, "bounce", 300, DeadLettered(BOUNCE)).await;
+    run_tasks(&store, "dead", 1_985, DeadLettered(BUG)).await;
+    run_tasks(&store, "waiting", 2_015, Retrying(BUG)).await;
+    assert_eq!(ids(&store, "--state retrying")[0], "waiting-0");
+
+    let queues = store.line("-n shop queue list").rows();
+    assert_eq!(queues[1], "mail 0 0 2015 2285 0 false");
+    let groups = store.line("-n shop task failures mail").rows();
+    assert_eq!(groups.len(), 3, "{groups:?}");
+    let (fingerprint, newest) = groups[1].split_once(' ').unwrap();
+    assert!(
+        newest.starts_with("2015 1985 ") && newest.ends_with(" KeyError: no locale for *"),
+        "{newest}"
+    );
+    let retry = format!("-n shop task retry --queue mail --fingerprint {fingerprint}");
+    assert_eq!(store.line(&retry).ok(), "4000 changed\n");
+
+    let after = stats(&store.client()).await;
+    assert_eq!(
+        (after.available, after.retryable, after.completed),
+        (4_000, 0, 30_000)
+    );
+    let bounces = Vec::from_iter((0..300).map(|number| format!("bounce-{number}")));
+    assert_eq!(
+        ids(&store, "--state Dead-lettered --page-size 1000"),
+        bounces
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_filter_selects_the_same_tasks_in_every_command() {
+    let store = Store::start();
+    run_one_of_each(&store).await;
+    let json = |line: &str| store.line(&format!("-n shop --json task {line}")).json();
+    let group = &json("failures mail --kind bug")["groups"][0];
+    let by_fingerprint = format!("--fingerprint {}", group["fingerprint"].as_str().unwrap());
+    for (filter, expected) in [
+        ("--state retrying,dead-lettered", &["bounce-0", "bug-0"][..]),
+        ("--kind bug", &["bug-0"]),
+        ("--label bounce", &["bounce-0"]),
+        ("--group bug", &["bug-0"]),
+        ("--error MAILBOX", &["bounce-0"]),
+        (&by_fingerprint, &["bug-0"]),
+        ("--state retrying --since 1h", &["bug-0"]),
+        ("--error locale --since 1h", &["bug-0"]),
+        ("--since 2999-01-01T00:00Z", &[]),
+        ("--before 1970-01-01T00:00Z", &[]),
+    ] {
+        assert_eq!(ids(&store, filter), expected, "{filter}");
+        let groups = &json(&format!("failures mail {filter}"))["groups"];
+        assert_eq!(groups.as_array().unwrap().len(), expected.len(), "{filter}");
+        let count = json(&format!("delete --queue mail --dry-run {filter}"));
+        assert_eq!(count["tasks"], expected.len(), "{filter}");
+    }
+    assert_eq!(
+        json("retry --queue mail --dry-run"),
+        json!({"tasks": 1, "unfinished": 0})
+    );
+    for flags in [
+        "bug-0 --dry-run",
+        "bug-0 --error x",
+        "--queue mail --fingerprint=",
+        "--queue mail --error=",
+        "--queue mail --group=",
+    ] {
+        let rejected = store.line(&format!("-n shop task delete {flags}"));
+        assert_eq!(rejected.code, Some(2), "{rejected:?}");
+    }
+    assert_eq!(
+        ids(&store, "--newest-first"),
+        ["bug-0", "bounce-0", "sent-0"]
+    );
+    assert_eq!(
+        json("retry --queue mail --state retrying --since 1h")["tasks"],
+        1
+    );
+    assert_eq!(json("cancel --queue mail --since 1h")["tasks"], 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_list_shows_each_error_in_one_line() {
+    let store = Store::start();
+    run_one_of_each(&store).await;
+    run_tasks(&store, "long", 1, Retrying(&"é".repeat(201))).await;
+    let expected = [
+        "id state priority payload_bytes kind error",
+        "sent-0 completed 0 0 sent -",
+        "bounce-0 discarded 0 0 bounce 550 no mailbox bounce-0@example.com",
+        "bug-0 retryable 0 0 bug KeyError: no locale for bug-0",
+        &format!("long-0 retryable 0 0 long {}…", "é".repeat(200)),
+    ];
+    assert_eq!(store.line("-n shop task list mail").rows(), expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_delete_by_time_spares_unfinished_tasks_and_needs_no_new_feature_level() {
+    let store = Store::start_binary(TASKSTORE, &["--feature-level", "6"]);
+    let delete = |flags| store.line(&format!("-n shop task delete --queue mail {flags}"));
+    run_tasks(&store, "bug", 1, Retrying(BUG)).await;
+    for flags in [
+        "--since 1h",
+        "--since 1h --state completed",
+        "--before 2999-01-01T00:00Z",
+        "--finished-before 2999-01-01T00:00Z",
+        "--finished-before-ms 9000000000000",
+    ] {
+        run_tasks(&store, "sent", 2, Completed).await;
+        assert_eq!(delete(flags).ok(), "2 changed\n", "{flags}");
+    }
+    delete("--error locale").assert_failed("level 7, which a bulk action with --error requires");
+    assert_eq!(ids(&store, "--error locale"), ["bug-0"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_terminal_asks_before_unfinished_tasks_are_deleted() {
+    let store = Store::start();
+    run_one_of_each(&store).await;
+    let delete = |flags, input| {
+        store.on_terminal(&format!("-n shop task delete --queue mail {flags}"), input)
+    };
+    for input in ["n\n", "\n", ""] {
+        let declined = delete("", input);
+        let question = "Delete 1 unfinished and 2 finished tasks in shop/mail? [y/N]";
+        assert!(
+            declined.code == Some(1) && declined.out.contains(question),
+            "{declined:?}"
+        );
+    }
+    assert_eq!(delete("--kind sent", "").rows(), ["1 changed"]);
+    assert!(delete("", "y\n").ok().contains("2 changed"));
+    for flags in ["--yes", "< /dev/null", "2> /dev/null"] {
+        store.line("-n shop task create mail").ok();
+        assert_eq!(delete(flags, "").rows(), ["1 changed"], "{flags}");
+    }
+}
+
+/// `cargo verify upgrade` selects tests by the name of their module.
+mod before_upgrade {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "cargo verify upgrade runs this with the program that TASKSTORE_EARLIER names"]
+    async fn old_flags_work_and_new_ones_fail() {
+        let store = Store::start_binary(&std::env::var("TASKSTORE_EARLIER").unwrap(), &[]);
+        // More than one scan.
+        run_tasks(&store, "old", 21_000, Completed).await;
+        run_one_of_each(&store).await;
+        let task = |line: &str| store.line(&format!("-n shop task {line}"));
+        for flag in [
+            "--group a",
+            "--error a",
+            "--fingerprint a",
+            "--since 1h",
+            "--before 1h",
+        ] {
+            for command in ["list mail", "delete --queue mail --state retrying"] {
+                task(&format!("{command} {flag}")).assert_failed("the store is too old for --");
+            }
+        }
+        for line in [
+            "list mail --kind a",
+            "list mail --newest-first",
+            "failures mail",
+            "delete --queue mail --dry-run",
+        ] {
+            task(line).assert_failed("the store is too old");
+        }
+        let declined = store.on_terminal("-n shop task delete --queue mail", "n\n");
+        assert!(declined.out.contains("even unfinished"), "{declined:?}");
+        assert_eq!(ids(&store, "--state retrying"), ["bug-0"]);
+        assert_eq!(task("retry --queue mail --since 1h").ok(), "1 changed\n");
+    }
+}
