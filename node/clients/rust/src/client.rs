@@ -13,9 +13,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::endpoints::Endpoints;
-use crate::error::{CallError, RetryAction};
+use crate::error::{CallError, HTTP2_REQUIRED, RetryAction};
 use crate::method::{Method, Paged};
 use crate::records::transaction::ms;
+use crate::testing::Recorder;
 use crate::tls::ConnectError;
 use crate::transport::cluster_view::ClusterView;
 use crate::transport::connection::{Connection, connections};
@@ -52,6 +53,8 @@ struct Members {
     leader: LeaderConnection,
     view: ClusterView,
     lanes: Lanes,
+    /// Takes the place of the connections in an application's tests.
+    recorder: Option<Recorder>,
 }
 
 /// The long-poll time of a call.
@@ -67,18 +70,23 @@ struct Wait {
 impl TaskStoreClient {
     /// Creates a client that connects lazily. Fails only if the settings are invalid.
     pub fn connect(endpoints: &Endpoints) -> Result<TaskStoreClient, ConnectError> {
+        Ok(TaskStoreClient::new(connections(endpoints)?, None))
+    }
+
+    pub(crate) fn new(connections: Vec<Connection>, recorder: Option<Recorder>) -> TaskStoreClient {
         let members = Members {
-            connections: connections(endpoints)?,
+            connections,
             current: AtomicUsize::new(0),
             leader: LeaderConnection::default(),
             view: ClusterView::default(),
             lanes: Lanes::new(),
+            recorder,
         };
-        Ok(TaskStoreClient {
+        TaskStoreClient {
             members: Arc::new(members),
             deadline: CALL_DEADLINE,
             token: TokenFile::from_env(),
-        })
+        }
     }
 
     /// Sets the bearer token file, which is reloaded when it changes. Defaults to `TASKSTORE_TOKEN_FILE`, or else to
@@ -192,12 +200,28 @@ impl TaskStoreClient {
         self.send(request, Q::PATH != v1::WriteRequest::PATH).await
     }
 
+    /// Makes one attempt on the connection that writes use. A failure does not cause a failover.
+    pub(crate) async fn try_once<Q: Method>(&self, request: &Q) -> Option<Q::Answer> {
+        let members = &*self.members;
+        let current = members
+            .connections
+            .get(members.current.load(Ordering::Relaxed));
+        let leader = members.leader.get();
+        let connection = leader.as_deref().or(current)?;
+        let response = connection.call(request, ATTEMPT_TIMEOUT, self.token.read(), &members.view);
+        let response = tokio::time::timeout(ATTEMPT_TIMEOUT, response).await;
+        response.ok()?.ok()
+    }
+
     /// Sends a request, and repeats a long poll that had to be shortened.
     async fn send<Q: Method>(
         &self,
         mut request: Q,
         may_split: bool,
     ) -> Result<Q::Answer, CallError> {
+        if let Some(recorder) = &self.members.recorder {
+            return recorder.call(&request);
+        }
         let wait_ms = request.wait_ms().map_or(0, |wait_ms| *wait_ms);
         let mut wait = Wait {
             is_long_poll: wait_ms > 0,
@@ -255,6 +279,7 @@ impl TaskStoreClient {
         let deadline = wait.end + self.deadline;
         let mut backoff = Backoff::new(self.members.connections.len());
         let (mut last_error, mut is_outcome_unknown, mut is_token_reloaded) = (None, false, false);
+        let mut protocol_errors = 0;
         loop {
             let (slot, poll_max) = match wait.is_long_poll {
                 false => (None, Duration::ZERO),
@@ -313,7 +338,15 @@ impl TaskStoreClient {
                 }
             }
             let delay = backoff.after(&error);
-            if error.retry_action() == RetryAction::Stop || Instant::now() + delay >= deadline {
+            // One such error may be a truncated response or one bad endpoint. An unbroken series is a misconfiguration.
+            protocol_errors = if error.reason() == HTTP2_REQUIRED {
+                protocol_errors + 1
+            } else {
+                0
+            };
+            let is_final = error.retry_action() == RetryAction::Stop
+                || protocol_errors > members.connections.len();
+            if is_final || Instant::now() + delay >= deadline {
                 return Err(match is_outcome_unknown {
                     true => error.into_outcome_unknown(),
                     false => error,

@@ -1,9 +1,12 @@
 //! Call errors, and which of them are retryable.
 
+use std::error::Error;
 use std::time::Duration;
 
 use tonic::{Code, Status};
 use tonic_types::StatusExt;
+
+pub(crate) const HTTP2_REQUIRED: &str = "HTTP2_REQUIRED";
 
 /// A call failed permanently, or was still failing at its deadline.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -80,11 +83,24 @@ impl CallError {
         CallError::local(Code::Unavailable, "", message)
     }
 
+    pub(crate) fn not_http2() -> CallError {
+        let message = "gRPC needs HTTP/2, but the endpoint speaks only HTTP/1.1 or expects TLS";
+        CallError {
+            is_unsent: true,
+            ..CallError::local(Code::Unavailable, HTTP2_REQUIRED, message.to_owned())
+        }
+    }
+
+    pub(crate) fn no_trailers() -> CallError {
+        let message = "a proxy dropped the gRPC trailers; make it connect to the store with HTTP/2, not HTTP/1.1";
+        CallError::local(Code::Unavailable, HTTP2_REQUIRED, message.to_owned())
+    }
+
     /// Whether the attempt may have taken effect despite the error.
     pub(crate) fn may_have_applied(&self) -> bool {
         match self.reason.as_str() {
             "OUTCOME_UNKNOWN" => true,
-            "" => !self.is_unsent && self.retry_action() != RetryAction::Stop,
+            "" | HTTP2_REQUIRED => !self.is_unsent && self.retry_action() != RetryAction::Stop,
             _ => false,
         }
     }
@@ -139,18 +155,9 @@ impl From<Status> for CallError {
         let (reason, metadata) = info.map(|it| (it.reason, it.metadata)).unwrap_or_default();
         let mut facts = Vec::from_iter(metadata);
         facts.sort();
-        let mut message = status.message().to_owned();
         // tonic's message is only "transport error"; the cause is in the error's sources.
-        let mut source = std::error::Error::source(&status);
-        let mut is_unsent = false;
-        while let Some(error) = source {
-            is_unsent |= error.is::<tonic::ConnectError>();
-            let cause = error.to_string();
-            if !message.contains(&cause) {
-                message = format!("{message}: {cause}");
-            }
-            source = error.source();
-        }
+        let message = with_causes(status.message().to_owned(), &status);
+        let is_unsent = causes(&status).any(|cause| cause.is::<tonic::ConnectError>());
         CallError {
             code: status.code(),
             reason,
@@ -160,4 +167,18 @@ impl From<Status> for CallError {
             is_unsent,
         }
     }
+}
+
+pub(crate) fn causes(error: &dyn Error) -> impl Iterator<Item = &(dyn Error + 'static)> {
+    std::iter::successors(error.source(), |&cause| cause.source())
+}
+
+/// Appends the causes that the message does not already include.
+pub(crate) fn with_causes(mut message: String, error: &dyn Error) -> String {
+    for cause in causes(error).map(ToString::to_string) {
+        if !message.contains(&cause) {
+            message = format!("{message}: {cause}");
+        }
+    }
+    message
 }

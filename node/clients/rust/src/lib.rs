@@ -23,9 +23,11 @@ mod lease;
 mod method;
 mod queues;
 mod records;
+pub mod testing;
 #[cfg(feature = "opentelemetry")]
 mod trace;
 mod transport;
+mod typed_queue;
 #[allow(missing_docs, clippy::all)]
 #[rustfmt::skip]
 pub mod v1;
@@ -43,7 +45,8 @@ pub use records::watch::{Change, Watch, Watched};
 pub use records::{Record, Records};
 pub use taskstore_proto::{DESCRIPTORS, ERROR_BYTES_MAX};
 pub use taskstore_wire::{INCARNATION_HEADER, STORE_HEADER, admin, frames, quiet, tls};
-pub use worker::{Failure, Outcome, Worker};
+pub use typed_queue::TypedQueue;
+pub use worker::{Context, Failure, Health, Outcome, Router, Worker};
 
 /// Locks a mutex, ignoring poisoning. Every critical section in this crate leaves its value valid at each step.
 fn locked<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -52,6 +55,6 @@ fn locked<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// Compiles the manual's Rust examples as doctests.
 #[cfg(doctest)]
-#[doc = include_str!("../../../../docs/tasks.md")]
+#[doc = include_str!("../../../../docs/rust.md")]
 #[doc = include_str!("../../../../docs/records.md")]
 struct Manual;

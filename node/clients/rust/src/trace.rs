@@ -46,7 +46,7 @@ pub(crate) fn instrument<T, F, H>(
 ) -> impl Future<Output = Result<T, Failure>>
 where
     F: Future<Output = Result<T, Failure>>,
-    H: Fn(v1::Task) -> F,
+    H: FnOnce(v1::Task) -> F,
 {
     let parent_context = match parent(&task) {
         Some(parent) => Context::new().with_remote_span_context(parent),

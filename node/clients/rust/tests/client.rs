@@ -6,7 +6,10 @@ use std::time::Duration;
 
 use taskstore_api::v1::records_server::{Records, RecordsServer};
 use taskstore_api::v1::tasks_server::{Tasks, TasksServer};
-use taskstore_api::{Endpoints, Failure, INCARNATION_HEADER, TaskStoreClient, Trust, Worker, v1};
+use taskstore_api::{
+    Context, Endpoints, Failure, Health, INCARNATION_HEADER, Outcome, Router, TaskStoreClient,
+    Trust, Worker, v1,
+};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, oneshot};
@@ -18,6 +21,8 @@ enum Received {
     Create(String),
     Claim(v1::ClaimRequest),
     Extend,
+    /// An extend with progress.
+    Progress(String),
     Complete(v1::CompleteRequest),
     Fail(v1::FailRequest),
     Write(v1::WriteRequest),
@@ -95,10 +100,14 @@ impl Tasks for MockMember {
         self.respond(Received::Claim(request), v1::ClaimResponse { tasks })
     }
     async fn extend(&self, request: Request<v1::ExtendRequest>) -> GrpcResult<v1::ExtendResponse> {
+        let request = request.into_inner();
         self.respond(
-            Received::Extend,
+            match request.progress.is_empty() {
+                true => Received::Extend,
+                false => Received::Progress(request.progress),
+            },
             v1::ExtendResponse {
-                lease_ms: match request.into_inner().lease_ms {
+                lease_ms: match request.lease_ms {
                     0 => LEASE.as_millis() as u64,
                     asked => asked,
                 },
@@ -151,6 +160,21 @@ impl Tasks for MockMember {
         unimplemented()
     }
     async fn list(&self, _: Request<v1::ListRequest>) -> GrpcResult<v1::ListResponse> {
+        unimplemented()
+    }
+    async fn check_leases(
+        &self,
+        _: Request<v1::CheckLeasesRequest>,
+    ) -> GrpcResult<v1::CheckLeasesResponse> {
+        unimplemented()
+    }
+    async fn count(&self, _: Request<v1::CountRequest>) -> GrpcResult<v1::CountResponse> {
+        unimplemented()
+    }
+    async fn list_failures(
+        &self,
+        _: Request<v1::ListFailuresRequest>,
+    ) -> GrpcResult<v1::ListFailuresResponse> {
         unimplemented()
     }
     async fn queue_stats(
@@ -411,6 +435,7 @@ async fn an_unreachable_store_fails_at_the_deadline() {
 fn claimed(id: &str, lease_ms: u64) -> v1::ClaimedTask {
     let task = v1::Task {
         namespace: "n".into(),
+        queue: "q".into(),
         id: id.into(),
         payload: id.to_owned().into(),
         ..Default::default()
@@ -657,4 +682,96 @@ async fn a_rejected_result_fails_the_attempt_and_a_long_error_is_truncated() {
         }
     }
     running.abort();
+}
+
+const MINUTE_MS: u64 = 60_000;
+
+/// Runs a worker with one slot until the test ends.
+fn dispatch<F>(member: &MockHandle, handler: fn(Context) -> F) -> Health
+where
+    F: Future<Output = Result<Outcome, Failure>> + Send + 'static,
+{
+    let worker = Worker {
+        lease_ms: MINUTE_MS,
+        ..Worker::new(client(&[&member.address]), "n")
+    };
+    let router = Router::new().route_raw("q", "", handler);
+    let (health, work) = worker.dispatch(router, std::future::pending(), Duration::ZERO);
+    tokio::spawn(work);
+    health
+}
+
+#[tokio::test]
+async fn progress_is_throttled_and_the_last_checkpoint_precedes_a_failure() {
+    let mut member = member(Vec::new(), vec![claimed("a", MINUTE_MS)]).await;
+    let start = std::time::Instant::now();
+    dispatch(&member, |context| async move {
+        for page in 1..=50 {
+            context.progress(page.to_string())?;
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
+        Err(Failure::new("bad page"))
+    });
+    member.expect_claim().await;
+    let mut sent = Vec::new();
+    while let Some(Received::Progress(progress)) = member.received.recv().await {
+        sent.push(progress);
+    }
+    assert_eq!(sent.last().unwrap(), "50");
+    assert!(
+        sent.len() as u64 <= 2 + start.elapsed().as_secs(),
+        "{sent:?}"
+    );
+}
+
+/// A task with a timeout of a minute, as a repeated claim returns it near the end of that minute.
+fn nearly_timed_out() -> v1::ClaimedTask {
+    let mut claimed = claimed("hangs", 900);
+    claimed.task.as_mut().unwrap().run_ms_max = MINUTE_MS;
+    claimed
+}
+
+struct LogLines(mpsc::UnboundedSender<Vec<u8>>);
+
+impl std::io::Write for LogLines {
+    fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
+        let _ = self.0.send(line.to_vec());
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+#[tokio::test]
+async fn an_ignored_timeout_is_logged_as_a_failure_and_not_as_a_lost_lease() {
+    let (sender, mut lines) = mpsc::unbounded_channel();
+    let writer = move || LogLines(sender.clone());
+    tracing_subscriber::fmt().json().with_writer(writer).init();
+    let lost = Some(rejection(Code::FailedPrecondition, "LEASE_LOST"));
+    let member = member(vec![None, lost], vec![nearly_timed_out()]).await;
+    dispatch(&member, |_| std::future::pending());
+    // The other tests log here too.
+    let line = loop {
+        let line: serde_json::Value = serde_json::from_slice(&lines.recv().await.unwrap()).unwrap();
+        if line["fields"]["id"] == "hangs" {
+            break line;
+        }
+    };
+    assert_eq!(line["fields"]["message"], "task failed");
+    assert_eq!(line["fields"]["error"], "the attempt timed out");
+}
+
+#[tokio::test]
+async fn a_busy_worker_is_healthy() {
+    let mut member = member(Vec::new(), vec![claimed("a", MINUTE_MS)]).await;
+    let health = dispatch(&member, |context| async move {
+        context.progress("started")?;
+        std::future::pending().await
+    });
+    assert!(!health.is_healthy());
+    member.expect_claim().await;
+    member.received.recv().await;
+    assert!(health.is_healthy());
 }

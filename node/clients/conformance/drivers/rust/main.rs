@@ -7,12 +7,12 @@ mod worker;
 
 use std::collections::HashMap;
 use std::env::var;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use taskstore_api::{
-    CallError, Endpoints, Identity, Lock, Pem, Records, TaskStoreClient, Trust, v1,
+    CallError, Endpoints, Health, Identity, Lock, Pem, Records, TaskStoreClient, Trust, v1,
 };
 use tokio::sync::{Mutex, Notify, mpsc};
 
@@ -26,6 +26,7 @@ struct Driver {
     locks: Mutex<HashMap<String, MonitoredLock>>,
     /// The `abort` of each command and the `finish` of each task.
     signals: Mutex<HashMap<Signal, Arc<Notify>>>,
+    health: OnceLock<Health>,
 }
 
 /// A lock, and the task that reports its loss.
@@ -51,6 +52,7 @@ async fn main() -> Result<()> {
         leases: Mutex::default(),
         locks: Mutex::default(),
         signals: Mutex::default(),
+        health: OnceLock::new(),
     });
     let (sender, mut lines) = mpsc::channel(1);
     std::thread::spawn(move || {
@@ -100,6 +102,7 @@ impl Driver {
             "finish" => self.notify(Signal::Finish(command.id)).await,
             "namespaces" => self.namespaces().await,
             "work" => self.work(command).await,
+            "health" => Ok(json!({"healthy": self.health.get().is_some_and(Health::is_healthy)})),
             "record" | "records" | "put" | "delete" | "add" | "write" | "lock" | "unlock"
             | "watch" => self.record_call(command).await,
             call if call.contains("schedule") => self.schedule_call(command).await,

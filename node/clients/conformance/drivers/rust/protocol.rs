@@ -19,10 +19,12 @@ pub struct Command {
     pub n: u64,
     pub call: String,
     pub queue: String,
+    pub queues: Option<Vec<String>>,
     pub id: String,
     pub kind: String,
     pub priority: u32,
     pub delay_ms: Option<u64>,
+    pub timeout_ms: u64,
     pub payload: Option<Data>,
     pub result: Option<Data>,
     pub tasks: Vec<Command>,
@@ -44,12 +46,14 @@ pub struct Command {
     pub concurrency: usize,
     pub grace_ms: u64,
     pub typed: bool,
+    pub by_kind: bool,
     pub scripts: HashMap<String, Script>,
 }
 
 #[derive(Deserialize, Default)]
 #[serde(default)]
 pub struct Script {
+    pub progress: String,
     pub sleep_ms: u64,
     pub block_ms: u64,
     pub hold: String,
@@ -92,6 +96,7 @@ impl Command {
             id: self.id.clone(),
             kind: self.kind.clone(),
             priority: self.priority,
+            run_ms_max: self.timeout_ms,
             not_before_ms: start.unwrap_or_default().as_millis().try_into()?,
             payload,
             content_type: content_type.to_owned(),

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use taskstore_api::{Failure, Outcome, Worker, v1};
+use taskstore_api::{Context, Failure, Outcome, Router, Worker, v1};
 use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::Notify;
 use tokio::task::block_in_place;
 
 use crate::protocol::{Command, Result, Script, describe, emit};
@@ -20,63 +21,93 @@ struct Typed {
 }
 
 /// Reports a cancellation, which in Rust is the drop of the handler's future.
-struct ReportOnDrop<'a>(&'a str);
+struct ReportOnDrop<'a>(&'a Context);
 
 impl Drop for ReportOnDrop<'_> {
     fn drop(&mut self) {
-        emit(json!({"event": "cancelled", "id": self.0}));
+        let (id, timeout) = (&self.0.task.id, self.0.is_timed_out());
+        emit(json!({"event": "cancelled", "id": id, "timeout": timeout}));
     }
 }
 
 impl Driver {
     pub async fn work(self: &Arc<Self>, command: Command) -> Result<Value> {
         let worker = Worker {
-            client: self.client.clone(),
-            namespace: self.namespace.clone(),
-            queues: vec![command.queue.clone()],
             parallel: command.concurrency,
             lease_ms: command.lease_ms,
-            wait_ms: 10_000,
-            name: "driver".to_owned(),
+            ..Worker::new(self.client.clone(), &self.namespace)
         };
         let grace = Duration::from_millis(command.grace_ms);
-        let (driver, command) = (self.clone(), Arc::new(command));
-        let handler = move |task| driver.clone().handle(command.clone(), task);
+        let router = self.router(Arc::new(command));
         let mut terminate = signal(SignalKind::terminate())?;
         let stop = async move {
             terminate.recv().await;
         };
-        worker.serve(handler, stop, grace).await;
+        let (health, work) = worker.dispatch(router, stop, grace);
+        self.health.get_or_init(|| health);
+        work.await;
         Ok(Value::Null)
+    }
+
+    fn router(self: &Arc<Self>, command: Arc<Command>) -> Router {
+        let kinds = match command.by_kind {
+            true => command.scripts.keys().map(String::as_str).collect(),
+            false => vec![""],
+        };
+        let mut router = Router::new();
+        let single = std::slice::from_ref(&command.queue);
+        for queue in command.queues.as_deref().unwrap_or(single) {
+            for &kind in &kinds {
+                let (driver, command) = (self.clone(), command.clone());
+                let script = command.by_kind.then(|| kind.to_owned());
+                let handler = move |context| {
+                    driver
+                        .clone()
+                        .handle(command.clone(), script.clone(), context)
+                };
+                router = router.route_raw(queue, kind, handler);
+            }
+        }
+        router
     }
 
     async fn handle(
         self: Arc<Self>,
         command: Arc<Command>,
-        task: v1::Task,
+        script: Option<String>,
+        context: Context,
     ) -> std::result::Result<Outcome, Failure> {
+        let task = &context.task;
         if command.typed {
             serde_json::from_slice::<Typed>(&task.payload)?;
         }
-        let script = &command.scripts[&task.kind];
+        let script = &command.scripts[script.as_ref().unwrap_or(&task.kind)];
         let finish = self.signal(Signal::Finish(task.id.clone())).await;
-        let mut started = describe(&task);
+        let mut started = describe(task);
         started["event"] = "started".into();
         emit(started);
-        let cancellable = ReportOnDrop(&task.id);
-        if script.sleep_ms > 0 {
-            tokio::time::sleep(Duration::from_millis(script.sleep_ms)).await;
-        }
-        if script.block_ms > 0 {
-            block_in_place(|| std::thread::sleep(Duration::from_millis(script.block_ms)));
-        }
-        match script.hold.as_str() {
-            "cancellable" => finish.notified().await,
-            "stubborn" => block_in_place(|| Handle::current().block_on(finish.notified())),
-            _ => {}
+        context.progress(&script.progress)?;
+        let cancellable = ReportOnDrop(&context);
+        tokio::select! {
+            () = wait(script, &finish) => {}
+            () = context.timed_out() => return Err(Failure::new("the handler saw its timeout")),
         }
         std::mem::forget(cancellable);
-        end(script, task)
+        end(script, context.task)
+    }
+}
+
+async fn wait(script: &Script, finish: &Notify) {
+    if script.sleep_ms > 0 {
+        tokio::time::sleep(Duration::from_millis(script.sleep_ms)).await;
+    }
+    if script.block_ms > 0 {
+        block_in_place(|| std::thread::sleep(Duration::from_millis(script.block_ms)));
+    }
+    match script.hold.as_str() {
+        "cancellable" => finish.notified().await,
+        "stubborn" => block_in_place(|| Handle::current().block_on(finish.notified())),
+        _ => {}
     }
 }
 

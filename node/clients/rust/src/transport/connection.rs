@@ -14,8 +14,10 @@ use tonic::client::Grpc;
 use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
+use tower::ServiceExt;
 
 use super::cluster_view::{ClusterView, incarnation};
+use super::proxy::{unary_error, without_error_page};
 use super::stream::{Route, Stream, StreamError};
 use super::target::{RESPONSE_BYTES_MAX, Target, no_address, targets};
 use super::token::Token;
@@ -37,13 +39,14 @@ pub(crate) struct Connection {
     target: Target,
     state: Mutex<State>,
     route: Route,
+    /// Shared by the connections to one address, so that only one of them waits for a buffering proxy.
+    unary_until: Arc<Mutex<Option<Instant>>>,
 }
 
 /// The stream and the channel are each opened by the first call that needs them.
 struct State {
     since: Instant,
     stream: Option<Arc<Stream>>,
-    unary_until: Option<Instant>,
     channel: Option<Channel>,
 }
 
@@ -52,7 +55,6 @@ impl State {
         State {
             since: Instant::now(),
             stream: None,
-            unary_until: None,
             channel: None,
         }
     }
@@ -66,14 +68,19 @@ impl fmt::Debug for Connection {
 
 /// Returns the connections for the configured endpoints, in order.
 pub(crate) fn connections(endpoints: &Endpoints) -> Result<Vec<Connection>, ConnectError> {
-    let targets = targets(endpoints)?;
-    let targets = match targets.as_slice() {
-        [] => return Err(no_address()),
-        [only] => vec![only.clone(); CONNECTIONS_PER_SERVICE],
-        _ => targets,
-    };
-    let connection = |target| Connection::new(target, Route::Endpoint);
-    Ok(targets.into_iter().map(connection).collect())
+    let connection = |target: &Target| Connection::new(target.clone(), Route::Endpoint);
+    match targets(endpoints)?.as_slice() {
+        [] => Err(no_address()),
+        [only] => {
+            let unary_until = Arc::new(Mutex::new(None));
+            let sibling = |_| Connection {
+                unary_until: unary_until.clone(),
+                ..connection(only)
+            };
+            Ok((0..CONNECTIONS_PER_SERVICE).map(sibling).collect())
+        }
+        targets => Ok(targets.iter().map(connection).collect()),
+    }
 }
 
 impl Connection {
@@ -82,6 +89,7 @@ impl Connection {
             target,
             state: Mutex::new(State::new()),
             route,
+            unary_until: Arc::default(),
         }
     }
 
@@ -132,7 +140,7 @@ impl Connection {
                 // During runtime shutdown every new stream closes at once. Without a yield, this loop would block it.
                 Err(StreamError::Closed) => yield_now().await,
                 Err(StreamError::Unsupported { is_outcome_unknown }) => {
-                    locked(&self.state).unary_until = Some(Instant::now() + UNARY_FALLBACK_PERIOD);
+                    *locked(&self.unary_until) = Some(Instant::now() + UNARY_FALLBACK_PERIOD);
                     if !is_outcome_unknown {
                         break;
                     }
@@ -144,7 +152,7 @@ impl Connection {
         }
         // Boxed, because this large future would otherwise be moved with the future of every call.
         let response = Box::pin(self.call_unary(request.clone(), timeout, token, view));
-        Ok(response.await?)
+        response.await.map_err(unary_error)
     }
 
     async fn call_unary<Q: Method>(
@@ -162,7 +170,8 @@ impl Connection {
         let mut request = Request::new(request);
         *request.metadata_mut() = MetadataMap::from_headers(headers);
         request.set_timeout(timeout);
-        let mut grpc = Grpc::new(self.channel()).max_decoding_message_size(RESPONSE_BYTES_MAX);
+        let channel = self.channel().map_response(without_error_page);
+        let mut grpc = Grpc::new(channel).max_decoding_message_size(RESPONSE_BYTES_MAX);
         let ready = grpc.ready().await;
         ready.map_err(|error| Status::from_error(error.into()))?;
         let path = PathAndQuery::from_static(Q::PATH);
@@ -175,7 +184,7 @@ impl Connection {
     /// Returns the stream, opening it if necessary, or `None` during the unary fallback.
     fn stream(&self, view: &ClusterView) -> Option<Arc<Stream>> {
         let mut state = locked(&self.state);
-        if state.unary_until.is_some_and(|end| Instant::now() < end) {
+        if locked(&self.unary_until).is_some_and(|end| Instant::now() < end) {
             return None;
         }
         if state.stream.as_deref().is_none_or(Stream::is_closed) {
@@ -197,6 +206,7 @@ impl Connection {
         let mut state = locked(&self.state);
         if state.since.elapsed() >= RECONNECT_INTERVAL {
             *state = State::new();
+            *locked(&self.unary_until) = None;
         }
     }
 }

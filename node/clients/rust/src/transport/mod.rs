@@ -4,6 +4,7 @@ pub(crate) mod cluster_view;
 pub(crate) mod connection;
 pub(crate) mod leader;
 mod probe;
+mod proxy;
 pub(crate) mod slots;
 mod stream;
 mod target;

@@ -14,9 +14,10 @@ use crate::tls::ConnectError;
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The HTTP/2 client preface and an empty SETTINGS frame, to which a server responds with a frame.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
-/// The first byte of a short HTTP/2 frame, and of a TLS alert.
+/// The first byte of a short HTTP/2 frame, of a TLS alert and of an HTTP/1.1 response.
 const FRAME: u8 = 0;
 const TLS_ALERT: u8 = 21;
+const HTTP1: u8 = b'H';
 
 impl Endpoints {
     /// Returns as soon as any address accepts a connection, or with the last error after `timeout`.
@@ -67,6 +68,7 @@ async fn probe(target: &Target) -> Result<(), ConnectError> {
     let reason = match (read, first) {
         (Ok(()), [FRAME]) => return Ok(()),
         (Ok(()), [TLS_ALERT]) => "it expects TLS",
+        (Ok(()), [HTTP1]) => "it speaks only HTTP/1.1, but gRPC needs HTTP/2",
         (Ok(()), _) => "it is not a TaskStore server",
         (Err(_), _) => "it closed the connection",
     };

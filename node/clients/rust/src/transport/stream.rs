@@ -28,6 +28,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
 use super::cluster_view::{ClusterView, incarnation};
+use super::proxy::is_not_http2;
 use super::target::{
     CONNECTION_WINDOW_BYTES, KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT, RESPONSE_BYTES_MAX, Socket,
     WINDOW_BYTES,
@@ -185,6 +186,8 @@ enum StreamEnd {
     Unsupported,
     /// The stream was never established, but a proxy may have forwarded them.
     NotEstablished,
+    /// The endpoint speaks another protocol, so it did not start them.
+    NotHttp2,
     Rejected(Status),
     /// The `Stream` was dropped, and no call is outstanding.
     Unused,
@@ -204,6 +207,7 @@ impl StreamEnd {
             StreamEnd::NotEstablished => StreamError::Unsupported {
                 is_outcome_unknown: true,
             },
+            StreamEnd::NotHttp2 => StreamError::Call(CallError::not_http2()),
             StreamEnd::Rejected(status) => StreamError::Call(status.clone().into()),
             StreamEnd::Unused => StreamError::Closed,
         })
@@ -212,7 +216,10 @@ impl StreamEnd {
 
 impl From<h2::Error> for StreamEnd {
     fn from(error: h2::Error) -> StreamEnd {
-        StreamEnd::Lost(format!("connection error: {error}"))
+        match is_not_http2(&error) {
+            true => StreamEnd::NotHttp2,
+            false => StreamEnd::Lost(format!("connection error: {error}")),
+        }
     }
 }
 
@@ -227,7 +234,10 @@ struct Driver {
 
 impl Driver {
     async fn run(mut self, dial: impl Future<Output = DialResult>, origin: Uri) {
-        let (Ok(end) | Err(end)) = self.drive(dial.await, origin).await;
+        let (Ok(mut end) | Err(mut end)) = self.drive(dial.await, origin).await;
+        if matches!(end, StreamEnd::NotHttp2) && self.is_established.load(Ordering::Relaxed) {
+            end = StreamEnd::Lost("invalid frame".to_owned());
+        }
         self.commands.close();
         for (_, responder) in std::mem::take(&mut self.calls.in_flight) {
             let _ = responder.send(end.result());

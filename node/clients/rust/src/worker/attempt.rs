@@ -8,7 +8,10 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, timeout};
 use tonic::Code;
 
-use super::{Failure, LOG_TARGET, Outcome, Phase};
+use super::context::AttemptState;
+use super::lease_check::LeaseChecker;
+use super::renewal::Renewal;
+use super::{Context, Failure, LOG_TARGET, Outcome, Phase};
 use crate::client::TaskStoreClient;
 use crate::error::RetryAction;
 use crate::lease::Heartbeat;
@@ -17,6 +20,8 @@ use crate::{ERROR_BYTES_MAX, v1};
 
 /// How long after the grace period a handler has to reach an await point, where it is dropped.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(2);
+/// The error that the store records for a timeout.
+const TIMED_OUT: &str = "the attempt timed out";
 
 pub(super) struct Attempt {
     pub client: TaskStoreClient,
@@ -30,23 +35,60 @@ pub(super) struct Attempt {
     pub slot: Option<OwnedSemaphorePermit>,
     /// Limits the tasks that have freed their slot but are not settled yet.
     pub settles: Arc<Semaphore>,
+    pub checker: Arc<LeaseChecker>,
+}
+
+/// The fields that identify an attempt in the log.
+struct AttemptLog {
+    queue: String,
+    kind: String,
+    id: String,
+    attempt: u32,
+}
+
+impl AttemptLog {
+    fn warn(&self, message: &str, error: Option<&str>) {
+        tracing::warn!(target: LOG_TARGET, queue = self.queue, kind = self.kind, id = self.id, attempt = self.attempt,
+            error, "{message}");
+    }
+
+    fn failed(&self, error: &str) {
+        self.warn("task failed", Some(error));
+    }
 }
 
 impl Attempt {
     pub async fn run<H, F>(mut self, handler: H)
     where
-        H: Fn(v1::Task) -> F + Send + 'static,
+        H: Fn(Context) -> F + Send + 'static,
         F: Future<Output = Result<Outcome, Failure>> + Send + 'static,
     {
         let lease = lease_of(&self.claimed);
         let task = self.claimed.task.take().unwrap_or_default();
+        let log = AttemptLog {
+            queue: task.queue.clone(),
+            kind: task.kind.clone(),
+            id: task.id.clone(),
+            attempt: task.attempts,
+        };
+        let duration = Duration::from_millis(self.claimed.lease_ms);
+        let full_lease = Duration::from_millis(match self.lease_ms {
+            0 => task.lease_ms,
+            requested => requested,
+        });
+        // A repeated claim returns what is left of the lease, which shows how much of the timeout has passed.
+        let first_lease = full_lease.min(Duration::from_millis(task.run_ms_max));
+        let context = Context::new(task, first_lease.saturating_sub(duration));
+        let state = context.state.clone();
         let mut work = JoinSet::new();
         // The handler is called inside the spawned task, which also catches a panic before it returns its future.
         #[cfg(feature = "opentelemetry")]
-        work.spawn(async move { crate::trace::instrument(task, handler).await });
+        work.spawn(async move {
+            let Context { task, state } = context;
+            crate::trace::instrument(task, move |task| handler(Context { task, state })).await
+        });
         #[cfg(not(feature = "opentelemetry"))]
-        work.spawn(async move { handler(task).await });
-        let duration = Duration::from_millis(self.claimed.lease_ms);
+        work.spawn(async move { handler(context).await });
         let heartbeat = Heartbeat {
             lease: lease.clone(),
             lease_ms: self.lease_ms,
@@ -55,10 +97,19 @@ impl Attempt {
             deadline: self.received + duration,
             deadline_thirds: 3,
         };
+        let mut renewal = Renewal {
+            heartbeat,
+            full_lease,
+            state,
+            sent_progress: String::new(),
+        };
         let ended = tokio::select! {
             ended = work.join_next() => ended,
-            () = heartbeat.run(&self.client) => {
-                tracing::warn!(target: LOG_TARGET, id = lease.id, "lease lost; cancelling the handler");
+            () = renewal.run(&self.client, &self.checker) => {
+                match renewal.state.is_timed_out() {
+                    true => log.failed(TIMED_OUT),
+                    false => log.warn("lease lost; cancelling the handler", None),
+                }
                 // A handler that is blocking keeps its slot until it can be dropped.
                 return tokio::select! {
                     () = work.shutdown() => {}
@@ -75,6 +126,12 @@ impl Attempt {
             Some(Err(error)) if error.is_panic() => Err(panicked(error)),
             Some(Err(_)) | None => Ok(Outcome::Release(Duration::ZERO)),
         };
+        if let Err(failure) = &outcome {
+            log.failed(&failure.error);
+        }
+        if !matches!(outcome, Ok(Outcome::Complete(_))) {
+            renewal.flush(&self.client).await;
+        }
         let settle_permit = self.settles.clone().try_acquire_owned().ok();
         let mut slot = self.slot.take();
         // Free the slot as soon as the settle is queued, so that the next claim shares its write, and usually its log
@@ -84,13 +141,19 @@ impl Attempt {
                 slot = None;
             }
         };
-        tokio::join!(self.settle(lease, outcome), free);
+        tokio::join!(self.settle(lease, outcome, &renewal.state, &log), free);
         drop(slot);
     }
 
     /// Retries past the call deadline, because lease timers pause while there is no leader and finished work should not
     /// be repeated. During shutdown, stops after one failed call.
-    async fn settle(&self, lease: v1::Lease, mut outcome: Result<Outcome, Failure>) {
+    async fn settle(
+        &self,
+        lease: v1::Lease,
+        mut outcome: Result<Outcome, Failure>,
+        state: &AttemptState,
+        log: &AttemptLog,
+    ) {
         loop {
             let settled = match &outcome {
                 Ok(Outcome::Release(delay)) => {
@@ -122,10 +185,17 @@ impl Attempt {
             let is_rejected = error.code == Code::InvalidArgument || error.reason() == "QUEUE_FULL";
             if outcome.is_ok() && is_rejected {
                 // The outcome is invalid or does not fit in the store, so fail the attempt with the reason.
+                log.failed(&error.to_string());
                 outcome = Err(Failure::from(error));
                 continue;
             }
-            tracing::warn!(target: LOG_TARGET, %error, id = lease.id, "failed to settle task");
+            if error.is_lease_lost() && state.is_timed_out() {
+                if outcome.is_ok() {
+                    log.failed(TIMED_OUT);
+                }
+                return;
+            }
+            log.warn("failed to settle task", Some(&error.to_string()));
             if error.retry_action() == RetryAction::Stop || *self.phase.borrow() != Phase::Running {
                 return;
             }
@@ -151,8 +221,6 @@ fn panicked(error: JoinError) -> Failure {
     let panic = error.into_panic();
     let formatted = panic.downcast_ref::<String>().map(String::as_str);
     let message = formatted.or(panic.downcast_ref::<&str>().copied());
-    Failure {
-        error: format!("the handler panicked: {}", message.unwrap_or("no message")),
-        ..Failure::default()
-    }
+    let message = message.unwrap_or("no message");
+    Failure::new(format!("the handler panicked: {message}"))
 }

@@ -1,0 +1,112 @@
+//! What a handler shares with its worker: progress and the timeout.
+
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
+use tonic::Code;
+
+use crate::v1::bounds::EXTEND_PROGRESS_BYTES_MAX;
+use crate::{CallError, v1};
+
+/// A handler times out early by a tenth of the timeout, up to this, so that its outcome reaches the store in time.
+const TIMEOUT_MARGIN_MAX: Duration = Duration::from_secs(1);
+
+/// A handler's view of its attempt.
+#[derive(Debug, Clone)]
+pub struct Context {
+    pub task: v1::Task,
+    pub(crate) state: AttemptState,
+}
+
+impl Context {
+    /// The store started the attempt `elapsed` ago.
+    pub(crate) fn new(task: v1::Task, elapsed: Duration) -> Context {
+        let timeout = Duration::from_millis(task.run_ms_max);
+        let state = AttemptState {
+            timeout,
+            values: watch::Sender::default(),
+        };
+        state.ends_within(timeout.saturating_sub(elapsed));
+        Context { task, state }
+    }
+
+    /// Reports progress, which reaches the store within a second. The next attempt gets it in `task.progress`.
+    pub fn progress(&self, progress: impl Into<String>) -> Result<(), CallError> {
+        let progress = progress.into();
+        let bytes = progress.len();
+        if bytes > EXTEND_PROGRESS_BYTES_MAX {
+            let message =
+                format!("progress must be at most {EXTEND_PROGRESS_BYTES_MAX} bytes, got {bytes}");
+            return Err(CallError::local(
+                Code::InvalidArgument,
+                "TOO_LARGE",
+                message,
+            ));
+        }
+        if bytes > 0 {
+            self.state.values.send_modify(|it| it.progress = progress);
+        }
+        Ok(())
+    }
+
+    /// Resolves shortly before the task's timeout, while the handler's outcome still counts. Without a timeout, it
+    /// never resolves.
+    pub async fn timed_out(&self) {
+        let mut values = self.state.values.subscribe();
+        loop {
+            let Some(deadline) = values.borrow_and_update().deadline else {
+                break;
+            };
+            if timeout_at(deadline, values.changed()).await.is_err() {
+                return;
+            }
+        }
+        std::future::pending().await
+    }
+
+    /// Like [`timed_out`](Self::timed_out), for blocking code.
+    pub fn is_timed_out(&self) -> bool {
+        self.state.is_timed_out()
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct AttemptState {
+    /// Zero means no timeout.
+    timeout: Duration,
+    values: watch::Sender<Values>,
+}
+
+#[derive(Debug, Default)]
+struct Values {
+    progress: String,
+    deadline: Option<Instant>,
+}
+
+impl AttemptState {
+    pub fn progress(&self) -> String {
+        self.values.borrow().progress.clone()
+    }
+
+    pub async fn progress_differs_from(&self, sent: &str) {
+        let mut values = self.values.subscribe();
+        let _ = values.wait_for(|it| it.progress != sent).await;
+    }
+
+    pub fn is_timed_out(&self) -> bool {
+        let deadline = self.values.borrow().deadline;
+        deadline.is_some_and(|deadline| deadline <= Instant::now())
+    }
+
+    /// Moves the deadline earlier, given the time that the store has left for the attempt.
+    pub fn ends_within(&self, left: Duration) {
+        if self.timeout.is_zero() {
+            return;
+        }
+        let margin = (self.timeout / 10).min(TIMEOUT_MARGIN_MAX);
+        let deadline = Instant::now().checked_add(left.saturating_sub(margin));
+        self.values
+            .send_modify(|it| it.deadline = it.deadline.into_iter().chain(deadline).min());
+    }
+}

@@ -1,0 +1,82 @@
+//! Routes tasks to handlers by queue and kind.
+
+use std::collections::BTreeMap;
+use std::pin::Pin;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::{Context, Failure, Outcome};
+use crate::typed_queue::{TypedQueue, decode};
+
+type Work = Pin<Box<dyn Future<Output = Result<Outcome, Failure>> + Send>>;
+type Handler = Box<dyn Fn(Context) -> Work + Send + Sync>;
+
+/// The handlers of [`Worker::dispatch`](crate::Worker::dispatch). A handler without a kind is its queue's fallback. A
+/// task without a handler fails its attempt, so that a newer worker can take it.
+#[derive(Default)]
+pub struct Router {
+    /// By queue, then by kind.
+    handlers: BTreeMap<String, BTreeMap<String, Handler>>,
+    /// In the order in which they were added.
+    pub(super) queues: Vec<String>,
+    /// Those of the typed queues.
+    pub(super) namespaces: Vec<String>,
+}
+
+impl Router {
+    pub fn new() -> Router {
+        Router::default()
+    }
+
+    /// Adds the handler of a typed queue. Its result is stored as JSON. Panics if the kind already has a handler.
+    pub fn route<P, R, H, F>(mut self, queue: &TypedQueue<P>, handler: H) -> Router
+    where
+        P: DeserializeOwned,
+        R: Serialize,
+        H: Fn(P, Context) -> F + Send + Sync + 'static,
+        F: Future<Output = Result<R, Failure>> + Send + 'static,
+    {
+        self.namespaces.push(queue.namespace.clone());
+        self.route_raw(&queue.name, &queue.defaults.kind, move |context| {
+            let work = decode(&context.task.payload).map(|payload| handler(payload, context));
+            async move {
+                let work =
+                    work.map_err(|error| Failure::new(format!("invalid payload: {error}")))?;
+                let result = serde_json::to_vec(&work.await?).map_err(|error| Failure {
+                    // A retry would repeat the finished work, and fail again.
+                    discard: true,
+                    ..Failure::new(format!("cannot serialize the result as JSON: {error}"))
+                })?;
+                Ok(Outcome::Complete(result.into()))
+            }
+        })
+    }
+
+    /// Like [`route`](Self::route), but the handler works with bytes and can release its task.
+    pub fn route_raw<H, F>(mut self, queue: &str, kind: &str, handler: H) -> Router
+    where
+        H: Fn(Context) -> F + Send + Sync + 'static,
+        F: Future<Output = Result<Outcome, Failure>> + Send + 'static,
+    {
+        let kinds = self.handlers.entry(queue.to_owned()).or_default();
+        if kinds.is_empty() {
+            self.queues.push(queue.to_owned());
+        }
+        let handler: Handler = Box::new(move |context| Box::pin(handler(context)));
+        let is_new = kinds.insert(kind.to_owned(), handler).is_none();
+        assert!(is_new, "queue {queue:?} has two handlers for kind {kind:?}");
+        self
+    }
+
+    pub(crate) fn handle(&self, context: Context) -> Work {
+        let (kinds, kind) = (self.handlers.get(&context.task.queue), &context.task.kind);
+        match kinds.and_then(|kinds| kinds.get(kind).or_else(|| kinds.get(""))) {
+            Some(handler) => handler(context),
+            None => {
+                let failure = Failure::new(format!("no handler for kind {kind:?}"));
+                Box::pin(async { Err(failure) })
+            }
+        }
+    }
+}
