@@ -61,9 +61,11 @@ pub enum Fault {
 }
 
 /// The faults that can take a whole site out for long enough that the user steps in.
-const INCIDENTS: [Fault; 8] = [
+const INCIDENTS: [Fault; 10] = [
     Fault::BucketOutage,
     Fault::BucketOutage,
+    Fault::BucketOutage,
+    Fault::SlowBucket,
     Fault::SlowBucket,
     Fault::Suspend,
     Fault::Suspend,

@@ -69,7 +69,10 @@ pub async fn run() -> Result<(), Violation> {
                 .expect("bootstrapped", BOOTSTRAP_TIMEOUT, is_usable)
                 .await?;
         }
-        let loops = join_all((0..pick(&[1, 1, 2, 3, 4])).map(|_| faults.inject()));
+        // Some takeovers meet only their incident, because other faults widen the tolerances of the checks.
+        let is_quiet = matches!(plan, Plan::Takeover(_)) && fastrand::u8(..3) == 0;
+        let loops = if is_quiet { 0 } else { pick(&[1, 1, 2, 3, 4]) };
+        let loops = join_all((0..loops).map(|_| faults.inject()));
         let heal = async {
             sleep(Duration::from_secs(FAULT_SECONDS)).await;
             say!("all faults end");

@@ -30,6 +30,7 @@ pub struct Profile {
     /// Unlike creates, progress reports are not throttled when the log is nearly full.
     reports_progress: bool,
     has_idle_periods: bool,
+    duplicates_requests: bool,
 }
 
 impl Profile {
@@ -39,6 +40,7 @@ impl Profile {
             payload_bytes_max: pick(&[64, 8 << 10]),
             reports_progress: fastrand::u8(..3) == 0,
             has_idle_periods: fastrand::u8(..4) == 0,
+            duplicates_requests: fastrand::u8(..4) == 0,
         }
     }
 }
@@ -102,6 +104,19 @@ impl Client {
         sleep(idle + Duration::from_millis(fastrand::u64(..self.profile.pause_ms_max))).await
     }
 
+    /// May send a copy of an idempotent request and abandon it, as a proxy does that hedges or retries.
+    fn duplicate<F: Future + Send + 'static>(&self, send: impl FnOnce(TaskStoreClient) -> F) {
+        if !self.profile.duplicates_requests || self.finishing.is_cancelled() || fastrand::bool() {
+            return;
+        }
+        let some_time = || Duration::from_millis(fastrand::u64(..pick(&[5, 20, 500])));
+        let (delay, limit, copy) = (some_time(), some_time(), send(self.client.clone()));
+        tokio::spawn(async move {
+            sleep(delay).await;
+            let _ = timeout(limit, copy).await;
+        });
+    }
+
     fn record(&self, sent: Duration, revision: u64, result: Response) {
         sim_os::note(revision);
         history().calls.push(Call {
@@ -159,9 +174,11 @@ impl Client {
                 tasks_max: fastrand::u32(1..=4),
                 wait_ms: pick(&[0, 1_000, 5_000, 60_000]),
                 lease_ms: lease.as_millis() as u64,
+                claim_id: format!("{:x}", fastrand::u128(..)),
                 ..Default::default()
             };
-            let sent = now();
+            let (sent, copy) = (now(), request.clone());
+            self.duplicate(|client| async move { client.claim(copy).await });
             let Ok(claimed) = self.client.claim(request).await else {
                 sleep(Duration::from_secs(1)).await;
                 continue;
@@ -199,11 +216,10 @@ impl Client {
         let sent = now();
         history().settles_sent.insert((id.clone(), token), sent);
         let result = token.to_string().into();
-        if let Ok(settled) = self
-            .client
-            .call(v1::CompleteRequest { lease, result })
-            .await
-        {
+        let request = v1::CompleteRequest { lease, result };
+        let copy = request.clone();
+        self.duplicate(|client| async move { client.call(copy).await });
+        if let Ok(settled) = self.client.call(request).await {
             self.record(sent, settled.revision, Response::Completed { id, token });
         }
     }
