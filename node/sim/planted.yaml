@@ -73,3 +73,8 @@
       replace: |
         if BUG && !leads { break; }
         if !leads || (!BUG && consensus.has_lost_quorum(QUORUM_TIMEOUT)) {
+- name: payload-file-not-synced
+  edits:
+    - file: node/storage/src/snapshot/payload_files.rs
+      find: file.sync(Step::PayloadsSync)?;
+      replace: if !BUG { file.sync(Step::PayloadsSync)?; }

@@ -107,6 +107,14 @@ async fn random_operations(
     driver.acked().await
 }
 
+/// Continues until three segment files are in their second use.
+async fn reuse_segments(driver: &mut Driver, rng: &mut fastrand::Rng, directory: &Path) {
+    let third = || classify(&read_image(directory)[2][..SECTOR_BYTES], SALT);
+    while third().is_unwritten_in(GEOMETRY.segments) {
+        random_operations(driver, rng, 1).await.unwrap();
+    }
+}
+
 /// Builds a log over several segments with every kind of frame. Closing it adds a last empty frame.
 async fn reference(rng: &mut fastrand::Rng, quiet: Duration, is_closed: bool) -> (Image, Model) {
     let directory = scratch();
@@ -114,6 +122,7 @@ async fn reference(rng: &mut fastrand::Rng, quiet: Duration, is_closed: bool) ->
     let options = options(quiet);
     let mut driver = Driver::new(directory.path(), disk, options);
     random_operations(&mut driver, rng, 40).await.unwrap();
+    reuse_segments(&mut driver, rng, directory.path()).await;
     let entries = driver.state().random_entries(rng, driver.term);
     driver.run(Operation::Append(entries)).await.unwrap();
     driver.acked().await.unwrap();
@@ -216,6 +225,15 @@ async fn no_fault_at_any_frame_silently_loses_an_acknowledged_entry() {
                 let mut zeroed = image.clone();
                 sector_mut(&mut zeroed, at.slot, sector).fill(0);
                 tally.damaged(&name("zeroed sector"), &zeroed, &state).await;
+
+                if let Some((slot, old)) = stale.iter().find(|(slot, _)| *slot == at.slot) {
+                    let mut lost = image.clone();
+                    lost[*slot].copy_within(
+                        old * SECTOR_BYTES..(old + 1) * SECTOR_BYTES,
+                        sector * SECTOR_BYTES,
+                    );
+                    tally.damaged(&name("lost write"), &lost, &state).await;
+                }
 
                 let other = frames[rng.usize(0..frames.len())];
                 let (slot, with) = (other.slot, other.sector + rng.usize(0..other.sectors));
@@ -374,6 +392,7 @@ async fn no_power_loss_loses_acknowledged_entries_or_looks_like_damage() {
         let options = options(quiet);
         let mut driver = Driver::new(directory.path(), disk.clone(), options);
         random_operations(&mut driver, &mut rng, 40).await.unwrap();
+        reuse_segments(&mut driver, &mut rng, directory.path()).await;
         driver.log.close();
         for cut in disk.take_cuts() {
             let after = write_image(&cut.image);

@@ -76,6 +76,8 @@ pub async fn write(
         tombstone::check_name_is_free(archive, &spec.name).await?;
         let rate_limit = RateLimit::new(spec.bytes_per_second_max);
         let key = archive.bucket.newest_key().await?;
+        let local = snapshot.clone();
+        let snapshot = &background::run(move || local.export()).await??;
         let manifest = describe(snapshot, spec, key.as_ref())?;
         let parts = upload(archive, &manifest, snapshot, key, &rate_limit, reporter).await?;
         let manifest = Manifest { parts, ..manifest }.sealed();

@@ -99,6 +99,8 @@ pub enum Scenario {
     LeaderKill,
     /// Memory, disk, restarts, claims and snapshots with a large backlog.
     Volume,
+    /// Throughput, disk writes and latency of 16 KiB tasks, with and without a 2 GiB backlog in another queue.
+    Backlog,
     /// Throughput, memory and disk usage over time, with a constant backlog.
     Steady,
     /// Backup, restore test, restore and log shipping with a large backlog, under load.
@@ -119,6 +121,7 @@ impl Scenario {
         matches!(
             self,
             Scenario::Volume
+                | Scenario::Backlog
                 | Scenario::Steady
                 | Scenario::Backup
                 | Scenario::Standby

@@ -14,6 +14,7 @@ use crate::report::{Report, print_header};
 use crate::workload::{Kind, Workload};
 use crate::{ExistingStore, Options, PrintLine, Protocol, Scenario, disk, store, usage};
 
+mod backlog;
 mod backup;
 mod standby;
 mod steady;
@@ -109,6 +110,7 @@ impl Runner {
             Scenario::Snapshot => self.snapshot().await,
             Scenario::LeaderKill => self.leader_kill().await,
             Scenario::Volume => self.volume().await,
+            Scenario::Backlog => self.backlog().await,
             Scenario::Steady => self.steady().await,
             Scenario::Backup => self.backup().await,
             Scenario::Standby => self.standby().await,

@@ -50,7 +50,7 @@ pub fn resident_bytes_max(store: &Cluster) -> u64 {
 
 /// Returns the bytes that all members have written since each was started.
 pub fn written_bytes(store: &Cluster) -> std::io::Result<u64> {
-    store.pids().into_iter().map(process::written_bytes).sum()
+    load::clients::written_bytes(&store.pids())
 }
 
 pub fn disk(store: &Cluster, index: usize) -> anyhow::Result<DiskUsage> {

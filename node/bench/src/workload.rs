@@ -119,7 +119,7 @@ impl Workload {
         })
     }
 
-    fn bench_clients(&self) -> anyhow::Result<Vec<BenchClient>> {
+    pub fn bench_clients(&self) -> anyhow::Result<Vec<impl Client + use<>>> {
         let (shared, payload) = (self.queue(0)?, self.payload());
         let client = |number: usize| {
             let endpoints = &self.endpoints[number % self.endpoints.len()];

@@ -194,6 +194,12 @@ pub const FREE_BYTES_MIN: u64 = 64 << 20;
 /// The smallest usable log: eight segments that each fit the largest entry.
 pub const LOG_BUDGET_BYTES_MIN: u64 = scaled(64 << 20) as u64;
 
+/// A payload file is closed once it reaches this size. Simulated stores hold very little, and should have many files.
+pub const PAYLOAD_FILE_BYTES: u64 = scaled(scaled(64 << 20)) as u64;
+/// How often a member reclaims payload files, and verifies a 24th of its payloads.
+pub const CLEANUP_INTERVAL_MS: u64 = scaled(3_600_000) as u64;
+/// A cleanup erases the deleted payloads of files that have this age, so none stays for a day.
+pub const ERASE_AFTER_MS: u64 = 20 * CLEANUP_INTERVAL_MS;
 /// Size of one batch of payloads that is spilled to disk.
 pub const PAYLOADS_SPILL_BYTES: usize = scaled(1 << 20);
 /// Payloads are not spilled while the volume has less free space.

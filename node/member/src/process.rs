@@ -1,4 +1,4 @@
-//! Process statistics (memory, bytes written) and kernel settings (open files, huge pages).
+//! Process memory statistics, and kernel settings (open files, huge pages).
 
 use std::{fs, io};
 
@@ -44,14 +44,6 @@ pub fn disable_huge_pages() {
     if let Err(error) = disable_transparent_huge_pages(true) {
         tracing::debug!(%error, "cannot disable transparent huge pages");
     }
-}
-
-/// Returns the bytes that the process has caused to be written to disks.
-pub fn written_bytes(pid: u32) -> io::Result<u64> {
-    number(
-        &fs::read_to_string(format!("/proc/{pid}/io"))?,
-        "write_bytes:",
-    )
 }
 
 /// Returns the number in the line `name number [unit]`.

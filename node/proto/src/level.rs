@@ -46,7 +46,7 @@ impl fmt::Display for Level {
 
 macro_rules! features {
     ($($level:literal $name:ident $behaviour:literal;)*) => {
-        /// A change to replicated behaviour, or to what members exchange.
+        /// A change to replicated behaviour, to what members exchange, or to their files.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub enum Feature {
             $(#[doc = $behaviour] $name,)*
@@ -129,5 +129,7 @@ features! {
     7 PredecessorSearch      "A member can search its bucket for predecessors, whatever the store's own level.";
     7 SearchActions          "A bulk action can select tasks by group, error and time of failure.";
     7 CountDeletedTasks      "The response to a forwarded queue deletion has the number of deleted tasks.";
+    7 Checkpoints            "Payloads are written once, to payload files. Before, into every snapshot.";
+    7 StaleLogSectors        "A reused log segment keeps its old sectors until they are overwritten. Before, it was zeroed.";
     7 CrashIsolation         "A worker runs only one task at a time whose leases have expired repeatedly.";
 }

@@ -1,9 +1,10 @@
 //! Lets the transport read the state machine's snapshots and store received ones.
 
 use std::io;
+use std::sync::Arc;
 
 use super::transport::inbox::SnapshotSink;
-use super::transport::snapshot::SnapshotSource;
+use super::transport::snapshot::{Preparation, SnapshotSource};
 use storage::shared_state::SharedState;
 use storage::snapshot::{SnapshotHandle, SnapshotReceiver};
 
@@ -18,6 +19,11 @@ impl SnapshotSource for SnapshotHandle {
 
     fn read_at(&self, offset: u64, length: usize) -> io::Result<Vec<u8>> {
         SnapshotHandle::read_at(self, offset, length)
+    }
+
+    fn preparation(&self) -> Option<Preparation> {
+        let checkpoint = self.is_checkpoint().then(|| self.clone())?;
+        Some(Box::new(move || Ok(Arc::new(checkpoint.export()?))))
     }
 }
 

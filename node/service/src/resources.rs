@@ -19,11 +19,12 @@ pub struct Resources {
 
 impl Resources {
     fn budgets(self) -> ByResource<u64> {
-        // The volume holds the data five times: three snapshots while one is written, and the space reserved for the
-        // next. Payloads that are in no snapshot yet take up to twice the log.
+        // Payload files take up to 8/7 of the data, and rows and compaction some more. Payloads that are in no file yet
+        // take up to twice the log. An install or a restore holds the data twice.
         let beside = |logs: u64| self.volume_bytes.saturating_sub(logs * self.log_bytes);
-        let storage = (beside(3) / 5)
+        let storage = (beside(3) / 4 * 3)
             .max(beside(1) / 10)
+            .min(self.volume_bytes / 100 * 49)
             .min(STORAGE_BUDGET_BYTES_MAX);
         // The size of a ZFS or Btrfs volume fluctuates, and each change would take a log entry.
         let step = (storage / 256).next_power_of_two();
@@ -96,7 +97,7 @@ mod tests {
         };
         assert_eq!(
             [1, 4, 10, 20, 100, 1_000].map(budget_mib),
-            [0, 306, 1_432, 3_472, 19_840, 32_768]
+            [0, 768, 4_992, 9_984, 32_768, 32_768]
         );
     }
 }

@@ -14,11 +14,13 @@
 //!
 //! Creates can fill the log faster than snapshots free it. While a snapshot is due, they are throttled so that the
 //! remaining space lasts until it is written.
+//!
+//! A cleanup reclaims payload files even if the log does not grow: every hour, and sooner on a nearly full disk.
 
 mod holds;
 mod policy;
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot, watch};
@@ -27,19 +29,25 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
 pub use self::holds::LogHold;
 use self::holds::LogHolds;
 use self::policy::{can_retain, create_rate, due, has_state_shrunk, left_for_creates, purge_index};
+use crate::clock::now_ms;
 use crate::metrics::Metrics;
+use limits::CLEANUP_INTERVAL_MS;
 use raft::consensus::Consensus;
 use raft::transport::peers::Peers;
 use state::State;
-use storage::log_store::LogStore;
+use storage::log_store::{LogDisk, LogStore};
 use storage::shared_state::SharedState;
-use storage::snapshot::SnapshotHandle;
+use storage::snapshot::{Cleanup, SnapshotHandle};
 
 /// How often to check for a due snapshot or purge while the log is not growing.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Exponential backoff after a failed snapshot.
 const RETRY_AFTER_MIN: Duration = Duration::from_secs(1);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
+
+const CLEANUP_INTERVAL: Duration = Duration::from_millis(CLEANUP_INTERVAL_MS);
+/// The interval on a nearly full disk.
+const URGENT_CLEANUP_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The newest snapshot, which is an existing one if nothing has been applied since.
 type SnapshotResult = Result<SnapshotHandle, SnapshotError>;
@@ -82,6 +90,7 @@ impl Snapshots {
             not_before: Instant::now(),
             due_since: None,
             took: Duration::ZERO,
+            cleaned_at: Instant::now(),
         };
         tokio::spawn(job.run(incoming));
         Snapshots { requests, holds }
@@ -114,6 +123,7 @@ struct Job {
     due_since: Option<Instant>,
     /// The duration of the last automatic snapshot, excluding failed attempts.
     took: Duration,
+    cleaned_at: Instant,
 }
 
 /// Fires once a second, and whenever the log's usage changes by a percent.
@@ -143,6 +153,7 @@ impl CheckTrigger {
 impl Job {
     async fn run(mut self, mut incoming: mpsc::Receiver<oneshot::Sender<SnapshotResult>>) {
         tokio::spawn(verify(self.store.clone()));
+        tokio::spawn(scrub(Arc::downgrade(&self.store)));
         let mut trigger = CheckTrigger::at(&self.log);
         loop {
             tokio::select! {
@@ -150,7 +161,7 @@ impl Job {
                     let Some(reply) = request else { return };
                     // Throttle creates during a requested snapshot too.
                     self.due_since.get_or_insert_with(Instant::now);
-                    let snapshot = self.snapshot_while_purging(&mut trigger).await;
+                    let snapshot = self.snapshot_while_purging(&mut trigger, None).await;
                     if snapshot.is_ok() {
                         self.due_since = None;
                         self.log.budget().set_stuck(false);
@@ -159,6 +170,8 @@ impl Job {
                     self.free_log().await;
                 }
                 () = trigger.next() => {
+                    self.store.exit_if_damaged();
+                    self.clean_up_if_due(&mut trigger).await;
                     let since = self.due_since.unwrap_or_else(Instant::now);
                     self.due_since = self.is_due().then_some(since);
                     if self.due_since.is_none() {
@@ -182,9 +195,8 @@ impl Job {
             return false;
         };
         let state_bytes = newest.map_or(0, |newest| newest.bytes);
-        let now = |state: &State| (state.payload_bytes(), state.estimated_snapshot_bytes());
-        let (payload_bytes, now_bytes) = self.store.read(now);
-        let is_short = !disk.has_space_for(payload_bytes);
+        let now = |state: &State| (!disk.has_space_for(state), state.estimated_snapshot_bytes());
+        let (is_short, now_bytes) = self.store.read(now);
         due(self.bytes_since_snapshot(), state_bytes, disk.usable_bytes)
             || is_short && has_state_shrunk(state_bytes, now_bytes)
     }
@@ -197,7 +209,7 @@ impl Job {
 
     async fn try_snapshot(&mut self, trigger: &mut CheckTrigger) {
         let begun = Instant::now();
-        let snapshot = self.snapshot_while_purging(trigger).await;
+        let snapshot = self.snapshot_while_purging(trigger, None).await;
         self.log.budget().set_stuck(snapshot.is_err());
         match snapshot {
             Ok(_) => {
@@ -213,9 +225,36 @@ impl Job {
         }
     }
 
+    async fn clean_up_if_due(&mut self, trigger: &mut CheckTrigger) {
+        let has_space = |disk: LogDisk| self.store.read(|state| disk.has_space_for(state));
+        let is_short_of_space = self.log.disk().is_ok_and(|disk| !has_space(disk));
+        let interval = if is_short_of_space {
+            URGENT_CLEANUP_INTERVAL
+        } else {
+            CLEANUP_INTERVAL
+        };
+        if self.cleaned_at.elapsed() < interval {
+            return;
+        }
+        let cleanup = Cleanup {
+            now_ms: now_ms(),
+            is_short_of_space,
+        };
+        if let Err(SnapshotError::Io(error)) =
+            self.snapshot_while_purging(trigger, Some(cleanup)).await
+        {
+            tracing::warn!(%error, "cannot reclaim payload files; will retry");
+        }
+        self.cleaned_at = Instant::now();
+    }
+
     /// Keeps purging while the snapshot is written, because the log could fill up before a large one completes.
-    async fn snapshot_while_purging(&self, trigger: &mut CheckTrigger) -> SnapshotResult {
-        let mut snapshot = std::pin::pin!(self.snapshot());
+    async fn snapshot_while_purging(
+        &self,
+        trigger: &mut CheckTrigger,
+        cleanup: Option<Cleanup>,
+    ) -> SnapshotResult {
+        let mut snapshot = std::pin::pin!(self.snapshot(cleanup));
         loop {
             tokio::select! {
                 snapshot = &mut snapshot => return snapshot,
@@ -224,11 +263,12 @@ impl Job {
         }
     }
 
-    async fn snapshot(&self) -> SnapshotResult {
-        let snapshot = self
-            .store
-            .take_snapshot(|log_id| self.log.flushed(log_id))
-            .await?;
+    async fn snapshot(&self, cleanup: Option<Cleanup>) -> SnapshotResult {
+        let flushed = |log_id| self.log.flushed(log_id);
+        let snapshot = match cleanup {
+            Some(cleanup) => self.store.clean_up(flushed, cleanup).await?,
+            None => self.store.take_snapshot(flushed).await?,
+        };
         if let Some(snapshot) = snapshot {
             self.metrics.snapshots.inc();
             // openraft does not take snapshots itself, so register the finished file.
@@ -284,6 +324,19 @@ async fn verify(store: Arc<SharedState>) {
     let verified = host::thread::spawn_blocking(move || store.snapshots().verify());
     if let Ok(Err(error)) = verified.await {
         tracing::warn!(%error, "cannot verify the snapshots; the log will not be purged");
+    }
+}
+
+/// The first round follows from the time, so that restarts do not keep repeating the same ones.
+async fn scrub(store: Weak<SharedState>) {
+    for round in now_ms() / CLEANUP_INTERVAL_MS.. {
+        tokio::time::sleep(CLEANUP_INTERVAL).await;
+        let Some(work) = store.upgrade().map(|store| store.scrub(round)) else {
+            return;
+        };
+        if let Err(error) = storage::background::run(work).await.flatten() {
+            tracing::warn!(%error, "cannot verify the payload files");
+        }
     }
 }
 

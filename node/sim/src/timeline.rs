@@ -37,6 +37,8 @@ struct Line {
 pub enum Milestone {
     TornFrame,
     SnapshotReceived,
+    PayloadFileLinked,
+    OlderCheckpointReleased,
     NoSpace,
     LogFull,
     RejectedByBudget,

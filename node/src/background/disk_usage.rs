@@ -17,9 +17,9 @@ pub async fn run(member: Arc<Member>, log: LogStore, store: Arc<SharedState>) {
         interval.tick().await;
         match log.disk() {
             Ok(disk) => {
-                let payload_bytes = store.read(|state| state.payload_bytes());
+                let has_space = store.read(|state| disk.has_space_for(state));
                 let is_stuck = disk.is_high() && log.budget().is_stuck();
-                member.note_disk(disk, is_stuck || !disk.has_space_for(payload_bytes));
+                member.note_disk(disk, is_stuck || !has_space);
             }
             Err(error) => tracing::warn!(%error, "cannot read free disk space"),
         }

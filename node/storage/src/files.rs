@@ -137,6 +137,10 @@ pub fn rename(step: Step, from: &Path, to: &Path) -> io::Result<()> {
     run_step(step, FileOp::Rename(to), || fs::rename(from, to))
 }
 
+pub fn link(step: Step, from: &Path, to: &Path) -> io::Result<()> {
+    run_step(step, FileOp::Rename(to), || fs::hard_link(from, to))
+}
+
 pub fn sync_directory(step: Step, directory: &Path) -> io::Result<()> {
     run_step(step, FileOp::SyncDirectory(directory), || {
         File::open(directory)?.sync_all()

@@ -3,7 +3,7 @@
 //! ```text
 //! openraft ─▶ log_store ─▶ log: segment files, one fdatasync per group commit
 //!          ─▶ machine ───▶ shared_state: the applied `State` ─▶ snapshot: files for restart, install and backup
-//!                            └─▶ tiers: payloads in memory, in a spill (sled) or in the newest snapshot
+//!                            └─▶ tiers: payloads in memory, in a spill (sled) or in payload files
 //! ```
 //!
 //! The log is the source of truth. At startup, `identity` checks that the volume belongs to this member, and `start`

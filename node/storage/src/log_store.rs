@@ -27,8 +27,11 @@ use super::log::writer::{OnDisk, Writer};
 use super::log::{FatalHook, LogError, LogHooks};
 use super::types::{Entry, LogId, TypeConfig, Vote};
 use limits::{
-    APPEND_BYTES_MAX, BufferPlan, FREE_BYTES_MIN, LOG_HIGH_WATER_PERCENT, LOG_MARK_MS, LOG_QUIET_MS,
+    APPEND_BYTES_MAX, BufferPlan, FREE_BYTES_MIN, LOG_HIGH_WATER_PERCENT, LOG_MARK_MS,
+    LOG_QUIET_MS, PAYLOAD_FILE_BYTES,
 };
+use state::State;
+use state::model::Feature;
 
 #[derive(Debug, Clone, Copy)]
 pub struct LogOptions {
@@ -69,8 +72,13 @@ impl LogDisk {
 
     /// Whether the file system has space for spilled payloads and for a snapshot that outgrows its reservation. If not,
     /// creates are rejected.
-    pub fn has_space_for(&self, payload_bytes: u64) -> bool {
-        self.filesystem_free_bytes >= FREE_BYTES_MIN + payload_bytes / 5 * 4
+    pub fn has_space_for(&self, state: &State) -> bool {
+        let mut needed = state.payload_bytes() / 5 * 4;
+        if state.feature_level().has(Feature::Checkpoints) {
+            // A checkpoint writes only the payloads in the log, and must be able to compact a file.
+            needed = needed.min(self.used_bytes + PAYLOAD_FILE_BYTES);
+        }
+        self.filesystem_free_bytes >= FREE_BYTES_MIN + needed
     }
 }
 

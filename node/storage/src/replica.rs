@@ -5,6 +5,7 @@
 //! block.
 
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use crate::identity::Lineage;
 use crate::machine::decode;
 use crate::rewrite::RecoveredState;
 use crate::shared_state::{AppliedState, position};
-use crate::snapshot::{Frozen, Position, Snapshots, Verification, file_name, scan};
+use crate::snapshot::{Cleanup, Frozen, Position, Snapshots, Verification, file_name, scan};
 use crate::spill::Scratch;
 use crate::tiers::Tiers;
 use crate::types::{Entry, LogId};
@@ -23,7 +24,7 @@ use crate::version::bounds;
 use limits::SPILL_FREE_BYTES_MIN;
 use state::State;
 use state::commands::FatalError;
-use state::model::Level;
+use state::model::{Feature, Level};
 
 const SNAPSHOTS: &str = "snapshots";
 const SCRATCH: &str = "scratch";
@@ -40,6 +41,7 @@ pub struct Replica {
     /// Size of the entries applied since the newest snapshot, and the size at which the next one is due.
     log_bytes: u64,
     log_bytes_max: u64,
+    scrub_round: u64,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -75,6 +77,7 @@ impl Replica {
             scratch: Scratch::open(&dir.join(SCRATCH), SPILL_FREE_BYTES_MIN)?,
             log_bytes: 0,
             log_bytes_max,
+            scrub_round: 0,
         })
     }
 
@@ -137,30 +140,51 @@ impl Replica {
 
     fn take_snapshot(&mut self) -> io::Result<()> {
         let frozen = Frozen::of(&self.data.state, self.last, &self.data.membership);
-        let written = self.snapshots.write(&frozen, &mut self.data.payloads)?;
+        let cleanup = Cleanup {
+            now_ms: self.data.state.wall_time_ms(),
+            is_short_of_space: false,
+        };
+        let written = self
+            .snapshots
+            .write_for(&frozen, &mut self.data.payloads, Some(cleanup))?;
         // Nothing was applied meanwhile, so the snapshot has every payload.
         self.data.payloads = Tiers::of(self.snapshots.publish(written)?);
         self.log_bytes = 0;
-        Ok(())
+        self.scrub_round += 1;
+        self.data
+            .payloads
+            .cold
+            .scrub(frozen.tables, self.scrub_round)
     }
 
     /// Estimates how much disk space is missing for a store with this state and a log of `log_bytes`.
     pub fn missing_bytes(&self, log_bytes: u64) -> io::Result<u64> {
         let state = self.state();
         let rows_bytes = state.record_bytes() + TASK_BYTES * state.task_rows();
-        let needed = log_bytes + state.unfinished_payload_bytes() + rows_bytes;
+        let payload_bytes = match state.feature_level().has(Feature::Checkpoints) {
+            // The new directory shares the existing payload files.
+            true => state.payload_bytes().min(self.log_bytes),
+            false => state.unfinished_payload_bytes(),
+        };
+        let needed = log_bytes + payload_bytes + rows_bytes;
         let mut available = free_bytes(self.snapshots.dir())?;
         for path in self.spare_files()? {
-            available += path.metadata()?.len();
+            // An older snapshot may live on as a payload file.
+            let file = path.metadata()?;
+            available += if file.nlink() == 1 { file.len() } else { 0 };
         }
         Ok(needed.saturating_sub(available))
     }
 
     /// The ballast and the older snapshot, which may be removed to make room for a `rewrite`.
     pub fn spare_files(&self) -> io::Result<Vec<PathBuf>> {
-        let newest = self.snapshots.newest();
+        let kept = self
+            .snapshots
+            .newest()
+            .map(|it| it.paths())
+            .unwrap_or_default();
         let mut paths = paths_in(self.snapshots.dir())?;
-        paths.retain(|path| newest.as_ref().is_none_or(|newest| newest.path() != path));
+        paths.retain(|path| !kept.contains(path));
         Ok(paths)
     }
 

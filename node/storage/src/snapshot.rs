@@ -9,6 +9,9 @@
 //! A crash at any step leaves the older files intact. A file that fails verification is never used: it is renamed to
 //! `*.bad`, and only the newest such file is kept. The same state gives the same bytes (see `format`) on every member.
 //! Installs, backups and restores use these files too.
+//!
+//! From feature level 7 on, a member writes a `checkpoint` instead, which leaves the payloads in `payload_files`. It has
+//! a snapshot's file name and life cycle, and `export` turns it into one.
 
 use std::fs;
 use std::io;
@@ -18,18 +21,25 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 mod audit;
 mod ballast;
+mod checkpoint;
+mod compaction;
+mod damage;
+mod export;
 pub mod format;
 mod handle;
+mod payload_files;
 mod read;
 mod receive;
 #[cfg(test)]
 mod tests;
-mod write;
+pub(crate) mod write;
 
 pub use audit::audit;
+pub use checkpoint::Cleanup;
 pub use format::{Header, Position};
 use handle::ReceivedFiles;
 pub use handle::{SnapshotHandle, Verification};
+use read::PayloadOffsets;
 pub use read::{Checked, Loaded, load};
 pub use receive::SnapshotReceiver;
 pub use write::{Frozen, PayloadSource};
@@ -40,6 +50,7 @@ use super::files::{
 };
 use super::identity::Lineage;
 use super::step::Step;
+use state::model::Feature;
 
 const EXTENSION: &str = ".snapshot";
 const BAD_EXTENSION: &str = "bad";
@@ -88,9 +99,13 @@ pub fn scan(
     identity: &Lineage,
     verification: Verification,
 ) -> io::Result<Vec<ScannedSnapshot>> {
+    let reads_payloads = verification == Verification::Full || damage::is_marked(dir);
     let scanned = |file: SnapshotFile| {
         let opened = SnapshotHandle::open_with(&file.path, identity, verification);
         let opened = opened.and_then(|handle| match handle.position() == file.position {
+            true if handle.is_checkpoint() && reads_payloads => {
+                handle.verify_payloads().map(|()| handle)
+            }
             true => Ok(handle),
             // `start::decide` relies on the position in the name.
             false => Err(corrupt("its position does not match its file name")),
@@ -148,13 +163,21 @@ impl Snapshots {
                 None => quarantine(dir, &file.path)?,
             }
         }
-        Ok(Snapshots {
+        damage::unmark(dir)?;
+        let snapshots = Snapshots {
             dir: dir.to_owned(),
             identity,
             kept: Mutex::new(kept),
             publishing: Mutex::default(),
             arrivals: AtomicU64::default(),
-        })
+        };
+        snapshots.remove_unnamed_files()?;
+        Ok(snapshots)
+    }
+
+    /// Whether a read of a checkpoint or a payload file has found damage.
+    pub fn has_damage(&self) -> bool {
+        damage::is_marked(&self.dir)
     }
 
     pub fn dir(&self) -> &Path {
@@ -210,18 +233,31 @@ impl Snapshots {
         frozen: &Frozen,
         payloads: &mut dyn PayloadSource,
     ) -> io::Result<SnapshotHandle> {
-        self.or_without_ballast(|| self.try_write(frozen, payloads))
+        self.write_for(frozen, payloads, None)
     }
 
-    fn try_write(
+    pub(crate) fn write_for(
         &self,
         frozen: &Frozen,
         payloads: &mut dyn PayloadSource,
+        cleanup: Option<Cleanup>,
+    ) -> io::Result<SnapshotHandle> {
+        self.or_without_ballast(|| {
+            match frozen.tables.meta.feature_level.has(Feature::Checkpoints) {
+                true => self.write_checkpoint(frozen, payloads, cleanup),
+                false => self
+                    .write_temporary(|file| write::encode(frozen, payloads, &self.identity, file)),
+            }
+        })
+    }
+
+    fn write_temporary(
+        &self,
+        encode: impl FnOnce(&mut dyn io::Write) -> io::Result<PayloadOffsets>,
     ) -> io::Result<SnapshotHandle> {
         let path = self.dir.join(CUT_TEMPORARY);
         let checked = WritableFile::create(Step::CutCreate, &path).and_then(|file| {
-            let writer = file.writer(Step::CutWrite);
-            let payload_offsets = write::encode(frozen, payloads, &self.identity, writer)?;
+            let payload_offsets = encode(&mut file.writer(Step::CutWrite))?;
             file.sync(Step::CutSync)?;
             // Drops the cached pages, so that the check below reads from the disk and not from memory.
             rustix::fs::fadvise(file.file(), 0, None, rustix::fs::Advice::DontNeed)?;
@@ -262,12 +298,27 @@ impl Snapshots {
         let paths: Vec<_> = kept.iter().map(|kept| kept.path.clone()).collect();
         // Removing large files is slow, and readers of the newest snapshot need this lock.
         drop(kept);
-        for file in list(&self.dir)? {
-            if !paths.iter().any(|kept| **kept == *file.path) {
-                remove_if_exists(Step::OldSnapshotRemove, &file.path)?;
+        let remove_others = || {
+            for file in list(&self.dir)? {
+                if !paths.iter().any(|kept| **kept == *file.path) {
+                    remove_if_exists(Step::OldSnapshotRemove, &file.path)?;
+                }
             }
+            self.remove_unnamed_files()
+        };
+        // The new file is in use now, so the caller must switch to it whatever happens here.
+        if let Err(error) = remove_others() {
+            tracing::warn!(%error, "cannot remove old snapshots; the next snapshot will");
         }
-        if let Err(error) = self.reserve_ballast(handle.bytes) {
+        let has_payloads =
+            !handle.is_checkpoint() && handle.header.meta.feature_level.has(Feature::Checkpoints);
+        let next_bytes = handle.bytes
+            - if has_payloads {
+                handle.header.payload_bytes
+            } else {
+                0
+            };
+        if let Err(error) = self.reserve_ballast(next_bytes) {
             tracing::warn!(%error, "cannot reserve disk space for the next snapshot");
         }
         Ok(handle)
@@ -281,7 +332,13 @@ impl Snapshots {
         let path = self.dir.join(format!("adopt-{}.tmp", handle.id));
         let copy = WritableFile::create(Step::CopyCreate, &path)?;
         let mut writer = copy.writer(Step::CopyWrite);
-        io::copy(&mut read::FileAt::new(&handle.file), &mut writer)?;
+        let snapshot = handle.export()?;
+        for offset in (0..snapshot.bytes).step_by(format::BLOCK_BYTES_MAX) {
+            io::Write::write_all(
+                &mut writer,
+                &snapshot.read_at(offset, format::BLOCK_BYTES_MAX)?,
+            )?;
+        }
         copy.sync(Step::CopySync)?;
         SnapshotHandle::open(&path, &self.identity)
     }

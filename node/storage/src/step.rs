@@ -97,6 +97,16 @@ steps! {
     BallastResize,
     BallastReserve,
     BallastRemove,
+    // Payload files.
+    PayloadsCreate,
+    PayloadsWrite,
+    PayloadsSync,
+    PayloadsLink,
+    PayloadNamesSync,
+    PayloadsRemove,
+    FallbackRemove,
+    DamageMark,
+    DamageUnmark,
     // Receiving a snapshot.
     OtherTransferRemove,
     TransferOpen,
@@ -129,6 +139,7 @@ pub enum FileOp<'a> {
     /// With the size.
     Reserve(&'a Path, u64),
     Sync(&'a Path),
+    /// Also a hard link: an existing file gets this name.
     Rename(&'a Path),
     Remove(&'a Path),
     MakeDirectory(&'a Path),

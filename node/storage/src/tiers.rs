@@ -2,10 +2,10 @@
 //!
 //! | Task created | Payload |
 //! |---|---|
-//! | before the newest snapshot | in the snapshot file |
+//! | before the newest snapshot | in a payload file, or in the snapshot itself |
 //! | after it | in memory; beyond a limit, the oldest move to a spill |
 //!
-//! A finished task has no payload, but its bytes may stay in a file until the next snapshot.
+//! A finished task has no payload, but its bytes may stay in a file until that is compacted.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -18,10 +18,15 @@ use super::snapshot::{PayloadSource, SnapshotHandle};
 use super::spill::Spill;
 use limits::{BufferPlan, PAYLOADS_SPILL_BYTES};
 use state::data::PayloadEffect;
+use state::format::Tables;
 use state::model::PayloadFacts;
 
 /// Assumed memory overhead per payload.
 const PAYLOAD_BYTES: usize = 64;
+/// This many consecutive rounds of a scrub verify every payload.
+const SCRUB_ROUNDS: u64 = 24;
+/// Consecutive tasks in the same round, so that its reads are mostly sequential.
+const SCRUB_RUN_TASKS: u64 = 4_096;
 
 /// The payloads of a state. They change together with its rows.
 #[derive(Clone, Default)]
@@ -110,12 +115,11 @@ impl Tiers {
         payloads.iter().for_each(|(seq, _)| self.forget(*seq));
     }
 
-    /// Reads payloads from this snapshot from now on, if it is newer. Returns the obsolete tiers: dropping them removes
-    /// large files, which must not happen under a lock.
+    /// Reads payloads from this snapshot from now on, unless it is older. Returns the obsolete tiers: dropping them
+    /// removes large files, which must not happen under a lock.
     pub fn rebase(&mut self, snapshot: SnapshotHandle) -> Option<Cold> {
         let before = self.cold.snapshot.as_ref().map(SnapshotHandle::position);
-        let is_newer = before < Some(snapshot.position());
-        is_newer.then(|| {
+        (before <= Some(snapshot.position())).then(|| {
             let [newest, _] = &self.cold.spills;
             let cold = Cold {
                 snapshot: Some(snapshot),
@@ -136,6 +140,10 @@ impl PayloadSource for Tiers {
     fn payload(&mut self, wanted: &PayloadFacts) -> io::Result<Bytes> {
         Tiers::payload(self, wanted)
     }
+
+    fn base(&self) -> Option<SnapshotHandle> {
+        self.cold.base()
+    }
 }
 
 /// Fails if the payload is missing or does not match its hash.
@@ -149,11 +157,36 @@ pub fn checked(wanted: &PayloadFacts, found: Option<Bytes>) -> io::Result<Bytes>
 impl Cold {
     /// Reads and checks a payload that is not in memory.
     pub fn payload(&self, wanted: &PayloadFacts) -> io::Result<Bytes> {
-        let found = match self.snapshot_of(wanted.seq) {
-            Some(snapshot) => snapshot.payload(wanted)?,
-            None => self.spilled(wanted.seq)?,
+        let Some(snapshot) = self.snapshot_of(wanted.seq) else {
+            return checked(wanted, self.spilled(wanted.seq)?);
         };
-        checked(wanted, found)
+        snapshot.report_damage(
+            snapshot
+                .payload(wanted)
+                .and_then(|found| checked(wanted, found)),
+        )
+    }
+
+    /// Verifies one round's share of the payload files, because a payload may wait for weeks before anything reads it.
+    pub fn scrub(&self, tables: Tables, round: u64) -> io::Result<()> {
+        let Some(checkpoint) = self.snapshot.as_ref().filter(|it| it.is_checkpoint()) else {
+            return Ok(());
+        };
+        let in_files = tables
+            .payloads()
+            .take_while(|it| self.snapshot_of(it.seq).is_some());
+        let due = Vec::from_iter(
+            in_files.filter(|it| it.seq / SCRUB_RUN_TASKS % SCRUB_ROUNDS == round % SCRUB_ROUNDS),
+        );
+        // A copy of the rows takes more memory the longer it is held.
+        drop(tables);
+        checkpoint.drop_cached_payloads()?;
+        due.iter()
+            .try_for_each(|payload| self.payload(payload).map(drop))
+    }
+
+    pub fn base(&self) -> Option<SnapshotHandle> {
+        self.snapshot.clone()
     }
 
     fn snapshot_of(&self, seq: u64) -> Option<&SnapshotHandle> {

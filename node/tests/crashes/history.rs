@@ -30,6 +30,8 @@ pub const ENTRIES: u64 = 160;
 pub const SECOND_TERM: u64 = 60;
 /// Index of the entry that raises the feature level to 2. From then on, discarded tasks keep their payloads.
 const SECOND_LEVEL: u64 = 40;
+/// Index of the entry from which on members write checkpoints, and reuse log segments without zeroing them.
+pub const CHECKPOINT_LEVEL: u64 = 64;
 pub const MEMBER: MemberId = MemberId::new(1, 1);
 
 pub struct History {
@@ -49,6 +51,7 @@ fn commands(index: u64, claimed: &mut Vec<Claimed>) -> Vec<Command> {
     let (namespace, queue) = (name("ns"), name("q"));
     match index % 4 {
         0 if index == SECOND_LEVEL => vec![Command::SetLevel(Level(2))],
+        0 if index == CHECKPOINT_LEVEL => vec![Command::SetLevel(Level(7))],
         0 if index > SECOND_LEVEL => {
             let create = Effect::Create(CreateEffect {
                 queue,
@@ -210,7 +213,7 @@ impl History {
         };
         let store = SharedState::open(directory, identity, None, Limits::default()).unwrap();
         apply(&mut Machine::new(store.clone()), self.slice(0..index + 1)).await;
-        cut(&store).await.expect("something new")
+        cut(&store).await.expect("something new").export().unwrap()
     }
 }
 

@@ -21,7 +21,7 @@ use storage::identity::{Content, Identity, Lineage, Volume};
 use storage::log::Geometry;
 use storage::machine::{Machine, with_meta};
 use storage::shared_state::position;
-use storage::snapshot::{Position, SnapshotHandle, SnapshotReceiver};
+use storage::snapshot::{Cleanup, Position, SnapshotHandle, SnapshotReceiver};
 use storage::types::{Entry, LogId, MemberId, TypeConfig, Vote};
 use taskstore::app::disk::{self, Disk, Opened};
 
@@ -254,6 +254,27 @@ impl Driver {
                 }
             }
         })
+    }
+
+    /// Rewrites every payload file that has deleted payloads, and gives up the older checkpoint.
+    pub async fn erase(&mut self) {
+        let (log, store) = (self.disk.log.clone(), self.disk.store.clone());
+        let before = store.snapshots().positions();
+        let cleanup = Cleanup {
+            now_ms: u64::MAX,
+            is_short_of_space: true,
+        };
+        let mut two = vec![position(self.applied().unwrap())];
+        two.extend(before.iter().find(|kept| **kept != two[0]));
+        // The removal of the older one is not synced, so it may return.
+        self.expected.lock().unwrap().snapshots = vec![before, vec![two[0]], two];
+        assert!(
+            store
+                .clean_up(|log_id| log.flushed(log_id), cleanup)
+                .await
+                .unwrap()
+                .is_some()
+        );
     }
 
     pub async fn purge(&mut self, upto: LogId) {

@@ -5,8 +5,8 @@ use std::io;
 
 use super::crash_test::{CrashTest, Report, scratch};
 use super::expected::{Expected, VolumeState};
-use super::history::SECOND_TERM;
-use super::member::{GEOMETRY, Rig};
+use super::history::{CHECKPOINT_LEVEL, SECOND_TERM};
+use super::member::{Driver, GEOMETRY, Rig};
 use super::restores::restore;
 use super::rewrites::{rewrite, rewrite_on_a_full_disk};
 use super::volume::Tree;
@@ -35,6 +35,8 @@ pub async fn run_all() -> Report {
         load,
         votes_and_truncations,
         cuts_on_a_bad_disk,
+        compaction,
+        bad_payload_file,
         transfer,
         transfer_nobody_needs,
         install_over_a_shorter_log,
@@ -106,8 +108,11 @@ async fn load(rig: &Rig, report: &mut Report) {
         }
     }
     member.stop();
-    let begun = recorder.times(Step::NextSegmentSync);
-    assert!(begun > GEOMETRY.segments as usize, "{begun} segments begun");
+    let zeroed = recorder.times(Step::NextSegmentSync);
+    assert!(
+        zeroed + 1 >= GEOMETRY.segments as usize,
+        "{zeroed} segments zeroed"
+    );
     test.finish(report).await;
 }
 
@@ -146,6 +151,53 @@ async fn cuts_on_a_bad_disk(rig: &Rig, report: &mut Report) {
     member.cut().await.unwrap();
     member.purge_behind_the_older(&rig.history).await;
     member.stop();
+    test.finish(report).await;
+}
+
+/// Starts a member whose only snapshot is from just before the level that has checkpoints.
+async fn before_checkpoints(rig: &Rig, test: &CrashTest<'_>) -> Driver {
+    let mut member = test.start().await;
+    member.agree(rig.history.slice(0..CHECKPOINT_LEVEL)).await;
+    member.cut().await.unwrap();
+    member.purge(rig.history.id(CHECKPOINT_LEVEL - 1)).await;
+    member
+        .agree(rig.history.slice(CHECKPOINT_LEVEL..CHECKPOINT_LEVEL + 8))
+        .await;
+    member
+}
+
+/// A snapshot becomes a payload file. That is compacted in place of the newest checkpoint, while the disk fills up.
+async fn compaction(rig: &Rig, report: &mut Report) {
+    let mut test = CrashTest::formatted(rig, "compaction");
+    let mut member = before_checkpoints(rig, &test).await;
+    let recorder = test.watch();
+    recorder.fail_once(Step::PayloadsSync, io::ErrorKind::Other);
+    member.cut().await.unwrap_err();
+    member.cut().await.unwrap();
+    recorder.fail_once(Step::PayloadsWrite, io::ErrorKind::StorageFull);
+    member.erase().await;
+    member.stop();
+    assert!(recorder.times(Step::PayloadsLink) > 0 && recorder.times(Step::FallbackRemove) > 0);
+    test.finish(report).await;
+}
+
+/// A backup finds a damaged payload, and the next start falls back to the older snapshot.
+async fn bad_payload_file(rig: &Rig, report: &mut Report) {
+    let mut test = CrashTest::formatted(rig, "bad payload file");
+    let mut member = before_checkpoints(rig, &test).await;
+    member.cut().await.unwrap();
+    let newest = member.disk.store.snapshots().newest().unwrap();
+    let file = newest
+        .paths()
+        .into_iter()
+        .rfind(|path| path != newest.path())
+        .unwrap();
+    fs::write(file, []).unwrap();
+    test.expected.lock().unwrap().snapshots[0].remove(0);
+    test.watch();
+    newest.export().unwrap_err();
+    member.stop();
+    test.start().await.stop();
     test.finish(report).await;
 }
 

@@ -13,6 +13,7 @@ mod damage;
 mod environment;
 mod errors;
 mod fence;
+mod full_volume;
 mod histories;
 mod ipv6;
 mod levels;

@@ -18,7 +18,7 @@ const SNAPSHOT_AFTER: usize = 120;
 const TASKS: usize = 160;
 const SCRATCH: &str = "store-1/image";
 /// The free space of the small disk: less than the new directory needs while the old one is still there.
-const FREE_BYTES: u64 = 12 << 20;
+const FREE_BYTES: u64 = 8 << 20;
 
 /// Mounts a disk of $1 bytes at $2 and copies the contents of $3 to it. The rewrite runs until the file $4
 /// exists. If the rewrite ends earlier, the script runs it again with more space. Then the new member starts.
@@ -148,6 +148,7 @@ async fn a_disk_that_is_too_small_is_unchanged_until_it_has_space() {
     for path in snapshots
         .iter()
         .filter(|path| Some(*path) != newest.as_ref())
+        .filter(|path| path.extension().is_none_or(|is| is != "payloads"))
     {
         fs::remove_file(path).unwrap();
     }

@@ -188,6 +188,21 @@ async fn run(mut client: impl Client, phase: watch::Receiver<Phase>) -> Measured
     measured
 }
 
+/// Returns the bytes that these processes have written to disk, without those that were deleted before write-back.
+pub fn written_bytes(processes: &[u32]) -> std::io::Result<u64> {
+    let of = |pid| {
+        let text = std::fs::read_to_string(format!("/proc/{pid}/io"))?;
+        let number = |name| {
+            text.lines()
+                .find_map(|line| line.strip_prefix(name)?.parse::<u64>().ok())
+        };
+        let both = number("write_bytes: ").zip(number("cancelled_write_bytes: "));
+        let (written, cancelled) = both.ok_or(std::io::ErrorKind::InvalidData)?;
+        Ok(written.saturating_sub(cancelled))
+    };
+    processes.iter().map(of).sum()
+}
+
 /// Returns the user and system CPU time of these processes.
 pub fn cpu_time(processes: &[u32]) -> Duration {
     const TICKS_PER_SECOND: u64 = 100;

@@ -1,11 +1,13 @@
 //! The load generator of the benchmarks, the soak test, the member and e2e tests and the demo.
 //!
 //! - `clients`: runs closed-loop clients and measures throughput and latency.
+//! - `backlog`: compares a queue's speed with and without a backlog in another.
 //! - `work`: producers and workers that keep going through failures, with a `ledger` of acknowledged writes.
 //! - `queue`: the API calls that both use.
 //! - `echo`: a job for that work, and the checks that the store has lost nothing.
 //! - `build`: builds the binary to run.
 
+pub mod backlog;
 pub mod build;
 pub mod clients;
 pub mod echo;

@@ -3,8 +3,10 @@
 //! Both replicate each write to a quorum before they respond. Each client creates, claims and completes one task at a
 //! time on its own connection. Only the ratio is meaningful, because both results depend on the machine.
 
+mod backlog;
 mod baseline;
 mod rbac;
+mod servers;
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -43,6 +45,9 @@ struct Options {
     /// Compare the binaries with each other instead, with this many tasks per call. Ratios are relative to the first.
     #[arg(long, conflicts_with = "rbac", value_parser = clap::value_parser!(u32).range(1..))]
     batch: Option<u32>,
+    /// Compare one member with one Redis server instead, with and without a 2 GiB backlog in another queue.
+    #[arg(long, conflicts_with_all = ["rbac", "batch", "clients", "payload_bytes", "pipeline"])]
+    backlog: bool,
     /// Pipeline each complete with the next claim in both systems, as workers do.
     #[arg(long, alias = "together")]
     pipeline: bool,
@@ -74,6 +79,9 @@ async fn main() -> Result<()> {
         true => vec![build::taskstore(build::IMAGE).await?],
         false => options.binary.clone(),
     };
+    if options.backlog {
+        return backlog::compare(&binaries, options).await;
+    }
     if options.rbac {
         return rbac::compare(&binaries[0], options).await;
     }

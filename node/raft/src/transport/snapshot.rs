@@ -36,7 +36,14 @@ pub trait SnapshotSource: Send + Sync + 'static {
     fn bytes(&self) -> u64;
     /// Reads up to `length` bytes. Returns fewer only at the end.
     fn read_at(&self, offset: u64, length: usize) -> io::Result<Vec<u8>>;
+
+    /// Returns the blocking work that produces the source to send, unless this one can be sent as it is.
+    fn preparation(&self) -> Option<Preparation> {
+        None
+    }
 }
+
+pub type Preparation = Box<dyn FnOnce() -> io::Result<Arc<dyn SnapshotSource>> + Send>;
 
 #[derive(Debug, thiserror::Error)]
 pub enum SendError {
@@ -54,13 +61,18 @@ pub enum SendError {
 
 /// Sends a snapshot over its own connection, which ends with the transfer. Returns the receiver's vote once the
 /// snapshot is installed there.
-pub(crate) async fn send<S: SnapshotSource>(
+pub(crate) async fn send(
     link: &Link,
     vote: &Vote,
     meta: &SnapshotMeta,
-    source: Arc<S>,
+    mut source: Arc<dyn SnapshotSource>,
 ) -> Result<Vote, SendError> {
     let chunk_timeout = link.local.options.chunk_timeout;
+    if let Some(prepare) = source.preparation() {
+        // This may read gigabytes: too much for a member that is down, and too long to hold a connection idle.
+        drop(link.dial(Lane::Snapshot).await?);
+        source = blocking(prepare).await.map_err(SendError::Read)?;
+    }
     let conn = &mut link.dial(Lane::Snapshot).await?;
     let bytes = source.bytes();
     let begin = SnapshotBegin {

@@ -213,7 +213,12 @@ impl Admin for AdminService {
         let snapshot = snapshot.map_err(|error| Status::unavailable(error.to_string()))?;
         Ok(Response::new(v1::SnapshotResponse {
             log_id: Some(log_id(snapshot.position())),
-            bytes: snapshot.bytes,
+            bytes: snapshot.bytes
+                + if snapshot.is_checkpoint() {
+                    snapshot.header.payload_bytes
+                } else {
+                    0
+                },
             state_hash: format!("{:032x}", snapshot.header.state_hash),
         }))
     }

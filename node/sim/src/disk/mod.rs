@@ -122,8 +122,10 @@ impl Volume {
         match step {
             Step::TornCut => reach(Milestone::TornFrame),
             Step::ReceivedRename => reach(Milestone::SnapshotReceived),
+            Step::PayloadsLink => reach(Milestone::PayloadFileLinked),
+            Step::FallbackRemove => reach(Milestone::OlderCheckpointReleased),
             // The threads that run these hold no lock, so others can run meanwhile.
-            Step::FrameSync => self.wait_for_sync(),
+            Step::FrameSync | Step::PayloadsSync => self.wait_for_sync(),
             Step::CutSync => {
                 self.wait_while_snapshots_stall();
                 self.wait_for_sync();

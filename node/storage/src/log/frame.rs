@@ -117,7 +117,7 @@ pub fn check(sectors: &[u8], salt: u32, generation: u32, sequence: u64) -> Frame
             number: number as u32,
         };
         match classify(sector, salt) {
-            Sector::Zero => return FrameCheck::Gap,
+            found if found.is_unwritten_in(generation) => return FrameCheck::Gap,
             Sector::Bad => {
                 return FrameCheck::Damage(format!(
                     "checksum mismatch in sector {number} of frame {sequence}"

@@ -1,7 +1,7 @@
 //! Opens the log, verifying every frame in use. The data after the last valid frame decides the outcome:
 //!
-//! - Only zeros: the log ends here.
-//! - Zeros and some sectors of the next frame: that frame is torn. It was never acknowledged, so it is truncated.
+//! - Only unwritten sectors, which hold zeros or an earlier generation of the same file: the log ends here.
+//! - Those and some sectors of the next frame: that frame is torn. It was never acknowledged, so it is truncated.
 //! - Anything else: the log is damaged, and Raft does not start.
 
 use std::path::Path;
@@ -143,6 +143,14 @@ fn oldest_generation<D: Disk>(segments: &Segments<D>, newest: u32) -> Result<u32
     bail_damage!("neither segment {newest} nor its predecessor holds a complete frame")
 }
 
+/// A sector that belongs in another file is a misdirected write, which may have replaced a frame.
+fn is_unwritten<D: Disk>(segments: &Segments<D>, found: Sector, current: u32) -> bool {
+    let files = segments.geometry().segments;
+    let is_foreign =
+        matches!(found, Sector::Good { generation, .. } if generation % files != current % files);
+    found.is_unwritten_in(current) && !is_foreign
+}
+
 struct Scan<'a, D> {
     segments: &'a Segments<D>,
     window: Window<'a, D>,
@@ -214,7 +222,8 @@ impl<'a, D: Disk> Scan<'a, D> {
             bail_damage!("segment {generation} holds no frame");
         }
         while at < sectors {
-            if classify(self.window.sectors(at, 1)?, salt) != Sector::Zero {
+            let found = classify(self.window.sectors(at, 1)?, salt);
+            if !is_unwritten(self.segments, found, generation) {
                 bail_damage!("segment {generation} holds data after its last frame");
             }
             at += 1;
@@ -327,7 +336,7 @@ impl<'a, D: Disk> Scan<'a, D> {
                 }
                 here.or(next)
             }
-            // The newest segment starts with a torn frame. The scan found only zeros after the last valid one.
+            // The newest segment starts with a torn frame. The scan found nothing after the last valid one.
             Some(newest) => self.torn(newest, 0)?,
             None => self.torn(1, 0)?,
         };
@@ -341,7 +350,7 @@ impl<'a, D: Disk> Scan<'a, D> {
         Ok(())
     }
 
-    /// Returns the sectors of a torn frame at `from`, if any. Anything but zeros and sectors of the next frame is
+    /// Returns the sectors of a torn frame at `from`, if any. Any other written sector is
     /// damage, as is a next frame that does not follow the last valid one.
     fn torn(
         &mut self,
@@ -355,7 +364,7 @@ impl<'a, D: Disk> Scan<'a, D> {
         self.window.switch_to(generation);
         let mut at = from;
         while at < geometry.sectors() {
-            // This is usually all zeros, so compare a large chunk at once.
+            // A new segment is all zeros, so compare a large chunk at once.
             let ahead = self.window.sectors(at, ZEROS.len() / SECTOR_BYTES)?;
             if ahead == &ZEROS[..ahead.len()] {
                 at += ahead.len() / SECTOR_BYTES;
@@ -363,7 +372,7 @@ impl<'a, D: Disk> Scan<'a, D> {
             }
             let sector = &ahead[..SECTOR_BYTES];
             match classify(sector, salt) {
-                Sector::Zero => {}
+                found if is_unwritten(self.segments, found, generation) => {}
                 Sector::Good {
                     generation: found,
                     sequence,
@@ -381,13 +390,6 @@ impl<'a, D: Disk> Scan<'a, D> {
                     }
                     count = number as usize + 1;
                 }
-                // The segment still holds frames from its previous use, because it was not completely
-                // zeroed.
-                Sector::Good {
-                    generation: found, ..
-                } if from == 0
-                    && found < self.log.head.oldest
-                    && found + geometry.segments == generation => {}
                 found => {
                     let last = next - 1;
                     bail_damage!("segment {generation}, sector {at}: {found:?} after frame {last}");

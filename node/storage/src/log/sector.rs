@@ -4,7 +4,7 @@
 //! | 492 bytes of the frame | segment generation u32 | frame sequence u64 | number in frame u32 | CRC32C u32 |
 //! ```
 //! The checksum is seeded with the volume's salt, so a sector from another volume fails the check. A
-//! sector of zeros was not written since its segment was prepared.
+//! sector of zeros, or of an earlier generation, was not written in this use of its segment.
 
 use bytes::Buf;
 
@@ -22,6 +22,16 @@ pub enum Sector {
         number: u32,
     },
     Bad,
+}
+
+impl Sector {
+    pub fn is_unwritten_in(self, current: u32) -> bool {
+        match self {
+            Sector::Zero => true,
+            Sector::Good { generation, .. } => generation < current,
+            Sector::Bad => false,
+        }
+    }
 }
 
 pub fn classify(sector: &[u8], salt: u32) -> Sector {
@@ -105,6 +115,12 @@ impl FrameBuffer {
             sector[CHECKSUM_AT..].copy_from_slice(&sum);
         }
         (&self.bytes, frame_checksum(&self.bytes))
+    }
+
+    /// Returns the sealed frame, followed by zeros up to this many sectors.
+    pub fn padded(&mut self, sectors: usize) -> &[u8] {
+        self.bytes.resize(sectors * SECTOR_BYTES, 0);
+        &self.bytes
     }
 }
 

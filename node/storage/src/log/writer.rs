@@ -24,6 +24,8 @@ use crate::step::Step;
 use crate::types::{LogId, Vote};
 use limits::FRAME_BYTES_MAX;
 
+const PAGE_SECTORS: usize = 8;
+
 /// Watch channels for the log's durable state. Both close when the writer stops.
 pub struct OnDisk {
     /// The last durable entry.
@@ -43,6 +45,8 @@ pub struct Writer<D> {
     used_percent: watch::Sender<u64>,
     /// The thread that zeroes the segment after the current one, once it was started.
     preparing: Option<JoinHandle<io::Result<()>>>,
+    /// Read from the hook at each new segment.
+    allows_stale_sectors: bool,
     buffer: FrameBuffer,
     marked: Instant,
     mark_every: Duration,
@@ -84,6 +88,7 @@ impl<D: Disk> Writer<D> {
             head,
             range,
             vote,
+            allows_stale_sectors: (hooks.allows_stale_sectors)(),
             hooks,
             last,
             used_percent,
@@ -163,9 +168,10 @@ impl<D: Disk> Writer<D> {
             self.buffer.put(&entry.body);
         }
         let (salt, header) = (self.segments.salt, header.encode());
-        let (bytes, checksum) =
-            self.buffer
-                .seal(&header, salt, position.generation, position.sequence);
+        let (_, checksum) = self
+            .buffer
+            .seal(&header, salt, position.generation, position.sequence);
+        let bytes = self.buffer.padded(self.sectors_to_write(sectors));
         let begun = Instant::now();
         let (generation, sector) = (position.generation, position.sector);
         let segments = &self.segments;
@@ -206,6 +212,20 @@ impl<D: Disk> Writer<D> {
         Ok(())
     }
 
+    /// The kernel would have to read an old page before it could overwrite a part of it.
+    fn sectors_to_write(&self, frame_sectors: usize) -> usize {
+        if self.needs_zeroing(self.head.generation) {
+            return frame_sectors;
+        }
+        let end = (self.head.sector + frame_sectors).next_multiple_of(PAGE_SECTORS);
+        end.min(self.segments.geometry().sectors()) - self.head.sector
+    }
+
+    /// A file is always zeroed for its first use, because a sync of blocks that are only reserved also writes metadata.
+    fn needs_zeroing(&self, generation: u32) -> bool {
+        !self.allows_stale_sectors || generation <= self.segments.geometry().segments
+    }
+
     fn mark(&mut self) -> io::Result<()> {
         let (generation, sequence) = (self.head.generation, self.head.sequence);
         let salt = self.segments.salt;
@@ -225,12 +245,15 @@ impl<D: Disk> Writer<D> {
             return Err(full());
         }
         let panicked = || io::Error::other("the thread that prepares segments panicked");
+        let next = self.head.generation + 1;
         let prepared = match self.preparing.take() {
-            None => self.segments.zero(self.head.generation + 1),
+            None if self.needs_zeroing(next) => self.segments.zero(next),
+            None => Ok(()),
             Some(thread) => thread.join().unwrap_or_else(|_| Err(panicked())),
         };
         prepared.map_err(|e| ("log segment", e))?;
-        self.head.generation += 1;
+        self.allows_stale_sectors = (self.hooks.allows_stale_sectors)();
+        self.head.generation = next;
         self.head.sector = 0;
         self.shared.enter_segment(self.head.generation);
         Ok(())
@@ -239,7 +262,8 @@ impl<D: Disk> Writer<D> {
     /// Zeroes the next segment on another thread, once a quarter of this one is used.
     fn prepare_early(&mut self) {
         let quarter = self.segments.geometry().sectors() / 4;
-        if self.preparing.is_some() || self.head.sector < quarter || self.free_segments() == 0 {
+        let is_due = self.head.sector >= quarter && self.needs_zeroing(self.head.generation + 1);
+        if self.preparing.is_some() || !is_due || self.free_segments() == 0 {
             return;
         }
         let (segments, generation) = (self.segments.clone(), self.head.generation + 1);

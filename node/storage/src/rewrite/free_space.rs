@@ -13,9 +13,9 @@ pub fn free_space(store_dir: &StoreDir, kept: Option<&SnapshotHandle>) -> io::Re
     let scratch = store_dir.scratch_directory();
     let mut has_removed = scratch.try_exists()?;
     remove_tree_if_exists(Step::FreeScratchRemove, &scratch)?;
+    let kept = kept.map(SnapshotHandle::paths).unwrap_or_default();
     for path in paths_in(&store_dir.snapshots_directory())? {
-        let is_kept = kept.is_some_and(|kept| kept.path() == path);
-        if is_kept || path.file_name().is_some_and(|name| name == INSTALLING) {
+        if kept.contains(&path) || path.file_name().is_some_and(|name| name == INSTALLING) {
             continue;
         }
         remove_if_exists(Step::FreeFileRemove, &path)?;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::machine::decode;
 use crate::shared_state::Decoded;
-use crate::snapshot::PayloadSource;
+use crate::snapshot::{PayloadSource, SnapshotHandle};
 use crate::tiers::{Cold, checked};
 use crate::types::Entry;
 use state::commands::Command;
@@ -72,6 +72,10 @@ fn payloads_of(entry: Entry) -> io::Result<HashMap<[u8; 16], Bytes>> {
 }
 
 impl PayloadSource for Payloads {
+    fn base(&self) -> Option<SnapshotHandle> {
+        self.cold.base()
+    }
+
     fn payload(&mut self, wanted: &PayloadFacts) -> io::Result<Bytes> {
         let location = self
             .locations

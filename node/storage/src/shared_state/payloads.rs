@@ -8,6 +8,7 @@ use bytes::Bytes;
 use host::thread::spawn_blocking;
 
 use super::{Shared, SharedState};
+use crate::files::corrupt;
 use state::model::TaskView;
 
 /// A call into sled that takes longer is considered hung, and the process exits.
@@ -51,6 +52,20 @@ impl SharedState {
             Ok(payloads)
         })
         .await
+    }
+
+    /// Returns the blocking work of one round of a scrub.
+    pub fn scrub(&self, round: u64) -> impl FnOnce() -> io::Result<()> + use<> {
+        let data = self.shared.data();
+        let (tables, cold) = (data.state.tables().clone(), data.payloads.cold.clone());
+        move || cold.scrub(tables, round)
+    }
+
+    /// Exits the process if a scrub, a backup or a transfer has found damage. The next start decides what is lost.
+    pub fn exit_if_damaged(&self) {
+        if self.snapshots().has_damage() {
+            (self.shared.fatal)("reading a checkpoint", &corrupt("its data is damaged"));
+        }
     }
 
     /// Spills the oldest payloads while memory holds too many. If the disk is full they stay in memory, and once that

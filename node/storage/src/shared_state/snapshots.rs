@@ -8,10 +8,10 @@ use bytes::Bytes;
 use tokio::sync::MutexGuard;
 
 use super::{Shared, SharedState};
-use crate::snapshot::{Frozen, PayloadSource, SnapshotHandle};
+use crate::snapshot::{Cleanup, Frozen, PayloadSource, SnapshotHandle};
 use crate::tiers::Tiers;
 use crate::types::LogId;
-use state::model::PayloadFacts;
+use state::model::{Feature, PayloadFacts};
 
 impl SharedState {
     /// Takes a snapshot of the current state. Returns `None` before the first entry, if the newest snapshot is up to
@@ -24,11 +24,39 @@ impl SharedState {
     ) -> io::Result<Option<SnapshotHandle>> {
         // A spill is dropped two snapshots later, so snapshots must not overlap.
         let _alone = self.snapshot_lock.lock().await;
+        self.take(flushed, None).await
+    }
+
+    /// Like `take_snapshot`, but takes a checkpoint exactly if that would drop a payload file, even of an unchanged
+    /// state.
+    pub async fn clean_up<F: Future<Output = io::Result<()>> + Send>(
+        &self,
+        flushed: impl Fn(LogId) -> F,
+        cleanup: Cleanup,
+    ) -> io::Result<Option<SnapshotHandle>> {
+        let _alone = self.snapshot_lock.lock().await;
+        if !self.read(|state| state.feature_level().has(Feature::Checkpoints)) {
+            return Ok(None);
+        }
+        let taken = self.take(flushed, Some(cleanup)).await;
+        // This also follows a failure, which may have been for lack of space.
+        let shared = self.shared.clone();
+        self.snapshot_thread
+            .run(move || shared.snapshots.release_older(cleanup))
+            .await?;
+        taken
+    }
+
+    async fn take<F: Future<Output = io::Result<()>> + Send>(
+        &self,
+        flushed: impl Fn(LogId) -> F,
+        cleanup: Option<Cleanup>,
+    ) -> io::Result<Option<SnapshotHandle>> {
         let Some((applied, frozen, payloads)) = self.shared.freeze() else {
             return Ok(None);
         };
-        let newest = self.shared.snapshots.newest();
-        if newest.is_some_and(|newest| newest.position() >= frozen.position) {
+        let newest = self.shared.snapshots.newest().map(|it| it.position());
+        if cleanup.is_none() && newest >= Some(frozen.position) {
             return Ok(None);
         }
         let superseded = self.shared.superseded.notified();
@@ -42,15 +70,23 @@ impl SharedState {
         }
         let shared = self.shared.clone();
         let cut = self.snapshot_thread.run(move || {
-            let written = shared.cut(&frozen, payloads)?;
+            if cleanup.is_some() {
+                let keeps = payloads
+                    .base()
+                    .map(|base| shared.snapshots.plan(&frozen, &base, cleanup));
+                if !keeps.transpose()?.unwrap_or_default().contains(&false) {
+                    return Ok(None);
+                }
+            }
+            let written = shared.cut(&frozen, payloads, cleanup)?;
             let published = shared.snapshots.publish(written)?;
             let unneeded = shared.data_mut().payloads.rebase(published.clone());
             drop(unneeded);
-            Ok(published)
+            Ok(Some(published))
         });
         match cut.await {
             Err(_) if self.shared.is_superseded() => Ok(None),
-            cut => cut.map(Some),
+            cut => cut,
         }
     }
 
@@ -68,7 +104,7 @@ impl SharedState {
         let shared = self.shared.clone();
         let cut = self
             .snapshot_thread
-            .run(move || shared.cut(&Frozen::default(), Tiers::default()));
+            .run(move || shared.cut(&Frozen::default(), Tiers::default(), None));
         cut.await
     }
 }
@@ -85,13 +121,18 @@ impl Shared {
         Some((applied, frozen, data.payloads.clone()))
     }
 
-    fn cut(&self, frozen: &Frozen, payloads: Tiers) -> io::Result<SnapshotHandle> {
+    fn cut(
+        &self,
+        frozen: &Frozen,
+        payloads: Tiers,
+        cleanup: Option<Cleanup>,
+    ) -> io::Result<SnapshotHandle> {
         let mut source = Source {
             payloads,
             shared: self,
             failed: false,
         };
-        let cut = self.snapshots.write(frozen, &mut source);
+        let cut = self.snapshots.write_for(frozen, &mut source, cleanup);
         if let (Err(error), true) = (&cut, source.failed) {
             // No later snapshot could succeed. The next start finds out what is damaged.
             (self.fatal)("reading payloads for a snapshot", error);
@@ -108,6 +149,10 @@ struct Source<'a> {
 }
 
 impl PayloadSource for Source<'_> {
+    fn base(&self) -> Option<SnapshotHandle> {
+        self.payloads.base()
+    }
+
     fn check_wanted(&self) -> io::Result<()> {
         if self.shared.is_closing.load(Ordering::Relaxed) {
             return Err(io::Error::other("the store is shutting down"));

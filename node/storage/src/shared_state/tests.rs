@@ -22,6 +22,8 @@ use state::legacy::LegacyCreate;
 use state::model::{NewTask, TaskId, TaskState, TaskView, Token, payload_hash};
 use state::testing::{START_MS, claim_of, complete, id, name, task};
 
+mod checkpoints;
+
 const LARGE: usize = 1 << 20;
 
 fn identity() -> Lineage {
@@ -225,15 +227,16 @@ async fn leftovers_of_an_earlier_process_are_removed() {
     drop(member);
 }
 
-/// Stops a cut before its first write until the test lets it continue.
+/// Stops a cut before a step until the test lets it continue.
 struct Stopped {
+    step: DiskStep,
     stopped: Mutex<Sender<()>>,
     go_on: Mutex<Receiver<()>>,
 }
 
 impl Watcher for Stopped {
     fn before(&self, step: DiskStep, _: FileOp<'_>) -> io::Result<()> {
-        if step == DiskStep::CutWrite {
+        if step == self.step {
             // Only the first write waits. After it, both channels are closed and these calls fail at once.
             let _ = self.stopped.lock().expect("no panic").send(());
             let _ = self.go_on.lock().expect("no panic").recv();
@@ -253,9 +256,14 @@ struct UnderWay {
 
 impl UnderWay {
     async fn of(member: &Member) -> UnderWay {
+        UnderWay::at(member, DiskStep::CutWrite).await
+    }
+
+    async fn at(member: &Member, step: DiskStep) -> UnderWay {
         let (stopped, is_stopped) = channel();
         let (go_on, reported) = channel();
         let watcher = Stopped {
+            step,
             stopped: Mutex::new(stopped),
             go_on: Mutex::new(reported),
         };

@@ -11,6 +11,9 @@ use state::format::RowsHash;
 /// Verifies a snapshot. This takes seconds for a large state, so it must not run on an async thread.
 pub fn audit(input: impl Read + Send) -> io::Result<Checked> {
     let blocks = Blocks::begin(input)?;
+    if blocks.files.is_some() {
+        bail_corrupt!("expected a snapshot, found a checkpoint");
+    }
     let mut rows = RowsHash::default();
     rows.meta(&blocks.header.meta);
     let checked = blocks.each(|record, _| {

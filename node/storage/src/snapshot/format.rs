@@ -9,25 +9,32 @@
 //!
 //! Each hash covers the one before it. So the last hash covers the whole file, and the file's id is made
 //! from it.
+//!
+//! A checkpoint has its own format number and two differences. Its header is followed by a list of payload files, and
+//! each payload is replaced by its offset in one of them, as a u64. Each block has the same rows as in the snapshot.
 
 use std::io;
 
 use serde::{Deserialize, Serialize};
 use serde_bytes::Bytes;
 
-use crate::files::bail_corrupt;
+use crate::files::{bail_corrupt, corrupt};
 use crate::identity::Lineage;
 use state::format::{Row, RowCounts};
 use state::model::Meta;
 
 pub const MAGIC: [u8; 8] = *b"TSKSNAP\n";
 pub const FORMAT: u32 = 1;
+/// Never leaves the member's volume.
+pub const CHECKPOINT_FORMAT: u32 = 2;
+/// Bytes of a block's length, which precedes the block.
+pub const LENGTH_BYTES: usize = 4;
 pub const HASH_BYTES: usize = 32;
 /// A block is closed once it reaches this size. A record never spans two blocks.
 pub const BLOCK_BYTES: usize = 256 << 10;
 /// Largest block: `BLOCK_BYTES` and one more record with its payload, result and texts.
 pub const BLOCK_BYTES_MAX: usize = 4 << 20;
-/// Largest header. It holds a membership and the latest reservations.
+/// Largest header. It holds a membership, the latest reservations and the payload files.
 pub const HEADER_BYTES_MAX: usize = 1 << 20;
 
 /// Term and index of the last log entry in the snapshot. A later term is always newer.
@@ -63,6 +70,17 @@ pub struct Header {
     pub meta: Meta,
 }
 
+/// A payload file in a checkpoint's list, which is sorted by `last_seq`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileEntry {
+    pub number: u64,
+    /// The file has the payloads of the tasks after the previous file's, up to this one.
+    pub last_seq: u64,
+    pub bytes: u64,
+    /// The wall time of the state that was written.
+    pub created_ms: u64,
+}
+
 /// A row, followed by its payload if it is a task. Rows are in the order of `Tables::rows`.
 #[derive(Debug)]
 pub struct Record<'a> {
@@ -90,6 +108,13 @@ impl<'a> Record<'a> {
         let payload = payload.map(|payload| &**payload);
         Ok((Record { row, payload }, rest))
     }
+
+    /// In a checkpoint, where the payload is in its file.
+    pub fn payload_offset(&self) -> io::Result<u64> {
+        let offset = self.payload.and_then(|bytes| bytes.try_into().ok());
+        let invalid = || corrupt("a task in the checkpoint has no payload offset");
+        offset.map(u64::from_le_bytes).ok_or_else(invalid)
+    }
 }
 
 impl Header {
@@ -100,6 +125,30 @@ impl Header {
         }
         Ok(())
     }
+}
+
+/// Encodes all that precedes the first block, and also returns its hash. Only a checkpoint has `files`.
+pub fn start(
+    header: &Header,
+    files: Option<&[FileEntry]>,
+) -> io::Result<(Vec<u8>, [u8; HASH_BYTES])> {
+    let (format, header) = match files {
+        None => (FORMAT, postcard::to_stdvec(header)),
+        Some(files) => (CHECKPOINT_FORMAT, postcard::to_stdvec(&(header, files))),
+    };
+    let header = header.map_err(io::Error::other)?;
+    let length = (header.len() as u32).to_le_bytes();
+    let mut start = [&MAGIC[..], &format.to_le_bytes(), &length, &header].concat();
+    let hash = chained(&[0; HASH_BYTES], &start);
+    start.extend(hash);
+    Ok((start, hash))
+}
+
+/// Encodes all that follows the last block, and also returns the last hash.
+pub fn end(chain: &[u8; HASH_BYTES], blocks: u64, records: u64) -> (Vec<u8>, [u8; HASH_BYTES]) {
+    let counts = [blocks.to_le_bytes(), records.to_le_bytes()].concat();
+    let hash = chained(chain, &counts);
+    ([&[0; LENGTH_BYTES][..], &counts, &hash].concat(), hash)
 }
 
 pub fn chained(previous: &[u8; HASH_BYTES], bytes: &[u8]) -> [u8; HASH_BYTES] {

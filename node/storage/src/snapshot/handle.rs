@@ -1,17 +1,23 @@
-//! An open, checked snapshot file.
+//! An open, checked snapshot or checkpoint.
 
 use std::fs::File;
 use std::io;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
+use bytes::Bytes;
+
+use super::export::Export;
 use super::format::{Header, Position};
+use super::payload_files::PayloadFile;
 use super::read::{PayloadOffsets, peek, verify};
-use crate::files::remove_if_exists;
+use crate::files::{corrupt, remove_if_exists};
 use crate::identity::Lineage;
 use crate::step::Step;
+use state::model::PayloadFacts;
 
-/// A finished snapshot file, open for reading. It stays readable after its name is removed.
+/// A finished snapshot or checkpoint, open for reading. It stays readable after its files are removed.
 #[derive(Debug, Clone)]
 pub struct SnapshotHandle {
     pub header: Arc<Header>,
@@ -25,6 +31,19 @@ pub struct SnapshotHandle {
     pub(super) payload_offsets: Arc<PayloadOffsets>,
     /// Whether every byte was checked. If not, whoever receives or loads the snapshot checks it.
     pub(super) is_verified: bool,
+    pub(super) kind: Kind,
+    /// A snapshot is its own payload file.
+    pub(super) payload_files: Arc<[PayloadFile]>,
+}
+
+/// What the handle's `id`, `bytes` and `read_at` refer to.
+#[derive(Debug, Clone)]
+pub(super) enum Kind {
+    Snapshot,
+    /// The rows alone. The export is kept once it is computed.
+    Checkpoint(Arc<OnceLock<Arc<Export>>>),
+    /// The snapshot that a checkpoint and its payload files add up to.
+    Export(Arc<Export>),
 }
 
 /// The files of a received snapshot. Dropping the last handle removes them unless the snapshot was
@@ -64,11 +83,29 @@ impl SnapshotHandle {
         };
         checked.header.check_identity(identity)?;
         let bytes = file.metadata()?.len();
+        let file = Arc::new(file);
+        let (kind, payload_files) = match checked.files {
+            None => (
+                Kind::Snapshot,
+                [PayloadFile::of_snapshot(&checked.header, &file, bytes)].into(),
+            ),
+            Some(files) => {
+                let files = files
+                    .into_iter()
+                    .map(|entry| PayloadFile::open(path, entry));
+                (
+                    Kind::Checkpoint(Arc::default()),
+                    files.collect::<io::Result<_>>()?,
+                )
+            }
+        };
         Ok(SnapshotHandle {
+            kind,
+            payload_files,
             header: Arc::new(checked.header),
             id: checked.id,
             bytes,
-            file: Arc::new(file),
+            file,
             path: path.into(),
             arrived: None,
             payload_offsets: Arc::default(),
@@ -92,11 +129,48 @@ impl SnapshotHandle {
         &self.path
     }
 
+    pub fn is_checkpoint(&self) -> bool {
+        matches!(self.kind, Kind::Checkpoint(_))
+    }
+
+    /// Reads a payload without verifying it. Returns `None` if the files do not have it, or if this process has
+    /// neither written nor loaded the snapshot.
+    pub fn payload(&self, wanted: &PayloadFacts) -> io::Result<Option<Bytes>> {
+        let offset = self.payload_offsets.get(wanted.seq);
+        offset
+            .map(|offset| self.payload_at(wanted, offset))
+            .transpose()
+    }
+
+    pub(super) fn payload_at(&self, wanted: &PayloadFacts, offset: u64) -> io::Result<Bytes> {
+        let mut payload = vec![0; wanted.bytes];
+        // An empty payload is in no file.
+        if wanted.bytes > 0 {
+            let missing = || corrupt(format!("no file has the payload of task {}", wanted.seq));
+            let slot = self.file_of(wanted.seq).ok_or_else(missing)?;
+            self.payload_files[slot]
+                .file
+                .read_exact_at(&mut payload, offset)?;
+        }
+        Ok(payload.into())
+    }
+
+    /// Returns an index into `payload_files`.
+    pub(super) fn file_of(&self, seq: u64) -> Option<usize> {
+        let slot = self
+            .payload_files
+            .partition_point(|file| file.entry.last_seq < seq);
+        (slot < self.payload_files.len()).then_some(slot)
+    }
+
     /// Reads up to `length` bytes from `offset`. Returns fewer only at the end of the file.
     pub fn read_at(&self, offset: u64, length: usize) -> io::Result<Vec<u8>> {
         let rest = self.bytes.saturating_sub(offset);
         let mut bytes = vec![0; length.min(usize::try_from(rest).unwrap_or(usize::MAX))];
-        std::os::unix::fs::FileExt::read_exact_at(&*self.file, &mut bytes, offset)?;
+        match &self.kind {
+            Kind::Export(export) => self.report_damage(export.read(self, offset, &mut bytes))?,
+            Kind::Snapshot | Kind::Checkpoint(_) => self.file.read_exact_at(&mut bytes, offset)?,
+        }
         Ok(bytes)
     }
 }

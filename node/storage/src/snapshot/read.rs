@@ -7,19 +7,20 @@ use std::os::unix::fs::FileExt;
 use std::sync::{Arc, mpsc};
 use std::thread;
 
-use bytes::{Buf, Bytes};
+use bytes::Buf;
 use rustix::fs::{Advice, fadvise};
+use serde::de::DeserializeOwned;
 
 use super::format::{
-    BLOCK_BYTES, BLOCK_BYTES_MAX, FORMAT, HASH_BYTES, HEADER_BYTES_MAX, Header, MAGIC, Record,
-    chained, id_of,
+    BLOCK_BYTES, BLOCK_BYTES_MAX, CHECKPOINT_FORMAT, FORMAT, FileEntry, HASH_BYTES,
+    HEADER_BYTES_MAX, Header, MAGIC, Record, chained, id_of,
 };
 use super::{SnapshotHandle, corrupt};
 use crate::files::bail_corrupt;
 use state::State;
 use state::data::Loader;
 use state::format::RowCounts;
-use state::model::{Limits, PayloadFacts};
+use state::model::Limits;
 
 /// Number of verified blocks to read ahead. Most are little larger than `BLOCK_BYTES`.
 const BLOCKS_AHEAD: usize = 4;
@@ -47,6 +48,8 @@ impl Read for FileAt<'_> {
 pub struct Checked {
     pub header: Header,
     pub id: String,
+    /// `None` for a snapshot, which holds its payloads itself.
+    pub(super) files: Option<Vec<FileEntry>>,
 }
 
 /// Checks that the file is complete and unchanged, without decoding its rows. Read-ahead is off, so that a
@@ -63,12 +66,12 @@ pub fn verify(file: &File) -> io::Result<Checked> {
 
 /// Reads the header and the id. The rest of the file is not verified.
 pub fn peek(file: &File) -> io::Result<Checked> {
-    let header = Blocks::begin(FileAt::new(file))?.header;
+    let Blocks { header, files, .. } = Blocks::begin(FileAt::new(file))?;
     let mut last_hash = [0; HASH_BYTES];
     let end = file.metadata()?.len();
     file.read_exact_at(&mut last_hash, end.saturating_sub(HASH_BYTES as u64))?;
     let id = id_of(&last_hash);
-    Ok(Checked { header, id })
+    Ok(Checked { header, id, files })
 }
 
 pub struct Loaded {
@@ -77,31 +80,26 @@ pub struct Loaded {
     pub snapshot: SnapshotHandle,
 }
 
-/// The offset of each payload in the file. Takes 16 bytes of memory per payload.
+/// The offset of each payload in its file. Takes 16 bytes of memory per payload.
 #[derive(Debug, Default)]
-pub(super) struct PayloadOffsets {
+pub struct PayloadOffsets {
     /// Task numbers, sorted.
     seqs: Vec<u64>,
     offsets: Vec<u64>,
 }
 
 impl PayloadOffsets {
-    /// Adds the payload of a record that ends at this offset.
-    pub fn add(&mut self, payload: &PayloadFacts, record_end: u64) {
-        self.seqs.push(payload.seq);
-        self.offsets.push(record_end - payload.bytes as u64);
+    pub fn add(&mut self, seq: u64, offset: u64) {
+        self.seqs.push(seq);
+        self.offsets.push(offset);
     }
-}
 
-impl SnapshotHandle {
-    /// Reads a payload without verifying it. Returns `None` if the file does not have it, or if this process has
-    /// neither written nor loaded the snapshot.
-    pub fn payload(&self, wanted: &PayloadFacts) -> io::Result<Option<Bytes>> {
-        let Ok(at) = self.payload_offsets.seqs.binary_search(&wanted.seq) else {
-            return Ok(None);
-        };
-        let payload = self.read_at(self.payload_offsets.offsets[at], wanted.bytes)?;
-        Ok(Some(payload.into()))
+    pub fn get(&self, seq: u64) -> Option<u64> {
+        Some(self.offsets[self.seqs.binary_search(&seq).ok()?])
+    }
+
+    pub fn in_order(&self) -> impl Iterator<Item = u64> {
+        self.offsets.iter().copied()
     }
 }
 
@@ -117,9 +115,9 @@ pub fn load(handle: &SnapshotHandle, limits: Limits) -> io::Result<Loaded> {
     }
     let mut loader = Loader::new(blocks.header.meta.clone(), limits);
     let mut payload_offsets = PayloadOffsets::default();
-    let checked = blocks.each(|record, end| {
+    let checked = blocks.each(|record, offset| {
         if let Some(payload) = record.row.payload() {
-            payload_offsets.add(&payload, end);
+            payload_offsets.add(payload.seq, offset);
         }
         Ok(loader.row(record.row)?)
     })?;
@@ -142,11 +140,18 @@ struct Tally {
 
 impl Tally {
     /// Counts a record. Fails unless its payload has the length given in its row.
-    fn note(&mut self, record: &Record<'_>) -> io::Result<()> {
+    fn note(&mut self, record: &Record<'_>, is_checkpoint: bool) -> io::Result<()> {
         self.records += 1;
         self.rows.add(&record.row);
-        let bytes = record.payload.map(<[u8]>::len);
-        if bytes != record.row.payload().map(|expected| expected.bytes) {
+        let bytes = record.row.payload().map(|expected| expected.bytes);
+        let stored = |bytes| {
+            if is_checkpoint {
+                size_of::<u64>()
+            } else {
+                bytes
+            }
+        };
+        if record.payload.map(<[u8]>::len) != bytes.map(stored) {
             let number = self.records;
             bail_corrupt!("the payload of record {number} does not match its row");
         }
@@ -167,16 +172,17 @@ impl Tally {
 pub(super) struct Blocks<R> {
     input: BufReader<R>,
     pub(super) header: Header,
+    pub(super) files: Option<Vec<FileEntry>>,
     /// Where the next block begins in the file.
     at: u64,
     chain: [u8; HASH_BYTES],
     blocks: u64,
 }
 
-struct Block {
-    records: Vec<u8>,
+pub(super) struct Block {
+    pub records: Vec<u8>,
     /// Where the records begin in the file.
-    at: u64,
+    pub at: u64,
 }
 
 impl<R: Read> Blocks<R> {
@@ -189,9 +195,9 @@ impl<R: Read> Blocks<R> {
         if magic != MAGIC {
             bail_corrupt!("not a snapshot file");
         }
-        if format != FORMAT {
+        if ![FORMAT, CHECKPOINT_FORMAT].contains(&format) {
             bail_corrupt!(
-                "the snapshot has format {format}, but this build supports only {FORMAT}"
+                "the snapshot has format {format}, but this build supports only {FORMAT} and {CHECKPOINT_FORMAT}"
             );
         }
         if length > HEADER_BYTES_MAX {
@@ -200,9 +206,14 @@ impl<R: Read> Blocks<R> {
         start.resize(16 + length, 0);
         input.read_exact(&mut start[16..])?;
         let chain = chained(&[0; HASH_BYTES], &start);
+        let (header, files) = match format {
+            FORMAT => (decode_header(&start[16..])?, None),
+            _ => decode_header(&start[16..]).map(|(header, files)| (header, Some(files)))?,
+        };
         let mut blocks = Blocks {
             input,
-            header: decode_header(&start[16..])?,
+            header,
+            files,
             at: (start.len() + HASH_BYTES) as u64,
             chain,
             blocks: 0,
@@ -211,7 +222,8 @@ impl<R: Read> Blocks<R> {
         Ok(blocks)
     }
 
-    /// Calls `take` with every record and its end offset, then checks the totals against the header and the trailer.
+    /// Calls `take` with every record and its payload's offset, then checks the totals against the header and the
+    /// trailer.
     pub(super) fn each(
         mut self,
         mut take: impl FnMut(Record<'_>, u64) -> io::Result<()>,
@@ -219,14 +231,19 @@ impl<R: Read> Blocks<R> {
     where
         R: Send,
     {
-        let mut tally = Tally::default();
+        let (mut tally, is_checkpoint) = (Tally::default(), self.files.is_some());
         self.read_ahead(|Block { records, at }| {
             let mut rest: &[u8] = &records;
             while !rest.is_empty() {
                 let (record, after) = Record::decode(rest)
                     .map_err(|error| corrupt(format!("cannot decode a record: {error}")))?;
-                tally.note(&record)?;
-                take(record, at + (records.len() - after.len()) as u64)?;
+                tally.note(&record, is_checkpoint)?;
+                let offset = match record.payload {
+                    None => 0,
+                    Some(_) if is_checkpoint => record.payload_offset()?,
+                    Some(payload) => at + (records.len() - after.len() - payload.len()) as u64,
+                };
+                take(record, offset)?;
                 rest = after;
             }
             Ok(())
@@ -265,7 +282,7 @@ impl<R: Read> Blocks<R> {
     }
 
     /// Reads and verifies the next block. Returns `None` at the end marker.
-    fn next(&mut self) -> io::Result<Option<Block>> {
+    pub(super) fn next(&mut self) -> io::Result<Option<Block>> {
         let mut length = [0; 4];
         self.input.read_exact(&mut length)?;
         let length = u32::from_le_bytes(length) as usize;
@@ -286,7 +303,7 @@ impl<R: Read> Blocks<R> {
     }
 
     /// Reads the trailer: the counts and the last hash. Fails if they are wrong or more bytes follow.
-    fn end(mut self, records: Option<u64>) -> io::Result<Checked> {
+    pub(super) fn end(mut self, records: Option<u64>) -> io::Result<Checked> {
         let mut counts = [0; 16];
         self.input.read_exact(&mut counts)?;
         self.chain = chained(&self.chain, &counts);
@@ -301,8 +318,8 @@ impl<R: Read> Blocks<R> {
         if self.input.read(&mut [0])? != 0 {
             bail_corrupt!("unexpected bytes after the trailer");
         }
-        let (header, id) = (self.header, id_of(&self.chain));
-        Ok(Checked { header, id })
+        let (header, files, id) = (self.header, self.files, id_of(&self.chain));
+        Ok(Checked { header, id, files })
     }
 
     fn check_hash(&mut self, of: &str) -> io::Result<()> {
@@ -315,7 +332,7 @@ impl<R: Read> Blocks<R> {
     }
 }
 
-fn decode_header(bytes: &[u8]) -> io::Result<Header> {
+fn decode_header<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     match postcard::take_from_bytes(bytes) {
         Ok((header, [])) => Ok(header),
         Ok(_) => Err(corrupt("unexpected bytes after the header")),

@@ -78,6 +78,9 @@ impl SnapshotReceiver {
         let opened = SnapshotHandle::open(&self.path, snapshots.identity());
         let checked = opened.and_then(|handle| {
             let (found, announced) = (&handle.id, &self.id);
+            if handle.is_checkpoint() {
+                bail_corrupt!("expected a snapshot, received a checkpoint");
+            }
             if found != announced {
                 bail_corrupt!("received snapshot {found}, but {announced} was announced");
             }

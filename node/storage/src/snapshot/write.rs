@@ -1,10 +1,13 @@
-//! Writes a snapshot from a frozen copy of the state, while the state keeps changing.
+//! Writes a snapshot or a checkpoint from a frozen copy of the state, while the state keeps changing.
 
 use std::io::{self, BufWriter, Write};
 
 use bytes::Bytes;
 
-use super::format::{BLOCK_BYTES, FORMAT, HASH_BYTES, Header, MAGIC, Position, Record, chained};
+use super::SnapshotHandle;
+use super::format::{
+    self, BLOCK_BYTES, FileEntry, HASH_BYTES, Header, LENGTH_BYTES, Position, Record, chained,
+};
 use super::read::PayloadOffsets;
 use crate::codec::put_stored_membership;
 use crate::files::bail_corrupt;
@@ -14,9 +17,6 @@ use crate::types::{LogId, StoredMembership};
 use state::State;
 use state::format::Tables;
 use state::model::PayloadFacts;
-
-/// Bytes of a block's length, which precedes the block.
-const LENGTH_BYTES: usize = 4;
 
 /// A copy of the state at one moment.
 #[derive(Debug, Clone, Default)]
@@ -43,6 +43,11 @@ impl Frozen {
 pub trait PayloadSource {
     fn payload(&mut self, wanted: &PayloadFacts) -> io::Result<Bytes>;
 
+    /// The snapshot or checkpoint that has the older payloads. A checkpoint shares its files.
+    fn base(&self) -> Option<SnapshotHandle> {
+        None
+    }
+
     /// Called before each row. An error aborts the snapshot.
     fn check_wanted(&self) -> io::Result<()> {
         Ok(())
@@ -56,26 +61,10 @@ pub fn encode(
     identity: &Lineage,
     file: impl Write,
 ) -> io::Result<PayloadOffsets> {
-    let tables = &frozen.tables;
-    // Recompute the hash from the rows, so that a state that no longer matches its running hash is never written as
-    // valid.
-    let (state_hash, kept) = (tables.rehash(), tables.hash());
-    if state_hash != kept {
-        bail_corrupt!("the rows hash to {state_hash:032x}, but the state's hash is {kept:032x}");
-    }
-    let sizes = tables.payloads().map(|payload| payload.bytes as u64);
-    let header = Header {
-        identity: identity.clone(),
-        position: frozen.position,
-        membership: frozen.membership.clone(),
-        rows: tables.counts(),
-        payload_bytes: sizes.sum(),
-        state_hash,
-        meta: tables.meta.clone(),
-    };
-    let mut out = Blocks::begin(BufWriter::with_capacity(BLOCK_BYTES, file), &header)?;
+    let header = header(frozen, identity)?;
+    let mut out = Blocks::begin(BufWriter::with_capacity(BLOCK_BYTES, file), &header, None)?;
     let mut payload_offsets = PayloadOffsets::default();
-    for row in tables.rows() {
+    for row in frozen.tables.rows() {
         payloads.check_wanted()?;
         let wanted = row.payload();
         let payload = wanted.map(|wanted| payloads.payload(&wanted)).transpose()?;
@@ -84,16 +73,67 @@ pub fn encode(
             payload: payload.as_deref(),
         })?;
         if let Some(wanted) = wanted {
-            payload_offsets.add(&wanted, end);
+            payload_offsets.add(wanted.seq, end - wanted.bytes as u64);
         }
     }
     out.end()?;
     Ok(payload_offsets)
 }
 
+/// Writes the rows of a checkpoint whose payloads are already in `files`.
+pub fn encode_checkpoint(
+    frozen: &Frozen,
+    source: &dyn PayloadSource,
+    identity: &Lineage,
+    (files, offsets): (&[FileEntry], &PayloadOffsets),
+    file: impl Write,
+) -> io::Result<()> {
+    let header = header(frozen, identity)?;
+    let mut out = Blocks::begin(
+        BufWriter::with_capacity(BLOCK_BYTES, file),
+        &header,
+        Some(files),
+    )?;
+    let mut offsets = offsets.in_order().map(u64::to_le_bytes);
+    for row in frozen.tables.rows() {
+        source.check_wanted()?;
+        let offset = row.payload().and_then(|_| offsets.next());
+        let payload = offset.as_ref().map(|bytes| &bytes[..]);
+        out.record(&Record { row, payload })?;
+    }
+    out.end()
+}
+
+fn header(frozen: &Frozen, identity: &Lineage) -> io::Result<Header> {
+    let tables = &frozen.tables;
+    // Recompute the hash from the rows, so that a state that no longer matches its running hash is never written as
+    // valid.
+    let (state_hash, kept) = (tables.rehash(), tables.hash());
+    if state_hash != kept {
+        bail_corrupt!("the rows hash to {state_hash:032x}, but the state's hash is {kept:032x}");
+    }
+    let sizes = tables.payloads().map(|payload| payload.bytes as u64);
+    Ok(Header {
+        identity: identity.clone(),
+        position: frozen.position,
+        membership: frozen.membership.clone(),
+        rows: tables.counts(),
+        payload_bytes: sizes.sum(),
+        state_hash,
+        meta: tables.meta.clone(),
+    })
+}
+
+/// The size of a byte string with its length prefix.
+fn encoded_bytes(length: usize) -> usize {
+    length + length.max(1).ilog2() as usize / 7 + 1
+}
+
 struct Blocks<W: Write> {
     out: W,
     block: Vec<u8>,
+    /// The size that `block` has in a snapshot.
+    snapshot_bytes: usize,
     /// Where the block's records begin in the file.
     block_at: u64,
     chain: [u8; HASH_BYTES],
@@ -102,17 +142,14 @@ struct Blocks<W: Write> {
 }
 
 impl<W: Write> Blocks<W> {
-    fn begin(mut out: W, header: &Header) -> io::Result<Blocks<W>> {
-        let header = postcard::to_stdvec(header).map_err(io::Error::other)?;
-        let length = (header.len() as u32).to_le_bytes();
-        let start = [&MAGIC[..], &FORMAT.to_le_bytes(), &length, &header].concat();
-        let chain = chained(&[0; HASH_BYTES], &start);
+    fn begin(mut out: W, header: &Header, files: Option<&[FileEntry]>) -> io::Result<Blocks<W>> {
+        let (start, chain) = format::start(header, files)?;
         out.write_all(&start)?;
-        out.write_all(&chain)?;
         Ok(Blocks {
             out,
             block: Vec::with_capacity(BLOCK_BYTES),
-            block_at: (start.len() + HASH_BYTES + LENGTH_BYTES) as u64,
+            block_at: (start.len() + LENGTH_BYTES) as u64,
+            snapshot_bytes: 0,
             chain,
             blocks: 0,
             records: 0,
@@ -122,10 +159,16 @@ impl<W: Write> Blocks<W> {
     /// Returns where the record ends in the file.
     fn record(&mut self, record: &Record<'_>) -> io::Result<u64> {
         let block = std::mem::take(&mut self.block);
+        let before = block.len();
         self.block = record.encode(block).map_err(io::Error::other)?;
+        self.snapshot_bytes += self.block.len() - before;
+        if let (Some(payload), Some(written)) = (record.row.payload(), record.payload) {
+            self.snapshot_bytes += encoded_bytes(payload.bytes);
+            self.snapshot_bytes -= encoded_bytes(written.len());
+        }
         self.records += 1;
         let end = self.block_at + self.block.len() as u64;
-        if self.block.len() >= BLOCK_BYTES {
+        if self.snapshot_bytes >= BLOCK_BYTES {
             self.flush()?;
         }
         Ok(end)
@@ -143,15 +186,14 @@ impl<W: Write> Blocks<W> {
         self.blocks += 1;
         self.block_at += (self.block.len() + HASH_BYTES + LENGTH_BYTES) as u64;
         self.block.clear();
+        self.snapshot_bytes = 0;
         Ok(())
     }
 
     fn end(mut self) -> io::Result<()> {
         self.flush()?;
-        let counts = [self.blocks.to_le_bytes(), self.records.to_le_bytes()].concat();
-        self.out.write_all(&0u32.to_le_bytes())?;
-        self.out.write_all(&counts)?;
-        self.out.write_all(&chained(&self.chain, &counts))?;
+        let (end, _) = format::end(&self.chain, self.blocks, self.records);
+        self.out.write_all(&end)?;
         self.out.flush()
     }
 }

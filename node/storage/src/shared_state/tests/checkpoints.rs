@@ -1,0 +1,299 @@
+//! Tests checkpoints and their payload files.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
+
+use super::*;
+use crate::snapshot::write::encode;
+use crate::snapshot::{Cleanup, Frozen, audit};
+use limits::ERASE_AFTER_MS;
+use state::commands::{Action, Target};
+use state::testing::action_of;
+
+const ROUTINE: Cleanup = Cleanup {
+    now_ms: START_MS,
+    is_short_of_space: false,
+};
+const URGENT: Cleanup = Cleanup {
+    is_short_of_space: true,
+    ..ROUTINE
+};
+
+impl Member {
+    async fn with_checkpoints() -> Member {
+        let mut member = Member::new();
+        member.apply(vec![Command::SetLevel(Level::LATEST)]).await;
+        member
+    }
+
+    /// Has tasks 0 to 99 of 1,000 bytes, in a file that both checkpoints name.
+    async fn with_a_shared_file() -> Member {
+        let mut member = Member::with_checkpoints().await;
+        member.create(0..100, 1_000).await;
+        member.cut().await.unwrap();
+        member.apply(vec![Command::Tick]).await;
+        member.cut().await.unwrap();
+        member
+    }
+
+    async fn delete(&mut self, numbers: impl Iterator<Item = usize>) {
+        let ids = Target::Ids(numbers.map(|n| id(&format!("t{n}"))).collect());
+        self.apply(vec![Command::Act(action_of(ids, Action::Delete))])
+            .await;
+    }
+
+    async fn clean_up(&self, cleanup: Cleanup) -> io::Result<bool> {
+        Ok(self
+            .store
+            .clean_up(|_| ready(Ok(())), cleanup)
+            .await?
+            .is_some())
+    }
+
+    fn payload_files(&self) -> BTreeMap<PathBuf, u64> {
+        let paths = crate::files::paths_in(self.store.snapshots().dir())
+            .unwrap()
+            .into_iter();
+        let paths = paths.filter(|path| path.extension().is_some_and(|it| it == "payloads"));
+        paths
+            .map(|path| (path.clone(), path.metadata().unwrap().len()))
+            .collect()
+    }
+
+    fn file_sizes(&self) -> Vec<u64> {
+        self.payload_files().into_values().collect()
+    }
+
+    /// Which checkpoints a start would accept, newest first.
+    fn usable(&self) -> Vec<bool> {
+        let scanned = scan(
+            self.store.snapshots().dir(),
+            &identity(),
+            Verification::HeaderOnly,
+        );
+        scanned
+            .unwrap()
+            .iter()
+            .map(|it| it.good.is_some())
+            .collect()
+    }
+}
+
+fn flip(path: &std::path::Path, offset: usize) {
+    let mut bytes = fs::read(path).unwrap();
+    bytes[offset] ^= 1;
+    fs::write(path, bytes).unwrap();
+}
+
+fn read_all(snapshot: &SnapshotHandle, chunk: usize) -> Vec<u8> {
+    let offsets = (0..snapshot.bytes).step_by(chunk);
+    Vec::from_iter(offsets.map(|offset| snapshot.read_at(offset, chunk).unwrap())).concat()
+}
+
+#[tokio::test]
+async fn a_backlog_is_written_once() {
+    let mut member = Member::with_a_shared_file().await;
+    let backlog = member.payload_files().pop_first();
+    for round in 100..105 {
+        member.create(round..round + 1, 1_000).await;
+        assert!(member.cut().await.unwrap().bytes < 20_000);
+        member.delete(round..round + 1).await;
+    }
+    let member = member.restart();
+    assert_eq!(member.payload_files().pop_first(), backlog);
+    assert_eq!(member.file_sizes(), [100_000, 1_000, 1_000]);
+    member.has_payloads(0..100, 1_000).await;
+}
+
+#[tokio::test]
+async fn an_export_is_the_snapshot_of_the_same_state() {
+    let mut member = Member::with_checkpoints().await;
+    // The sizes surround those at which a length takes another byte.
+    let sizes = [
+        (0, 5),
+        (LARGE, 1),
+        (16_384, 40),
+        (16_383, 20),
+        (0, 5),
+        (128, 1_500),
+        (127, 1_500),
+        (1, 9),
+        (0, 1),
+    ];
+    let mut next = 0;
+    for (bytes, count) in sizes {
+        member.create(next..next + count, bytes).await;
+        member.delete((0..next).step_by(bytes % 7 + 3)).await;
+        next += count;
+        let export = member.cut().await.unwrap().export().unwrap();
+        let data = member.store.shared.data();
+        let frozen = Frozen::of(&data.state, data.applied.unwrap(), &data.membership);
+        let mut snapshot = Vec::new();
+        encode(
+            &frozen,
+            &mut data.payloads.clone(),
+            &identity(),
+            &mut snapshot,
+        )
+        .unwrap();
+        assert!(
+            read_all(&export, 200_001) == snapshot,
+            "with payloads of {bytes} bytes"
+        );
+        assert_eq!(export.id, audit(&snapshot[..]).unwrap().id);
+    }
+}
+
+#[tokio::test]
+async fn a_backup_outlasts_the_compaction_of_its_files() {
+    let mut member = Member::with_a_shared_file().await;
+    let backup = member.store.snapshots().newest().unwrap().export().unwrap();
+    member.delete(1..100).await;
+    member.clean_up(URGENT).await.unwrap();
+    assert_eq!(member.file_sizes(), [1_000]);
+    assert_eq!(
+        audit(&read_all(&backup, 50_000)[..])
+            .unwrap()
+            .header
+            .payload_bytes,
+        100_000
+    );
+}
+
+#[tokio::test]
+async fn a_snapshot_becomes_a_payload_file_once_the_level_allows() {
+    let mut member = Member::new();
+    member.apply(vec![Command::SetLevel(Level(6))]).await;
+    member.create(0..100, 1_000).await;
+    let snapshot = member.cut().await.unwrap();
+    assert!(!snapshot.is_checkpoint() && !member.clean_up(URGENT).await.unwrap());
+    let inode = snapshot.path().metadata().unwrap().ino();
+    for command in [Command::SetLevel(Level::LATEST), Command::Tick] {
+        member.apply(vec![command]).await;
+        assert!(member.cut().await.unwrap().is_checkpoint());
+    }
+    let inodes = member
+        .payload_files()
+        .into_keys()
+        .map(|path| path.metadata().unwrap().ino());
+    assert_eq!(Vec::from_iter(inodes), [inode]);
+    member.restart().has_payloads(0..100, 1_000).await;
+}
+
+#[tokio::test]
+async fn a_drain_that_leaves_one_task_in_each_file_frees_the_rest() {
+    let mut member = Member::with_checkpoints().await;
+    for tasks in [0..90, 90..120, 120..130] {
+        member.create(tasks, 1_000).await;
+        member.cut().await.unwrap();
+    }
+    assert_eq!(member.file_sizes(), [90_000, 30_000, 10_000]);
+    member
+        .delete((0..130).filter(|n| ![5, 95, 125].contains(n)))
+        .await;
+    assert!(member.clean_up(URGENT).await.unwrap());
+    assert_eq!(member.file_sizes(), [3_000]);
+    let member = member.restart();
+    for n in [5, 95, 125] {
+        member.has_payloads(n..n + 1, 1_000).await;
+    }
+}
+
+#[tokio::test]
+async fn an_idle_store_erases_a_deleted_payload_within_a_day() {
+    let mut member = Member::with_a_shared_file().await;
+    member.delete(0..1).await;
+    member.cut().await.unwrap();
+    assert!(!member.clean_up(ROUTINE).await.unwrap());
+    let later = Cleanup {
+        now_ms: START_MS + ERASE_AFTER_MS,
+        ..ROUTINE
+    };
+    assert!(member.clean_up(later).await.unwrap());
+    assert_eq!(member.file_sizes(), [99_000]);
+    assert!(!member.clean_up(later).await.unwrap());
+    member.restart().has_payloads(1..100, 1_000).await;
+}
+
+#[tokio::test]
+async fn a_flipped_bit_in_a_shared_file_stops_the_member_until_its_task_is_deleted() {
+    let mut member = Member::with_a_shared_file().await;
+    flip(&member.payload_files().pop_first().unwrap().0, 7_500);
+    assert_eq!(
+        (0..24)
+            .filter(|round| member.store.scrub(*round)().is_err())
+            .count(),
+        1
+    );
+    member.store.exit_if_damaged();
+    assert_eq!(
+        (member.fatal().len(), member.usable()),
+        (1, vec![false, false])
+    );
+    let error = member
+        .store
+        .snapshots()
+        .newest()
+        .unwrap()
+        .export()
+        .unwrap_err();
+    assert_eq!(error.to_string(), r#"the payload of task "t7" is damaged"#);
+
+    fs::remove_file(member.store.snapshots().dir().join("verify-payloads")).unwrap();
+    assert_eq!(member.usable(), [true, true]);
+    member.delete(7..8).await;
+    member.cut().await.unwrap().export().unwrap();
+}
+
+#[tokio::test]
+async fn damage_that_only_the_newest_checkpoint_has_falls_back_to_the_older() {
+    for damage in ["rows", "payload", "truncated", "missing"] {
+        let mut member = Member::with_a_shared_file().await;
+        let older = member.index;
+        member.create(100..101, 1_000).await;
+        let newest = member.cut().await.unwrap();
+        let (file, _) = member.payload_files().pop_last().unwrap();
+        match damage {
+            "rows" => flip(newest.path(), newest.bytes as usize / 2),
+            "payload" => flip(&file, 0),
+            "truncated" => fs::write(file, []).unwrap(),
+            _ => fs::remove_file(file).unwrap(),
+        }
+        assert_eq!(newest.export().is_err(), damage != "missing", "{damage}");
+        let member = member.restart();
+        assert_eq!(
+            (member.index, member.file_sizes()),
+            (older, vec![100_000]),
+            "{damage}"
+        );
+        assert!(!member.store.snapshots().has_damage());
+        member.has_payloads(0..100, 1_000).await;
+    }
+}
+
+#[tokio::test]
+async fn an_install_aborts_a_compaction() {
+    let (mut leader, mut member) = (
+        Member::with_a_shared_file().await,
+        Member::with_a_shared_file().await,
+    );
+    leader.delete(0..90).await;
+    member.delete(0..90).await;
+    leader.create(100..101, 1_000).await;
+    let sent = leader.cut().await.unwrap();
+    let under_way = UnderWay::at(&member, DiskStep::PayloadsSync).await;
+    let mut installed = Box::pin(
+        member
+            .store
+            .install(with_meta(sent.clone()).unwrap().meta, sent),
+    );
+    assert!(futures::poll!(&mut installed).is_pending());
+    assert!(under_way.end().await.unwrap().is_none());
+    installed.await.unwrap();
+    assert_eq!(member.file_sizes(), [100_000]);
+    member.clean_up(URGENT).await.unwrap();
+    assert!(!member.file_sizes().contains(&100_000));
+    member.restart().has_payloads(90..101, 1_000).await;
+}

@@ -1,0 +1,127 @@
+//! Presents a checkpoint and its payload files as a snapshot, for a transfer or a backup, without writing it.
+//!
+//! Both need the snapshot's id first, which is a hash of its content. So one pass reads everything and notes the hash
+//! of each block. After that, any block can be built again on its own.
+
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
+
+use super::SnapshotHandle;
+use super::format::{self, BLOCK_BYTES, HASH_BYTES, LENGTH_BYTES, Record, chained, id_of};
+use super::handle::Kind;
+use super::read::{Block, Blocks, FileAt};
+use crate::files::{bail_corrupt, corrupt};
+
+#[derive(Debug)]
+pub struct Export {
+    id: String,
+    /// Each part, with the offset at which it ends.
+    parts: Vec<(u64, Part)>,
+}
+
+#[derive(Debug)]
+enum Part {
+    Literal(Vec<u8>),
+    /// The position and size of the block's rows in the checkpoint, and its hash in the snapshot.
+    Block {
+        at: u64,
+        bytes: u32,
+        hash: [u8; HASH_BYTES],
+    },
+}
+
+impl SnapshotHandle {
+    /// Returns a handle on this state's snapshot. For a checkpoint, the first call reads and verifies every payload, so
+    /// it must not run on an async thread.
+    pub fn export(&self) -> io::Result<SnapshotHandle> {
+        let Kind::Checkpoint(known) = &self.kind else {
+            return Ok(self.clone());
+        };
+        let export = match known.get() {
+            Some(export) => export,
+            None => {
+                let export = self.report_damage(Export::of(self))?;
+                known.get_or_init(|| export.into())
+            }
+        };
+        Ok(SnapshotHandle {
+            id: export.id.clone(),
+            bytes: export.parts.last().map_or(0, |(end, _)| *end),
+            kind: Kind::Export(Arc::clone(export)),
+            ..self.clone()
+        })
+    }
+}
+
+impl Export {
+    fn of(checkpoint: &SnapshotHandle) -> io::Result<Export> {
+        let (start, mut hash) = format::start(&checkpoint.header, None)?;
+        let (mut end, mut record_count) = (start.len() as u64, 0);
+        let mut parts = vec![(end, Part::Literal(start))];
+        let mut blocks = Blocks::begin(FileAt::new(&checkpoint.file))?;
+        while let Some(Block { records, at }) = blocks.next()? {
+            let (block, count) = with_payloads(checkpoint, &records)?;
+            hash = chained(&hash, &block);
+            end += (LENGTH_BYTES + block.len() + HASH_BYTES) as u64;
+            record_count += count;
+            let bytes = records.len() as u32;
+            parts.push((end, Part::Block { at, bytes, hash }));
+        }
+        blocks.end(Some(record_count))?;
+        let (trailer, hash) = format::end(&hash, parts.len() as u64 - 1, record_count);
+        parts.push((end + trailer.len() as u64, Part::Literal(trailer)));
+        Ok(Export {
+            id: id_of(&hash),
+            parts,
+        })
+    }
+
+    /// The range must lie within the snapshot.
+    pub(super) fn read(
+        &self,
+        checkpoint: &SnapshotHandle,
+        mut offset: u64,
+        mut into: &mut [u8],
+    ) -> io::Result<()> {
+        while !into.is_empty() {
+            let (end, part) = &self.parts[self.parts.partition_point(|(end, _)| *end <= offset)];
+            let content = part.content(checkpoint)?;
+            let Some(skipped) = content.len().checked_sub((end - offset) as usize) else {
+                bail_corrupt!("the checkpoint has changed during its export");
+            };
+            offset += io::Write::write(&mut into, &content[skipped..])? as u64;
+        }
+        Ok(())
+    }
+}
+
+impl Part {
+    fn content(&self, checkpoint: &SnapshotHandle) -> io::Result<Vec<u8>> {
+        match self {
+            Part::Literal(bytes) => Ok(bytes.clone()),
+            Part::Block { at, bytes, hash } => {
+                let mut rows = vec![0; *bytes as usize];
+                checkpoint.file.read_exact_at(&mut rows, *at)?;
+                let (block, _) = with_payloads(checkpoint, &rows)?;
+                Ok([&(block.len() as u32).to_le_bytes()[..], &block, hash].concat())
+            }
+        }
+    }
+}
+
+/// Turns a block of a checkpoint into that of the snapshot. Also returns its number of records.
+fn with_payloads(checkpoint: &SnapshotHandle, mut rows: &[u8]) -> io::Result<(Vec<u8>, u64)> {
+    let (mut block, mut count) = (Vec::with_capacity(BLOCK_BYTES), 0);
+    while !rows.is_empty() {
+        let (record, rest) = Record::decode(rows).map_err(corrupt)?;
+        let payload = checkpoint.verified_payload(&record)?;
+        let record = Record {
+            payload: payload.as_deref(),
+            ..record
+        };
+        block = record.encode(block).map_err(io::Error::other)?;
+        (rows, count) = (rest, count + 1);
+    }
+    Ok((block, count))
+}
