@@ -30,7 +30,6 @@ use limits::{
     APPEND_BYTES_MAX, BufferPlan, FREE_BYTES_MIN, LOG_HIGH_WATER_PERCENT, LOG_MARK_MS,
     LOG_QUIET_MS, PAYLOAD_FILE_BYTES,
 };
-use state::State;
 use state::model::Feature;
 
 #[derive(Debug, Clone, Copy)]
@@ -72,7 +71,7 @@ impl LogDisk {
 
     /// Whether the file system has space for spilled payloads and for a snapshot that outgrows its reservation. If not,
     /// creates are rejected.
-    pub fn has_space_for(&self, state: &State) -> bool {
+    pub fn has_space_for(&self, state: &state::State) -> bool {
         let mut needed = state.payload_bytes() / 5 * 4;
         if state.feature_level().has(Feature::Checkpoints) {
             // A checkpoint writes only the payloads in the log, and must be able to compact a file.

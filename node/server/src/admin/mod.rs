@@ -211,14 +211,12 @@ impl Admin for AdminService {
     ) -> RpcResult<v1::SnapshotResponse> {
         let snapshot = self.running()?.snapshots.take_now().await;
         let snapshot = snapshot.map_err(|error| Status::unavailable(error.to_string()))?;
+        let taken = snapshot.clone();
+        let bytes = storage::background::blocking(move || taken.export_bytes()).await;
+        let bytes = bytes.map_err(|error| Status::unavailable(error.to_string()))?;
         Ok(Response::new(v1::SnapshotResponse {
             log_id: Some(log_id(snapshot.position())),
-            bytes: snapshot.bytes
-                + if snapshot.is_checkpoint() {
-                    snapshot.header.payload_bytes
-                } else {
-                    0
-                },
+            bytes,
             state_hash: format!("{:032x}", snapshot.header.state_hash),
         }))
     }

@@ -197,7 +197,13 @@ impl<'de> Visitor<'de> for Object<'_> {
 }
 
 fn names_of(schema: &Message) -> String {
-    let names: Vec<&str> = schema.fields.iter().map(|field| field.name).collect();
+    let mut names = Vec::new();
+    for field in schema.fields {
+        names.push(field.name);
+        if let Kind::Bytes { plain } = field.kind {
+            names.push(plain);
+        }
+    }
     format!("one of {}", names.join(", "))
 }
 

@@ -11,6 +11,7 @@ use super::SnapshotHandle;
 use super::format::{self, BLOCK_BYTES, HASH_BYTES, LENGTH_BYTES, Record, chained, id_of};
 use super::handle::Kind;
 use super::read::{Block, Blocks, FileAt};
+use super::write::encoded_bytes;
 use crate::files::{bail_corrupt, corrupt};
 
 #[derive(Debug)]
@@ -32,6 +33,23 @@ enum Part {
 }
 
 impl SnapshotHandle {
+    /// The size of this state's snapshot. For a checkpoint, this reads the rows.
+    pub fn export_bytes(&self) -> io::Result<u64> {
+        if !self.is_checkpoint() {
+            return Ok(self.bytes);
+        }
+        let blocks = Blocks::begin(FileAt::new(&self.file))?;
+        let start = |files| format::start(&self.header, files).map(|(start, _)| start.len());
+        let mut bytes = self.bytes as usize + start(None)? - start(blocks.files.as_deref())?;
+        blocks.each(|record, _| {
+            if let Some(payload) = record.row.payload() {
+                bytes = bytes + encoded_bytes(payload.bytes) - encoded_bytes(size_of::<u64>());
+            }
+            Ok(())
+        })?;
+        Ok(bytes as u64)
+    }
+
     /// Returns a handle on this state's snapshot. For a checkpoint, the first call reads and verifies every payload, so
     /// it must not run on an async thread.
     pub fn export(&self) -> io::Result<SnapshotHandle> {

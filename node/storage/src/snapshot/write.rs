@@ -125,7 +125,7 @@ fn header(frozen: &Frozen, identity: &Lineage) -> io::Result<Header> {
 }
 
 /// The size of a byte string with its length prefix.
-fn encoded_bytes(length: usize) -> usize {
+pub(super) fn encoded_bytes(length: usize) -> usize {
     length + length.max(1).ilog2() as usize / 7 + 1
 }
 
