@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 use bytes::Bytes;
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 use taskstore_api::v1;
 
 use super::filter::Filter;
@@ -91,12 +91,13 @@ pub struct List {
 
 /// Selects tasks by id or by filter.
 #[derive(Debug, Clone, Args)]
+#[command(group = ArgGroup::new("target").args(["ids", "queue"]).required(true))]
+#[command(mut_group("Filter", |filter| filter.conflicts_with("ids")))]
 pub struct Targets {
     /// Task ids.
-    #[arg(required_unless_present = "queue", conflicts_with = "Filter")]
     pub ids: Vec<String>,
     /// Instead of ids: all tasks in this queue that match the filter options.
-    #[arg(long, conflicts_with = "ids")]
+    #[arg(long)]
     pub queue: Option<String>,
     /// With --queue: count the tasks that would change, and change nothing.
     #[arg(long, conflicts_with = "ids")]
