@@ -16,7 +16,7 @@ use tonic::Status;
 use crate::auth::Token;
 use crate::auth::origin_check::OriginCheck;
 use crate::error::{ApiResult, Problem, Reason};
-use crate::grpc::{self, stream};
+use crate::grpc::{self, standard, stream};
 use crate::handlers::dispatch::Dispatcher;
 use crate::handlers::operations::Operation;
 use crate::http::routes::{RouteMatch, route};
@@ -45,11 +45,17 @@ impl ClientPort {
         axum::Router::new().fallback(move |request: Request| port.clone().serve(request))
     }
 
-    /// Every response, including an error, carries the incarnation if the member may tell it.
+    /// Every response of our API, including an error, carries the incarnation if the member may tell it.
     async fn serve(self: Arc<Self>, request: Request) -> Response {
         let is_head = *request.method() == Method::HEAD;
         let is_http1 = request.version() < Version::HTTP_2;
         let protocol = Protocol::of(request.headers());
+        if protocol == Protocol::Grpc
+            && let Some(method) = standard::Method::of(request.uri().path())
+        {
+            let result = standard::serve(self, method, request);
+            return result.unwrap_or_else(Status::into_http);
+        }
         let connection = ConnectionState::of(&request);
         let facts = self.dispatcher.facts();
         let precheck = facts

@@ -12,6 +12,7 @@ mod pass_through;
 mod permissions;
 mod schedules;
 mod sqs;
+mod standard;
 mod stream;
 mod ui;
 mod validation;

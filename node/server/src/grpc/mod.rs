@@ -1,5 +1,6 @@
 //! Unary gRPC calls: checks the metadata, and passes the message to the dispatcher.
 
+pub mod standard;
 mod status;
 pub mod stream;
 

@@ -97,6 +97,11 @@ impl ResponseWriter {
         self.stream.send_trailers(trailers)
     }
 
+    /// Resolves when the client has reset the stream or disconnected.
+    pub async fn closed(&mut self) {
+        let _ = poll_fn(|cx| self.stream.poll_reset(cx)).await;
+    }
+
     /// Ready while the client keeps up. Whatever it returns, the task is woken when the client resets the stream.
     #[inline]
     pub fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), h2::Error>> {
