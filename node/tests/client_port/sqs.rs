@@ -1,5 +1,8 @@
 //! Tests the SQS API against a scripted service. The Python suite tests it with real SDKs and a real store.
 
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
 use axum::body::Body;
 use http::header::AUTHORIZATION;
 use serde_json::{Value, json};
@@ -9,6 +12,7 @@ use state::model::{Caller, Denial, Permission, Rejection, Scope, TaskId, Token, 
 use state::query::Record;
 use taskstore_api::v1;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::access::{authenticator, rule, rules, token};
 use crate::fixture::*;
@@ -69,6 +73,20 @@ fn batch_of(mut entry: Value) -> Value {
 
 fn id(text: &str) -> TaskId {
     TaskId::parse(text).unwrap()
+}
+
+/// Returns a message for each receive count.
+fn claimed(receives: &[u32]) -> Response {
+    let claimed = receives.iter().map(|&attempts| {
+        let mut task = task_view(&format!("received-{attempts}"));
+        task.task.attempts = attempts;
+        Claimed {
+            task,
+            token: Token(5),
+            lease_ms: 30_000,
+        }
+    });
+    Response::Claimed(claimed.collect())
 }
 
 fn no_leader() -> Error {
@@ -170,6 +188,7 @@ async fn a_full_queue_is_a_throttling_error() {
         assert_eq!(body["__type"], "com.amazonaws.sqs#RequestThrottled");
         let (_, body) = call(&port, "SendMessageBatch", batch_of(entry)).await;
         assert_eq!(body["Failed"][0]["Code"], "RequestThrottled", "{body}");
+        assert_eq!(body["Failed"][0]["SenderFault"], false);
     }
 }
 
@@ -258,16 +277,7 @@ async fn claimed_messages_are_delivered_when_a_later_write_fails() {
             let Request::Claim { .. } = request else {
                 return Some(Err(no_leader()));
             };
-            let claimed = receives.iter().map(|&attempts| {
-                let mut task = task_view(&format!("received-{attempts}"));
-                task.task.attempts = attempts;
-                Claimed {
-                    task,
-                    token: Token(5),
-                    lease_ms: 30_000,
-                }
-            });
-            Some(Ok(Response::Claimed(claimed.collect())))
+            Some(Ok(claimed(receives)))
         })
     };
     // The dead-letter move fails in the first case, and making the message visible again in the second.
@@ -286,16 +296,7 @@ async fn claimed_messages_are_delivered_when_a_later_write_fails() {
 async fn a_message_is_moved_before_the_store_would_discard_it() {
     let policy = json!({"deadLetterTargetArn": "arn:aws:sqs:r:n:dead", "maxReceiveCount": 1000});
     let port = queue(json!({"RedrivePolicy": policy.to_string()}), |request| {
-        let claimed = [999, 1000].map(|attempts| {
-            let mut task = task_view(&format!("received-{attempts}"));
-            (task.task.attempts, task.task.abandonments) = (attempts, 0);
-            Claimed {
-                task,
-                token: Token(5),
-                lease_ms: 30_000,
-            }
-        });
-        matches!(request, Request::Claim { .. }).then(|| Ok(Response::Claimed(claimed.into())))
+        matches!(request, Request::Claim { .. }).then(|| Ok(claimed(&[999, 1000])))
     });
     let (_, body) = call(&port, "ReceiveMessage", json!({"MaxNumberOfMessages": 10})).await;
     assert_eq!(body["Messages"].as_array().unwrap().len(), 1, "{body}");
@@ -308,10 +309,35 @@ async fn a_message_is_moved_before_the_store_would_discard_it() {
 }
 
 #[tokio::test]
+async fn a_long_poll_does_not_use_up_the_deadline_of_later_writes() {
+    let policy = json!({"deadLetterTargetArn": "arn:aws:sqs:r:n:dead", "maxReceiveCount": 1});
+    let claimed_at = Arc::new(OnceLock::new());
+    let shared = claimed_at.clone();
+    let port = queue(
+        json!({"RedrivePolicy": policy.to_string()}),
+        move |request| {
+            matches!(request, Request::Claim { .. }).then(|| {
+                shared.set(Instant::now()).unwrap();
+                Ok(claimed(&[2, 1]))
+            })
+        },
+    );
+    call(&port, "ReceiveMessage", json!({"VisibilityTimeout": 0})).await;
+    let earliest = *claimed_at.get().unwrap() + Duration::from_millis(limits::CALL_MS_MAX);
+    // The move of one message, and the release of the other.
+    for (request, deadline) in port.backend.seen.lock().unwrap().iter().rev().take(2) {
+        assert!(*deadline >= earliest, "{request:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_missing_parameter_is_named() {
     let (status, body) = call(&queue(json!({}), |_| None), "DeleteMessage", json!({})).await;
     assert_eq!(status, 400, "{body}");
-    assert_eq!(body["__type"], "com.amazonaws.sqs#MissingParameter");
+    assert_eq!(
+        body["__type"],
+        "com.amazon.coral.service#MissingRequiredParameterException"
+    );
     assert_eq!(
         body["message"],
         "The request must contain the parameter ReceiptHandle."

@@ -162,6 +162,58 @@ def test_failing_message_moves_to_the_dead_letter_queue(member: Member, namespac
     assert message["Body"] == "broken"
 
 
+@pytest.mark.parametrize("suffix", ["", ".fifo"])
+def test_full_dead_letter_queue_blocks_no_receive(sqs: Any, store: Store, suffix: str) -> None:
+    dead = create(sqs, "dead" + suffix)
+    source = create_source(sqs, "mail" + suffix, dead)
+    store.set_queue("dead" + suffix, max_length=1)
+    dead_letter(sqs, source, "moved")
+    sqs.send_message(QueueUrl=source, MessageBody="stuck", MessageGroupId="g")
+    receive(sqs, source, VisibilityTimeout=0)
+    sqs.send_message(QueueUrl=source, MessageBody="good", MessageGroupId="h")
+    assert [message["Body"] for message in drain(sqs, source)] == ["good"]
+    assert store.stats("mail" + suffix)["running"] == 1
+
+
+def test_throttled_fifo_entry_fails_the_rest_of_its_group(sqs: Any, store: Store) -> None:
+    url = create(sqs, "a.fifo")
+    store.set_queue("a.fifo", max_bytes=1000)
+    sizes = {"a1": 400, "a2": 600, "a3": 10, "b1": 0, "b2": 11}
+    entries = [
+        {"Id": key, "MessageGroupId": key[0], "MessageBody": "x" * size} for key, size in sizes.items()
+    ]
+    response = sqs.send_message_batch(QueueUrl=url, Entries=entries)
+    assert [(entry["Id"], entry["Code"], entry["SenderFault"]) for entry in response["Failed"]] == [
+        ("a2", "RequestThrottled", False),
+        ("a3", "RequestThrottled", False),
+        ("b1", "MissingParameter", True),
+    ]
+    assert sorted(len(message["Body"]) for message in drain(sqs, url)) == [11, 400]
+
+
+@pytest.mark.parametrize(("proto", "scheme"), [("https", "https"), ("HTTPS, http", "https"), ("ftp", "http")])
+def test_queue_url_has_the_forwarded_scheme(sqs: Any, proto: str, scheme: str) -> None:
+    def set_header(request: Any, **_: Any) -> None:
+        request.headers["X-Forwarded-Proto"] = proto
+
+    sqs.meta.events.register("before-send.sqs", set_header)
+    assert create(sqs, "a").startswith(scheme + "://")
+
+
+def test_errors_have_amazons_type_and_legacy_code(sqs: Any) -> None:
+    url = create(sqs, "a")
+    for body, code, name in (
+        ("", "MissingParameter", "MissingRequiredParameterException"),
+        ("b", "InvalidParameterValue", "InvalidParameterValueException"),
+    ):
+        with pytest.raises(ClientError) as raised:
+            sqs.send_message(QueueUrl=url, MessageBody=body, DelaySeconds=901)
+        error = raised.value.response["Error"]
+        assert (error["Code"], error["QueryErrorCode"]) == (code, name)
+    with pytest.raises(sqs.exceptions.QueueDoesNotExist):
+        sqs.get_queue_url(QueueName="missing")
+
+
 def test_empty_deduplication_id_is_rejected(sqs: Any) -> None:
     url = create(sqs, "a.fifo")
     with pytest.raises(ClientError, match=r"InvalidParameterValue.*MessageDeduplicationId"):

@@ -20,7 +20,9 @@ pub const ACCOUNT: &str = "123456789012";
 const REGION: &str = "us-east-1";
 const INVOCATION: HeaderName = HeaderName::from_static("amz-sdk-invocation-id");
 const PHP_INVOCATION: HeaderName = HeaderName::from_static("aws-sdk-invocation-id");
+const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 
+#[derive(Clone)]
 pub struct Context<'a> {
     dispatcher: &'a Dispatcher,
     deadline: Deadline,
@@ -73,6 +75,14 @@ impl<'a> Context<'a> {
         }
     }
 
+    /// Returns this context with a new deadline.
+    pub fn renewed(&self) -> Context<'a> {
+        Context {
+            deadline: Deadline::new(None),
+            ..self.clone()
+        }
+    }
+
     pub fn authorize(&self, permission: Permission, location: &QueueRef) -> ApiResult<()> {
         let (namespace, queue) = handlers::queue_name(&location.namespace, &location.queue)?;
         self.dispatcher
@@ -110,6 +120,10 @@ impl Detached {
 
 impl Address {
     fn new(is_https: bool, head: &Parts) -> Address {
+        // The first value is the client's. It needs no trust, because it affects only that client's response.
+        let forwarded = text(&head.headers, FORWARDED_PROTO).split(',').next();
+        let is_https =
+            is_https || forwarded.is_some_and(|it| it.trim().eq_ignore_ascii_case("https"));
         let scheme = if is_https { "https" } else { "http" };
         let account = head.uri.path().split('/').nth(1).unwrap_or_default();
         let region = region(text(&head.headers, AUTHORIZATION));

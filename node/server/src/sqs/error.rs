@@ -39,8 +39,8 @@ error_codes! {
     InvalidBatchEntryId: "InvalidBatchEntryId", "AWS.SimpleQueueService.InvalidBatchEntryId", 400;
     InvalidAttributeName: "InvalidAttributeName", "InvalidAttributeName", 400;
     InvalidAttributeValue: "InvalidAttributeValue", "InvalidAttributeValue", 400;
-    InvalidParameterValue: "InvalidParameterValue", "InvalidParameterValue", 400;
-    MissingParameter: "MissingParameter", "MissingParameter", 400;
+    InvalidParameterValue: "InvalidParameterValueException", "InvalidParameterValue", 400;
+    MissingParameter: "MissingRequiredParameterException", "MissingParameter", 400;
     Serialization: "SerializationException", "SerializationException", 400;
     UnsupportedOperation: "UnsupportedOperation", "AWS.SimpleQueueService.UnsupportedOperation", 400;
     UnrecognizedClient: "UnrecognizedClientException", "UnrecognizedClientException", 403;
@@ -48,6 +48,21 @@ error_codes! {
     RequestThrottled: "RequestThrottled", "RequestThrottled", 429;
     ServiceUnavailable: "ServiceUnavailable", "ServiceUnavailable", 503;
     InternalFailure: "InternalFailure", "InternalFailure", 500;
+}
+
+impl ErrorCode {
+    /// Errors that all AWS services share are not in the namespace of SQS.
+    fn namespace(self) -> &'static str {
+        use ErrorCode::*;
+        match self {
+            InvalidParameterValue
+            | MissingParameter
+            | Serialization
+            | UnrecognizedClient
+            | AccessDenied => "com.amazon.coral.service",
+            _ => "com.amazonaws.sqs",
+        }
+    }
 }
 
 pub type SqsResult<T> = Result<T, SqsError>;
@@ -88,14 +103,14 @@ impl SqsError {
         self.code.row().1
     }
 
-    fn is_sender_fault(&self) -> bool {
-        self.code.row().2 < 500
+    pub fn is_retryable(&self) -> bool {
+        matches!(self.code.row().2, 429 | 500..)
     }
 
     pub fn into_entry(self, id: String) -> BatchError {
         BatchError {
             id,
-            sender_fault: self.is_sender_fault(),
+            sender_fault: !self.is_retryable(),
             code: self.legacy_code(),
             message: self.message,
         }
@@ -103,11 +118,9 @@ impl SqsError {
 
     pub fn into_response(self) -> Response {
         let (name, code, status) = self.code.row();
-        let side = match self.is_sender_fault() {
-            true => "Sender",
-            false => "Receiver",
-        };
-        let body = json!({"__type": format!("com.amazonaws.sqs#{name}"), "message": self.message});
+        let side = if status < 500 { "Sender" } else { "Receiver" };
+        let name = format!("{}#{name}", self.code.namespace());
+        let body = json!({"__type": name, "message": self.message});
         let mut response = respond(body.to_string().into());
         *response.status_mut() =
             StatusCode::from_u16(status).expect("the table has valid status codes");

@@ -8,10 +8,10 @@ use taskstore_wire::tls::sha256_hex;
 use taskstore_wire::v1;
 use tokio::time::Instant;
 
-use super::attributes::{VISIBILITY, WAIT};
+use super::attributes::{Redrive, VISIBILITY, WAIT};
 use super::context::{ACCOUNT, Context};
 use super::dead_letters::{self, History, leased_task, receive_count};
-use super::error::{SqsError, SqsResult};
+use super::error::{ErrorCode, SqsError, SqsResult};
 use super::message::{Attributes, Message, attributes_md5, digest};
 use super::queue_record::{Queue, find};
 use super::send::sequence;
@@ -19,6 +19,8 @@ use super::settle::{ReceiptHandle, restart_timeouts};
 
 /// The lease for a visibility timeout of 0, until the message is requeued.
 const SHORT_LEASE_MS: u64 = 10_000;
+/// How long after its wait time a receive may keep looking for a message behind dead letters.
+const OVERTIME: Duration = Duration::from_secs(5);
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -92,8 +94,6 @@ pub async fn receive(ctx: &Context<'_>, request: Receive) -> SqsResult<Received>
         queue.number(WAIT),
         20,
     )?;
-    let until = Instant::now() + Duration::from_secs(wait);
-    let redrive = queue.redrive();
     let attempt = &request.receive_request_attempt_id;
     let has_attempt_id = queue.is_fifo() && !attempt.is_empty();
     let claim_id = match has_attempt_id {
@@ -101,46 +101,22 @@ pub async fn receive(ctx: &Context<'_>, request: Receive) -> SqsResult<Received>
         true => sha256_hex(format!("{} {attempt}", queue.location.queue).as_bytes()),
         false => ctx.invocation.clone(),
     };
-    let tasks = loop {
-        let wait = until.saturating_duration_since(Instant::now());
-        let claim = v1::ClaimRequest {
-            namespace: queue.location.namespace.clone(),
-            queues: vec![queue.location.queue.clone()],
-            tasks_max: max as u32,
-            wait_ms: wait.as_millis() as u64,
-            lease_ms: match visibility {
-                0 => SHORT_LEASE_MS,
-                seconds => seconds * 1_000,
-            },
-            claim_id: claim_id.clone(),
-            worker: ctx.worker.clone(),
-            ..v1::ClaimRequest::default()
-        };
-        let claimed = ctx.call(claim).await?.tasks;
-        let is_dead = |claimed: &v1::ClaimedTask| {
-            let receive_count = claimed.task.as_ref().map_or(0, receive_count);
-            redrive
-                .as_ref()
-                .is_some_and(|redrive| receive_count > redrive.receives_max)
-        };
-        let (dead, alive): (Vec<_>, Vec<_>) = claimed.into_iter().partition(is_dead);
-        let none_is_dead = dead.is_empty();
-        if let Some(redrive) = &redrive {
-            let moved = dead_letters::move_all(ctx, &queue, &redrive.target, dead).await;
-            // The claim has raised the receive count of the other messages, so they must be delivered. The move is
-            // retried after the visibility timeout.
-            match moved {
-                Err(error) if alive.is_empty() => return Err(error),
-                Err(error) => tracing::warn!(
-                    error = error.message,
-                    "failed to move a message to the dead-letter queue"
-                ),
-                Ok(()) => {}
-            }
-        }
-        if none_is_dead || !alive.is_empty() {
-            break alive;
-        }
+    let claim = v1::ClaimRequest {
+        namespace: queue.location.namespace.clone(),
+        queues: vec![queue.location.queue.clone()],
+        tasks_max: max as u32,
+        wait_ms: wait * 1_000,
+        lease_ms: match visibility {
+            0 => SHORT_LEASE_MS,
+            seconds => seconds * 1_000,
+        },
+        claim_id,
+        worker: ctx.worker.clone(),
+        ..v1::ClaimRequest::default()
+    };
+    let tasks = match queue.redrive() {
+        Some(redrive) => claim_deliverable(ctx, &queue, &redrive, claim).await?,
+        None => ctx.call(claim).await?.tasks,
     };
     // A repeated claim returns what is left of its leases, but a repeated receive restarts the timeout.
     let is_repeat = has_attempt_id
@@ -152,7 +128,9 @@ pub async fn receive(ctx: &Context<'_>, request: Receive) -> SqsResult<Received>
         let handles = tasks
             .iter()
             .map(|task| ReceiptHandle::new(task.lease_token, &task.id));
-        if let Err(error) = restart_timeouts(ctx, &queue, handles.collect(), visibility).await {
+        if let Err(error) =
+            restart_timeouts(&ctx.renewed(), &queue, handles.collect(), visibility).await
+        {
             // The leases of the claim still apply.
             tracing::debug!(
                 error = error.message,
@@ -166,6 +144,52 @@ pub async fn receive(ctx: &Context<'_>, request: Receive) -> SqsResult<Received>
     Ok(Received {
         messages: messages.collect(),
     })
+}
+
+/// Claims until it has a message to deliver, and moves those past `maxReceiveCount` to the dead-letter queue. A message
+/// that cannot be moved keeps its lease, so the move is retried after the visibility timeout.
+async fn claim_deliverable(
+    ctx: &Context<'_>,
+    queue: &Queue,
+    redrive: &Redrive,
+    mut claim: v1::ClaimRequest,
+) -> SqsResult<Vec<v1::ClaimedTask>> {
+    let until = Instant::now() + Duration::from_millis(claim.wait_ms);
+    let is_dead = |claimed: &v1::ClaimedTask| {
+        claimed.task.as_ref().map_or(0, receive_count) > redrive.receives_max
+    };
+    let mut failure = None;
+    let alive = loop {
+        // Each call needs its own deadline, because a long poll can outlast that of the request.
+        let claimed = ctx.renewed().call(claim.clone()).await?.tasks;
+        let (dead, alive): (Vec<_>, Vec<_>) = claimed.into_iter().partition(is_dead);
+        let mut is_done = dead.is_empty() || !alive.is_empty();
+        let moved = dead_letters::move_all(&ctx.renewed(), queue, &redrive.target, dead).await;
+        if let Err(error) = moved {
+            is_done |= error.code == ErrorCode::ServiceUnavailable;
+            failure = Some(error);
+            // The same id would return the same messages. A retry of this receive derives the same new id.
+            if !claim.claim_id.is_empty() {
+                claim.claim_id = sha256_hex(claim.claim_id.as_bytes());
+            }
+        }
+        let now = Instant::now();
+        if is_done || now > until + OVERTIME {
+            break alive;
+        }
+        claim.wait_ms = until.saturating_duration_since(now).as_millis() as u64;
+    };
+    if let Some(error) = failure {
+        // A consumer should learn of a missing permission, but not back off because another queue is full.
+        if alive.is_empty() && error.code != ErrorCode::RequestThrottled {
+            return Err(error);
+        }
+        tracing::warn!(
+            error = error.message,
+            "failed to move a message to the dead-letter queue"
+        );
+    }
+    Ok(alive)
 }
 
 fn to_message(

@@ -1,5 +1,7 @@
 //! `SendMessage` is a create. The task id is derived from the SDK's invocation id, which makes retries idempotent.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use taskstore_wire::tls::sha256_hex;
 use taskstore_wire::v1;
@@ -80,14 +82,7 @@ async fn send(
 ) -> SqsResult<Vec<SqsResult<SendResult>>> {
     if queue.is_fifo() {
         new.iter().try_for_each(|new| check_fifo(queue, new))?;
-        let mut sent = Vec::new();
-        for new in new {
-            sent.push(match prepare(queue, new, host::time_ordered_uuid()) {
-                Ok(prepared) => send_deduplicated(ctx, queue, prepared).await,
-                Err(error) => Err(error),
-            });
-        }
-        return Ok(sent);
+        return Ok(send_in_order(ctx, queue, new).await);
     }
     let new = new.into_iter().enumerate();
     let mut results: Vec<_> = new
@@ -121,6 +116,34 @@ async fn send(
         }
     });
     Ok(sent.collect())
+}
+
+/// After a retryable failure, the rest of the group fails too. Otherwise the retry would reorder the group.
+async fn send_in_order(
+    ctx: &Context<'_>,
+    queue: &Queue,
+    new: Vec<SendEntry>,
+) -> Vec<SqsResult<SendResult>> {
+    let (mut results, mut failed_groups) = (Vec::new(), BTreeMap::new());
+    for new in new {
+        let group = new.message_group_id.clone();
+        let prepared = prepare(queue, new, host::time_ordered_uuid());
+        let result = match (prepared, failed_groups.get(&group)) {
+            (Err(invalid), _) => Err(invalid),
+            (Ok(_), Some(&code)) => Err(SqsError::new(
+                code,
+                "An earlier message of the same group failed.",
+            )),
+            (Ok(prepared), None) => send_deduplicated(ctx, queue, prepared).await,
+        };
+        if let Err(error) = &result
+            && error.is_retryable()
+        {
+            failed_groups.insert(group, error.code);
+        }
+        results.push(result);
+    }
+    results
 }
 
 /// Returns an id that is the same for each retry of a request.

@@ -3,6 +3,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"os"
@@ -25,6 +26,11 @@ func main() {
 		MessageBody:       aws.String("grüße"),
 		MessageAttributes: map[string]types.MessageAttributeValue{"from": ann},
 	}))
+	_, err := client.SendMessage(ctx, &sqs.SendMessageInput{QueueUrl: queue, MessageBody: aws.String("")})
+	var coded interface{ ErrorCode() string }
+	if !errors.As(err, &coded) || coded.ErrorCode() != "MissingParameter" {
+		log.Fatal("an empty body got the wrong error: ", err)
+	}
 	received := must(client.ReceiveMessage(ctx, &sqs.ReceiveMessageInput{
 		QueueUrl:              queue,
 		WaitTimeSeconds:       5,
