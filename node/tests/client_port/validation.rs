@@ -253,7 +253,7 @@ async fn invalid_grpc_is_rejected_with_its_field() {
     assert_eq!(field_of(grpc.release(lost).await.unwrap_err()), "lease");
     let claim = v1::ClaimRequest {
         namespace: "n".into(),
-        queues: vec!["q".into(); 17],
+        queues: vec!["q".into(); 129],
         ..Default::default()
     };
     let status = grpc.claim(claim).await.unwrap_err();

@@ -119,9 +119,10 @@ impl Authenticator {
             // Entries that start with ".." are the kubelet's own.
             let text = fs::read_to_string(file.path()).ok();
             let text = text.filter(|_| !name.starts_with("..")).unwrap_or_default();
+            let text = text.trim_start_matches('\u{feff}');
             match text.trim().chars().count() {
                 0 => None,
-                TOKEN_CHARS_MIN.. => Some((Token::new(&text), name)),
+                TOKEN_CHARS_MIN.. => Some((Token::new(text), name)),
                 _ => {
                     tracing::warn!(
                         name,

@@ -6,9 +6,10 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 const PATTERN_BYTES_MAX: usize = 256;
-/// How the lines of a stack trace begin in JavaScript and Java, in Go and in Rust. Their messages come first.
-const STACK_STARTS: [&str; 3] = ["at ", "goroutine ", "Stack backtrace"];
-/// Python's message follows its last frame.
+/// How the lines of a stack trace begin in JavaScript and Java, Go, Rust, and our Python worker. The message comes
+/// first.
+const STACK_STARTS: [&str; 4] = ["at ", "goroutine ", "Stack backtrace", "File \""];
+/// In a standard Python traceback, the message follows the last frame.
 const PYTHON_FRAME: &str = "  File \"";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Display, Serialize, Deserialize)]
@@ -51,16 +52,23 @@ pub(super) fn pattern(error: &str) -> String {
 
 /// Stack traces are left out, because long ones are cut at varying places.
 fn message_lines(error: &str) -> impl Iterator<Item = &str> {
-    let after_traceback = error.rfind(PYTHON_FRAME).and_then(|frame| {
-        let lines = error[frame..].match_indices('\n');
-        let mut rests = lines.map(|(end, _)| &error[frame + end + 1..]);
-        // An exception group draws a margin before each line.
-        rests.find_map(|rest| {
-            let rest = rest.trim_start().strip_prefix("| ").unwrap_or(rest);
-            rest.starts_with(|it: char| !it.is_whitespace())
-                .then_some(rest)
-        })
-    });
+    let is_traceback = error
+        .lines()
+        .next()
+        .is_some_and(|it| it.contains("Traceback"));
+    let after_traceback = error
+        .rfind(PYTHON_FRAME)
+        .filter(|_| is_traceback)
+        .and_then(|frame| {
+            let lines = error[frame..].match_indices('\n');
+            let mut rests = lines.map(|(end, _)| &error[frame + end + 1..]);
+            // An exception group draws a margin before each line.
+            rests.find_map(|rest| {
+                let rest = rest.trim_start().strip_prefix("| ").unwrap_or(rest);
+                rest.starts_with(|it: char| !it.is_whitespace())
+                    .then_some(rest)
+            })
+        });
     let is_stack = |line: &str| {
         STACK_STARTS
             .iter()
@@ -119,6 +127,7 @@ mod tests {
             ("TypeError: no\n    at send (a.js:1:2)", "TypeError: no"),
             ("panic: no\n\ngoroutine 7 [running]:\nmain()", "panic: no"),
             (&format!("{traceback}KeyError: 'to'\n"), "KeyError: 'to'"),
+            ("KeyError: 7\n  File \"a.py\", line 3\n[cut]", "KeyError: *"),
             (group, "OSError: no"),
         ] {
             assert_eq!(pattern(error), expected);

@@ -54,7 +54,9 @@ impl TokenFile {
             return token.clone();
         }
         let text = fs::read_to_string(&self.path).ok();
-        let text = text.as_deref().map(str::trim);
+        let text = text
+            .as_deref()
+            .map(|text| text.trim_start_matches('\u{feff}').trim());
         let token = text.filter(|text| !text.is_empty()).map(Token::from);
         *cached = Some((Instant::now(), token.clone()));
         token
