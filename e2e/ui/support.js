@@ -36,6 +36,7 @@ async function request(method, route, body) {
   return response.json();
 }
 
+const get = (route) => request("GET", route);
 const post = (route, body = {}) => request("POST", route, body);
 const put = (route, body) => request("PUT", route, body);
 
@@ -54,4 +55,4 @@ const launchBrowser = () =>
     ],
   });
 
-module.exports = { ADDRESS, STORE, launchBrowser, post, put, startStore };
+module.exports = { ADDRESS, STORE, get, launchBrowser, post, put, startStore };

@@ -1,4 +1,4 @@
-// Tests the web UI in a real browser: `cargo verify ui`. If SCREENSHOTS names a directory, the last test saves a
+// Tests the web UI in a real browser: `cargo verify ui`. If SCREENSHOTS names a directory, the tests save a
 // screenshot of every view there.
 
 const assert = require("node:assert/strict");
@@ -7,7 +7,8 @@ const os = require("node:os");
 const path = require("node:path");
 const { after, before, beforeEach, test } = require("node:test");
 const axe = require("axe-core");
-const { ADDRESS, STORE, launchBrowser, post, put, startStore } = require("./support.js");
+const { seedIncident, work } = require("./incident.js");
+const { ADDRESS, STORE, get, launchBrowser, post, put, startStore } = require("./support.js");
 
 const MARKUP = `<img src=x onerror="document.title='injected'"><script>document.title='injected'</script>`;
 // Worker names are limited to 64 bytes.
@@ -91,6 +92,18 @@ const link = (name) => page.getByRole("link", { name, exact: true });
 const button = (name) => page.getByRole("button", { name, exact: true });
 const errorBanner = (hasText) => page.getByRole("alert").filter({ hasText });
 const detail = (term) => page.locator(`dt:text-is("${term}") + dd`);
+const notice = (hasText) => page.getByRole("status").filter({ hasText });
+const failureGroup = (hasText) => page.locator("#failures li").filter({ hasText });
+const field = (label) => page.getByLabel(label, { exact: true });
+
+const listShows = (...ids) =>
+  page.waitForFunction(
+    (expected) => [...document.querySelectorAll("#tasks tbody a")].map((a) => a.textContent).join() === expected,
+    ids.join(),
+  );
+
+// Reloads as when the user returns to the tab, which saves the wait for the next poll.
+const pollNow = () => page.evaluate(() => document.dispatchEvent(new Event("visibilitychange")));
 
 // Returns the cell of an overview row in the column with this header.
 async function queueCell(queue, column) {
@@ -103,8 +116,36 @@ async function queueCell(queue, column) {
 const queueValue = async (queue, column) => (await queueCell(queue, column)).textContent();
 
 async function assertNoInjection() {
-  assert.equal(await page.locator("main img, main script").count(), 0);
+  assert.equal(await page.locator("body img, body script").count(), 0);
   assert.notEqual(await page.title(), "injected");
+}
+
+// Checks that the page is accessible and fits, in light and dark, on a phone and a desktop.
+async function checkAppearance(name) {
+  await page.evaluate(axe.source);
+  for (const [device, viewport] of Object.entries({ phone: PHONE, desktop: DESKTOP })) {
+    await page.setViewportSize(viewport);
+    for (const colorScheme of ["dark", "light"]) {
+      await page.emulateMedia({ colorScheme });
+      const variant = `${name}-${device}-${colorScheme}`;
+      await screenshot(variant);
+      // Colours do not depend on the device, and axe is slow.
+      if ((device === "phone") !== (colorScheme === "dark")) continue;
+      const { violations } = await page.evaluate(() => window.axe.run({ resultTypes: ["violations"] }));
+      const found = violations.map(({ help, nodes }) => `${help}: ${nodes.map((node) => node.html).join(" ")}`);
+      assert.deepEqual(found, [], variant);
+      const overflowing = await page.evaluate(() =>
+        [...document.querySelectorAll("html, .table, dialog")].some((box) => box.scrollWidth > box.clientWidth),
+      );
+      assert.ok(!overflowing, `${variant} scrolls sideways`);
+    }
+  }
+}
+
+async function screenshot(name) {
+  if (!process.env.SCREENSHOTS) return;
+  const fullPage = (await page.locator("dialog, #messages p:not(:empty)").count()) === 0;
+  await page.screenshot({ path: path.join(process.env.SCREENSHOTS, `${name}.png`), fullPage });
 }
 
 test("the keyboard leads from the overview to a task and back", async () => {
@@ -119,7 +160,7 @@ test("the keyboard leads from the overview to a task and back", async () => {
   // The unfiltered list has this row too.
   await page.waitForFunction(() => document.querySelectorAll("#tasks tbody tr").length === 1);
   await visible(row("mail-001 Dead-lettered"));
-  await link("mail-001").press("Enter");
+  await row("mail-001").getByRole("link").press("Enter");
   await visible(heading("mail-001"));
   await visible(page.getByLabel("Last error").filter({ hasText: "The mailbox is full." }));
   await visible(page.getByText("In the dead-letter state"));
@@ -136,7 +177,7 @@ test("the overview shows dead-lettered and retrying tasks, also on a phone", asy
   assert.equal(await queueValue("shop/mail", "Retrying"), "0");
   await visible((await queueCell("shop/orders", "Retrying")).getByRole("link", { name: "1" }));
   await (await queueCell("shop/mail", "Dead-lettered")).getByRole("link", { name: "1" }).click();
-  await visible(row("mail-001 Dead-lettered"));
+  await visible(row("mail-001 Dead-lettered").getByText("The mailbox is full."));
 });
 
 test("a burst into a new queue counts toward its rate", async () => {
@@ -144,13 +185,14 @@ test("a burst into a new queue counts toward its rate", async () => {
   await open();
   assert.equal(await queueValue("rates/before-open", "Created/min"), "40");
   await createTasks("rates/queues/while-open", 30);
+  await pollNow();
   assert.equal(await queueValue("rates/while-open", "Created/min"), "30");
   await open("#/queues/rates/before-open");
   await visible(page.getByRole("img", { name: "Created: 0 to 40, now 40" }));
 });
 
 test("rates and charts follow the store's history", async () => {
-  const sample = (ago_ms, created_total, available = 0) => ({ ago_ms, created_total, available, completed_total: 0, failed_total: 0 });
+  const sample = (ago_ms, created_total, available = 0) => ({ ago_ms, created_total, available, retryable: 0, completed_total: 0, failed_total: 0 });
   const queue = (name, ...recent) => {
     const { ago_ms, ...stats } = recent.pop();
     return { namespace: "history", queue: name, recent, stats: { ...stats, oldest_available_ms: 0 } };
@@ -178,15 +220,18 @@ test("rates and charts follow the store's history", async () => {
   await visible(backlog.getByText("Available 100"));
 });
 
-test("a long task list loads page by page", async () => {
-  await open("#/queues/shop/mail");
+test("a long task list starts with the newest, loads page by page and stays live", async () => {
+  await createTasks("shop/queues/long", 130, (index) => ({ id: `long-${index}` }));
+  await open("#/queues/shop/long/AVAILABLE");
   const rows = page.locator("#tasks tbody tr");
-  await visible(rows.nth(49));
+  await visible(rows.nth(49).getByText("long-80"));
   await button("Show more tasks").click();
   await visible(rows.nth(99));
   await button("Show more tasks").click();
   await visible(rows.nth(129));
   await button("Show more tasks").waitFor({ state: "hidden" });
+  await work("shop", "long", 128, () => ["complete"]);
+  await listShows("long-129", "long-128");
 });
 
 test("counts refresh without disturbing the filter", async () => {
@@ -194,12 +239,15 @@ test("counts refresh without disturbing the filter", async () => {
   await page.getByLabel("Filter").fill("shop/g");
   await visible(page.getByText("No queue starts with shop/g."));
   await createTasks("shop/queues/growing", 2);
+  await pollNow();
   await visible(row("shop/growing 2"));
   await createTasks("shop/queues/growing", 1);
   await visible(row("shop/growing 3"));
   assert.equal(await page.locator("#queues tbody tr").count(), 1);
   await visible(row("shop/growing").getByRole("img", { name: "Available: 0 to 3, now 3" }));
   assert.equal(await page.evaluate(() => document.activeElement.value), "shop/g");
+  await page.reload();
+  assert.equal(await page.getByLabel("Filter").inputValue(), "shop/g");
 });
 
 test("a queue shows its settings and how much of its limits it uses", async () => {
@@ -293,7 +341,17 @@ test("user data in tasks stays text", async () => {
   await open("#/queues/shop/orders");
   await visible(page.getByRole("cell", { name: MARKUP }).first());
   await assertNoInjection();
+  await failureGroup(MARKUP).getByRole("link", { name: MARKUP }).click();
+  assert.equal(await field("Example error").textContent(), MARKUP);
+  await field("Error contains").fill(MARKUP);
+  await button("Apply").click();
+  await page.reload();
+  await button("Delete group").click();
+  assert.equal(await detail("Failure group").textContent(), MARKUP);
+  assert.equal(await detail("Error contains").textContent(), MARKUP);
+  await assertNoInjection();
   await open("#/tasks/shop/bad");
+  await page.getByRole("dialog").waitFor({ state: "detached" });
   const payload = await page.getByLabel("Payload").textContent();
   assert.ok(payload.includes(JSON.stringify(MARKUP)), payload);
   assert.ok(payload.includes('\n  "big": 12345678901234567890'), "no digit is rounded");
@@ -315,19 +373,118 @@ test("dead-lettered tasks can be retried, and waiting ones cancelled", async () 
   await visible(page.getByText("Cancelled", { exact: true }));
   await link("shop/bills").click();
   await link("Dead-lettered 2").click();
-  const retryAll = async () => {
-    const dialog = page.waitForEvent("dialog");
-    // Not awaited: the click may resolve only after the dialog is closed.
-    button("Retry all").click();
-    return dialog;
-  };
-  const first = await retryAll();
-  assert.equal(first.message(), "Retry 2 tasks in bills?");
-  await first.dismiss();
-  await (await retryAll()).accept();
-  await visible(page.getByRole("status").filter({ hasText: "Retried 2 tasks." }));
+  await listShows("bill/3", "bill/2");
+  await button("Delete all").click();
+  await button("Go back").click();
+  await button("Retry all").click();
+  await button("Retry 2 tasks").click();
+  await visible(notice("Retried 2 tasks."));
   await visible(link("Available 2"));
   await visible(page.getByText("No tasks."));
+});
+
+test("one filter in the URL selects the list, the failure groups and the bulk action", async () => {
+  const queue = "shop/queues/filtered";
+  const fail = async (id, { error = "Gateway & 50% down?", ...task } = {}) => {
+    await post(`${queue}/tasks`, { id, kind: "sms", group: "ada", labels: ["a=1", "b"], ...task });
+    await settle(queue, "fail", { error, retry_after_ms: HOUR_MS });
+    const failedMs = (await get(`shop/tasks/${id}`)).errors[0].failed_ms;
+    // The next failure must get a later time.
+    await page.waitForFunction((ms) => Date.now() > ms, failedMs);
+    return new Date(failedMs).toISOString();
+  };
+  await fail("early");
+  const since = await fail("wanted");
+  await fail("other-label", { labels: ["b"] });
+  await fail("other-error", { error: "Bad number" });
+  await fail("other-kind", { kind: "push" });
+  await fail("other-group", { group: "bob" });
+  const before = await fail("late");
+  await open("#/queues/shop/filtered");
+  const typed = { "Error contains": "gateway & 50% down?", Kind: "sms", Labels: "a=1, b", Group: "ada", Since: since, Before: before };
+  for (const [label, text] of Object.entries(typed)) await field(label).fill(text);
+  await button("Apply").click();
+  await listShows("wanted");
+  await page.reload();
+  await listShows("wanted");
+  assert.equal(await row("Failed").locator("time").getAttribute("datetime"), since);
+  await visible(page.getByText("1 matching task,"));
+  await visible(failureGroup("1 × Gateway"));
+  await checkAppearance("filter");
+  await button("Delete matching").click();
+  await visible(page.getByText("This includes 1 unfinished task."));
+  await button("Delete 1 task").click();
+  await visible(page.getByText("No tasks match."));
+  await link("Clear filter").click();
+  await visible(link("Retrying 6"));
+  assert.equal(await field("Kind").inputValue(), "");
+  await failureGroup("Bad number").getByRole("button", { name: "Cancel group" }).click();
+  await button("Cancel 1 task").click();
+  await visible(row("other-error Cancelled"));
+  await button("Retry all").click();
+  await visible(button("Retry 5 tasks"));
+});
+
+test("typed times become absolute, and a bad one selects nothing", async () => {
+  await page.clock.setFixedTime("2026-03-02T10:00:00Z");
+  await open("#/queues/shop/orders");
+  const times = { "30m": "03-02 09:30", "9:15": "03-02 09:15", "14:00": "03-01 14:00", "2026-02-03": "02-03 00:00" };
+  for (const [text, expected] of Object.entries(times)) {
+    await field("Since").fill(text);
+    await field("Since").press("Enter");
+    await visible(page.locator(`[name=since][value="2026-${expected}:00"]:focus`));
+  }
+  for (const text of ["soon", "2026-02-30", "1970-01-01"]) {
+    await page.goto("about:blank");
+    await open(`#/queues/shop/orders?before=${text}`);
+    await visible(errorBanner("Before must be a time"));
+    await visible(field("Before"));
+    assert.equal(await button(/^Delete/).count(), 0);
+  }
+});
+
+test("selecting tasks pauses the list, and an action reports those that it could not change", async () => {
+  const queue = "shop/queues/picked";
+  await createTasks(queue, 3, (index) => ({ id: `pick-${index}` }));
+  await open("#/queues/shop/picked/AVAILABLE");
+  await field("Select all shown").check();
+  await field("Select pick-1").uncheck();
+  await settle(queue, "complete", {});
+  await pollNow();
+  await visible(link("Completed 1"));
+  await visible(page.getByText("2 selected. The list is paused."));
+  await button("Cancel selected").click();
+  await button("Cancel 2 tasks").click();
+  await visible(errorBanner(/Cancelled 1 task\. 1 failed: .*pick-0/));
+  await listShows("pick-1");
+});
+
+test("a slow scan delays nothing else, and is polled less often", async () => {
+  await page.clock.install();
+  const scans = [];
+  await page.route("**/tasks:failures", (route) => scans.push(route));
+  await open("#/queues/shop/orders");
+  await listShows("bad");
+  await page.clock.fastForward(6_000);
+  await scans[0].continue();
+  await visible(failureGroup(MARKUP));
+  await page.clock.fastForward(20_000);
+  // A poll that was due would have been sent before this count.
+  await button("Retry group").click();
+  await visible(button("Retry 1 task"));
+  assert.equal(scans.length, 1);
+  await Promise.all([page.waitForRequest("**/tasks:failures"), page.clock.fastForward(40_000)]);
+});
+
+test("a repeated error is shown once, and earlier errors follow the payload", async () => {
+  const queue = "shop/queues/repeats";
+  await post(`${queue}/tasks`, { id: "again", payload: base64("input") });
+  const long = "größe ".repeat(300);
+  for (const error of ["größe", long, long, long]) await settle(queue, "fail", { error, retry_after_ms: 0 });
+  await open("#/tasks/shop/again");
+  await visible(field("Payload"));
+  assert.deepEqual(await page.locator("pre").allTextContents(), [long, "input", "größe"]);
+  await visible(page.getByText("3 times since"));
 });
 
 test("a queue can be paused and resumed, and its tasks explain the wait", async () => {
@@ -415,12 +572,15 @@ test("a store with access rules asks for a token, which lasts until the tab is c
     const { reason, detail: message } = await rejection.json();
     assert.equal(reason, "TOKEN_INVALID");
     await page.goto(`${url}/ui/`);
-    const field = page.getByLabel("Access token");
-    await field.fill(wrong);
-    await field.press("Enter");
+    const input = field("Access token");
+    await visible(input);
+    assert.equal(await page.locator("#error").textContent(), "");
+    await checkAppearance("sign-in");
+    await input.fill(wrong);
+    await input.press("Enter");
     await visible(errorBanner(message));
-    await field.fill(token);
-    await field.press("Enter");
+    await input.fill(token);
+    await input.press("Enter");
     await visible(row("default/secret"));
     await page.reload();
     await visible(row("default/secret"));
@@ -437,7 +597,7 @@ test("a store with access rules asks for a token, which lasts until the tab is c
 test("every view is accessible and fits, in light and dark, on a phone and a desktop", async () => {
   const views = {
     queues: ["", row("shop/mail")],
-    queue: ["#/queues/shop/mail", row("mail-000")],
+    queue: ["#/queues/shop/mail", row("mail-129")],
     task: ["#/tasks/shop/bad", page.getByLabel("Payload")],
     workers: ["#/workers", row("mail-002")],
     schedules: ["#/schedules/shop", row("yearly")],
@@ -448,23 +608,41 @@ test("every view is accessible and fits, in light and dark, on a phone and a des
     await page.goto("about:blank");
     await open(hash);
     await visible(content);
-    await page.evaluate(axe.source);
-    for (const [device, viewport] of Object.entries({ phone: PHONE, desktop: DESKTOP })) {
-      await page.setViewportSize(viewport);
-      for (const colorScheme of ["light", "dark"]) {
-        await page.emulateMedia({ colorScheme });
-        const variant = `${name}-${device}-${colorScheme}`;
-        if (process.env.SCREENSHOTS) {
-          await page.screenshot({ path: path.join(process.env.SCREENSHOTS, `${variant}.png`), fullPage: true });
-        }
-        const { violations } = await page.evaluate(() => window.axe.run());
-        const found = violations.map(({ help, nodes }) => `${help}: ${nodes.map((node) => node.html).join(" ")}`);
-        assert.deepEqual(found, [], variant);
-        const overflowing = await page.evaluate(() =>
-          [...document.querySelectorAll("html, .table")].filter((box) => box.scrollWidth > box.clientWidth).length,
-        );
-        assert.equal(overflowing, 0, `${variant} scrolls sideways`);
-      }
-    }
+    await checkAppearance(name);
   }
+});
+
+test("after a bad deploy, three clicks from the overview retry exactly the new failures", async () => {
+  const { bounced, broken } = await seedIncident("prod", "mail");
+  await open();
+  const retrying = (await queueCell("prod/mail", "Retrying")).getByRole("link", { name: "2,500" });
+  await screenshot("incident-1-overview");
+
+  await retrying.click();
+  const [newest, older] = [0, 1].map((index) => page.locator("#failures li").nth(index));
+  await visible(newest.getByText("4,000 × TemplateError: no variable 'name' for user * (request *)"));
+  await visible(older.getByText("300 × SMTP * mailbox <*> does not exist"));
+  await visible(row(`${broken.at(-1)} Retrying`).getByText(/^TemplateError/));
+  await visible(page.getByRole("figure").getByText("Retrying 2,500"));
+  assert.deepEqual(await page.locator("h2").allTextContents(), ["Failures", "Tasks", "Settings"]);
+  if (process.env.SCREENSHOTS) await checkAppearance("incident-2-failures");
+
+  await newest.getByRole("button", { name: "Retry group" }).click();
+  await visible(button("Retry 4,000 tasks"));
+  assert.equal((await get("prod/queues/mail/stats")).available, 0);
+  await checkAppearance("incident-3-confirm");
+
+  await button("Retry 4,000 tasks").click();
+  await visible(notice("Retried 4,000 tasks."));
+  await visible(link("Available 4,000"));
+  await visible(page.getByText("No tasks."));
+  await failureGroup("TemplateError").waitFor({ state: "detached" });
+  await screenshot("incident-4-retried");
+
+  const redelivered = await work("prod", "mail", 4_000, () => ["complete"]);
+  assert.deepEqual(redelivered.sort(), broken.sort());
+  const { tasks } = await get("prod/queues/mail/tasks?states=DISCARDED&page_size=1000");
+  assert.deepEqual(tasks.map(({ id }) => id), bounced);
+  await pollNow();
+  await visible(link("Completed 34,000"));
 });

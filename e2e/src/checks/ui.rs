@@ -1,18 +1,43 @@
-//! Drives the web UI in a real browser, for its tests and for the README's screenshot. The scripts are in `e2e/ui`.
+//! Lints the web UI, and drives it in a real browser for its tests and the README's screenshot. The scripts are in
+//! `e2e/ui`.
 
 use crate::build::cargo::{self, NODE, harness};
-use crate::build::tools;
+use crate::build::{tools, typescript};
 use crate::host;
-use crate::process::{find, program, succeeded};
+use crate::process::{find, output, program, succeeded};
 use anyhow::{Context, Result};
 use tokio::process::Command;
 
+const SOURCES: &str = "node/server/src/ui";
 const SCREENSHOT: &str = "docs/images/web-ui.png";
 
 pub async fn check() -> Result<()> {
     let mut test = node(&["--test"]).await?;
     test.arg(harness().join("ui/ui.test.js"));
-    succeeded(&mut test).await
+    // Not `try_join`: a killed test would leave its store running.
+    let (linted, tested) = tokio::join!(lint(), succeeded(&mut test));
+    linted.and(tested)
+}
+
+/// Checks formatting, types and lints with the TypeScript client's tools.
+async fn lint() -> Result<()> {
+    let tools = typescript::built().await?.join("node_modules");
+    let config = harness().join("ui/eslint.config.js").display().to_string();
+    let commands: [(&str, &[&str]); 3] = [
+        (
+            "prettier",
+            &["--check", "--print-width=120", "**/*.{js,ts}"],
+        ),
+        ("tsc", &[]),
+        ("eslint", &["--config", &config]),
+    ];
+    for (name, arguments) in commands {
+        let mut tool = program(tools.join(".bin").join(name), arguments);
+        tool.current_dir(cargo::workspace().join(SOURCES))
+            .env("NODE_PATH", &tools);
+        output(&mut tool).await?;
+    }
+    Ok(())
 }
 
 /// Takes four minutes, because the charts show real traffic. The web UI uses the Inter font if it is installed.

@@ -14,11 +14,46 @@ const HTML: &str = "text/html; charset=utf-8";
 const CSS: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
+macro_rules! module {
+    ($file:literal) => {
+        (
+            concat!("/ui/", $file),
+            SCRIPT,
+            include_str!(concat!("ui/", $file)),
+        )
+    };
+}
+
 /// Path, content type and content.
-const FILES: [(&str, &str, &str); 3] = [
+const FILES: &[(&str, &str, &str)] = &[
     ("/ui/", HTML, include_str!("ui/index.html")),
     ("/ui/style.css", CSS, include_str!("ui/style.css")),
-    ("/ui/script.js", SCRIPT, include_str!("ui/script.js")),
+    module!("api.js"),
+    module!("charts.js"),
+    module!("components.js"),
+    module!("dialog.js"),
+    module!("dom.js"),
+    module!("format.js"),
+    module!("history.js"),
+    module!("live.js"),
+    module!("messages.js"),
+    module!("paged-list.js"),
+    module!("queue/bulk.js"),
+    module!("queue/failures.js"),
+    module!("queue/filter-form.js"),
+    module!("queue/filter.js"),
+    module!("queue/settings.js"),
+    module!("queue/task-list.js"),
+    module!("script.js"),
+    module!("states.js"),
+    module!("urls.js"),
+    module!("views/namespaced.js"),
+    module!("views/overview.js"),
+    module!("views/queue.js"),
+    module!("views/records.js"),
+    module!("views/schedules.js"),
+    module!("views/task.js"),
+    module!("views/workers.js"),
 ];
 
 /// The UI may load only its own files and connect only to the member that served it. Its icon is a data URL.

@@ -1,0 +1,131 @@
+// Bulk actions. Each counts its tasks and asks before it changes them.
+
+/** @import { Content, Count, Filter, QueueId, State, Task } from "../types.js" */
+import { post } from "../api.js";
+import { button, details, footnote } from "../components.js";
+import { askToConfirm } from "../dialog.js";
+import { h } from "../dom.js";
+import { number, plural, preview, queueName } from "../format.js";
+import { refresh } from "../live.js";
+import { notify } from "../messages.js";
+import { ALL_STATES, FAILED, STATES, UNFINISHED, countOf } from "../states.js";
+import { resource } from "../urls.js";
+import { FILTER_FIELDS, FILTER_LABELS, apiFilter, fieldText } from "./filter.js";
+
+/** @typedef {{ label: string, done: string, action: string, states: State[] }} BulkAction */
+
+/** @type {BulkAction[]} */
+const BULK_ACTIONS = [
+  { label: "Retry", done: "Retried", action: "RUN", states: [...FAILED, "CANCELLED"] },
+  { label: "Run", done: "Queued", action: "RUN", states: ["PENDING", "SCHEDULED"] },
+  { label: "Cancel", done: "Cancelled", action: "CANCEL", states: UNFINISHED },
+  { label: "Delete", done: "Deleted", action: "DELETE", states: ALL_STATES },
+];
+const IDS_PER_CALL = 1_000;
+
+/** @type {(bulk: BulkAction, count: Count, scope: Content, signal: AbortSignal) => Promise<boolean>} */
+function confirmAction({ label, action }, { tasks, unfinished }, scope, signal) {
+  const loss = unfinished > 0 && `This includes ${plural(unfinished, "unfinished task")}. `;
+  const warning = action === "DELETE" && h("p", { class: "danger" }, loss, "Deleting cannot be undone.");
+  const style = action === "RUN" ? "primary" : "destructive";
+  return askToConfirm(`${label} ${plural(tasks, "task")}`, style, [scope, warning], signal);
+}
+
+/**
+ * The states that an action selects. Empty means all. Only failed tasks are retried, unless another state is chosen.
+ * @type {(bulk: BulkAction, filter: Filter) => State[]}
+ */
+function targetStates({ action }, { state, error, fingerprint }) {
+  if (state) return [state];
+  return action === "RUN" || error || fingerprint ? FAILED : [];
+}
+
+/** @type {(bulk: BulkAction, id: QueueId, filter: Filter, signal: AbortSignal, pattern?: string) => Promise<void>} */
+async function actOnMatching(bulk, id, filter, signal, pattern) {
+  const route = resource(id.namespace, "tasks");
+  const states = targetStates(bulk, filter);
+  const body = { action: bulk.action, filter: { ...apiFilter(filter), queue: id.queue, states } };
+  notify("Counting tasks…");
+  const count = await /** @type {Promise<Count>} */ (post(`${route}:count`, body)).finally(() => notify(""));
+  if (count.tasks === 0) return notify(`No tasks to ${bulk.label.toLowerCase()}.`);
+  const shown = { ...filter, fingerprint: pattern || filter.fingerprint };
+  const entries = [
+    ["Queue", queueName(id)],
+    [
+      "State",
+      states
+        .filter((state) => bulk.states.includes(state))
+        .map((state) => STATES[state][0])
+        .join(" or "),
+    ],
+    ...FILTER_FIELDS.map((field) => [FILTER_LABELS[field], fieldText(shown, field)]),
+  ];
+  const scope = [details(entries, "scope"), footnote("Tasks that start to match in the meantime are included.")];
+  if (!(await confirmAction(bulk, count, scope, signal))) return;
+  let [changed, more] = [0, true];
+  try {
+    // Retried tasks can fail and match again, so `more` alone might never end.
+    while (more && changed < count.tasks) {
+      notify(`${bulk.done} ${number(changed)} of ${plural(count.tasks, "task")}…`);
+      /** @type {{ tasks: number, more: boolean }} */
+      const response = await post(`${route}:act`, body);
+      [changed, more] = [changed + response.tasks, response.more];
+    }
+  } finally {
+    notify(
+      more && changed === 0 ? "" : `${bulk.done} ${plural(changed, "task")}.${more ? " More may still match." : ""}`,
+    );
+    refresh();
+  }
+}
+
+/**
+ * Buttons for all tasks that match a filter.
+ * @param {QueueId} id
+ * @param {Filter} filter
+ * @param {{ counts: Record<string, number>, suffix: string, pattern?: string, signal: AbortSignal }} options
+ *   `counts` has the tasks by state, and `pattern` describes the filter's failure group.
+ */
+export function matchingButtons(id, filter, { counts, suffix, pattern, signal }) {
+  return BULK_ACTIONS.map((bulk) => {
+    const targets = targetStates(bulk, filter);
+    const states = bulk.states.filter((state) => targets.length === 0 || targets.includes(state));
+    return (
+      countOf(counts, ...states) > 0 &&
+      button(`${bulk.label} ${suffix}`, () => actOnMatching(bulk, id, filter, signal, pattern))
+    );
+  });
+}
+
+/** @type {(bulk: BulkAction, id: QueueId, tasks: Task[], signal: AbortSignal, onDone: () => void) => Promise<void>} */
+async function actOnSelected(bulk, id, tasks, signal, onDone) {
+  const ids = tasks.map((task) => task.id);
+  const count = { tasks: ids.length, unfinished: tasks.filter(({ state }) => UNFINISHED.includes(state)).length };
+  const scope = details(
+    [
+      ["Queue", queueName(id)],
+      ["Tasks", preview(ids.join(", "))],
+    ],
+    "scope",
+  );
+  if (!(await confirmAction(bulk, count, scope, signal))) return;
+  const errors = [];
+  for (let start = 0; start < ids.length; start += IDS_PER_CALL) {
+    const body = { action: bulk.action, ids: ids.slice(start, start + IDS_PER_CALL) };
+    /** @type {{ results: { error?: { message: string } }[] }} */
+    const { results } = await post(`${resource(id.namespace, "tasks")}:act`, body);
+    errors.push(...results.flatMap(({ error }) => error?.message ?? []));
+  }
+  onDone();
+  const outcome = `${bulk.done} ${plural(ids.length - errors.length, "task")}.`;
+  if (errors.length > 0) throw new Error(`${outcome} ${number(errors.length)} failed: ${errors[0]}`);
+  notify(outcome);
+}
+
+/** @type {(id: QueueId, selected: Task[], signal: AbortSignal, onDone: () => void) => Content} */
+export function selectionButtons(id, selected, signal, onDone) {
+  return BULK_ACTIONS.map((bulk) => {
+    const tasks = selected.filter(({ state }) => bulk.states.includes(state));
+    return tasks.length > 0 && button(`${bulk.label} selected`, () => actOnSelected(bulk, id, tasks, signal, onDone));
+  });
+}

@@ -1,0 +1,86 @@
+// A queue's failed tasks, grouped by error.
+
+/** @import { Content, FailureGroup, Filter, QueueId } from "../types.js" */
+import { post } from "../api.js";
+import { button, details, footnote, muted, section, taskLink, timestampWithAge } from "../components.js";
+import { h } from "../dom.js";
+import { number, plural } from "../format.js";
+import { redraw } from "../live.js";
+import { FAILED, STATES, countOf } from "../states.js";
+import { queueUrl, resource } from "../urls.js";
+import { matchingButtons } from "./bulk.js";
+import { apiFilter } from "./filter.js";
+
+const GROUPS_SHOWN = 4;
+
+/**
+ * @param {QueueId} id
+ * @param {Filter} listFilter
+ * @param {AbortSignal} signal
+ */
+export function failureGroups(id, listFilter, signal) {
+  // An incident leaves tasks in both failed states, so a group covers both, whichever the list shows.
+  const filter = { ...listFilter, state: undefined };
+  /** @type {FailureGroup[]} */
+  let groups = [];
+  let [ungrouped, limit] = [0, GROUPS_SHOWN];
+
+  async function load() {
+    const body = { filter: { ...apiFilter(filter), queue: id.queue } };
+    /** @type {{ groups: FailureGroup[], other_tasks: number }} */
+    const response = await post(`${resource(id.namespace, "tasks")}:failures`, body, signal);
+    // New groups go first. The others keep their order, or active ones would swap places under the pointer.
+    const order = groups.map((group) => group.fingerprint);
+    groups = response.groups.sort((a, b) => order.indexOf(a.fingerprint) - order.indexOf(b.fingerprint));
+    ungrouped = response.other_tasks;
+  }
+
+  /** @type {(group: FailureGroup) => Content} */
+  function renderGroup({ fingerprint, retryable, discarded, first_ms, last_ms, example_id, example_error, ...group }) {
+    const pattern = group.pattern || "No error message";
+    const [own, counts] = [
+      { ...filter, fingerprint },
+      { retryable, discarded },
+    ];
+    const byState = FAILED.map((state) => {
+      const [count, [label, tone]] = [countOf(counts, state), STATES[state]];
+      const href = queueUrl(id, { ...own, state });
+      return [label, count > 0 ? h("a", { href, class: `count ${tone}` }, number(count)) : muted("0")];
+    });
+    const facts = [
+      ...byState,
+      ["First failure", timestampWithAge(first_ms)],
+      ["Last failure", timestampWithAge(last_ms)],
+      ["Example", example_id && taskLink(id.namespace, example_id)],
+    ];
+    return h(
+      "li",
+      { "data-key": fingerprint },
+      h("h3", {}, h("b", {}, `${number(retryable + discarded)} ×`), " ", h("a", { href: queueUrl(id, own) }, pattern)),
+      details(facts, "facts"),
+      h("div", { class: "controls" }, matchingButtons(id, own, { counts, suffix: "group", pattern, signal })),
+      filter.fingerprint && example_error && h("pre", { tabindex: "0", "aria-label": "Example error" }, example_error),
+    );
+  }
+
+  function showAll() {
+    limit = Infinity;
+    redraw();
+  }
+
+  function render() {
+    if (groups.length === 0 && !filter.fingerprint) return undefined;
+    const href = queueUrl(id, { ...listFilter, fingerprint: "" });
+    return section(
+      "Failures",
+      groups.length > 0 && h("ul", { id: "failures", class: "card" }, groups.slice(0, limit).map(renderGroup)),
+      groups.length > limit && button(`Show all ${groups.length} groups`, showAll, "more"),
+      ungrouped > 0 &&
+        footnote(`Not shown: ${plural(ungrouped, "task")} with other errors. Use the filter to find them.`),
+      filter.fingerprint && footnote("Filtered to one failure group. ", h("a", { href }, "Show all failures")),
+    );
+  }
+
+  const selectedPattern = () => groups.find((group) => group.fingerprint === filter.fingerprint)?.pattern;
+  return { load, render, selectedPattern };
+}

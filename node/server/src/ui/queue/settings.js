@@ -1,0 +1,57 @@
+// Shows a queue's settings, and how much of its limits it uses.
+
+/** @import { Content, Settings, Stats } from "../types.js" */
+import { badge, details, muted } from "../components.js";
+import { h } from "../dom.js";
+import { byteSize, duration, fieldLabel, number, percent } from "../format.js";
+import { UNFINISHED, countOf } from "../states.js";
+
+// The same threshold as the alert on queue limits.
+const USAGE_WARNING = 0.8;
+
+/** @type {(share: number) => string} */
+const usageTone = (share) => (share >= 1 ? "danger" : share >= USAGE_WARNING ? "warning" : "info");
+
+/** @type {(paused: boolean, stats: Stats, limits?: Partial<Settings>) => Content} */
+export function queueBadges(paused, stats, { max_length, max_bytes } = {}) {
+  const length = max_length ? countOf(stats, ...UNFINISHED) / max_length : 0;
+  const share = Math.max(length, max_bytes ? stats.unfinished_bytes / max_bytes : 0);
+  const usage = share >= USAGE_WARNING && badge(share >= 1 ? "Full" : `${percent(share)} full`, usageTone(share));
+  return [paused && badge("Paused", "neutral"), usage];
+}
+
+/** @type {(used: number, limit: number, format: (value: number) => string) => Content} */
+function usage(used, limit, format) {
+  if (!limit) return muted("Unlimited");
+  const share = used / limit;
+  const bar = h("rect", { width: percent(Math.min(share, 1)), height: "100%" });
+  const meter = h("svg", { class: `meter ${usageTone(share)}`, "aria-hidden": "true" }, bar);
+  return [`${format(used)} of ${format(limit)} (${percent(share)})`, meter];
+}
+
+/**
+ * A setting of 0 means the default.
+ * @type {(rules: Settings, stats: Stats) => Content}
+ */
+export function queueSettings(rules, stats) {
+  const { max_length, max_bytes, running_max, group_running_max, starts_max, starts_per_ms, ordered, ...rest } = rules;
+  const { attempts_max, crashes_max, retry_ms_first, retry_ms_max, keep_ms, keep_tasks, ...unknown } = rest;
+  /** @type {(value: number, format: (value: number) => string, fallback: string) => Content} */
+  const setting = (value, format, fallback) => (value ? format(value) : muted(fallback));
+  const rateLimit = (/** @type {number} */ count) => `${number(count)} per ${duration(starts_per_ms || 1_000)}`;
+  return details([
+    ["Max length", usage(countOf(stats, ...UNFINISHED), max_length, number)],
+    ["Max bytes", usage(stats.unfinished_bytes, max_bytes, byteSize)],
+    ["Concurrency limit", setting(running_max, number, "Unlimited")],
+    ["Group concurrency", setting(group_running_max, number, "Unlimited")],
+    ["Rate limit", setting(starts_max, rateLimit, "Unlimited")],
+    ["FIFO groups", ordered ? "On" : muted("Off")],
+    ["Max attempts", setting(attempts_max, number, "Default (40)")],
+    ["Max lease expirations", setting(crashes_max, number, `Default (${number(Math.max(5, attempts_max || 40))})`)],
+    ["Initial backoff", setting(retry_ms_first, duration, "Default (1 s)")],
+    ["Max backoff", setting(retry_ms_max, duration, "Default (1 h)")],
+    ["Retention", setting(keep_ms, duration, "Default (1 d)")],
+    ["Retention count", setting(keep_tasks, number, "Default (1,000,000)")],
+    ...Object.entries(unknown).map(([name, value]) => [fieldLabel(name), Boolean(value) && String(value)]),
+  ]);
+}

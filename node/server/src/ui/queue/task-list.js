@@ -1,0 +1,129 @@
+// A queue's tasks that match the filter, newest first.
+
+/** @import { Column, Content, Count, Filter, QueueId, Stats, Task } from "../types.js" */
+import { getPage, post } from "../api.js";
+import { button, footnote, muted, section, stateBadge, tabs, taskLink, timestamp } from "../components.js";
+import { h } from "../dom.js";
+import { age, attempts, errorSummary, number, plural } from "../format.js";
+import { redraw, refresh } from "../live.js";
+import { PagedList } from "../paged-list.js";
+import { ALL_STATES, STATES, countOf } from "../states.js";
+import { queueUrl, resource } from "../urls.js";
+import { matchingButtons, selectionButtons } from "./bulk.js";
+import { apiFilter, hasFields } from "./filter.js";
+
+/**
+ * The time that Since and Before compare with.
+ * @type {(task: Task) => Content}
+ */
+function lastEvent({ state, finished_ms, errors, created_ms }) {
+  const failedMs = errors.at(-1)?.failed_ms;
+  const hasFailed = finished_ms ? state === "DISCARDED" : failedMs;
+  const label = hasFailed ? "Failed" : finished_ms ? "Finished" : "Created";
+  return [muted(label), " ", timestamp(finished_ms || failedMs || created_ms)];
+}
+
+/** @type {Column<Task>[]} */
+const TASK_COLUMNS = [
+  ["State", "", (task) => stateBadge(task.state)],
+  ["Kind", "wide text", (task) => task.kind],
+  ["Attempts", "number wider", attempts],
+  ["Time", "stacked", lastEvent],
+  ["Last error", "stacked text", (task) => errorSummary(task.error)],
+];
+
+/**
+ * @param {QueueId} id
+ * @param {Filter} filter
+ * @param {AbortSignal} signal
+ */
+export function taskList(id, filter, signal) {
+  const route = resource(id.namespace, "queues", id.queue);
+  /** @type {Set<string>} */
+  const selected = new Set();
+  const list = new PagedList(
+    "tasks",
+    (paging) => getPage(route, "tasks", { ...apiFilter(filter), newest_first: true, ...paging }, signal),
+    () => selected.size === 0,
+  );
+  /** @type {Count | undefined} */
+  let matching;
+
+  // Without other fields, the queue's counts by state are enough, and they need no scan.
+  async function count() {
+    if (!hasFields(filter)) return;
+    matching = await post(
+      `${resource(id.namespace, "tasks")}:count`,
+      { filter: { ...apiFilter(filter), queue: id.queue } },
+      signal,
+    );
+  }
+
+  function clearSelection() {
+    selected.clear();
+    redraw();
+    refresh();
+  }
+
+  /** @type {(label: string, tasks: Task[], content: Content) => Content} */
+  function withCheckbox(label, tasks, content) {
+    const isChecked = tasks.every((task) => selected.has(task.id));
+    const oninput = () => {
+      for (const task of tasks) selected[isChecked ? "delete" : "add"](task.id);
+      redraw();
+    };
+    const box = h("input", { type: "checkbox", "aria-label": label, checked: isChecked && "checked", oninput });
+    return h("span", { class: "selectable" }, box, content);
+  }
+
+  /** @type {(stats: Stats) => Content} */
+  function stateTabs(stats) {
+    const all = filter.error || filter.fingerprint ? "All failed" : "All";
+    const items = [undefined, ...ALL_STATES].map((state) => {
+      const total = !hasFields(filter) && [" ", h("b", {}, number(countOf(stats, ...(state ? [state] : ALL_STATES))))];
+      const content = [state ? STATES[state][0] : all, total];
+      return { content, href: queueUrl(id, { ...filter, state }), isCurrent: state === filter.state };
+    });
+    return tabs("Task states", items);
+  }
+
+  /** @type {(tasks: Task[], stats: Stats, pattern?: string) => Content} */
+  function toolbar(tasks, stats, pattern) {
+    let text, buttons;
+    if (selected.size > 0) {
+      const chosen = tasks.filter((task) => selected.has(task.id));
+      text = `${number(chosen.length)} selected. The list is paused.`;
+      buttons = [selectionButtons(id, chosen, signal, clearSelection), button("Clear selection", clearSelection)];
+    } else {
+      text = matching ? `${plural(matching.tasks, "matching task")}, newest first` : "Newest first";
+      buttons = matchingButtons(id, filter, {
+        counts: stats,
+        suffix: hasFields(filter) ? "matching" : "all",
+        pattern,
+        signal,
+      });
+    }
+    return h("div", { class: "toolbar" }, muted(text), h("div", { class: "controls" }, buttons));
+  }
+
+  /** @type {(stats: Stats, pattern?: string) => Content} */
+  function render(stats, pattern) {
+    const tasks = list.items ?? [];
+    /** @type {Column<Task>} */
+    const first = [
+      withCheckbox("Select all shown", tasks, "Task"),
+      "",
+      (task) => withCheckbox(`Select ${task.id}`, [task], taskLink(task.namespace, task.id)),
+    ];
+    return section(
+      "Tasks",
+      stateTabs(stats),
+      !list.items && h("p", { class: "card empty loading" }, "Searching…"),
+      tasks.length > 0 && toolbar(tasks, stats, pattern),
+      list.render([first, ...TASK_COLUMNS], (task) => task.id, hasFields(filter) ? "No tasks match." : "No tasks."),
+      stats.available > 0 && footnote(`The oldest available task has waited ${age(stats.oldest_available_ms)}.`),
+    );
+  }
+
+  return { load: () => list.load(), count, render };
+}

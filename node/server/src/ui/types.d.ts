@@ -1,0 +1,88 @@
+// Types that the modules share. Most of the API's come from the TypeScript client, where they are generated.
+
+import type * as v1 from "../../../clients/typescript/src/protocol/v1.js";
+
+declare global {
+  /** Only for the generated file, which is written for Node.js. Browsers do not have it. */
+  const Buffer: Record<"alloc" | "from", (...values: unknown[]) => Uint8Array>;
+}
+
+/** A response has all its fields. */
+type Complete<T> = { [K in keyof T]-?: Complete<T[K]> };
+
+export type State = v1.TaskState;
+export type ApiFilter = v1.FilterJson;
+export type Task = Complete<v1.TaskJson>;
+export type Stats = Complete<v1.QueueStatsResponseJson>;
+export type Settings = Complete<v1.QueueRulesJson>;
+export type ListedQueue = Complete<v1.ListedQueueJson>;
+export type QueueSample = Complete<v1.QueueSampleJson>;
+export type Schedule = Complete<v1.ScheduleJson>;
+export type StoredRecord = Complete<v1.RecordJson>;
+export type QueueId = { namespace: string; queue: string };
+export type Count = { tasks: number; unfinished: number };
+
+export interface FailureGroup {
+  fingerprint: string;
+  pattern: string;
+  retryable: number;
+  discarded: number;
+  first_ms: number;
+  last_ms: number;
+  example_id: string;
+  example_error: string;
+}
+
+export interface Member {
+  id: number;
+  name: string;
+  votes: boolean;
+  answers: boolean;
+  leads: boolean;
+  ready: boolean;
+  disk_high_water: boolean;
+  version: string;
+  applied_index: number;
+  backup_ms: number;
+}
+
+/** The items of each paginated list, by the field that holds them. */
+export type Listed = { queues: ListedQueue; tasks: Task; schedules: Schedule; records: StoredRecord };
+export type Page<T> = { items: T[]; next: string };
+export type Query = Record<string, string | string[] | number | boolean | undefined>;
+
+export type FilterField = "error" | "kind" | "labels" | "group" | "since" | "before" | "fingerprint";
+/** A task filter as the URL has it. Times are in ISO 8601. */
+export type Filter = { state?: State } & Partial<Record<FilterField, string>>;
+
+export type Counter = "created_total" | "completed_total" | "failed_total";
+export type Metric = Counter | "available" | "retryable";
+export type Sample = Record<Metric, number> & { time: number; raw: Record<Metric, number> };
+
+/** Falsy values are skipped, so `condition && content` works. */
+export type Content = Node | string | false | 0 | undefined | Content[];
+export type Handler = (event: Event) => void | Promise<void>;
+export type Attributes = Record<string, string | false | undefined | Handler>;
+/** The styles `wide` and `wider` hide a column on small screens. */
+export type Column<T> = [label: Content, style: string, cellOf: (row: T) => Content];
+
+export interface View {
+  title: string;
+  /** Polled while the view is shown. */
+  load: () => Promise<void>;
+  /** Polled on its own, so that a slow list delays nothing else. */
+  loadList?: () => Promise<void>;
+  /** Loads that scan a whole queue. They are polled on their own too, and back off further. */
+  scans?: (() => Promise<void>)[];
+  render: () => Content;
+  /** Selects an element to scroll to on arrival. */
+  reveal?: string;
+}
+
+export interface Route {
+  /** The decoded path after the view's name. */
+  segments: string[];
+  query: URLSearchParams;
+  /** Aborted when the user leaves the view. */
+  signal: AbortSignal;
+}

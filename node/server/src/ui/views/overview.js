@@ -1,0 +1,173 @@
+// All queues, and the store's members.
+
+/** @import { Column, Content, Handler, Route, View } from "../types.js" */
+/** @import { Counter, ListedQueue, Member, Sample, State, Stats } from "../types.js" */
+import { API_PAGE_MAX, get, getPage } from "../api.js";
+import { charts, sparkline } from "../charts.js";
+import {
+  badge,
+  button,
+  details,
+  footnote,
+  heading,
+  muted,
+  queueLink,
+  section,
+  table,
+  textField,
+  timestamp,
+} from "../components.js";
+import { h } from "../dom.js";
+import { age, number, plural, queueName } from "../format.js";
+import { needsHistory, ratePerMinute, recordSample } from "../history.js";
+import { refresh } from "../live.js";
+import { queueBadges } from "../queue/settings.js";
+import { FAILED, STATES, countOf, sum } from "../states.js";
+import { queryString, queueUrl, viewUrl } from "../urls.js";
+
+/** @typedef {ListedQueue & { history: Sample[] }} Row */
+
+const QUEUES_STEP = 200;
+
+/** @type {(state: State, count: number) => string | false} */
+const alarmTone = (state, count) => count > 0 && FAILED.includes(state) && STATES[state][1];
+
+/**
+ * The states that show at a glance whether queues are healthy.
+ * @type {(allStats: Stats[]) => Content}
+ */
+function summary(allStats) {
+  const tiles = /** @type {State[]} */ (["AVAILABLE", "RUNNING", ...FAILED]).map((state) => {
+    const count = sum(allStats, (stats) => countOf(stats, state));
+    return [STATES[state][0], h("span", { class: alarmTone(state, count) }, number(count))];
+  });
+  return details(tiles, "tiles");
+}
+
+/** @type {(state: State, style: string) => Column<Row>} */
+function countColumn(state, style) {
+  /** @type {(row: Row) => Content} */
+  const cellOf = ({ namespace, queue, stats }) => {
+    const count = countOf(stats, state);
+    if (count === 0) return muted("0");
+    const href = queueUrl({ namespace, queue }, { state });
+    return h("a", { href, class: `count ${alarmTone(state, count) || ""}` }, number(count));
+  };
+  return [STATES[state][0], style, cellOf];
+}
+
+/** @type {(label: string, counter: Counter) => Column<Row>} */
+function rateColumn(label, counter) {
+  /** @type {(row: Row) => Content} */
+  const cellOf = ({ history }) => {
+    const rate = ratePerMinute(history, counter);
+    return rate && rate > 0 ? number(Math.max(1, Math.round(rate))) : muted(rate === 0 ? "0" : "–");
+  };
+  return [label, "number wider", cellOf];
+}
+
+/** @type {Column<Row>[]} */
+const QUEUE_COLUMNS = [
+  ["Queue", "", (queue) => [queueLink(queue), queueBadges(queue.paused, queue.stats, queue)]],
+  countColumn("AVAILABLE", "number"),
+  countColumn("RUNNING", "number wide"),
+  countColumn("RETRYABLE", "number"),
+  countColumn("DISCARDED", "number"),
+  ["Oldest", "number wide", ({ stats }) => (stats.available ? age(stats.oldest_available_ms) : muted("–"))],
+  rateColumn("Created/min", "created_total"),
+  rateColumn("Completed/min", "completed_total"),
+  rateColumn("Failed/min", "failed_total"),
+  ["Backlog", "wide", ({ history }) => sparkline(history)],
+];
+
+/** @type {(member: Member) => Content} */
+function memberStatus(member) {
+  if (!member.answers) return badge("Unreachable", "danger");
+  if (member.disk_high_water) return badge("Disk nearly full", "danger");
+  if (!member.ready) return badge("Not ready", "danger");
+  if (!member.votes) return badge("Learner", "info");
+  return member.leads ? badge("Leader", "success") : badge("Follower", "neutral");
+}
+
+/** @type {Column<Member>[]} */
+const MEMBER_COLUMNS = [
+  // The first label of a DNS name, or a whole IP address.
+  ["Member", "", ({ name }) => (/^[\d.:]+$/.test(name) ? name : name.split(".")[0])],
+  ["Status", "", memberStatus],
+  ["Version", "wide", ({ version }) => version],
+  ["Applied index", "number", (member) => member.answers && number(member.applied_index)],
+];
+
+/** @type {(route: Route) => View} */
+export function overviewView({ query }) {
+  let [filter, pageSize] = [query.get("prefix") ?? "", QUEUES_STEP];
+  let [hasMore, emptyText] = [false, ""];
+  /** @type {Row[] | undefined} */
+  let queues;
+  /** @type {Member[] | undefined} */
+  let members;
+
+  async function loadQueues() {
+    const typed = filter;
+    const [prefix, namespace] = typed.split("/").reverse();
+    const list = (/** @type {boolean} */ recent) =>
+      getPage("", "queues", { namespace, prefix, page_size: pageSize, recent });
+    let page = await list(!queues);
+    if (queues && page.items.some(needsHistory)) page = await list(true);
+    queues = page.items.map((queue) => ({ ...queue, history: recordSample(queue) }));
+    hasMore = page.next !== "";
+    emptyText = typed ? `No queue starts with ${typed}.` : "No queues yet. A queue is created on first use.";
+  }
+
+  /** @type {Handler} */
+  const setFilter = ({ target }) => {
+    filter = /** @type {HTMLInputElement} */ (target).value.trim();
+    history.replaceState(null, "", viewUrl() + queryString({ prefix: filter }));
+    refresh();
+  };
+  const showMore = () => {
+    pageSize += QUEUES_STEP;
+    refresh();
+  };
+
+  async function loadMembers() {
+    /** @type {{ members: Member[] }} */
+    const response = await get("members");
+    members = response.members;
+  }
+
+  /** @type {(members: Member[]) => Content} */
+  function renderMembers(members) {
+    const backup = Math.max(...members.map((member) => member.backup_ms));
+    const note = backup ? ["Backed up to ", timestamp(backup), "."] : "No backup since the members started.";
+    return section(
+      "Members",
+      table("members", MEMBER_COLUMNS, members, ({ id }) => String(id)),
+      footnote(note),
+    );
+  }
+
+  return {
+    title: "Queues",
+    async load() {
+      // Members respond even without a leader, which is when they matter most.
+      const results = await Promise.allSettled([loadQueues(), loadMembers()]);
+      const failure = results.find((result) => result.status === "rejected");
+      if (failure) throw failure.reason;
+    },
+    render: () => [
+      heading(
+        "Queues",
+        [],
+        textField("Filter", { value: filter, placeholder: "prefix or namespace/prefix", oninput: setFilter }),
+      ),
+      queues?.[0] && [summary(queues.map(({ stats }) => stats)), charts(queues.map(({ history }) => history))],
+      table("queues", QUEUE_COLUMNS, queues, queueName, emptyText),
+      queues &&
+        hasMore &&
+        footnote(`Totals cover the ${plural(queues.length, "queue")} shown. Use the filter to find others.`),
+      hasMore && pageSize < API_PAGE_MAX && button("Show more queues", showMore, "more"),
+      members && renderMembers(members),
+    ],
+  };
+}

@@ -1,0 +1,81 @@
+// One queue: its charts, failures, tasks and settings.
+
+/** @import { Route, Sample, Settings, Stats, View } from "../types.js" */
+import { get, getPage, hasReason, post } from "../api.js";
+import { charts } from "../charts.js";
+import { breadcrumb, button, heading, link, section } from "../components.js";
+import { byId } from "../dom.js";
+import { queueName } from "../format.js";
+import { needsHistory, recordSample } from "../history.js";
+import { refresh } from "../live.js";
+import { failureGroups } from "../queue/failures.js";
+import { filterForm } from "../queue/filter-form.js";
+import { filterFromUrl } from "../queue/filter.js";
+import { queueBadges, queueSettings } from "../queue/settings.js";
+import { taskList } from "../queue/task-list.js";
+import { FAILED } from "../states.js";
+import { resource } from "../urls.js";
+
+/** @type {(route: Route) => View} */
+export function queueView({ segments: [namespace, name, state], query, signal }) {
+  const id = { namespace, queue: name };
+  const route = resource(namespace, "queues", name);
+  const filter = filterFromUrl(state || undefined, query);
+  const renderFilter = filterForm(id, filter);
+  const failures = failureGroups(id, filter, signal);
+  const tasks = taskList(id, filter, signal);
+  /** @type {{ paused: boolean, stats: Stats, rules?: Settings } | undefined} */
+  let queue;
+  /** @type {Sample[]} */
+  let history;
+
+  /** @type {() => Promise<NonNullable<typeof queue>>} */
+  async function getQueue() {
+    try {
+      return await get(route);
+    } catch (error) {
+      // Below feature level 3 a store has no queue settings.
+      if (!hasReason(error, "FEATURE_NOT_ACTIVE")) throw error;
+      return { paused: false, stats: await get(`${route}/stats`) };
+    }
+  }
+
+  async function getRecent() {
+    const { items } = await getPage(resource(namespace), "queues", { prefix: name, page_size: 1, recent: true });
+    return items.find((listed) => listed.queue === name)?.recent;
+  }
+
+  async function togglePause() {
+    await post(`${route}:${queue?.paused ? "resume" : "pause"}`);
+    byId("title").focus();
+    refresh();
+  }
+
+  return {
+    title: queueName(id),
+    // A link to one state is about its tasks, which are below the fold on a small screen.
+    reveal: filter.state && (FAILED.includes(filter.state) ? "#failures li, .tabs" : ".tabs"),
+    async load() {
+      const recent = needsHistory(id) ? await getRecent() : undefined;
+      queue = await getQueue();
+      history = recordSample({ ...id, stats: queue.stats, recent });
+    },
+    loadList: tasks.load,
+    scans: [tasks.count, failures.load],
+    render: () => [
+      breadcrumb(link("Queues")),
+      heading(
+        queueName(id),
+        queue && queueBadges(queue.paused, queue.stats, queue.rules),
+        queue?.rules && button(queue.paused ? "Resume" : "Pause", togglePause),
+      ),
+      queue && [
+        charts([history]),
+        renderFilter(),
+        failures.render(),
+        tasks.render(queue.stats, failures.selectedPattern()),
+        queue.rules && section("Settings", queueSettings(queue.rules, queue.stats)),
+      ],
+    ],
+  };
+}

@@ -1,0 +1,37 @@
+// The schedules of a namespace.
+
+/** @import { Column, Content, Route, Schedule, View } from "../types.js" */
+import { badge, link, muted, queueLink, timestamp } from "../components.js";
+import { h } from "../dom.js";
+import { duration } from "../format.js";
+import { namespacedView } from "./namespaced.js";
+
+/** @type {(schedule: Schedule) => Content} */
+function scheduleTiming({ cron, time_zone, every_ms }) {
+  return cron ? [h("code", {}, cron), " ", muted(time_zone || "UTC")] : `Every ${duration(every_ms)}`;
+}
+
+/** @type {(schedule: Schedule) => Content} */
+function lastRun({ namespace, last_id, last_ms }) {
+  return last_ms ? link(timestamp(last_ms), "tasks", namespace, last_id) : muted("Never");
+}
+
+/** @type {Column<Schedule>[]} */
+const SCHEDULE_COLUMNS = [
+  ["Name", "", ({ name, paused }) => [name, paused && badge("Paused", "neutral")]],
+  ["Schedule", "text", scheduleTiming],
+  ["Queue", "wide text", queueLink],
+  ["Kind", "wider text", ({ task }) => task.kind],
+  ["Last run", "wide", lastRun],
+  ["Next run", "", ({ next_ms }) => (next_ms ? timestamp(next_ms) : muted("–"))],
+];
+
+/** @type {(route: Route) => View} */
+export function schedulesView(route) {
+  return namespacedView(route, {
+    kind: "schedules",
+    isLive: true,
+    renderList: (list, namespace) =>
+      list.render(SCHEDULE_COLUMNS, ({ name }) => name, `No schedules in namespace ${namespace}.`),
+  });
+}

@@ -1,0 +1,215 @@
+// One task: its state, fields, errors and payload.
+
+/** @import { Content, Route, State, Task, View } from "../types.js" */
+import { get, hasReason, listNamespaces, post } from "../api.js";
+import {
+  breadcrumb,
+  button,
+  details,
+  heading,
+  link,
+  muted,
+  queueLink,
+  stateBadge,
+  taskLink,
+  timestamp,
+  valueSection,
+} from "../components.js";
+import { byId, h } from "../dom.js";
+import { attempts, byteSize, duration, fieldLabel, fromBase64, number } from "../format.js";
+import { refresh } from "../live.js";
+import { UNFINISHED } from "../states.js";
+import { resource } from "../urls.js";
+
+/** @typedef {Record<string, { description?: string }>} Schema */
+
+/**
+ * Label, API verb, and the states in which the action applies.
+ * @type {[string, string, State[]][]}
+ */
+const TASK_ACTIONS = [
+  ["Retry", "run", ["DISCARDED", "CANCELLED"]],
+  ["Run now", "run", ["PENDING", "SCHEDULED", "RETRYABLE"]],
+  ["Cancel", "cancel", UNFINISHED],
+];
+
+/** @type {Record<string, string>} */
+const WAIT_REASONS = {
+  PAUSE: "Waiting: the queue is paused.",
+  QUEUE_LIMIT: "Waiting: the queue is at its concurrency limit.",
+  GROUP_LIMIT: "Waiting: its group is at its concurrency limit.",
+  RATE: "Waiting: the queue is at its rate limit.",
+  TURN: "Waiting behind other tasks in the queue.",
+};
+
+/** @type {(task: Task) => Content} */
+function explainState(task) {
+  /** @type {Partial<Record<State, () => Content>>} */
+  const explanations = {
+    PENDING: () => "Waiting for its children to finish.",
+    SCHEDULED: () => ["Delayed until ", timestamp(task.not_before_ms), "."],
+    AVAILABLE: () => WAIT_REASONS[task.waits_for] ?? "Waiting for a worker.",
+    RUNNING: () => `Attempt ${attempts(task)} is running${task.worker ? ` on ${task.worker}` : ""}.`,
+    RETRYABLE: () => [
+      "The last attempt failed or its lease expired.",
+      task.waits_until_ms && [" The next one is due ", timestamp(task.waits_until_ms), "."],
+    ],
+    COMPLETED: () => "Finished successfully.",
+    DISCARDED: () => "In the dead-letter state (DISCARDED). It runs again only if you retry it.",
+    CANCELLED: () => "It runs again only if you retry it.",
+  };
+  return explanations[task.state]?.();
+}
+
+// Task fields that the view presents itself or omits. Any other field in the OpenAPI document is listed generically.
+const PRESENTED_FIELDS =
+  `namespace queue id kind payload content_type priority not_before_ms lease_ms attempts_max state
+  attempts abandonments created_ms finished_ms lease_token result error payload_bytes revision group parent children
+  children_failed waits_for waits_until_ms errors worker run_ms_max start_by_ms`.split(/\s+/);
+
+/** @type {Schema} */
+let taskSchema;
+
+/** @type {() => Promise<Schema>} */
+async function loadTaskSchema() {
+  /** @type {{ components: { schemas: Record<string, { properties: Schema }> } }} */
+  const { components } = await get("openapi.json");
+  const { Task, NewTask } = components.schemas;
+  return { ...Task.properties, ...NewTask.properties };
+}
+
+/** @type {(task: Record<string, unknown>) => Content[][]} */
+function otherFields(task) {
+  /** @type {(name: string, value: unknown) => Content} */
+  const format = (name, value) => {
+    if (Array.isArray(value)) return value.join(" ");
+    if (typeof value !== "number") return String(value);
+    if (taskSchema[name].description?.startsWith("Unix time in milliseconds")) return timestamp(value);
+    return name.includes("_ms") ? duration(value) : number(value);
+  };
+  // The JSON fields repeat the payload and the result.
+  const isOther = (/** @type {string} */ name) => !PRESENTED_FIELDS.includes(name) && !name.endsWith("json");
+  const names = Object.keys(taskSchema).filter((name) => task[name] && isOther(name));
+  return names.map((name) => [fieldLabel(name), format(name, task[name])]);
+}
+
+/** @type {(task: Task) => Content} */
+function taskDetails(task) {
+  const children = Object.entries({ unfinished: task.children, failed: task.children_failed }).filter(
+    ([, count]) => count,
+  );
+  const isDropped = task.payload === "" && task.payload_bytes > 0;
+  return details([
+    ["Kind", task.kind],
+    ["Priority", [`${task.priority} `, muted("(0 is highest)")]],
+    ["Attempts", attempts(task)],
+    ["Lease expirations", task.abandonments && number(task.abandonments)],
+    ["Lease duration", duration(task.lease_ms)],
+    ["Timeout", task.run_ms_max && duration(task.run_ms_max)],
+    ["Group", task.group],
+    ["Parent", task.parent && taskLink(task.namespace, task.parent)],
+    ["Children", children.map(([label, count]) => `${number(count)} ${label}`).join(", ")],
+    ["Payload size", [byteSize(task.payload_bytes), isDropped && muted(" (no longer stored)")]],
+    ["Content type", task.content_type],
+    ["Created", timestamp(task.created_ms)],
+    ["Not before", task.not_before_ms && timestamp(task.not_before_ms)],
+    ["Expires", task.start_by_ms && timestamp(task.start_by_ms)],
+    ["Finished", task.finished_ms && timestamp(task.finished_ms)],
+    ...otherFields(task),
+  ]);
+}
+
+// The store cuts earlier errors to 1 KiB, at a character boundary.
+const CUT_ERROR_BYTES_MIN = 1_021;
+
+/**
+ * Newest first, with repeats merged. A task without a history has only its last error, without a time.
+ * @type {(task: Task) => Content[]}
+ */
+function errorSections(task) {
+  const errors = task.errors.length > 0 ? task.errors : [{ message: task.error, failed_ms: 0 }];
+  /** @type {{ message: string, bytes: Uint8Array<ArrayBuffer>, times: number[] }[]} */
+  const runs = [];
+  for (const { message, failed_ms } of [...errors].reverse()) {
+    const [later, bytes] = [runs.at(-1), new TextEncoder().encode(message)];
+    const isRepeat =
+      bytes.length >= CUT_ERROR_BYTES_MIN ? later?.message.startsWith(message) : later?.message === message;
+    if (later && isRepeat) later.times.push(failed_ms);
+    else runs.push({ message, bytes, times: [failed_ms] });
+  }
+  return runs.map(({ bytes, times }, index) => {
+    const repeats = times.length > 1 && [` (${times.length} times since `, timestamp(Math.min(...times)), ")"];
+    return valueSection(
+      index === 0 ? "Last error" : "Earlier error",
+      bytes,
+      task.id,
+      times[0] > 0 && [timestamp(times[0]), repeats],
+    );
+  });
+}
+
+/** @type {(task: Task) => Content} */
+function taskBody(task) {
+  const [lastError, ...earlierErrors] = errorSections(task);
+  return [
+    h("p", { class: "lead" }, explainState(task)),
+    taskDetails(task),
+    lastError,
+    valueSection("Payload", fromBase64(task.payload), task.id),
+    valueSection("Result", fromBase64(task.result), task.id),
+    earlierErrors,
+  ];
+}
+
+/** @type {(route: Route) => View} */
+export function taskView({ segments: [namespace, id] }) {
+  const route = resource(namespace, "tasks", id);
+  /** @type {Task | undefined} */
+  let task;
+  let version = "";
+
+  /** @type {(action: (typeof TASK_ACTIONS)[number]) => Content} */
+  function actionButton([label, verb, states]) {
+    const run = async () => {
+      await post(`${route}:${verb}`);
+      byId("title").focus();
+      refresh();
+    };
+    return task && states.includes(task.state) && button(label, run, verb === "run" && "primary");
+  }
+
+  return {
+    title: id,
+    async load() {
+      // Poll without the payload. The revision is not enough to compare: a task's wait reason can change without it.
+      const current = JSON.stringify(await get(route));
+      if (current === version) return;
+      taskSchema ??= await loadTaskSchema();
+      task = await get(route, { view: "FULL" });
+      version = current;
+    },
+    render: () => [
+      breadcrumb(link("Queues"), task && [" / ", queueLink(task)]),
+      heading(id, task && stateBadge(task.state), TASK_ACTIONS.map(actionButton)),
+      task && taskBody(task),
+    ],
+  };
+}
+
+/**
+ * Task ids are unique per namespace and may contain slashes, so try "namespace/id" first and then every namespace.
+ * @type {(typed: string) => Promise<Task>}
+ */
+export async function findTask(typed) {
+  const candidates = (await listNamespaces()).map((namespace) => [namespace, typed]);
+  const [first, ...rest] = typed.split("/");
+  if (rest.length > 0) candidates.unshift([first, rest.join("/")]);
+  for (const [namespace, id] of candidates) {
+    try {
+      return await get(resource(namespace, "tasks", id));
+    } catch (error) {
+      if (!hasReason(error, "TASK_NOT_FOUND", "INVALID_FIELD")) throw error;
+    }
+  }
+  throw new Error(`Task ${typed} was not found.`);
+}
