@@ -117,6 +117,10 @@ impl<O: Outbox, S: Store> Relay<O, S> {
             Some(stored) if is_fresh => stored,
             _ => self.synchronize(now).await?,
         };
+        // Otherwise queues that keep every batch full would starve a slow one.
+        if !is_fresh {
+            self.slow = SlowQueues::default();
+        }
         let mut skipped = self.blocked.at(now);
         skipped.extend(self.slow.waiting());
         let rows = self.outbox.pending(self.batch_size, &skipped).await?;

@@ -46,7 +46,7 @@ const RETRY_AFTER_MIN: Duration = Duration::from_secs(1);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
 
 const CLEANUP_INTERVAL: Duration = Duration::from_millis(CLEANUP_INTERVAL_MS);
-/// The interval on a nearly full disk.
+/// The interval on a nearly full disk, and while old files are being rewritten.
 const URGENT_CLEANUP_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The newest snapshot, which is an existing one if nothing has been applied since.
@@ -91,6 +91,7 @@ impl Snapshots {
             due_since: None,
             took: Duration::ZERO,
             cleaned_at: Instant::now(),
+            is_erasing: false,
         };
         tokio::spawn(job.run(incoming));
         Snapshots { requests, holds }
@@ -124,6 +125,7 @@ struct Job {
     /// The duration of the last automatic snapshot, excluding failed attempts.
     took: Duration,
     cleaned_at: Instant,
+    is_erasing: bool,
 }
 
 /// Fires once a second, and whenever the log's usage changes by a percent.
@@ -228,7 +230,7 @@ impl Job {
     async fn clean_up_if_due(&mut self, trigger: &mut CheckTrigger) {
         let has_space = |disk: LogDisk| self.store.read(|state| disk.has_space_for(state));
         let is_short_of_space = self.log.disk().is_ok_and(|disk| !has_space(disk));
-        let interval = if is_short_of_space {
+        let interval = if is_short_of_space || self.is_erasing {
             URGENT_CLEANUP_INTERVAL
         } else {
             CLEANUP_INTERVAL
@@ -240,9 +242,14 @@ impl Job {
             now_ms: now_ms(),
             is_short_of_space,
         };
-        if let Err(SnapshotError::Io(error)) =
-            self.snapshot_while_purging(trigger, Some(cleanup)).await
-        {
+        let before = self.store.snapshots().newest();
+        let after = self.snapshot_while_purging(trigger, Some(cleanup)).await;
+        self.is_erasing = matches!((&before, &after), (Some(before), Ok(after)) if cleanup.has_erased(before, after));
+        // Closing a removed file frees its blocks, which is slow.
+        host::thread::spawn_blocking(move || drop(before))
+            .await
+            .ok();
+        if let Err(SnapshotError::Io(error)) = after {
             tracing::warn!(%error, "cannot reclaim payload files; will retry");
         }
         self.cleaned_at = Instant::now();

@@ -18,10 +18,10 @@ const COLUMNS: [&str; 7] = [
     "queue",
     "available",
     "running",
-    "retryable",
-    "discarded",
     "oldest_available",
     "paused",
+    "retryable",
+    "discarded",
 ];
 
 pub async fn execute(store: &Session, action: Action) -> anyhow::Result<()> {

@@ -41,7 +41,6 @@ pub struct Replica {
     /// Size of the entries applied since the newest snapshot, and the size at which the next one is due.
     log_bytes: u64,
     log_bytes_max: u64,
-    scrub_round: u64,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -70,6 +69,7 @@ impl Replica {
         let snapshots = Snapshots::open(&snapshots, lineage.clone(), scanned)?;
         let missing = || corrupt("the standby has no snapshot");
         let data = AppliedState::load(&snapshots.newest().ok_or_else(missing)?, bounds())?;
+        snapshots.release_older(cleanup(&data.state))?;
         Ok(Replica {
             last: data.applied.ok_or_else(missing)?,
             data,
@@ -77,7 +77,6 @@ impl Replica {
             scratch: Scratch::open(&dir.join(SCRATCH), SPILL_FREE_BYTES_MIN)?,
             log_bytes: 0,
             log_bytes_max,
-            scrub_round: 0,
         })
     }
 
@@ -140,21 +139,24 @@ impl Replica {
 
     fn take_snapshot(&mut self) -> io::Result<()> {
         let frozen = Frozen::of(&self.data.state, self.last, &self.data.membership);
-        let cleanup = Cleanup {
-            now_ms: self.data.state.wall_time_ms(),
-            is_short_of_space: false,
-        };
+        let cleanup = cleanup(&self.data.state);
         let written = self
             .snapshots
             .write_for(&frozen, &mut self.data.payloads, Some(cleanup))?;
         // Nothing was applied meanwhile, so the snapshot has every payload.
         self.data.payloads = Tiers::of(self.snapshots.publish(written)?);
         self.log_bytes = 0;
-        self.scrub_round += 1;
-        self.data
-            .payloads
-            .cold
-            .scrub(frozen.tables, self.scrub_round)
+        self.snapshots.release_older(cleanup)
+    }
+
+    /// A promotion shares the payload files without reading them, and the bucket can replace them only before that.
+    /// After an error, the replica must be opened again.
+    pub fn verify_payloads(&self) -> io::Result<()> {
+        if !self.state().feature_level().has(Feature::Checkpoints) {
+            return Ok(());
+        }
+        let mut payloads = self.state().tables().payloads();
+        payloads.try_for_each(|payload| self.data.payloads.payload(&payload).map(drop))
     }
 
     /// Estimates how much disk space is missing for a store with this state and a log of `log_bytes`.
@@ -196,5 +198,13 @@ impl Replica {
             term: self.last.leader_id.term,
         };
         (recovered, self.data.payloads)
+    }
+}
+
+/// The bucket is a replica's fallback, so it never keeps payload files for the older checkpoint alone.
+fn cleanup(state: &State) -> Cleanup {
+    Cleanup {
+        now_ms: state.wall_time_ms(),
+        is_short_of_space: state.feature_level().has(Feature::Checkpoints),
     }
 }

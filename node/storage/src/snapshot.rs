@@ -99,7 +99,7 @@ pub fn scan(
     identity: &Lineage,
     verification: Verification,
 ) -> io::Result<Vec<ScannedSnapshot>> {
-    let reads_payloads = verification == Verification::Full || damage::is_marked(dir);
+    let reads_payloads = damage::is_marked(dir);
     let scanned = |file: SnapshotFile| {
         let opened = SnapshotHandle::open_with(&file.path, identity, verification);
         let opened = opened.and_then(|handle| match handle.position() == file.position {

@@ -80,7 +80,7 @@ async fn three_commands_retry_exactly_the_failures_of_a_deploy() {
     assert_eq!(ids(&store, "--state retrying")[0], "waiting-0");
 
     let queues = store.line("-n shop queue list").rows();
-    assert_eq!(queues[1], "mail 0 0 2015 2285 0 false");
+    assert_eq!(queues[1], "mail 0 0 0 false 2015 2285");
     let groups = store.line("-n shop task failures mail").rows();
     assert_eq!(groups.len(), 3, "{groups:?}");
     let (fingerprint, newest) = groups[1].split_once(' ').unwrap();

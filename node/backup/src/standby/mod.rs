@@ -329,6 +329,7 @@ impl Standby {
             .set_blocker(StandbyBlocker::Unspecified, String::new());
         self.status
             .update(|status| status.set_phase(StandbyPhase::Finishing));
+        replica.verify_payloads()?;
         replica
             .spare_files()?
             .into_iter()

@@ -72,7 +72,7 @@ def test_failures_are_logged_once_with_their_fields(store: Store, caplog: pytest
 
     kinds = ["Failure", "StoreError", "TimeoutError", "TypeError"]
     for kind in kinds:
-        store.create("mail", id=kind, kind=kind, attempts_max=1, run_max=1 if kind == "TimeoutError" else 0)
+        store.create("mail", id=kind, kind=kind, attempts_max=1, run_max=5 if kind == "TimeoutError" else 0)
     with running_worker(worker):
         until(lambda: store.stats("mail")["discarded"] == len(kinds))
     records: list[Any] = sorted((one for one in caplog.records if one.exc_info), key=lambda one: one.message)

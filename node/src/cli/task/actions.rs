@@ -43,13 +43,22 @@ pub async fn run(store: &Session, on: Targets, action: Action) -> anyhow::Result
     if action == Action::Delete && can_ask && !is_finished_only(&filter) {
         confirm_delete(store, &mut filter).await?;
     }
-    let request = v1::ActRequest {
+    let mut request = v1::ActRequest {
         namespace: store.namespace.clone(),
         filter: Some(filter),
         action: action.into(),
         ..Default::default()
     };
+    let began_ms = service::clock::now_ms();
     let mut all = store.client.act(request.clone()).await?;
+    // Each request starts over, and must not retry the tasks that have failed again.
+    if let Some(filter) = request
+        .filter
+        .as_mut()
+        .filter(|it| action == Action::Run && it.before_ms == 0 && version::new_flag(it).is_some())
+    {
+        filter.before_ms = began_ms;
+    }
     while all.more {
         let next = store.client.act(request.clone()).await?;
         (all.tasks, all.more) = (all.tasks + next.tasks, next.more);

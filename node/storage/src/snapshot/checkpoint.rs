@@ -10,6 +10,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::iter;
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
 use super::compaction::{FileUse, files_to_keep};
@@ -31,6 +32,13 @@ pub struct Cleanup {
 }
 
 impl Cleanup {
+    /// Whether a file that was due for erasure is gone. A cleanup copies a limited amount, so others may remain.
+    pub fn has_erased(self, before: &SnapshotHandle, after: &SnapshotHandle) -> bool {
+        let kept = after.file_numbers();
+        let mut files = before.payload_files.iter();
+        files.any(|file| self.erases(file) && !kept.contains(&file.entry.number))
+    }
+
     fn erases(self, file: &PayloadFile) -> bool {
         file.entry.created_ms + ERASE_AFTER_MS <= self.now_ms
     }
@@ -221,8 +229,13 @@ impl Layout<'_> {
         if base.is_checkpoint() && base.path.parent() == Some(&self.snapshots.dir) {
             return Some(file.entry);
         }
+        // A restore unlinks its snapshot, and a failed cleanup may have put a checkpoint in its place.
+        let from = file.path(&base.path);
+        if from.metadata().ok()?.ino() != file.file.metadata().ok()?.ino() {
+            return None;
+        }
         let (number, path) = self.new_name();
-        let linked = link(Step::PayloadsLink, &file.path(&base.path), &path);
+        let linked = link(Step::PayloadsLink, &from, &path);
         linked.ok().map(|()| FileEntry {
             number,
             ..file.entry

@@ -34,8 +34,8 @@ pub fn files_to_keep(files: &[FileUse], new_bytes: u64, free_bytes: u64) -> Vec<
             is_overdue,
         } = files[slot];
         let pays = is_merged[slot] || live_bytes * 8 < bytes * live_eighths_min;
-        let is_wanted = (pays && copied < COPY_BYTES_MAX) || (is_overdue && live_bytes < bytes);
-        if is_wanted && copied + live_bytes <= room {
+        let is_wanted = pays || (is_overdue && live_bytes < bytes);
+        if is_wanted && copied < COPY_BYTES_MAX && copied + live_bytes <= room {
             keeps[slot] = false;
             copied += live_bytes;
         }
@@ -94,6 +94,7 @@ mod tests {
     #[test]
     fn one_checkpoint_copies_a_limited_amount() {
         assert_eq!(kept(&[(64, 30); 11], 0, 9_000, false), "---------KK");
+        assert_eq!(kept(&[(64, 63); 7], 0, 9_000, true), "-----KK");
         assert_eq!(kept(&[(4_000, 1_000), (64, 30)], 0, 9_000, false), "-K");
     }
 

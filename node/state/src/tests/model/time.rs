@@ -44,7 +44,7 @@ impl Model {
     fn end_attempt(&self, task: &mut Task) {
         if task.times_out.is_some_and(|at| at <= self.lease) {
             let timeout = SettleAction::Fail {
-                error: failure::message(failure::TIMED_OUT),
+                error: failure::message(failure::TIMED_OUT).into(),
                 retry_after_ms: None,
                 discard: false,
             };

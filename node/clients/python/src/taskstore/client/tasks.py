@@ -323,6 +323,9 @@ class TaskOperations(BaseClient):
 def _filter_fields(filters: TaskFilter) -> dict[str, object]:
     """Return only the given fields, because older stores reject unknown ones."""
     fields: dict[str, Any] = dict(filters)
+    for name in "group", "error", "fingerprint":
+        if name in fields and not fields[name]:
+            raise ValueError(f"{name} must not be empty, because that would select every task")
     for name, field in ("after", "since_ms"), ("before", "before_ms"):
         if name in fields:
             fields[field] = _past_ms(fields.pop(name))
