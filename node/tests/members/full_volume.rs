@@ -81,12 +81,8 @@ async fn fill_and_drain(volume_bytes: usize) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_small_volume_fills_and_drains() {
-    assert!(fill_and_drain(960 << 20).await >= 350 << 20);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs 10 GiB of memory"]
-async fn the_default_volume_holds_4_gib_and_drains() {
-    assert!(fill_and_drain(10 << 30).await >= 4 << 30);
+async fn a_volume_fills_to_its_budget_and_drains() {
+    // The default volume needs 10 GiB of memory here.
+    let (volume_bytes, held_bytes) = trials::count((960 << 20, 350 << 20), (10 << 30, 4 << 30));
+    assert!(fill_and_drain(volume_bytes).await >= held_bytes);
 }

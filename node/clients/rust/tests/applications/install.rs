@@ -1,3 +1,5 @@
+//! Tests installing the client from a git URL.
+
 use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Command;
@@ -58,7 +60,7 @@ fn the_manuals_git_dependency_resolves() {
     let is_client = |line: &str| line.starts_with("taskstore-client ") && line.contains("(file://");
     assert!(tree.lines().any(is_client), "{tree}");
     assert!(
-        !tree.contains("openraft"),
+        !tree.contains("taskstore-storage"),
         "the client depends on the server: {tree}"
     );
     fs::remove_dir_all(dir).unwrap();

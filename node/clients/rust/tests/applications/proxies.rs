@@ -1,3 +1,5 @@
+//! Tests the errors that a reverse proxy causes.
+
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 

@@ -1,3 +1,5 @@
+//! Tests typed queues and their handlers.
+
 use std::time::Duration;
 
 use taskstore_api::testing::{self, Recorder};
