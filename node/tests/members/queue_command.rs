@@ -71,7 +71,7 @@ fn a_pause_shows_in_the_queue_list_and_in_the_wait_reason() {
     let listed = store.done(&["queue", "list"]);
     let row: Vec<&str> = listed.lines().nth(1).unwrap().split_whitespace().collect();
     assert!(
-        row.starts_with(&["mail", "1", "0"]) && row.ends_with(&["true"]),
+        row.starts_with(&["mail", "1", "0"]) && row[4] == "true",
         "{listed}"
     );
     let task = store.done(&["task", "get", "a"]);
