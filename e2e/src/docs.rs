@@ -10,6 +10,8 @@
 //! yaml apply     applied with kubectl, in order with the `cluster` blocks
 //! LANG file F    written to F for later blocks
 //! ```
+//!
+//! A line such as `<!-- sh dev: COMMAND -->` is a hidden block, for assertions that would distract a reader.
 
 use std::fmt;
 
@@ -63,19 +65,23 @@ pub fn script(page: &str, target: Target) -> Result<Option<String>, UnknownFence
     let mut runs = false;
     let mut lines = page.lines().enumerate();
     while let Some((at, line)) = lines.next() {
-        let Some(info) = line.trim_start().strip_prefix("```") else {
-            continue;
-        };
-        let fence = fence(info).ok_or_else(|| UnknownFence {
+        let unknown = |info: &str| UnknownFence {
             line: at + 1,
             info: info.to_owned(),
-        })?;
-        let indent = line.len() - line.trim_start().len();
-        let block = lines.by_ref().map(|(_, line)| line);
-        let block = block.take_while(|line| line.trim() != "```");
-        // In a list, a block is indented as far as its fence.
-        let block = block.map(|line| line.get(indent..).unwrap_or_default());
-        let text: String = block.flat_map(|line| [line, "\n"]).collect();
+        };
+        let (info, text) = if let Some(info) = line.trim_start().strip_prefix("```") {
+            let indent = line.len() - line.trim_start().len();
+            let block = lines.by_ref().map(|(_, line)| line);
+            let block = block.take_while(|line| line.trim() != "```");
+            // In a list, a block is indented as far as its fence.
+            let block = block.map(|line| line.get(indent..).unwrap_or_default());
+            (info, block.flat_map(|line| [line, "\n"]).collect())
+        } else if line.trim_start().starts_with("<!-- sh ") {
+            hidden_block(line).ok_or_else(|| unknown(line))?
+        } else {
+            continue;
+        };
+        let fence = fence(info).ok_or_else(|| unknown(info))?;
         match fence {
             Fence::Run(here) if here == target => {
                 runs = true;
@@ -94,6 +100,13 @@ pub fn script(page: &str, target: Target) -> Result<Option<String>, UnknownFence
         }
     }
     Ok(runs.then_some(script))
+}
+
+/// Returns the info string and the text.
+fn hidden_block(line: &str) -> Option<(&str, String)> {
+    let comment = line.trim().strip_prefix("<!-- ")?.strip_suffix(" -->")?;
+    let (info, command) = comment.split_once(": ")?;
+    Some((info, format!("{command}\n")))
 }
 
 /// Parses a fence's info string. Returns `None` for an unmarked shell block, because it would never be tested.
@@ -170,6 +183,14 @@ nine
         let python = format!("{BEGIN}{file}nine\n");
         assert_eq!(script(PAGE, Target::Python), Ok(Some(python)));
         assert_eq!(script("```json\n{}\n```\n", Target::Dev), Ok(None));
+    }
+
+    #[test]
+    fn hidden_block_runs_in_order_and_must_be_one_line() {
+        let page = "```sh dev\none\n```\n<!-- sh dev: grep 'a: b' -->\n<!-- sh go: three -->\n";
+        let dev = format!("{BEGIN}one\ngrep 'a: b'\n");
+        assert_eq!(script(page, Target::Dev), Ok(Some(dev)));
+        assert!(script("<!-- sh dev: one\n-->\n", Target::Dev).is_err());
     }
 
     #[test]
