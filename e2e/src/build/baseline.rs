@@ -20,13 +20,18 @@ pub const OLDEST: Baseline = Baseline {
     commit: "98b985ff2db663fad1da22f6ef0a601b8b95ab4e",
     variable: "TASKSTORE_EARLIER",
 };
-/// A version without budgets.
+/// The last version at feature level 6. An upgrade from it can be reverted.
 pub const LEVEL_6: Baseline = Baseline {
     commit: "5619874aac9a3399a35afd239b29a8649a097720",
     variable: "TASKSTORE_LEVEL_6",
 };
+pub const ALL: [Baseline; 2] = [OLDEST, LEVEL_6];
 
 impl Baseline {
+    pub fn is_given(&self) -> bool {
+        std::env::var_os(self.variable).is_some()
+    }
+
     /// Returns the absolute path of the binary, and builds it on first use.
     pub async fn binary(&self) -> Result<PathBuf> {
         let Baseline { commit, variable } = *self;

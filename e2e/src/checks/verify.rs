@@ -7,8 +7,8 @@ use crate::cluster::local::{self, Startup};
 use crate::cluster::{Cluster, Kind};
 use crate::process::{output, program, succeeded};
 use crate::progress::say;
-use crate::release::{charts, dry_run, images, manifest};
-use crate::skips::{self, Outcome, Policy, Skipped, Verdict};
+use crate::release::{charts, dry_run, images, manifest, source_build, workflows};
+use crate::skips::{self, Outcome, Policy, Skip, Skipped, Verdict};
 use crate::tests;
 use anyhow::{Context, Result, bail};
 use clap::Args;
@@ -18,9 +18,9 @@ use std::time::Instant;
 use tokio::process::Command;
 
 /// The checks that `--no-cluster` skips.
-const NEED_ROOT: &[&str] = &["memory", "images", "release", "e2e"];
+const NEED_ROOT: &[&str] = &["memory", "images", "containerfile", "release", "e2e"];
 /// The checks that run only with `--all` or by name.
-const SLOW: &[&str] = &["upgrade", "sim", "planted", "release"];
+const SLOW: &[&str] = &["upgrade", "sim", "planted", "containerfile", "release"];
 
 #[derive(Args, Debug)]
 pub struct Selection {
@@ -30,6 +30,9 @@ pub struct Selection {
     /// Run all e2e tests and all iterations of the randomized tests, as before a release. Any skip is a failure
     #[arg(long)]
     pub all: bool,
+    /// Let --all pass if this machine cannot run the named check or part, such as volume-expansion. Repeatable
+    #[arg(long, value_name = "NAME", requires = "all")]
+    pub excuse: Vec<String>,
     /// Skip the checks that need root: the cluster and its images
     #[arg(long, conflicts_with = "all")]
     pub no_cluster: bool,
@@ -47,8 +50,7 @@ impl Selection {
         if self.no_cluster && NEED_ROOT.contains(&name) {
             return Some(Skipped("it needs root"));
         }
-        let is_prebuilt =
-            name == "upgrade" && std::env::var_os(baseline::OLDEST.variable).is_some();
+        let is_prebuilt = name == "upgrade" && baseline::ALL.iter().all(|it| it.is_given());
         let is_wanted = self.all || !self.checks.is_empty() || is_prebuilt;
         (SLOW.contains(&name) && !is_wanted).then_some(Skipped("it runs with --all or by name"))
     }
@@ -107,9 +109,10 @@ fn checks() -> Vec<Check> {
         "soak" "one minute of the soak test; with --all, planted failures too" => soak;
         "sim" "five minutes of deterministic simulation" => |_| sim::search("5");
         "planted" "the simulator finds each planted bug" => |_| sim::find_planted_bugs();
-        "workflow" "lints of the GitHub workflows" => |_| workflows();
+        "workflow" "the GitHub workflows pass their lints and run every check" => |_| workflows::check(checks().iter().map(|check| check.name).collect());
         "charts" "Helm charts, alerts, the Argo CD health check and charts/install.yaml" => |_| charts();
         "images" "both images contain only their binaries and run as non-root; with --all, their size" => image_contents;
+        "containerfile" "both images, compiled in a container as by `docker build`" => |_| source_build::check();
         "release" "a release, pushed to a registry on loopback and pulled again" => |_| release();
         "ui" "the web UI in a real browser" => |_| ui::check();
         "operator" "operator crashes during a create, and its load with 20 clusters, against a real API server" => |_| operator_scenario();
@@ -134,7 +137,7 @@ pub async fn main(selection: &Selection) -> Result<ExitCode> {
     let all = checks();
     if selection.list {
         all.iter()
-            .for_each(|check| println!("{:<11} {}", check.name, check.what));
+            .for_each(|check| println!("{:<13} {}", check.name, check.what));
         return Ok(ExitCode::SUCCESS);
     }
     let chosen = all.iter().filter(|check| {
@@ -146,7 +149,7 @@ pub async fn main(selection: &Selection) -> Result<ExitCode> {
         (false, None) => Coverage::Sample(format!("{:08x}", fastrand::u32(..))),
     };
     let policy = match selection.all {
-        true => Policy::Deny,
+        true => Policy::DenyExcept(&selection.excuse),
         false => Policy::Allow,
     };
     let (mut lines, mut verdicts) = (Vec::new(), Vec::new());
@@ -158,19 +161,21 @@ pub async fn main(selection: &Selection) -> Result<ExitCode> {
             None => (check.run)(coverage.clone()).await,
         };
         let seconds = start.elapsed().as_secs_f64();
-        let outcome = Outcome::of(&result, skips::take(), policy);
+        let outcome = Outcome::of(check.name, &result, skips::take(), policy);
         match result {
             Err(reason) if reason.is::<Skipped>() => eprintln!("{} skipped: {reason}", check.name),
             Err(error) => eprintln!("{} failed: {error:#}", check.name),
             Ok(()) => {}
         }
         if outcome.verdict == Verdict::Failed {
-            if policy == Policy::Deny && !outcome.skipped.is_empty() {
-                eprintln!("{} failed: --all allows no skips", check.name);
+            if selection.all {
+                for Skip { name, .. } in &outcome.unexcused {
+                    eprintln!("--all allows this skip only with --excuse '{name}'");
+                }
             }
             eprintln!("To rerun it: cargo verify {} {coverage}", check.name);
         }
-        lines.push(format!("{:<11} {seconds:>7.1} s  {outcome}", check.name));
+        lines.push(format!("{:<13} {seconds:>7.1} s  {outcome}", check.name));
         verdicts.push(outcome.verdict);
     }
     lines.iter().for_each(|line| println!("{line}"));
@@ -252,8 +257,10 @@ async fn azure() -> Result<()> {
 
 async fn upgrade() -> Result<()> {
     let mut test = cargo(&["quick-test", "--workspace", "--test", "members"]);
-    test.env(baseline::OLDEST.variable, baseline::OLDEST.binary().await?);
-    succeeded(test.args(["--", "--ignored", "upgrade::"])).await
+    for baseline in baseline::ALL {
+        test.env(baseline.variable, baseline.binary().await?);
+    }
+    succeeded(test.args(["--", "--ignored", "upgrade::", "--skip=memory::"])).await
 }
 
 async fn ipv6() -> Result<()> {
@@ -269,15 +276,6 @@ async fn overload(coverage: Coverage) -> Result<()> {
         Coverage::All => memory::check(None).await,
         Coverage::Sample(seed) => memory::check(Some(seed)).await,
     }
-}
-
-/// Names the files, because actionlint finds them by itself only in a git checkout.
-async fn workflows() -> Result<()> {
-    let mut lint = program(tools::actionlint().await?, ["-shellcheck="]);
-    for file in std::fs::read_dir(workspace().join(".github/workflows"))? {
-        lint.arg(file?.path());
-    }
-    succeeded(lint.current_dir(workspace())).await
 }
 
 async fn release() -> Result<()> {
