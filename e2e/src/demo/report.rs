@@ -125,16 +125,10 @@ impl Report {
             format!("{}, then {}", kills.operator_before, kills.operator_after),
         );
         for member in &self.members {
-            let or_empty = |name: &Option<String>| name.clone().unwrap_or_default();
+            let placement = placement(member.node.as_deref(), member.zone.as_deref());
             row(
                 &format!("member {}", member.pod),
-                format!(
-                    "{:?}, {:?}, on {} in {}",
-                    member.role,
-                    member.health,
-                    or_empty(&member.node),
-                    or_empty(&member.zone)
-                ),
+                format!("{:?}, {:?}, {placement}", member.role, member.health),
             );
         }
         let leases_lost = self.ledger.seen().leases_lost;
@@ -145,6 +139,14 @@ impl Report {
         row("totals of the results", show(&self.results.totals));
         row("expected totals", show(&self.expected));
         text
+    }
+}
+
+fn placement(node: Option<&str>, zone: Option<&str>) -> String {
+    match (node, zone) {
+        (Some(node), Some(zone)) => format!("on {node} in {zone}"),
+        (Some(node), None) => format!("on {node}"),
+        (None, _) => "not scheduled".to_owned(),
     }
 }
 

@@ -91,6 +91,10 @@ impl Nodes {
         self.known().nodes.get(node).is_some_and(|it| it.is_leaving)
     }
 
+    pub fn zone(&self, node: &str) -> Option<String> {
+        self.known().nodes.get(node)?.labels.get(ZONE).cloned()
+    }
+
     /// Returns a node's minor version, like 31. If nodes cannot be read, falls back to the API server's version, which
     /// no node exceeds.
     pub async fn minor(&self, node: &str, client: &Client) -> Option<u32> {

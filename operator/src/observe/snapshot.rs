@@ -63,6 +63,11 @@ pub async fn observe(
     let restore_test = tests.find_map(|pod| super::restore_test::read(pod, uid));
     let on_excluded_nodes = caches.nodes.excluded_members(cluster, &pods);
     let pods = pods.iter().filter_map(|pod| objects::pod(pod, uid));
+    // Kubernetes copies a node's zone label to its pods only since 1.35.
+    let pods = pods.map(|mut pod| {
+        pod.zone = pod.zone.or_else(|| caches.nodes.zone(pod.node.as_ref()?));
+        pod
+    });
     let pods: BTreeMap<String, Pod> = pods.map(|pod| (pod.name.clone(), pod)).collect();
     let published = caches.config_maps.is_synced().then(|| {
         let found = caches.config_maps.read(&own, &names::ca_config_map(name));

@@ -42,6 +42,12 @@ pub async fn snapshot(session: &Session) -> Result<Observed> {
     }
     let mut observed = seen(known).await?;
     observed.credentials.is_stale = false;
+    // Zones decide which members a scale-in removes, and the operator may have read them from the nodes.
+    for member in &recorded(cluster).members {
+        if let Some(pod) = observed.pods.get_mut(&member.pod) {
+            pod.zone = pod.zone.take().or_else(|| member.zone.clone());
+        }
+    }
     Ok(observed)
 }
 

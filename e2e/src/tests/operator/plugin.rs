@@ -3,6 +3,7 @@
 
 use crate::build::cargo::{self, PLUGIN};
 use crate::cluster::install::{DEPLOYMENT, NAMESPACE};
+use crate::cluster::local;
 use crate::cluster::store::{KUBECTL_TIMEOUT, READY_TIMEOUT, Store};
 use crate::process::{output, program, search_path};
 use crate::tests::TestContext;
@@ -27,6 +28,7 @@ pub async fn commands(test: TestContext) -> Result<()> {
             && shown.contains("No operation in progress"),
         "status says:\n{shown}"
     );
+    check_zones(&store, &shown).await?;
     let idle = plugin.run(&["plan", name]).await?;
     ensure!(
         idle.contains("Nothing to do"),
@@ -234,4 +236,20 @@ async fn viewer(test: &TestContext) -> Result<tempfile::NamedTempFile> {
     });
     std::fs::write(file.path(), serde_json::to_string(&config)?)?;
     Ok(file)
+}
+
+/// Checks that each member's row has the zone of its node.
+async fn check_zones(store: &Store, shown: &str) -> Result<()> {
+    for member in store.get().await?.status.context("no status")?.members {
+        let node = local::node(&member.node.context("a member has no node")?)?;
+        let row = shown.lines().find(|line| line.contains(&member.pod));
+        let cells = row.unwrap_or_default().split_whitespace();
+        let zone = cells.skip_while(|cell| *cell != node.name).nth(1);
+        ensure!(
+            zone == node.zone.or(Some("-")),
+            "{} has the wrong zone:\n{shown}",
+            member.pod
+        );
+    }
+    Ok(())
 }
