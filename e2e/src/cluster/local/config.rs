@@ -65,6 +65,8 @@ fn worker(worker: &Worker) -> Result<()> {
     let own = home(worker.name);
     fs::create_dir_all(own.join("logs"))?;
     fs::create_dir_all(own.join("cni"))?;
+    fs::create_dir_all(own.join("registries").join(REGISTRY))?;
+    let hosts = format!("registries/{REGISTRY}/hosts.toml");
     let (cpu, memory) = reserved()?;
     let kubelet = include_str!("config/kubelet.yaml")
         .replace("@RESERVED_CPU@", &cpu)
@@ -73,6 +75,7 @@ fn worker(worker: &Worker) -> Result<()> {
     let proxy = include_str!("config/kube-proxy.yaml").replace("@PODS@", PODS);
     for (name, template) in [
         ("containerd.toml", include_str!("config/containerd.toml")),
+        (hosts.as_str(), include_str!("config/hosts.toml")),
         ("cni/pods.conflist", include_str!("config/cni.conflist")),
         ("kubelet.yaml", kubelet.as_str()),
         ("kube-proxy.yaml", proxy.as_str()),
