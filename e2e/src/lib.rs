@@ -19,3 +19,4 @@ pub mod progress;
 pub mod release;
 pub mod skips;
 pub mod tests;
+mod vm;

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use clap::{Parser, Subcommand};
 use e2e::build::baseline;
-use e2e::checks::{advisories, operator, ui, verify};
+use e2e::checks::{advisories, cgroup_v2, operator, ui, verify};
 use e2e::cluster::{Cluster, install, local};
 use e2e::progress::say;
 use e2e::release::{artifacts, manifest, pgo};
@@ -28,6 +28,9 @@ enum Command {
     Artifacts(artifacts::Artifacts),
     /// Build the earlier binary of the upgrade test, and print its path
     Baseline,
+    /// Run the cluster test of `cargo verify cgroup-v2` (used by its virtual machine)
+    #[command(hide = true)]
+    CgroupV2Guest,
     /// Manage a local Kubernetes cluster with an S3 server
     ///
     /// Pods reach the S3 server at https://s3.bucket.svc:7070, and this machine at https://198.18.0.3:7070, with
@@ -104,6 +107,7 @@ async fn run(command: Command) -> Result<ExitCode> {
             println!("{}", artifacts::write(&settings).await?.display())
         }
         Command::Baseline => println!("{}", baseline::OLDEST.binary().await?.display()),
+        Command::CgroupV2Guest => cgroup_v2::guest::main().await?,
         Command::Cluster(command) => cluster(command).await?,
         Command::Demo(settings) => return demo::main(&settings).await,
         Command::Operator(selection) => operator::main(&selection).await?,

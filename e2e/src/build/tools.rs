@@ -54,7 +54,12 @@ async fn debian(package: &str, name: &str) -> Result<PathBuf> {
     if find("apt-get").is_none() {
         bail!("{name} is missing: install it (Debian package {package})");
     }
-    let dir = cache::entry("debian", package, &Key::default(), async |fresh| {
+    Ok(unpacked(package).await?.join("usr/bin").join(name))
+}
+
+/// Returns a directory with the files of a Debian package.
+pub async fn unpacked(package: &str) -> Result<PathBuf> {
+    cache::entry("debian", package, &Key::default(), async |fresh| {
         let download = async || {
             let mut download = program("apt-get", ["-q", "download", package]);
             let download = output(download.current_dir(&fresh));
@@ -68,8 +73,7 @@ async fn debian(package: &str, name: &str) -> Result<PathBuf> {
         let mut unpack = program("sh", ["-c", "dpkg-deb --extract *.deb . && rm *.deb"]);
         output(unpack.current_dir(&fresh)).await.map(drop)
     })
-    .await?;
-    Ok(dir.join("usr/bin").join(name))
+    .await
 }
 
 pub async fn actionlint() -> Result<PathBuf> {

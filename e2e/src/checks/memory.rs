@@ -3,13 +3,16 @@
 use crate::build::baseline;
 use crate::build::cargo::cargo;
 use crate::host::ensure_packages;
-use crate::process::{output, succeeded};
+use crate::process::{output, program, succeeded};
+use crate::progress::step;
 use crate::skips::Skipped;
-use anyhow::{Result, bail, ensure};
-use std::path::Path;
+use anyhow::{Context, Result, bail, ensure};
+use serde_json::Value;
+use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
 const PACKAGES: &[(&str, &str)] = &[("e2fsprogs", "mkfs.ext4"), ("util-linux", "unshare")];
+const CARGO_TEST: &[&str] = &["quick-test", "--workspace", "--test", "members"];
 const SAMPLE_TESTS: usize = 3;
 /// Parts of the names of the tests that take over a minute on two cores, or need another build. No sample has them.
 const SLOW: &[&str] = &["with_faults", "upgrade::"];
@@ -37,8 +40,27 @@ pub async fn check(seed: Option<String>) -> Result<()> {
     succeeded(&mut test).await
 }
 
+/// Builds the test binary. Fails if it lacks one of these tests, because a run of no tests would pass.
+pub async fn binary_with(tests: &[&str]) -> Result<PathBuf> {
+    let mut build = cargo(CARGO_TEST);
+    build.args(["--no-run", "--message-format=json-render-diagnostics"]);
+    let messages = step("Compile the memory tests", output(&mut build)).await?;
+    let binary = executable(&messages).context("cargo built no test binary")?;
+    let list = output(&mut program(&binary, ["--ignored", "--list"])).await?;
+    for name in tests {
+        ensure!(list.contains(&format!("{name}: test")), "no test {name}");
+    }
+    Ok(binary)
+}
+
+fn executable(messages: &str) -> Option<PathBuf> {
+    let mut messages = messages.lines().flat_map(serde_json::from_str::<Value>);
+    let artifact = messages.find(|message| message["target"]["name"] == "members")?;
+    artifact["executable"].as_str().map(PathBuf::from)
+}
+
 fn ignored_tests() -> Command {
-    let mut test = cargo(&["quick-test", "--workspace", "--test", "members"]);
+    let mut test = cargo(CARGO_TEST);
     test.args(["--", "--ignored"]);
     test
 }

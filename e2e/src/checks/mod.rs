@@ -1,6 +1,7 @@
 //! The checks of a checkout. [`verify`] lists and runs them.
 
 pub mod advisories;
+pub mod cgroup_v2;
 mod conformance;
 mod examples;
 mod go;

@@ -2,7 +2,9 @@
 
 use crate::build::cargo::{Build, NODE, OPERATOR, cargo, workspace};
 use crate::build::{baseline, tools};
-use crate::checks::{conformance, go, memory, operator, outbox, python, sim, soak, typescript, ui};
+use crate::checks::{
+    cgroup_v2, conformance, go, memory, operator, outbox, python, sim, soak, typescript, ui,
+};
 use crate::cluster::local::{self, Startup};
 use crate::cluster::{Cluster, Kind};
 use crate::process::{output, program, succeeded};
@@ -18,9 +20,23 @@ use std::time::Instant;
 use tokio::process::Command;
 
 /// The checks that `--no-cluster` skips.
-const NEED_ROOT: &[&str] = &["memory", "images", "containerfile", "release", "e2e"];
+const NEED_ROOT: &[&str] = &[
+    "memory",
+    "cgroup-v2",
+    "images",
+    "containerfile",
+    "release",
+    "e2e",
+];
 /// The checks that run only with `--all` or by name.
-const SLOW: &[&str] = &["upgrade", "sim", "planted", "containerfile", "release"];
+const SLOW: &[&str] = &[
+    "upgrade",
+    "cgroup-v2",
+    "sim",
+    "planted",
+    "containerfile",
+    "release",
+];
 
 #[derive(Args, Debug)]
 pub struct Selection {
@@ -106,6 +122,7 @@ fn checks() -> Vec<Check> {
         "upgrade" "a rolling update under load, from the oldest supported version" => |_| upgrade();
         "ipv6" "three members on the IPv6 loopback address" => |_| ipv6();
         "memory" "overload of members under a real memory limit" => overload;
+        "cgroup-v2" "the local cluster and memory limits on cgroup v2, in a virtual machine" => |_| cgroup_v2::check();
         "soak" "one minute of the soak test; with --all, planted failures too" => soak;
         "sim" "five minutes of deterministic simulation" => |_| sim::search("5");
         "planted" "the simulator finds each planted bug" => |_| sim::find_planted_bugs();
@@ -141,7 +158,9 @@ pub async fn main(selection: &Selection) -> Result<ExitCode> {
         return Ok(ExitCode::SUCCESS);
     }
     let chosen = all.iter().filter(|check| {
-        selection.checks.is_empty() || selection.checks.iter().any(|name| name == check.name)
+        let is_redundant = check.name == "cgroup-v2" && cgroup_v2::is_native();
+        (selection.checks.is_empty() && !is_redundant)
+            || selection.checks.iter().any(|name| name == check.name)
     });
     let coverage = match (selection.all, &selection.seed) {
         (true, _) => Coverage::All,

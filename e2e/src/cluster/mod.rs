@@ -33,13 +33,7 @@ impl Cluster {
     /// Connects to the kubeconfig's cluster, or else to the local one, starting it if necessary.
     pub async fn open(kubeconfig: Option<&Path>) -> Result<Self> {
         let Some(path) = kubeconfig else {
-            let found = local::up().await?;
-            let kubectl = local::layout::state().join("bin/kubectl");
-            return Ok(Self {
-                kind: Kind::Local(found),
-                kubeconfig: local::layout::kubeconfig(),
-                kubectl,
-            });
+            return Ok(Self::local(local::up().await?));
         };
         let kubeconfig = std::path::absolute(path)?;
         anyhow::ensure!(
@@ -57,6 +51,14 @@ impl Cluster {
             kubeconfig,
             kubectl,
         })
+    }
+
+    pub fn local(startup: local::Startup) -> Self {
+        Self {
+            kind: Kind::Local(startup),
+            kubeconfig: local::layout::kubeconfig(),
+            kubectl: local::layout::state().join("bin/kubectl"),
+        }
     }
 
     pub async fn kubectl(&self, arguments: &[&str]) -> Result<String> {

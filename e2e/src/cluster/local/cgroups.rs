@@ -199,9 +199,14 @@ fn inherit_cpuset(dir: &Path) -> Result<()> {
 
 /// Enables the controllers for child cgroups, which version 2 requires at every level.
 fn delegate(dir: &Path) -> Result<()> {
+    let control = dir.join("cgroup.subtree_control");
+    // Memory goes first. In a container's root cgroup, which has processes, `+cpu` would succeed and make all
+    // children unusable.
+    fs::write(&control, "+memory")
+        .with_context(|| format!("enable the memory controller in {}", dir.display()))?;
     for controller in fs::read_to_string(dir.join("cgroup.controllers"))?.split_whitespace() {
         // Some controllers cannot be delegated here (real-time threads), but the kubelet does not need them.
-        let _ = fs::write(dir.join("cgroup.subtree_control"), format!("+{controller}"));
+        let _ = fs::write(&control, format!("+{controller}"));
     }
     Ok(())
 }

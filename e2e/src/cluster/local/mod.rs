@@ -54,6 +54,12 @@ pub enum Startup {
 
 /// Brings the cluster up from any state: absent, partial or running.
 pub async fn up() -> Result<Startup> {
+    let (binaries, pause) = prepare().await?;
+    up_with(&binaries, &pause).await
+}
+
+/// Installs what the cluster needs. Returns its binaries and the archive of its sandbox image.
+pub async fn prepare() -> Result<(Kubernetes, PathBuf)> {
     host::require_root()?;
     let (binaries, ()) = tokio::try_join!(kubernetes::programs(), host::prepare())?;
     let pause = crate::release::images::from_binary(
@@ -64,9 +70,14 @@ pub async fn up() -> Result<Startup> {
         Architecture::here()?,
     )
     .await?;
+    Ok((binaries, pause))
+}
+
+/// Like `up`, with the results of `prepare`.
+pub async fn up_with(binaries: &Kubernetes, pause: &Path) -> Result<Startup> {
     let _lock = lock().await?;
-    if usable(&binaries)? {
-        revive(&pause).await?;
+    if usable(binaries)? {
+        revive(pause).await?;
         return Ok(Startup::Running);
     }
     if !teardown::leftovers_except_buckets()?.is_empty() {
@@ -74,8 +85,8 @@ pub async fn up() -> Result<Startup> {
         step("Clean up the previous cluster", down).await?;
     }
     fs::create_dir_all(layout::state())?;
-    create(&binaries, &pause).await?;
-    fs::write(layout::ready_mark(), fingerprint(&binaries)?)?;
+    create(binaries, pause).await?;
+    fs::write(layout::ready_mark(), fingerprint(binaries)?)?;
     Ok(Startup::Created)
 }
 
@@ -359,6 +370,7 @@ fn fingerprint(binaries: &Kubernetes) -> Result<String> {
             include_str!("config/audit.yaml"),
             include_str!("config/supervise.sh"),
             include_str!("config/containerd.toml"),
+            include_str!("config/hosts.toml"),
             include_str!("config/kubelet.yaml"),
             include_str!("config/kube-proxy.yaml"),
             include_str!("config/cni.conflist"),
