@@ -8,7 +8,7 @@ pub mod disk;
 pub mod http;
 mod report;
 mod scenarios;
-mod scrape;
+pub mod scrape;
 pub mod store;
 mod usage;
 mod workload;

@@ -39,7 +39,7 @@ pub async fn heartbeats_missed(store: &Cluster) -> anyhow::Result<u64> {
     Ok(all)
 }
 
-fn gauge(text: &str, name: &str) -> anyhow::Result<u64> {
+pub fn gauge(text: &str, name: &str) -> anyhow::Result<u64> {
     let line = text.lines().find_map(|line| line.strip_prefix(name));
     let value = line.with_context(|| format!("the metric {name} is missing"))?;
     Ok(value.trim().parse()?)

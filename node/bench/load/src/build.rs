@@ -19,12 +19,13 @@ pub const RELEASE_WITH_SYMBOLS: &[&str] = &[
 
 /// Builds `taskstore` from this checkout with these arguments of cargo, and returns its path.
 pub async fn taskstore(arguments: &[&str]) -> Result<PathBuf> {
+    binary("taskstore", arguments).await
+}
+
+pub async fn binary(name: &str, arguments: &[&str]) -> Result<PathBuf> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.args(arguments);
-    cargo.args([
-        "--bin=taskstore",
-        "--message-format=json-render-diagnostics",
-    ]);
+    cargo.args(["--bin", name, "--message-format=json-render-diagnostics"]);
     // Inherited package variables would rerun build scripts, and so rebuild their dependents.
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();

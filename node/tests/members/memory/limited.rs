@@ -8,11 +8,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use overload::tenant::DEADLINE;
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::time::{sleep, timeout};
 
 use super::cgroup::Cgroup;
-use super::tenant::DEADLINE;
 use crate::support::Cluster;
 
 pub const LIMIT_BYTES: u64 = 512 << 20;

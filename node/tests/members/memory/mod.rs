@@ -1,26 +1,23 @@
 //! The overload test: one namespace floods three members that have a real memory limit and a real volume size.
 
 mod cgroup;
-mod connections;
 mod limited;
 mod promises;
 mod quotas;
-mod tenant;
 mod upgrade;
-mod workloads;
 
 use std::fs::{self, File};
 use std::time::Duration;
 
 use anyhow::ensure;
+use overload::connections::{expired_calls, result_waits, stalled_streams, unread_responses};
+use overload::tenant::{BALLAST_BYTES, MIB, Tenant, put, task};
+use overload::workloads::*;
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 
 use self::Pressure::{Buffers, Evicts, Full};
-use self::connections::{expired_calls, result_waits, stalled_streams, unread_responses};
 use self::limited::{LIMIT_BYTES, Limited};
 use self::promises::{evicted, metric, repeat_during, serves_during, snapshot_all};
-use self::tenant::{BALLAST_BYTES, MIB, Tenant, put, task};
-use self::workloads::*;
 use crate::support::{Cluster, create_in};
 
 /// What a workload must cause. Otherwise it was too small to prove anything.

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use futures::future::join_all;
+use overload::tenant::{Tenant, complete, fail, task};
+use overload::workloads::{FAILURES, FAN_IN, PROGRESS, RESULT_BYTES};
 use taskstore_api::v1;
 use tokio::time::sleep;
 
-use super::tenant::{Tenant, complete, fail, task};
-use super::workloads::{FAILURES, FAN_IN, PROGRESS, RESULT_BYTES};
 use crate::support::Cluster;
 
 const BYSTANDER_INTERVAL: Duration = Duration::from_millis(500);

@@ -1,9 +1,9 @@
 //! Tests namespace quotas. They need no cgroup.
 
+use overload::tenant::{MIB, task};
 use taskstore_api::v1;
 
 use super::promises::{check, metric};
-use super::tenant::{MIB, task};
 use super::tenants;
 use crate::support::{Cluster, create_in};
 

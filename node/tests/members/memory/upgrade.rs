@@ -1,11 +1,11 @@
 //! Tests the upgrade of a store that holds more than its new budget. It needs no cgroup.
 
+use overload::tenant::{Tenant, complete, create_in, fail, task};
+use overload::workloads::{FAILURES, FAN_IN, RESULT_BYTES};
 use storage::version::feature_level_known;
 use taskstore_api::v1;
 
 use super::promises::{bystander, check, count, evicted};
-use super::tenant::{Tenant, complete, create_in, fail, task};
-use super::workloads::{FAILURES, FAN_IN, RESULT_BYTES};
 use crate::levels::until_peers_support;
 use crate::support::{Cluster, TIMEOUT};
 

@@ -15,13 +15,13 @@ use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use super::tenant::{MIB, Tenant, filler, task};
-use crate::support::TIMEOUT;
+use crate::tenant::{MIB, Tenant, filler, task};
 
 type Stream = TlsStream<TcpStream>;
 
 /// Shorter than a long poll, so that no slot becomes free by itself meanwhile.
 const SERVED_WITHIN: Duration = Duration::from_secs(30);
+const STALL_TIMEOUT: Duration = Duration::from_mins(2);
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 async fn connect(tenant: &Tenant, protocol: &str) -> io::Result<Stream> {
@@ -41,13 +41,20 @@ async fn connect(tenant: &Tenant, protocol: &str) -> io::Result<Stream> {
     opened.expect("the member accepts or refuses a connection")
 }
 
+/// Returns the request line and the headers that every request has.
+fn head(tenant: &Tenant, method: &str, path: &str) -> String {
+    let mut head = format!("{method} {path} HTTP/1.1\r\nhost: x\r\n");
+    head.extend(tenant.bearer().map(|it| format!("authorization: {it}\r\n")));
+    head
+}
+
 /// Retries overload, as a client does. Each header ends with a line break.
 pub async fn post(tenant: &Tenant, path: &str, headers: &str, body: &str) -> (u16, Value) {
     let headers = format!(
         "{headers}connection: close\r\ncontent-length: {}",
         body.len()
     );
-    let request = format!("POST {path} HTTP/1.1\r\nhost: x\r\n{headers}\r\n\r\n{body}");
+    let request = format!("{}{headers}\r\n\r\n{body}", head(tenant, "POST", path));
     let attempt = async || {
         let (mut stream, mut response) = (connect(tenant, "http/1.1").await?, String::new());
         stream.write_all(request.as_bytes()).await?;
@@ -69,7 +76,7 @@ pub async fn post(tenant: &Tenant, path: &str, headers: &str, body: &str) -> (u1
 /// Sends a request over each of `count` new connections, and keeps those open that the member accepts.
 async fn get_many(tenant: &Tenant, count: usize, path: &str) -> Vec<Stream> {
     let path = format!("/v1/namespaces/{}/{path}", tenant.namespace);
-    let request = format!("GET {path} HTTP/1.1\r\nhost: x\r\n\r\n");
+    let request = head(tenant, "GET", &path) + "\r\n";
     let get = async |_| {
         let mut stream = connect(tenant, "http/1.1").await.ok()?;
         stream.write_all(request.as_bytes()).await.ok()?;
@@ -140,7 +147,10 @@ pub async fn stalled_streams(tenant: &Tenant, bystander: &Tenant) {
     ];
     let message = bytes::Bytes::from(parts.concat());
     let stall = async |sender: h2::client::SendRequest<bytes::Bytes>| {
-        let request = http::Request::post("https://x/taskstore.v1.Calls/Make");
+        let mut request = http::Request::post("https://x/taskstore.v1.Calls/Make");
+        if let Some(bearer) = tenant.bearer() {
+            request = request.header("authorization", bearer);
+        }
         let request = request.header("content-type", "application/grpc").body(());
         let (response, mut body) = sender
             .ready()
@@ -160,7 +170,7 @@ pub async fn stalled_streams(tenant: &Tenant, bystander: &Tenant) {
         let ended = join_all((0..16).map(|_| stall(sender.clone()))).await;
         Ok(ended.into_iter().collect::<Result<_, _>>()?)
     };
-    let stalled = timeout(2 * TIMEOUT, join_all((0..64).map(connection)));
+    let stalled = timeout(STALL_TIMEOUT, join_all((0..64).map(connection)));
     for ended in stalled.await.expect("stalled streams time out") {
         assert!(ended.is_ok() || tenant.is_disturbed, "{ended:?}");
     }

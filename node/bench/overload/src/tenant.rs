@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap};
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -10,8 +11,6 @@ use taskstore_api::v1::effect::Effect;
 use taskstore_api::v1::settle::Action;
 use taskstore_api::{CallError, Endpoints, Method, TaskStoreClient, v1};
 use uuid::Uuid;
-
-use crate::support::lease_of;
 
 /// Includes retries after `QUOTA`, which can last until transaction outcomes expire.
 pub const DEADLINE: Duration = Duration::from_mins(5);
@@ -36,6 +35,7 @@ pub struct Ledger {
     pub written_bytes: u64,
     /// The message of the last `QUEUE_FULL`.
     pub rejection: Option<String>,
+    keys_issued: u64,
 }
 
 #[derive(Clone)]
@@ -46,6 +46,7 @@ pub struct Tenant {
     pub ledger: Rc<RefCell<Ledger>>,
     /// Other workloads may fill the namespace at any time, and members may be killed.
     pub is_disturbed: bool,
+    token_file: Option<PathBuf>,
 }
 
 pub fn new_id() -> String {
@@ -140,15 +141,41 @@ impl Tenant {
             endpoints,
             ledger: Rc::default(),
             is_disturbed: false,
+            token_file: None,
         }
+    }
+
+    pub fn with_token_file(self, path: PathBuf) -> Tenant {
+        Tenant {
+            client: self.client.with_token_file(&path),
+            token_file: Some(path),
+            ..self
+        }
+    }
+
+    /// Returns the value of the `authorization` header.
+    pub(crate) fn bearer(&self) -> Option<String> {
+        let token = std::fs::read_to_string(self.token_file.as_ref()?).unwrap();
+        Some(format!("Bearer {token}"))
+    }
+
+    /// Keys are numbered, so that a workload that runs again with a new ledger leaves no more tombstones.
+    pub(crate) fn new_key(&self, prefix: &str, digits: usize) -> String {
+        let issued = &mut self.ledger.borrow_mut().keys_issued;
+        *issued += 1;
+        format!("{prefix}{issued:0digits$}")
     }
 
     /// Returns another client of this namespace, which opens its own connections.
     pub fn connect(&self, endpoints: &Endpoints) -> Tenant {
-        Tenant {
+        let other = Tenant {
             ledger: self.ledger.clone(),
             is_disturbed: self.is_disturbed,
             ..Tenant::new(&self.namespace, endpoints.clone())
+        };
+        match &self.token_file {
+            Some(path) => other.with_token_file(path.clone()),
+            None => other,
         }
     }
 
@@ -245,7 +272,7 @@ impl Tenant {
 
     /// Writes a few large records, which fill the memory at little CPU cost. Returns whether they were accepted.
     pub async fn add_ballast(&self) -> bool {
-        let record = |_| put(format!("ballast/{}", new_id()), BALLAST_BYTES);
+        let record = |_| put(self.new_key("ballast/", 36), BALLAST_BYTES);
         self.write((0..4).map(record)).await
     }
 
@@ -276,7 +303,13 @@ impl Tenant {
                 assert_eq!(task.payload.len(), *bytes, "the payload of {}", task.id);
             }
         }
-        claimed.into_iter().map(lease_of).collect()
+        let lease = |claimed: v1::ClaimedTask| v1::Lease {
+            namespace: self.namespace.clone(),
+            id: claimed.task.unwrap().id,
+            lease_token: claimed.lease_token,
+            ..Default::default()
+        };
+        claimed.into_iter().map(lease).collect()
     }
 
     /// Returns the leases whose settle was rejected for lack of space.

@@ -7,8 +7,8 @@ use taskstore_api::v1;
 use taskstore_api::v1::effect::Effect;
 use taskstore_api::v1::settle::Action;
 
-use super::connections::post;
-use super::tenant::{
+use crate::connections::post;
+use crate::tenant::{
     BALLAST_BYTES, HOUR_MS, MIB, Tenant, complete, create_in, fail, filler, new_id, put, task,
 };
 
@@ -169,7 +169,7 @@ pub async fn schedules(tenant: &Tenant) {
 
 /// Fills the namespace with records, deletes them and fills it again, so that tombstones must give way.
 pub async fn records(tenant: &Tenant) {
-    let record = |_| put(format!("flood/{}", padded_id(500)), 100);
+    let record = |_| put(tenant.new_key("flood/", 500), 100);
     while tenant.write((0..500).map(record)).await {}
     tenant.delete_records(&tenant.keys("flood/")).await;
     while tenant.write((0..500).map(record)).await {}
@@ -218,8 +218,8 @@ pub async fn celery_results(tenant: &Tenant) {
     tenant.fill("celery", UNTIL_FULL, || task(0)).await;
     let mut sizes = [MIB].into_iter().chain(std::iter::repeat(200));
     let handle = async |leases: &[v1::Lease]| {
-        let key = |lease: &v1::Lease| format!("celery-task-meta-{}", lease.id);
-        let results = Vec::from_iter(leases.iter().zip(&mut sizes).map(|it| put(key(it.0), it.1)));
+        let result = |bytes| put(tenant.new_key("celery-task-meta-", 36), bytes);
+        let results = Vec::from_iter(sizes.by_ref().take(leases.len()).map(result));
         assert!(results.is_empty() || tenant.write(results).await || tenant.is_disturbed);
         tenant.settle(leases, |it| complete(it, 0)).await;
     };

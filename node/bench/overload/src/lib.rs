@@ -1,0 +1,5 @@
+//! Workloads that overload a store, for the memory tests and the soak test. They panic on an unexpected response.
+
+pub mod connections;
+pub mod tenant;
+pub mod workloads;
