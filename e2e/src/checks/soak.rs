@@ -1,6 +1,6 @@
 //! The soak test as a check: one minute of it with the quick build, and the tests with planted failures.
 
-use crate::build::cargo::{NODE, cargo, compile, workspace};
+use crate::build::cargo::{cargo, compile, workspace};
 use crate::process::program;
 use crate::skips;
 use anyhow::{Context, Result, ensure};
@@ -8,11 +8,12 @@ use std::process::Stdio;
 use tokio::process::Command;
 
 const SOAK: &str = "taskstore-soak";
+const MEMBER: &str = "taskstore-soak-member";
 
 pub async fn check(seed: Option<String>) -> Result<()> {
-    let dir = compile(&[NODE, SOAK]).await?;
+    let dir = compile(&[MEMBER, SOAK]).await?;
     let mut soak = program(dir.join(SOAK), ["--minutes=1", "--binary"]);
-    soak.arg(dir.join(NODE))
+    soak.arg(dir.join(MEMBER))
         .args(seed.map(|seed| format!("--seed={seed}")))
         .current_dir(workspace())
         .stdout(Stdio::piped());
@@ -21,6 +22,10 @@ pub async fn check(seed: Option<String>) -> Result<()> {
     let summary = String::from_utf8_lossy(&ended.stdout);
     eprint!("{summary}");
     ensure!(ended.status.success(), "see its summary ({})", ended.status);
+    ensure!(
+        !summary.contains("not measured"),
+        "a measurement is missing"
+    );
     for (fault, reason) in summary
         .lines()
         .filter_map(|row| row.split_once("not run: "))
@@ -30,9 +35,8 @@ pub async fn check(seed: Option<String>) -> Result<()> {
     Ok(())
 }
 
-pub async fn planted_failures() -> Result<Command> {
+pub fn planted_failures() -> Command {
     let mut test = cargo(&["quick-test", "--workspace", "--test", "planted"]);
-    test.args(["--", "--ignored"])
-        .env("TASKSTORE", compile(&[NODE]).await?.join(NODE));
-    Ok(test)
+    test.args(["--", "--ignored"]);
+    test
 }

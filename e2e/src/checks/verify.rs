@@ -260,7 +260,7 @@ async fn soak(coverage: Coverage) -> Result<()> {
     match coverage {
         Coverage::All => {
             soak::check(None).await?;
-            succeeded(&mut soak::planted_failures().await?).await
+            succeeded(&mut soak::planted_failures()).await
         }
         Coverage::Sample(seed) => soak::check(Some(seed)).await,
     }

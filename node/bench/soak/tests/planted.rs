@@ -1,10 +1,10 @@
-//! Checks that the soak test fails when the store really loses writes or grows. `TASKSTORE` names the binary to test.
+//! Checks that the soak test fails when the store really loses writes or grows.
 
 use std::process::{Command, Stdio};
 
 /// Returns the failures of a run.
 fn failures(plant: &str, minutes: &str) -> Vec<String> {
-    let binary = std::env::var_os("TASKSTORE").expect("TASKSTORE names a taskstore binary");
+    let binary = env!("CARGO_BIN_EXE_taskstore-soak-member");
     let report_dir = tempfile::tempdir().unwrap();
     let mut soak = Command::new(env!("CARGO_BIN_EXE_taskstore-soak"));
     soak.args(["--plant", plant, "--minutes", minutes]);
@@ -32,5 +32,7 @@ fn a_planted_lost_write_fails_the_run() {
 #[ignore = "cargo verify soak --all"]
 fn a_planted_leak_fails_the_run() {
     let failures = failures("leak", "10");
-    assert!(failures.iter().any(|it| it == "memory (MiB) keeps growing"));
+    for metric in ["live heap", "state", "standby's live heap"] {
+        assert!(failures.contains(&format!("{metric} (MiB) keeps growing")));
+    }
 }
