@@ -34,6 +34,7 @@ const SLOW: &[&str] = &[
     "cgroup-v2",
     "sim",
     "planted",
+    "fuzz",
     "containerfile",
     "release",
 ];
@@ -126,6 +127,7 @@ fn checks() -> Vec<Check> {
         "soak" "one minute of the soak test; with --all, planted failures too" => soak;
         "sim" "five minutes of deterministic simulation" => |_| sim::search("5");
         "planted" "the simulator finds each planted bug" => |_| sim::find_planted_bugs();
+        "fuzz" "five minutes of coverage-guided fuzzing for each parser" => |_| fuzz();
         "workflow" "the GitHub workflows pass their lints and run every check" => |_| workflows::check(checks().iter().map(|check| check.name).collect());
         "charts" "Helm charts, alerts, the Argo CD health check and charts/install.yaml" => |_| charts();
         "images" "both images contain only their binaries and run as non-root; with --all, their size" => image_contents;
@@ -264,6 +266,11 @@ async fn soak(coverage: Coverage) -> Result<()> {
         }
         Coverage::Sample(seed) => soak::check(Some(seed)).await,
     }
+}
+
+async fn fuzz() -> Result<()> {
+    crate::host::ensure_packages(&[("g++", "c++")]).await?;
+    succeeded(&mut cargo(&["fuzzer"])).await
 }
 
 async fn azure() -> Result<()> {
