@@ -3,8 +3,9 @@
 use crate::build::cargo::workspace;
 use crate::docs::{Target, rewritten, script};
 use crate::host;
-use crate::process::{program, search_path};
-use anyhow::{Context, Result};
+use crate::process::{output, program, search_path};
+use crate::release::charts;
+use anyhow::{Context, Result, bail};
 use std::fs;
 use std::path::{Path, PathBuf};
 use tokio::process::Command;
@@ -13,8 +14,7 @@ use tokio::process::Command;
 const SECONDS_MAX: &str = "600";
 
 pub fn read(page: &str, target: Target) -> Result<String> {
-    let text = fs::read_to_string(workspace().join(page)).with_context(|| page.to_owned())?;
-    let commands = script(&text, target).with_context(|| page.to_owned())?;
+    let commands = script(&text(page)?, target).with_context(|| page.to_owned())?;
     commands.with_context(|| format!("{page} has nothing to run"))
 }
 
@@ -37,4 +37,48 @@ pub fn bash(commands: &str, dir: &Path, binaries: &[PathBuf]) -> Result<Command>
         .env("PATH", std::env::join_paths(path)?)
         .env("TASKSTORE_ENDPOINTS", format!("127.0.0.1:{client}"));
     Ok(bash)
+}
+
+/// Runs a page's examples, which must print the lines of its `text` blocks in order.
+pub async fn run(page: &str, bash: &mut Command) -> Result<()> {
+    let printed = output(bash).await.with_context(|| page.to_owned())?;
+    if let Some(line) = missing_line(&text(page)?, &printed) {
+        bail!("{page} shows `{line}`, but its examples printed:\n{printed}");
+    }
+    Ok(())
+}
+
+/// Parses the Kubernetes objects in a page's file.
+pub fn check_manifest(page: &str, file: &str) -> Result<()> {
+    let (text, fence) = (text(page)?, format!("```yaml file {file}\n"));
+    let manifest = blocks(&text, &fence).next();
+    let manifest = manifest.with_context(|| format!("{page} has no {file}"))?;
+    charts::read(manifest).with_context(|| format!("{file} in {page}"))
+}
+
+fn text(page: &str) -> Result<String> {
+    fs::read_to_string(workspace().join(page)).with_context(|| page.to_owned())
+}
+
+fn blocks<'a>(text: &'a str, fence: &'a str) -> impl Iterator<Item = &'a str> {
+    let starts = text.split(fence).skip(1);
+    starts.filter_map(|rest| rest.split("```").next())
+}
+
+fn missing_line<'a>(text: &'a str, printed: &str) -> Option<&'a str> {
+    let mut printed = printed.lines();
+    let mut shown = blocks(text, "```text\n").flat_map(str::lines);
+    shown.find(|shown| !printed.any(|line| line == *shown))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shown_output_must_be_printed_in_order() {
+        let page = "```text\none\n```\nprose\n```text\ntwo\n```\n";
+        assert_eq!(missing_line(page, "one\nother\ntwo\n"), None);
+        assert_eq!(missing_line(page, "two\none\n"), Some("two"));
+    }
 }

@@ -8,8 +8,7 @@ use crate::checks::examples;
 use crate::docs::Target;
 use crate::host;
 use crate::process::{output, program};
-use crate::release::charts;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use std::fs;
 use std::path::Path;
 use tokio::process::Command;
@@ -32,7 +31,7 @@ pub async fn check() -> Result<()> {
     let mut tests =
         with_race_detector(["test", "-race", "-count=1", "-parallel=8", "./..."]).await?;
     output(tests.env("TASKSTORE", built.join(NODE))).await?;
-    docs(&built).await.context(PAGE)
+    docs(&built).await
 }
 
 /// Builds the conformance driver, and returns its command line.
@@ -68,8 +67,9 @@ async fn docs(built: &Path) -> Result<()> {
     let commands = examples::read(PAGE, Target::Go)?;
     let commands = commands.replace(&format!("../taskstore/{MODULE}"), &module);
     let dir = tempfile::tempdir()?;
+    let test = workspace().join(MODULE).join("testdata/manual_test.go");
+    fs::copy(test, dir.path().join("manual_test.go"))?;
     let mut bash = examples::bash(&commands, dir.path(), &[built.to_owned()])?;
-    output(bash.env("CGO_ENABLED", "0")).await?;
-    check_format(dir.path()).await?;
-    charts::read(&fs::read_to_string(dir.path().join("worker.yaml"))?)
+    examples::run(PAGE, bash.env("CGO_ENABLED", "0")).await?;
+    check_format(dir.path()).await
 }

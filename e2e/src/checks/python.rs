@@ -128,7 +128,7 @@ fn pin<'a>(project: &'a str, name: &str) -> Result<&'a str> {
 }
 
 /// Runs the examples of the Python docs in a temporary directory.
-async fn docs(tools: &Tools, built: PathBuf) -> Result<String> {
+async fn docs(tools: &Tools, built: PathBuf) -> Result<()> {
     let package = workspace().join(PACKAGE).display().to_string();
     let commands = examples::read(PAGE, Target::Python)?.replace(&format!("./{PACKAGE}"), &package);
     let dir = tempfile::tempdir()?;
@@ -140,7 +140,7 @@ async fn docs(tools: &Tools, built: PathBuf) -> Result<String> {
         .env("PIP_BREAK_SYSTEM_PACKAGES", "1")
         .env("PIP_NO_INDEX", "1")
         .env("PIP_FIND_LINKS", tools.dir.join("wheels"));
-    output(&mut bash).await.context(PAGE)
+    examples::run(PAGE, &mut bash).await
 }
 
 #[cfg(test)]

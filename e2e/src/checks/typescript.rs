@@ -5,8 +5,7 @@ use crate::build::typescript::{ARCHIVE, QUIET_NPM, built, npm};
 use crate::checks::examples;
 use crate::docs::Target;
 use crate::process::output;
-use crate::release::charts;
-use anyhow::{Context, Result};
+use anyhow::Result;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
@@ -49,7 +48,6 @@ async fn docs(package: &Path, binaries: &Path) -> Result<()> {
     let path = [binaries.to_owned(), tools.join(".bin")];
     let mut bash = examples::bash(&commands, &project, &path)?;
     bash.envs(QUIET_NPM).env("npm_config_offline", "true");
-    output(&mut bash).await.context(PAGE)?;
-    let manifest = fs::read_to_string(project.join("worker.yaml")).context("worker.yaml")?;
-    charts::read(&manifest).with_context(|| format!("the manifest in {PAGE}"))
+    examples::run(PAGE, &mut bash).await?;
+    examples::check_manifest("docs/clients.md", "worker.yaml")
 }

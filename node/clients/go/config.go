@@ -53,7 +53,7 @@ type Config struct {
 	Logger *slog.Logger
 
 	// OnCreate may change the options of each new task, for example to add the trace context. It is not called for
-	// schedules.
+	// schedules. A store below feature level 5 drops the trace context.
 	OnCreate func(ctx context.Context, queue string, options *Options)
 
 	// OutboxTable is the table of [CreateTx], as TABLE or SCHEMA.TABLE. Defaults to taskstore_outbox.

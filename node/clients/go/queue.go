@@ -138,6 +138,7 @@ func (q Queue[P, R]) SetSchedule(
 //
 // A returned error or a panic fails the attempt, and the task is retried with exponential backoff; see also [Discard],
 // [RetryAfter] and [Release]. So does a payload that is not a valid P, because a newer worker may be able to read it.
+// An empty payload is invalid if P needs data.
 //
 // The handler's context ends when the lease is lost, shortly before the task's timeout, or when the grace period of a
 // shutdown is over.

@@ -9,7 +9,7 @@ export interface LogFields {
   error: ErrorInfo;
 }
 
-/** Receives warnings and failed attempts. A message is complete without its fields, so most loggers fit. */
+/** Failed attempts go to `error`, and lost leases to `warn`. A message is complete without its fields. */
 export interface Logger {
   warn(message: string, fields?: LogFields): void;
   error(message: string, fields?: LogFields): void;

@@ -14,9 +14,14 @@ use crate::support::{Postgres, RELAY, Store, stdout, taskstore};
 
 const PAGE: &str = include_str!("../../../../docs/outbox.md");
 const CLIENTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../clients");
-/// Stands in for a Django project.
-const CALL_DJANGO: &str =
-    "DJANGO_SETTINGS_MODULE=settings python3 -c 'import shop; shop.place_order(11)'";
+/// Calls the examples of each language, and waits for the relay. The mode of pgx is the usual one with PgBouncer.
+const ENQUEUE: &str = r#"
+python3 orders.py
+DJANGO_SETTINGS_MODULE=settings python3 -c 'import shop; shop.place_order(11)'
+node orders.mjs
+go run main.go orders.go "$DATABASE_URL?default_query_exec_mode=simple_protocol"
+while psql "$DATABASE_URL" -Atc "SELECT id FROM taskstore_outbox WHERE sent_at IS NULL" | grep -q .; do sleep 0.1; done
+"#;
 /// Go compiles its driver on the first run.
 const TIMEOUT_SECONDS: &str = "600";
 
@@ -44,15 +49,10 @@ async fn the_examples_work() {
     let changes = [
         ("taskstore-relay run", run),
         ("postgresql://localhost/shop", postgres.url()),
-        ("node orders.mjs", format!("node orders.mjs\n{CALL_DJANGO}")),
-        // This mode is usual with PgBouncer.
-        (
-            "go run",
-            "DATABASE_URL=$DATABASE_URL?default_query_exec_mode=simple_protocol go run".into(),
-        ),
     ];
-    let script = docs::rewritten(&script, &changes);
+    let script = docs::rewritten(&script, &changes) + ENQUEUE;
     fs::write(dir.join("page.sh"), script).unwrap();
+    fs::write(dir.join("main.go"), include_str!("manual.go")).unwrap();
     fs::write(dir.join("settings.py"), settings(&postgres)).unwrap();
 
     let binaries = [Path::new(RELAY), &taskstore()].map(|it| it.parent().unwrap().to_owned());

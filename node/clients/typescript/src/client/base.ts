@@ -13,7 +13,10 @@ export interface StoreOptions extends ConnectionOptions {
   deadlineMs?: number;
   /** Defaults to the console. */
   logger?: Logger;
-  /** Returns default options for each new task, such as its trace context. It runs in the caller's async context. */
+  /**
+   * Returns default options for each new task, such as its trace context. It runs in the caller's async context.
+   * A typed queue's defaults override them, and a call's options override both.
+   */
   onCreate?: (queue: string) => TaskOptions | undefined;
 }
 

@@ -22,7 +22,10 @@ type Results = Map<EncodedTask, Created | StoreError>;
 export class ProducerCalls extends BaseClient {
   readonly #coalescer = new Coalescer(this.transport);
 
-  /** Creates a task. The payload is a JSON value or a `Uint8Array`, up to 1 MiB. Concurrent calls share requests. */
+  /**
+   * Creates a task. The payload is a JSON value or a `Uint8Array`, up to 1 MiB; a `Set` or `Map` throws.
+   * Concurrent calls without a `signal` share requests.
+   */
   async create<P, I = P>(
     queue: Destination<P, I>,
     payload: NoInfer<I>,

@@ -80,7 +80,7 @@ export class RecordCalls extends ScheduleCalls {
   /**
    * Increments a counter and returns its new value. `ttlMs` starts at the first increment.
    *
-   * Throws `ConflictError` if the sum would exceed `max`.
+   * Throws `ConflictError` if the sum would exceed `max`. Beyond 2^53, it throws after the write instead of rounding.
    */
   async add(
     key: string,

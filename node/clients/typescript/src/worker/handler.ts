@@ -4,7 +4,7 @@ import { EXTEND_PROGRESS_BYTES_MAX } from "../protocol/v1.js";
 import type { Task } from "../task.js";
 
 export interface HandlerContext {
-  /** Aborted on a cancellation or lost lease, at the task's timeout, or when the grace period of a shutdown ends. */
+  /** Aborted on a cancellation, a lost lease, a timeout (with a `TimeoutError`), or the end of the grace period. */
   readonly signal: AbortSignal;
   /** Reports progress or a checkpoint of up to 4 KiB within a second. A retry finds it in `task.progress`. */
   readonly setProgress: (progress: string) => void;

@@ -16,7 +16,7 @@ export interface WorkerOptions {
   concurrency?: number;
   /** Defaults to each task's own lease duration. */
   leaseMs?: number;
-  /** How long running tasks have to finish at shutdown, before they are released. Defaults to 25 s. */
+  /** How long handlers have to finish at shutdown. Defaults to 25 s. The rest are aborted, and get 2 s to clean up. */
   graceMs?: number;
   /** How long leases are renewed while the event loop is blocked. Defaults to 5 minutes. */
   blockedMaxMs?: number;
@@ -78,7 +78,10 @@ export class Worker {
     }
   }
 
-  /** Runs until `stop`, for an application that handles signals itself. Rejects if the store denies the worker. */
+  /**
+   * Runs until `stop`, for an application that handles signals itself. Like `run`, it rejects if the store denies a
+   * claim or the worker's thread dies.
+   */
   async serve(): Promise<void> {
     if (this.#engine) throw new Error("the worker is already running");
     if (this.router.queues().length === 0)

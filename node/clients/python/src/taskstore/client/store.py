@@ -88,6 +88,8 @@ class Store(_Client[Lock]):
     """A blocking, thread-safe client.
 
     Omitted settings come from the environment: `TASKSTORE_ENDPOINTS`, `TASKSTORE_CA_FILE` and so on.
+    Calls are retried for `deadline` seconds, which includes DNS lookups. A TLS error fails a call once every
+    endpoint has had one.
     """
 
     _lock_class = Lock

@@ -57,7 +57,10 @@ class TaskOperations(BaseClient):
 
     @Operation
     def create(self, queue: str, payload: object = None, **options: Unpack[TaskOptions]) -> Flow[Created]:
-        """Create a task. The payload is a JSON value or bytes, up to 1 MiB."""
+        """Create a task. The payload is a JSON value or bytes, up to 1 MiB.
+
+        Strings round-trip unchanged, even file names that are not valid UTF-8.
+        """
         task = NewTask(payload, **options)
         response = yield from self._post_traced(_tasks_path(queue), task.body)
         return Created.read(response)
@@ -70,6 +73,7 @@ class TaskOperations(BaseClient):
         the call with the same ids within a day; later, the parent waits only for the children that exist.
 
         Children that span requests need the `Manage` permission. Without it, nothing is created.
+        Repeating such a call also needs `Read`.
         """
         new = [task if isinstance(task, NewTask) else NewTask(task) for task in tasks]
         requests, held = CreatePlan.plan(new)

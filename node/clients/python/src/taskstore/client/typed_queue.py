@@ -25,6 +25,8 @@ class TypedQueue(Generic[Payload]):
     """A queue name with a payload type and default task options, shared by producers and workers.
 
     `dump` converts a payload to a JSON value or bytes. `parse` converts it back, and raises if it is invalid.
+    It runs before the handler, and on each new payload after a JSON round trip. A worker with `processes`
+    needs it to be picklable.
     """
 
     def __init__(

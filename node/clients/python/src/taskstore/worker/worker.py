@@ -60,6 +60,10 @@ class Worker:
 
     `concurrency` defaults to 10, or to the number of CPUs with `processes`. `lease` overrides the tasks'
     lease duration. On shutdown, running tasks have `grace` seconds to finish before they are released.
+    `wait` is the long-poll time of a claim, and `name` defaults to `HOST:PID`.
+
+    `SystemExit` also fails the attempt, as does a `Release` after the timeout. The log record of a failure
+    has the attributes `queue`, `kind`, `task_id` and `attempt`.
     """
 
     def __init__(
@@ -127,7 +131,11 @@ class Worker:
         return engine is not None and engine.is_healthy
 
     def run(self) -> None:
-        """Run until SIGTERM or Ctrl-C, then shut down gracefully. A second signal exits immediately."""
+        """Run until SIGTERM or Ctrl-C, then shut down gracefully. A second signal exits immediately.
+
+        With `processes`, the whole process group may be signalled, as systemd does. Subprocesses that
+        handlers have started then get the signal too.
+        """
         is_main = threading.current_thread() is threading.main_thread()  # Other threads get no signals.
         numbers = (signal.SIGTERM, signal.SIGINT) if is_main else ()
         before = {number: signal.getsignal(number) for number in numbers}
