@@ -89,6 +89,8 @@ impl WritableFile {
 /// Start write-back after this many new bytes. Syncing a gigabyte at once would stall all other syncs on the disk for a
 /// second.
 const WRITE_OUT_BYTES: u64 = 1 << 20;
+/// Wait for write-back after this many, because a sync of the log queues behind it: 32 ms at 125 MiB/s.
+const IN_FLIGHT_BYTES: u64 = 4 << 20;
 
 struct StepWriter<'a> {
     step: Step,
@@ -108,6 +110,9 @@ impl Write for StepWriter<'_> {
             // The kernel cannot drop dirty pages, so this advice makes it start writing them.
             let length = NonZeroU64::new(waiting);
             fadvise(file, self.written_back_bytes, length, Advice::DontNeed)?;
+            if self.written_bytes / IN_FLIGHT_BYTES > self.written_back_bytes / IN_FLIGHT_BYTES {
+                file.sync_data()?;
+            }
             self.written_back_bytes = self.written_bytes;
         }
         Ok(written)
