@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::Mutex;
 
 /// The parts that the running check has skipped. Checks run one at a time.
-static PARTS: Mutex<Vec<String>> = Mutex::new(Vec::new());
+static PARTS: Mutex<Vec<Skip>> = Mutex::new(Vec::new());
 
 /// The error with which a whole check reports that it cannot run here, and why.
 #[derive(Debug)]
@@ -20,23 +20,40 @@ impl fmt::Display for Skipped {
 
 impl std::error::Error for Skipped {}
 
+/// A check, or a part of one, that did not run.
+#[derive(Clone, Debug)]
+pub struct Skip {
+    /// The name that `--excuse` takes.
+    pub name: String,
+    reason: String,
+}
+
+impl Skip {
+    fn new(name: &str, reason: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            reason: reason.to_owned(),
+        }
+    }
+}
+
 /// Reports that the running check leaves out one of its parts.
 pub fn record(part: &str, reason: &str) {
     say(&format!("{part}: skipped, {reason}"));
     let mut parts = PARTS.lock().expect("no holder panics");
-    parts.push(format!("{part}: {reason}"));
+    parts.push(Skip::new(part, reason));
 }
 
 /// Returns the parts recorded since the last call.
-pub fn take() -> Vec<String> {
+pub fn take() -> Vec<Skip> {
     std::mem::take(&mut PARTS.lock().expect("no holder panics"))
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Policy {
+pub enum Policy<'a> {
     Allow,
-    /// Any skip fails its check.
-    Deny,
+    /// A skip fails its check, unless it has one of these names.
+    DenyExcept(&'a [String]),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,27 +65,37 @@ pub enum Verdict {
 }
 
 /// How a check ended.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub struct Outcome {
     pub verdict: Verdict,
-    /// What was skipped, and why.
-    pub skipped: Vec<String>,
+    pub unexcused: Vec<Skip>,
+    excused: Vec<Skip>,
 }
 
 impl Outcome {
-    pub fn of(result: &Result<()>, mut skipped: Vec<String>, policy: Policy) -> Self {
+    pub fn of(check: &str, result: &Result<()>, mut skipped: Vec<Skip>, policy: Policy) -> Self {
         let verdict = match result {
             Ok(()) if skipped.is_empty() => Verdict::Passed,
             Ok(()) => Verdict::PartlySkipped,
             Err(reason) if reason.is::<Skipped>() => {
-                skipped.push(reason.to_string());
+                skipped.push(Skip::new(check, &reason.to_string()));
                 Verdict::Skipped
             }
             Err(_) => Verdict::Failed,
         };
-        let is_denied = policy == Policy::Deny && !skipped.is_empty();
+        let (excused, unexcused) = match policy {
+            Policy::Allow => (Vec::new(), skipped),
+            Policy::DenyExcept(names) => skipped
+                .into_iter()
+                .partition(|skip| names.contains(&skip.name)),
+        };
+        let is_denied = policy != Policy::Allow && !unexcused.is_empty();
         let verdict = if is_denied { Verdict::Failed } else { verdict };
-        Self { verdict, skipped }
+        Self {
+            verdict,
+            unexcused,
+            excused,
+        }
     }
 }
 
@@ -80,8 +107,12 @@ impl fmt::Display for Outcome {
             Verdict::Skipped => "skipped",
             Verdict::Failed => "FAILED",
         })?;
-        let mut skipped = self.skipped.iter();
-        skipped.try_for_each(|what| write!(f, "\n    not run: {what}"))
+        for (skips, note) in [(&self.unexcused, ""), (&self.excused, " (excused)")] {
+            for Skip { name, reason } in skips {
+                write!(f, "\n    not run{note}: {name}: {reason}")?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -91,20 +122,43 @@ mod tests {
     use anyhow::anyhow;
 
     #[test]
-    fn skip_never_passes_and_fails_if_denied() {
-        use Verdict::{Failed, PartlySkipped, Passed};
-        let part = || vec!["Django: too old".to_owned()];
-        let whole = || Err(Skipped("no IPv6").into());
-        for (result, parts, if_allowed, if_denied) in [
-            (Ok(()), vec![], Passed, Passed),
-            (Ok(()), part(), PartlySkipped, Failed),
-            (whole(), vec![], Verdict::Skipped, Failed),
-            (Err(anyhow!("broken")), vec![], Failed, Failed),
-            (Err(anyhow!("broken")), part(), Failed, Failed),
+    fn skip_never_passes_and_fails_if_denied_without_its_own_excuse() {
+        use Verdict::{Failed, PartlySkipped as Partly, Passed, Skipped as Wholly};
+        let part = |name| Skip::new(name, "too old");
+        let excuses = ["python", "django"].map(String::from);
+        let policies = [
+            Policy::Allow,
+            Policy::DenyExcept(&[]),
+            Policy::DenyExcept(&excuses),
+        ];
+        for (result, parts, expected) in [
+            (Ok(()), vec![], [Passed; 3]),
+            (Ok(()), vec![part("django")], [Partly, Failed, Partly]),
+            (
+                Ok(()),
+                vec![part("django"), part("java")],
+                [Partly, Failed, Failed],
+            ),
+            (
+                Err(Skipped("no pip").into()),
+                vec![],
+                [Wholly, Failed, Wholly],
+            ),
+            (Err(anyhow!("broken")), vec![], [Failed; 3]),
+            (Err(anyhow!("broken")), vec![part("django")], [Failed; 3]),
         ] {
-            let verdict = |policy| Outcome::of(&result, parts.clone(), policy).verdict;
-            assert_eq!(verdict(Policy::Allow), if_allowed, "{result:?} {parts:?}");
-            assert_eq!(verdict(Policy::Deny), if_denied, "{result:?} {parts:?}");
+            let verdict = |policy| Outcome::of("python", &result, parts.clone(), policy).verdict;
+            assert_eq!(policies.map(verdict), expected, "{result:?} {parts:?}");
         }
+    }
+
+    #[test]
+    fn excused_skip_is_listed_with_its_reason() {
+        let (result, excuses) = (Err(Skipped("no ::1").into()), ["ipv6".to_owned()]);
+        let outcome = Outcome::of("ipv6", &result, vec![], Policy::DenyExcept(&excuses));
+        assert_eq!(
+            outcome.to_string(),
+            "skipped\n    not run (excused): ipv6: no ::1"
+        );
     }
 }

@@ -44,7 +44,7 @@ pub struct Selection {
     /// Checks to run [default: all]
     #[arg(value_parser = check_name)]
     pub checks: Vec<String>,
-    /// Run all e2e tests and all iterations of the randomized tests, as before a release. Any skip is a failure
+    /// Run all e2e tests and all iterations of the randomized tests, as before a release. An unexcused skip fails
     #[arg(long)]
     pub all: bool,
     /// Let --all pass if this machine cannot run the named check or part, such as volume-expansion. Repeatable

@@ -58,10 +58,7 @@ pub async fn volumes(test: TestContext) -> Result<()> {
     ready(&test, "sized").await?;
     test.measure("two_pods_ready_seconds", start.elapsed().as_secs_f64());
     if !local::may_grow_volumes()? {
-        crate::skips::record(
-            "expansion in harness-volumes",
-            "root lacks CAP_SYS_RESOURCE",
-        );
+        crate::skips::record("volume-expansion", "root lacks CAP_SYS_RESOURCE");
         return Ok(());
     }
     test.kubectl(&[
