@@ -18,7 +18,7 @@ jobs:
       - uses: ./.github/actions/setup
       - run: sudo --preserve-env env "PATH=$PATH" cargo soak --minutes 120
       - if: always()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: soak-report
           path: target/soak

@@ -15,7 +15,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     permissions:
-      contents: write
+      contents: read
       packages: write
       # For keyless signing.
       id-token: write
@@ -32,6 +32,32 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
       - run: cargo artifacts --registry "ghcr.io/$GITHUB_REPOSITORY_OWNER" --push --sign --tag "$GITHUB_REF_NAME"
-      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes target/artifacts/*
+      - uses: actions/upload-artifact@v6
+        with:
+          name: release
+          path: target/artifacts
+          if-no-files-found: error
+  # A separate job, so that it can be rerun without a rebuild once the packages are public.
+  announce:
+    needs: publish
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v7
+        with:
+          name: release
+          path: artifacts
+      - run: sudo apt-get update && sudo apt-get install --yes skopeo
+      - name: Pull the images and charts without credentials
+        run: |
+          while read -r reference; do
+            if ! skopeo copy --all --src-no-creds "docker://$reference" "dir:$(mktemp -d)"; then
+              echo "::error::Cannot pull $reference. New packages are private: make all four public, and rerun this job."
+              exit 1
+            fi
+          done < artifacts/images.txt
+      - run: gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --verify-tag --generate-notes artifacts/*
         env:
           GH_TOKEN: ${{ github.token }}

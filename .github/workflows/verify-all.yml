@@ -8,6 +8,23 @@ jobs:
   verify:
     runs-on: ubuntu-24.04
     timeout-minutes: 360
+    strategy:
+      fail-fast: false
+      matrix:
+        # A job may run for six hours at most. `cargo verify workflow` fails if a check is missing here.
+        checks:
+          - fmt imports clippy generated workflow charts test
+          - python outbox go conformance typescript azure ipv6 ui
+          - upgrade memory soak
+          - sim planted
+          - images containerfile release
+          - operator e2e
+          - cgroup-v2
+          - fuzz
+        node: ["20"]
+        include:
+          - checks: conformance typescript
+            node: "24"
     steps:
       - uses: actions/checkout@v5
         with:
@@ -15,8 +32,15 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/setup
+        with:
+          node-version: ${{ matrix.node }}
       # The local cluster needs root.
-      - run: sudo --preserve-env env "PATH=$PATH" cargo verify --all
+      - run: sudo --preserve-env env "PATH=$PATH" cargo verify --all ${{ matrix.checks }}
+      - if: failure() && matrix.checks == 'fuzz'
+        uses: actions/upload-artifact@v4
+        with:
+          name: fuzzer
+          path: target/fuzzer
   advisories:
     runs-on: ubuntu-24.04
     timeout-minutes: 30

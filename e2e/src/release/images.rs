@@ -9,6 +9,7 @@ use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
+use tokio::process::Command;
 use tokio::sync::OnceCell;
 
 /// Maximum size of an image, packed or unpacked, and what each further binary may add.
@@ -68,7 +69,7 @@ pub async fn next_version() -> Result<Image> {
 
 /// An image that holds `binary` under `name`.
 async fn pack(name: &str, binary: &Path) -> Result<Image> {
-    let containerfile = containerfile(name);
+    let containerfile = containerfile();
     let tag = key(&contents(name, binary), &containerfile)?.short();
     let reference = format!("{REGISTRY}/{name}:{tag}");
     let here = Architecture::here()?;
@@ -84,11 +85,11 @@ pub async fn archive(
     architecture: Architecture,
 ) -> Result<PathBuf> {
     let binary = binaries.join(name);
-    from_binary(name, reference, &binary, &containerfile(name), architecture).await
+    from_binary(name, reference, &binary, &containerfile(), architecture).await
 }
 
 /// Returns the other binaries in the image of this one.
-fn companions(name: &str) -> &'static [&'static str] {
+pub(super) fn companions(name: &str) -> &'static [&'static str] {
     if name == NODE { &[RELAY] } else { &[] }
 }
 
@@ -106,9 +107,8 @@ fn key(contents: &[(&str, PathBuf)], containerfile: &Path) -> Result<Key> {
     contents.iter().try_fold(key, |key, file| key.file(&file.1))
 }
 
-fn containerfile(name: &str) -> PathBuf {
-    let dir = if name == NODE { "node" } else { "operator" };
-    workspace().join(dir).join("Containerfile")
+pub(super) fn containerfile() -> PathBuf {
+    workspace().join("charts/Containerfile")
 }
 
 /// Pushes an image with all its architectures, one from each archive. Returns its name with its digest.
@@ -141,18 +141,25 @@ impl Buildah {
         Ok(Self(tempfile::tempdir()?))
     }
 
-    pub(super) async fn run(&self, arguments: &[&str]) -> Result<String> {
+    pub(super) fn command(&self, arguments: &[&str]) -> Command {
         let mut command = program("buildah", ["--storage-driver=vfs"]);
         command
             .arg(format!("--root={}", self.0.path().join("root").display()))
-            .arg(format!("--runroot={}", self.0.path().join("run").display()));
-        output(command.args(arguments)).await
+            .arg(format!("--runroot={}", self.0.path().join("run").display()))
+            .args(arguments);
+        command
     }
 
-    async fn export(&self, image: &str, dir: &Path, reference: &str) -> Result<()> {
-        let archive = format!("oci-archive:{}:{reference}", dir.join(ARCHIVE).display());
+    pub(super) async fn run(&self, arguments: &[&str]) -> Result<String> {
+        output(&mut self.command(arguments)).await
+    }
+
+    /// Writes an image to an OCI archive in `dir`, and returns its path.
+    pub(super) async fn export(&self, image: &str, dir: &Path, reference: &str) -> Result<PathBuf> {
+        let file = dir.join(ARCHIVE);
+        let archive = format!("oci-archive:{}:{reference}", file.display());
         self.run(&["push", "--quiet", image, &archive]).await?;
-        Ok(())
+        Ok(file)
     }
 }
 
@@ -164,7 +171,10 @@ pub async fn again(image: &Image) -> Result<Image> {
         let buildah = Buildah::new()?;
         let from = format!("oci-archive:{}", source.display());
         let id = buildah.run(&["pull", "--quiet", &from]).await?;
-        buildah.export(id.trim(), &fresh, &reference).await
+        buildah
+            .export(id.trim(), &fresh, &reference)
+            .await
+            .map(drop)
     })
     .await?;
     let archive = dir.join(ARCHIVE);
@@ -253,7 +263,7 @@ fn read_json(path: &Path) -> Result<Value> {
 
 /// Builds an OCI archive of `binary` and its companions under the name `image`.
 ///
-/// The Containerfile copies the binaries from its context, as plain `docker build` does too.
+/// The Containerfile must have a stage named `binary_name`.
 pub async fn from_binary(
     binary_name: &str,
     image: &str,
@@ -273,17 +283,14 @@ pub async fn from_binary(
                 fs::copy(source, context.join(name))
                     .with_context(|| format!("copy {}", source.display()))?;
             }
-            let (file, context) = (containerfile.to_string_lossy(), context.to_string_lossy());
-            let build = [
-                "build",
-                "--isolation=chroot",
-                "--timestamp=0",
-                "--arch",
-                architecture.oci,
-            ];
-            let inputs = ["--tag", image, "--file", &file, &context];
-            buildah.run(&[build, inputs].concat()).await?;
-            buildah.export(image, &fresh, image).await
+            let mut build = buildah.command(&["build", "--pull-never", "--isolation=chroot"]);
+            build
+                .args(["--timestamp=0", "--arch", architecture.oci])
+                .arg("--build-arg=BINARIES=prebuilt")
+                .args(["--target", binary_name, "--tag", image, "--file"])
+                .args([containerfile, &context]);
+            output(&mut build).await?;
+            buildah.export(image, &fresh, image).await.map(drop)
         })
         .await
     })

@@ -11,5 +11,7 @@ pub mod manifest;
 pub mod pgo;
 pub mod registry;
 mod sbom;
+pub mod source_build;
+pub mod workflows;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");

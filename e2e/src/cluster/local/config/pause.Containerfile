@@ -1,5 +1,5 @@
 # The image of every pod's sandbox.
-FROM scratch
+FROM scratch AS catatonit
 COPY catatonit /catatonit
 USER 65535:65535
 ENTRYPOINT ["/catatonit", "-P"]
