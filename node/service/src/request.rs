@@ -75,6 +75,7 @@ pub enum Request {
     /// A request that the state must finish authorizing for this caller.
     WithCaller {
         by: Caller,
+        #[serde(deserialize_with = "state::model::nested::deserialize")]
         request: Box<Request>,
     },
     // From feature level 7 on:
@@ -119,6 +120,7 @@ pub enum LocalRequest {
     /// Reads local state once `min_revision` is applied, or reads from the leader if it is `None`. A `Get` waits up to
     /// `wait_ms` for the task to finish.
     Read {
+        #[serde(deserialize_with = "state::model::nested::deserialize")]
         read: Box<Request>,
         min_revision: Option<u64>,
         wait_ms: u64,

@@ -59,7 +59,7 @@ pub struct Encoded {
 
 impl Head {
     pub fn first_index(&self) -> u64 {
-        self.after.index + 1
+        self.after.index.saturating_add(1)
     }
 }
 
@@ -137,7 +137,7 @@ fn decode_entries(mut from: Bytes, head: &Head, object: &str) -> Result<Vec<Entr
     while !from.is_empty() {
         let entry = get_entry(&mut from).map_err(|error| damaged(error.to_string()))?;
         let at = position(entry.log_id);
-        if at.index != before.index + 1 || at.term < before.term {
+        if Some(at.index) != before.index.checked_add(1) || at.term < before.term {
             return Err(damaged(format!("entry {at:?} follows {before:?}")));
         }
         before = at;

@@ -104,8 +104,8 @@ fn read_entry(body: &mut Bytes) -> Result<Entry, FrameError> {
 /// openraft assumes consecutive indexes without checking them.
 fn consecutive(request: &AppendEntriesRequest<TypeConfig>) -> Result<(), FrameError> {
     let prev = request.prev_log_id;
-    let first = prev.map_or(0, |prev| prev.index.saturating_add(1));
-    let indexes = request.entries.iter().map(|entry| entry.log_id.index);
+    let first = prev.map_or(0, |prev| u128::from(prev.index) + 1);
+    let indexes = request.entries.iter().map(|it| u128::from(it.log_id.index));
     match (first..).zip(indexes).find(|(index, found)| index != found) {
         Some((index, found)) => Err(malformed(format!("expected entry {index}, found {found}"))),
         None => Ok(()),

@@ -6,12 +6,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use openraft::errors::MembershipError;
 use openraft::raft::TransferLeaderError::{LogNotFlushed, VoteChanged};
 use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse};
 use serde::{Deserialize, Serialize};
 use taskstore_proto::level::Level;
 
+use storage::codec::CodecError::{self, InvalidMembership};
 use storage::types::{self, MemberId, MemberName, TypeConfig};
 
 pub const VERSION_MIN: u16 = 1;
@@ -268,11 +268,16 @@ impl From<&types::Membership> for Membership {
 }
 
 impl TryFrom<Membership> for types::Membership {
-    type Error = MembershipError<MemberId>;
+    type Error = CodecError;
 
     fn try_from(Membership { configs, members }: Membership) -> Result<Self, Self::Error> {
+        let mut lengths = members.values().map(String::len).chain([members.len()]);
+        if configs.len() > 2 || lengths.any(|length| length > usize::from(u16::MAX)) {
+            return Err(InvalidMembership("it is too large for the log".into()));
+        }
         let members = members.into_iter().map(|(id, name)| (id, MemberName(name)));
         types::Membership::new(configs, BTreeMap::from_iter(members))
+            .map_err(|error| InvalidMembership(error.to_string()))
     }
 }
 

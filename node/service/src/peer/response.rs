@@ -32,7 +32,10 @@ pub enum PeerResponse {
     Members(Vec<MemberView>),
     Queue(Box<Encoded<v1::Queue>>),
     /// A legacy response, plus one encoded message per item with the fields added after level 1.
-    LegacyExtended(Box<PeerResponse>, Vec<Bytes>),
+    LegacyExtended(
+        #[serde(deserialize_with = "state::model::nested::deserialize")] Box<PeerResponse>,
+        Vec<Bytes>,
+    ),
     Schedules(Schedules),
     Time {
         unix_ms: u64,

@@ -18,6 +18,9 @@ use state::validate::{Invalid, REQUEST};
 /// The bundled time zone database. System databases differ between images, and some are incomplete.
 static ZONES: LazyLock<TimeZoneDatabase> = LazyLock::new(TimeZoneDatabase::bundled);
 
+/// Ends the search, after decades, for a schedule whose times are all skipped by daylight saving.
+const CLOCK_CHANGES_MAX: usize = 64;
+
 const FIELDS: [&str; 5] = [
     "a minute (0-59)",
     "an hour (0-23)",
@@ -139,7 +142,7 @@ impl Cron {
         let mut changes = self.zone.following(after);
         let mut offset = self.zone.to_offset(after);
         let mut local = offset.to_datetime(after);
-        loop {
+        for _ in 0..CLOCK_CHANGES_MAX {
             let moment = offset.to_timestamp(self.next_local(local)?).ok()?;
             match changes.next() {
                 Some(change) if change.timestamp() <= moment => {
@@ -150,6 +153,7 @@ impl Cron {
                 _ => return Some(moment),
             }
         }
+        None
     }
 }
 

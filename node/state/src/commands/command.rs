@@ -142,6 +142,7 @@ impl Command {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct WithCaller {
     pub by: Caller,
+    #[serde(deserialize_with = "crate::model::nested::deserialize")]
     pub command: Box<Command>,
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::state::State;
 use crate::format::{InvalidSnapshot, Row};
-use crate::index::IdAllocator;
+use crate::index::{IdAllocator, SEQ_MAX};
 use crate::model::{
     AccessRow, Feature, Limits, Meta, Name, NamespaceId, QueueId, QueueRow, RecordRow, SettingsRow,
     TaskRow, WriteRow,
@@ -152,13 +152,14 @@ impl Loader {
         let State { tables, index, .. } = &mut self.state;
         let last = tables.tasks.last();
         let (last, last_ms) = last.map_or_else(Default::default, |row| (row.seq, row.created_ms));
-        let Some(queue) = index.queues.get_mut(row.queue.0 as usize) else {
+        let queue = index.queues.get_mut(row.queue.0 as usize);
+        let Some(queue) = queue.filter(|queue| !queue.is_none()) else {
             bail_invalid!("task {} refers to unknown queue {}", row.seq, row.queue);
         };
         row.texts = intern_texts(&mut queue.texts, &row.texts.kind, &row.texts.content_type);
         let namespace = queue.namespace;
         if row.seq <= last
-            || row.seq.0 > tables.meta.last_seq
+            || row.seq.0 > tables.meta.last_seq.min(SEQ_MAX)
             || (row.created_ms < last_ms && !clock_goes_back)
             || index.task(&tables.tasks, namespace, &row.id).is_some()
         {
@@ -227,9 +228,11 @@ impl Loader {
 
     /// Whether `number` may be the next id. Up to feature level 4 ids are never freed, so there are no gaps.
     fn is_next(&self, numbers: &IdAllocator, number: u32) -> bool {
+        // Each gap takes memory. Ids are reused, so a valid one is well below this.
+        let end = self.state.limits.queues_max + self.state.limits.namespaces_max;
         match self.state.feature_level().has(Feature::RemoveEmptyQueues) {
             false => number == numbers.end(),
-            true => number >= numbers.end(),
+            true => number >= numbers.end() && (number as usize) < end,
         }
     }
 }

@@ -10,6 +10,8 @@ use crate::model::{NamespaceId, Seq, TaskId};
 /// Resizing one table with millions of entries would stall apply. Shards resize one at a time.
 const SHARDS: usize = 256;
 
+pub const SEQ_MAX: u64 = (1 << 48) - 1;
+
 /// The low 16 bits of the hash, then 48 bits of `seq`. That is enough of the hash to move a slot to a larger table
 /// without reading its row.
 #[derive(Clone, Copy)]
@@ -17,12 +19,12 @@ pub struct Slot(u64);
 
 impl Slot {
     fn new(hash: u64, seq: Seq) -> Slot {
-        debug_assert!(seq.0 < 1 << 48);
+        debug_assert!(seq.0 <= SEQ_MAX);
         Slot(hash << 48 | seq.0)
     }
 
     fn seq(self) -> Seq {
-        Seq(self.0 & ((1 << 48) - 1))
+        Seq(self.0 & SEQ_MAX)
     }
 
     /// The table uses both the low and the high bits of a hash.

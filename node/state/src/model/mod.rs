@@ -9,6 +9,7 @@ pub mod encoded;
 mod id;
 mod limits;
 mod meta;
+pub mod nested;
 mod numbers;
 mod ownership;
 mod queue;

@@ -34,7 +34,7 @@ impl RateLimit {
     /// When starts with this time leave the window.
     fn end_ms(self, at_ms: DelayTime) -> DelayTime {
         match self.mode {
-            WindowMode::Buckets => at_ms.after(self.bucket_ms() + self.per_ms),
+            WindowMode::Buckets => at_ms.after(self.bucket_ms()).after(self.per_ms),
             WindowMode::Starts => at_ms.after(self.per_ms),
         }
     }
@@ -47,8 +47,8 @@ pub struct RecentStarts(Vec<(DelayTime, u64)>);
 impl RecentStarts {
     pub(crate) fn left(&self, rate: RateLimit, now_ms: DelayTime) -> u64 {
         let in_window = self.0.iter().filter(|(at, _)| rate.end_ms(*at) > now_ms);
-        let started: u64 = in_window.map(|(_, count)| count).sum();
-        rate.starts_max.saturating_sub(started)
+        let counts = in_window.map(|(_, count)| *count);
+        counts.fold(rate.starts_max, u64::saturating_sub)
     }
 
     pub(crate) fn add(&mut self, rate: RateLimit, now_ms: DelayTime) {

@@ -143,15 +143,18 @@ impl SnapshotHandle {
     }
 
     pub(super) fn payload_at(&self, wanted: &PayloadFacts, offset: u64) -> io::Result<Bytes> {
-        let mut payload = vec![0; wanted.bytes];
         // An empty payload is in no file.
-        if wanted.bytes > 0 {
-            let missing = || corrupt(format!("no file has the payload of task {}", wanted.seq));
-            let slot = self.file_of(wanted.seq).ok_or_else(missing)?;
-            self.payload_files[slot]
-                .file
-                .read_exact_at(&mut payload, offset)?;
+        if wanted.bytes == 0 {
+            return Ok(Bytes::new());
         }
+        let missing = || corrupt(format!("no file has the payload of task {}", wanted.seq));
+        let slot = self.file_of(wanted.seq).ok_or_else(missing)?;
+        let PayloadFile { entry, file } = &self.payload_files[slot];
+        if offset.saturating_add(wanted.bytes as u64) > entry.bytes {
+            return Err(missing());
+        }
+        let mut payload = vec![0; wanted.bytes];
+        file.read_exact_at(&mut payload, offset)?;
         Ok(payload.into())
     }
 
