@@ -35,5 +35,6 @@ pub mod admin;
 pub mod health;
 mod router;
 
+pub use self::grpc::stream::envelope;
 pub use self::router::router;
 pub use self::sqs::QUEUE_KEYS as SQS_QUEUE_KEYS;

@@ -32,7 +32,7 @@ mod lock;
 mod long_poll;
 mod members;
 pub mod metrics;
-mod peer;
+pub mod peer;
 pub mod pool;
 pub mod proposer;
 mod reader;

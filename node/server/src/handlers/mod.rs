@@ -5,7 +5,7 @@ mod create;
 pub mod dispatch;
 mod namespaces;
 pub mod operations;
-mod page_token;
+pub mod page_token;
 mod queues;
 mod records;
 mod responses;

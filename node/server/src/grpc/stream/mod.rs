@@ -4,7 +4,7 @@
 //! request body ─▶ Session ─▶ InFlight ─▶ SendBuffer ─▶ response body
 //! ```
 
-mod envelope;
+pub mod envelope;
 mod in_flight;
 mod send_buffer;
 

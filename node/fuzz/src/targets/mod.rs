@@ -1,0 +1,49 @@
+//! The targets, and the round trips that they share.
+
+mod call_stream;
+mod checkpoint;
+mod cron;
+mod json;
+mod log_frame;
+mod page_token;
+mod payload_file;
+mod peer_frame;
+mod segment;
+mod snapshot;
+
+use openraft::EntryPayload;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::Target;
+use storage::codec::{get_entry, put_entry};
+use storage::types::Entry;
+
+macro_rules! targets {
+    ($($name:ident)+) => {
+        &[$(Target { name: stringify!($name), seeds: $name::seeds, run: $name::run }),+]
+    };
+}
+
+pub static TARGETS: &[Target] = targets! {
+    log_frame snapshot checkpoint payload_file segment peer_frame call_stream json page_token cron
+};
+
+/// Compares the second encoding with the first, because the input need not be canonical.
+fn round_trip<T: Serialize + DeserializeOwned>(input: &[u8]) -> Option<()> {
+    let first = postcard::to_stdvec(&postcard::from_bytes::<T>(input).ok()?).unwrap();
+    let again: T = postcard::from_bytes(&first).unwrap();
+    assert_eq!(postcard::to_stdvec(&again).unwrap(), first);
+    Some(())
+}
+
+/// Any decoded entry must fit the log's encoding. Returns `None` if its commands are malformed.
+fn check_entry(entry: &Entry) -> Option<()> {
+    let mut stored = Vec::new();
+    put_entry(entry, &mut stored);
+    assert_eq!(get_entry(&mut stored.into()).as_ref(), Ok(entry));
+    match &entry.payload {
+        EntryPayload::Normal(commands) => round_trip::<state::commands::Entry>(&commands.0),
+        _ => Some(()),
+    }
+}
