@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use clap::ValueEnum;
+use futures::stream::{FuturesUnordered, StreamExt};
 use serde_json::json;
 use sim_os::net::{self, LinkFault};
 use sim_os::{Machine, Process, now};
@@ -15,7 +16,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::checks::history::Injected;
-use crate::disk::{Trap, Volume};
+use crate::disk::{FIRST_STEPS, Trap, Volume};
 use crate::kubernetes::api::items;
 use crate::kubernetes::api::resource::{BACKUPS, PVCS};
 use crate::kubernetes::{Kubernetes, Node, Pod, api};
@@ -102,6 +103,36 @@ impl Faults {
                 self.run(fault, &target).await;
             }
         }
+    }
+
+    /// Cuts the power at a sample of the kinds of file step. Faults at random times seldom meet the rare ones.
+    pub async fn cut_power_at_first_steps(&self) {
+        *lock(&FIRST_STEPS) = Some(Default::default());
+        let mut outages = FuturesUnordered::new();
+        while !self.healing.is_cancelled() {
+            for (node, volume) in self.kubernetes.volumes.borrow().values() {
+                if std::mem::take(&mut volume.state().is_losing_power) {
+                    outages.push(self.cut_power(node.clone()));
+                }
+            }
+            tokio::select! {
+                Some(()) = outages.next() => {}
+                () = sleep(Duration::from_millis(100)) => {}
+            }
+        }
+        *lock(&FIRST_STEPS) = None;
+        outages.collect().await
+    }
+
+    async fn cut_power(&self, node: Rc<Node>) {
+        let store = self.stores.iter().find(|it| it.name == node.site);
+        let target = Target {
+            store: store.expect("each site has a store"),
+            nodes: vec![node],
+            is_whole_site: false,
+            duration: Duration::from_millis(fastrand::u64(..2_000)),
+        };
+        self.run(Fault::PowerLoss, &target).await;
     }
 
     /// Hits the whole first site for a minute or two. Returns when that is over.

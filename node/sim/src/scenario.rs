@@ -73,6 +73,11 @@ pub async fn run() -> Result<(), Violation> {
         let is_quiet = matches!(plan, Plan::Takeover(_)) && fastrand::u8(..3) == 0;
         let loops = if is_quiet { 0 } else { pick(&[1, 1, 2, 3, 4]) };
         let loops = join_all((0..loops).map(|_| faults.inject()));
+        let power_cuts = async {
+            if !is_quiet && fastrand::u8(..3) == 0 {
+                faults.cut_power_at_first_steps().await;
+            }
+        };
         let heal = async {
             sleep(Duration::from_secs(FAULT_SECONDS)).await;
             say!("all faults end");
@@ -81,7 +86,8 @@ pub async fn run() -> Result<(), Violation> {
         let has_admin = fastrand::u8(..3) == 0;
         let administered = faults.stores.iter().filter(|_| has_admin).cloned();
         let admins = join_all(administered.map(admin::run));
-        tokio::join!(loops, heal, faults.healing.run_until_cancelled(admins));
+        let admins = faults.healing.run_until_cancelled(admins);
+        tokio::join!(loops, power_cuts, heal, admins);
         if *plan == Plan::Nothing {
             scenario.serve_with_a_quorum(first).await?;
         }

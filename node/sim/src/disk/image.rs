@@ -101,7 +101,11 @@ impl Image {
         let path = PathBuf::from(format!("/proc/self/fd/{}", from.as_raw_fd()));
         if metadata.is_dir() {
             let (now, earlier) = (list(&path)?, self.directories.get(&metadata.ino()));
-            let earlier = earlier.and_then(|all| all.get(rng.usize(..=all.len())));
+            // Losing every change is the hardest case, and must not get rarer as changes add up.
+            let earlier = earlier.and_then(|all| match rng.bool() {
+                true => all.first(),
+                false => all.get(rng.usize(..=all.len())),
+            });
             fs::create_dir(to)?;
             for (name, entry) in earlier.unwrap_or(&now) {
                 self.copy(entry, &to.join(name), rng)?;

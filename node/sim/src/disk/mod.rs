@@ -2,6 +2,7 @@
 
 mod image;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -22,6 +23,9 @@ const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// sled's files. They are not written through steps, and their size varies between runs.
 const SCRATCH: &str = "scratch";
 
+/// While this is set, a member may lose power before the first step of each kind. It holds the kinds seen so far.
+pub static FIRST_STEPS: Mutex<Option<BTreeSet<Step>>> = Mutex::new(None);
+
 pub struct Volume {
     pub root: PathBuf,
     /// Sets only the storage budget. Free space is simulated separately.
@@ -40,6 +44,8 @@ pub struct State {
     /// While the disk is nearly full, the total size that the files may have.
     pub capacity_bytes: Option<u64>,
     pub trap: Option<Trap>,
+    /// The member was killed at one of the `FIRST_STEPS`, and its node has yet to be powered off.
+    pub is_losing_power: bool,
     /// A step has failed since the member was started, so it may exit.
     pub has_failed: bool,
     /// A bit was flipped, or a step failed with EIO.
@@ -158,6 +164,12 @@ impl Volume {
     }
 
     fn inject(&self, step: Step, operation: FileOp<'_>) -> Result<(), Errno> {
+        let is_first = (crate::lock(&FIRST_STEPS).as_mut()).is_some_and(|seen| seen.insert(step));
+        if is_first && fastrand::u8(..4) == 0 {
+            say!("the power fails before {step:?}");
+            self.state().is_losing_power = true;
+            Process::current().kill();
+        }
         let is_log = matches!(
             step,
             Step::FrameWrite | Step::FrameSync | Step::LogMarkWrite | Step::LogMarkSync
