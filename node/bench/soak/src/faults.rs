@@ -7,6 +7,7 @@ use cluster::{Bucket, Signal};
 use taskstore_api::v1;
 use tokio::time::{sleep, timeout};
 
+use crate::flood::Flood;
 use crate::members::Cluster;
 use crate::schedule::{Fault, SLOTS, Step};
 use crate::store::{NAMESPACE, Store, unique_id};
@@ -21,6 +22,7 @@ pub async fn inject(
     cluster: &mut Cluster,
     bucket: &Bucket,
     store: &Store,
+    flood: &Flood<'_>,
 ) -> Result<()> {
     let Step { target, hold, .. } = step;
     let members = cluster.members;
@@ -54,6 +56,7 @@ pub async fn inject(
             cluster.local.partition(Vec::new());
             Ok(())
         }
+        Fault::Overload => flood.run(cluster, hold).await,
         Fault::FullDisk => fill_disk(step, cluster, store).await,
         Fault::BucketOutage => {
             bucket.toggle_outage()?;

@@ -28,6 +28,10 @@ pub enum Counter {
     WatchEvents,
     #[display("writes under a lock")]
     LockedWrites,
+    #[display("overload workloads")]
+    Floods,
+    #[display("of these, stopped by a quota")]
+    QuotasReached,
     #[display("access rule changes")]
     AccessChanges,
     #[display("state hash comparisons")]
@@ -41,7 +45,7 @@ pub enum Counter {
 }
 
 impl Counter {
-    pub const ALL: [Counter; 12] = [
+    pub const ALL: [Counter; 14] = [
         Counter::Tasks,
         Counter::FifoTasks,
         Counter::Scenarios,
@@ -49,6 +53,8 @@ impl Counter {
         Counter::Transactions,
         Counter::WatchEvents,
         Counter::LockedWrites,
+        Counter::Floods,
+        Counter::QuotasReached,
         Counter::AccessChanges,
         Counter::HashComparisons,
         Counter::RestoreTests,

@@ -1,5 +1,5 @@
-//! `cargo soak`: runs three members under a mixed workload and seeded faults, and checks that the store stays correct
-//! and that its resource usage stays flat.
+//! `cargo soak`: runs three members and a standby under a mixed workload and seeded faults, and checks that the store
+//! stays correct and that its resource usage stays flat.
 //!
 //! ```text
 //! schedule ─▶ faults, maintenance ─▶ members ◀─ store ◀─ workload ─▶ verdict::audit
@@ -9,6 +9,7 @@
 //! `run` drives all of them. `schedule` and `verdict` are pure. `plant` causes failures, to test the test.
 
 mod faults;
+mod flood;
 mod journal;
 mod maintenance;
 mod members;
@@ -18,6 +19,7 @@ mod report;
 mod run;
 mod sampler;
 mod schedule;
+mod standby;
 mod store;
 mod verdict;
 mod volume;
@@ -49,10 +51,11 @@ struct Options {
     /// Seed for the fault schedule [default: random]
     #[arg(long)]
     seed: Option<String>,
-    /// A `taskstore` binary to test, instead of a release build of this checkout.
+    /// A binary to test, instead of a release build of this checkout. `taskstore-soak-member` reports its live heap,
+    /// and `taskstore` does not.
     #[arg(long)]
     binary: Option<PathBuf>,
-    /// Directory for temporary data. Needs 2 GiB.
+    /// Directory for temporary data. Needs 4 GiB.
     #[arg(long, default_value = "/var/tmp")]
     dir: PathBuf,
     /// Directory for the report, the samples and the members' logs.
@@ -97,11 +100,11 @@ async fn main() -> Result<ExitCode> {
     let binary = match &options.binary {
         Some(binary) => std::fs::canonicalize(binary)
             .with_context(|| format!("cannot find --binary {}", binary.display()))?,
-        None => build::taskstore(build::IMAGE).await?,
+        None => build::binary("taskstore-soak-member", build::IMAGE).await?,
     };
     eprintln!("{rerun}");
     let journal = Journal::new();
-    let failures = run::run(&options, binary, &seed, &journal).await?;
+    let failures = run::run(&options, &binary, &seed, &journal).await?;
     let report = Report::new(journal.finish(), failures, rerun);
     let path = report.write(report_dir);
     print!("{}", report.summary());

@@ -17,7 +17,9 @@ use crate::volume::SmallVolume;
 use crate::wait::{STALL_LIMIT, eventually};
 
 /// A snapshot is due after a quarter of this, which is more than the payloads that stay in memory. So payloads spill.
-const LOG_BUDGET_BYTES: u64 = 256 << 20;
+pub const LOG_BUDGET_BYTES: u64 = 256 << 20;
+/// The highest limit with the smallest caches, which fill soon and so hide little of a leak.
+const MEMORY_LIMIT: &str = "1GiB";
 /// A member's output is rotated at this size.
 const OUTPUT_BYTES_MAX: u64 = 8 << 20;
 
@@ -43,6 +45,7 @@ impl Cluster {
         (local.network, local.timeout) = (Network::Proxied, STALL_LIMIT);
         local.arguments = vec![
             format!("--log-budget-bytes={LOG_BUDGET_BYTES}"),
+            format!("--memory-limit={MEMORY_LIMIT}"),
             format!("--tokens-dir={}", tokens_dir.display()),
         ];
         Ok(Cluster {

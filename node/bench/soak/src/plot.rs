@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::journal::{History, clock};
-use crate::verdict::growth::{self, Metric};
+use crate::verdict::growth::{self, Metric, Window};
 
 const WIDTH: f64 = 900.0;
 const HEIGHT: f64 = 150.0;
@@ -53,9 +53,9 @@ pub fn plot(metric: Metric, history: &History) -> String {
     let point = |(at, value): (Duration, f64)| format!("{:.1},{:.1} ", x(at), y(value));
     let points: String = points.map(point).collect();
     svg += &format!(r#"<polyline class="samples" points="{points}"/>"#);
-    let windows = growth::windows(&history.samples).into_iter().flatten();
-    for ((from, to), level) in windows.zip(growth::judge(metric, &history.samples).levels()) {
-        let (left, top, right) = (x(from), y(*level), x(to));
+    let trend = growth::judge(metric, &history.samples);
+    for Window { time, level } in trend.into_iter().flat_map(|trend| trend.windows) {
+        let (left, top, right) = (x(time.start), y(level), x(time.end));
         svg += &format!(r#"<path class="level" d="M{left:.1} {top:.1}H{right:.1}"/>"#);
     }
     svg + "</svg>"

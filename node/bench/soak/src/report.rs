@@ -1,4 +1,4 @@
-//! The result of a run, as text, as a page with plots, and as CSV.
+//! The result of a run, as text and as a page with plots.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use crate::journal::{Counter, History, clock};
 use crate::plot::{self, plot};
 use crate::schedule::Fault;
-use crate::verdict::growth::{Growth, Metric, judge};
+use crate::verdict::growth::{Metric, judge};
 
 pub struct Report {
     history: History,
@@ -20,7 +20,7 @@ impl Report {
     pub fn new(history: History, errors: Vec<anyhow::Error>, rerun: String) -> Report {
         let mut failures: Vec<String> = errors.iter().map(|error| format!("{error:#}")).collect();
         for metric in Metric::ALL {
-            if let Growth::Growing(_) = judge(metric, &history.samples) {
+            if judge(metric, &history.samples).is_some_and(|trend| trend.is_growing) {
                 failures.push(format!("{metric} keeps growing"));
             }
         }
@@ -59,17 +59,27 @@ impl Report {
             gaps.push(format!("{fault} not run"));
         }
         text += "Growth after warm-up\n";
-        let verdicts = Metric::ALL.map(|metric| judge(metric, &history.samples));
-        for (metric, growth) in Metric::ALL.iter().zip(&verdicts) {
-            let levels = growth.levels().iter().map(|level| format!("{level:.0}"));
-            let levels = levels.collect::<Vec<String>>().join(", ");
-            text += &match growth {
-                Growth::NotJudged => row(metric, "not judged: too few samples"),
-                Growth::Steady(_) => row(metric, &format!("steady: {levels}")),
-                Growth::Growing(_) => row(metric, &format!("GROWING: {levels}")),
+        let trends = Metric::ALL.map(|metric| judge(metric, &history.samples));
+        for (metric, trend) in Metric::ALL.iter().zip(&trends) {
+            let is_measured = history.samples.iter().any(|it| it.get(*metric).is_some());
+            text += &match trend {
+                None if is_measured => row(metric, "not judged: too few samples"),
+                None => row(metric, "not measured"),
+                Some(trend) => {
+                    let verdict = if trend.is_growing {
+                        "GROWING"
+                    } else {
+                        "steady"
+                    };
+                    let (level, slope) = (trend.level, trend.per_hour);
+                    row(
+                        metric,
+                        &format!("{verdict}: {level:.1}, {slope:+.1} per hour"),
+                    )
+                }
             };
         }
-        if verdicts.contains(&Growth::NotJudged) {
+        if trends.iter().any(Option::is_none) {
             gaps.push("growth not judged".to_owned());
         }
         for failure in &self.failures {
@@ -91,7 +101,6 @@ impl Report {
     pub fn write(&self, dir: &Path) -> Result<PathBuf> {
         let page = dir.join("report.html");
         fs::write(&page, self.page())
-            .and_then(|()| fs::write(dir.join("samples.csv"), self.csv()))
             .with_context(|| format!("cannot write the report to {}", dir.display()))?;
         Ok(page)
     }
@@ -114,23 +123,11 @@ h2 {{ font-size: 1rem; margin-bottom: 0 }}{style}
 </style>
 <h1>TaskStore soak test</h1>
 <pre>{summary}</pre>
-<p>Memory, open files and threads are those of the member that is never restarted. Disk is the largest volume, and
-latency is that of creates. Grey bands are faults. Orange lines are the lower quartiles that the verdict compares.</p>
+<p>Memory, live heap, state, open files and threads are those of the member that is never restarted. Disk is the largest
+volume, and latency is that of creates. Grey bands are faults. Orange lines are the levels that the verdict compares.</p>
 {figures}</html>
 "#
         )
-    }
-
-    fn csv(&self) -> String {
-        let mut csv = "seconds".to_owned();
-        csv.extend(Metric::ALL.map(|metric| format!(",{metric}")));
-        for sample in &self.history.samples {
-            let cell =
-                |value: Option<f64>| value.map_or(",".into(), |value| format!(",{value:.1}"));
-            csv += &format!("\n{}", sample.at.as_secs());
-            csv.extend(sample.values.map(cell));
-        }
-        csv + "\n"
     }
 }
 

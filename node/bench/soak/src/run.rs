@@ -1,6 +1,8 @@
 //! One run: starts the cluster, and drives the workload, the sampler and the fault schedule side by side.
 
-use std::path::PathBuf;
+use std::fs::{self, File};
+use std::panic::AssertUnwindSafe;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
@@ -11,6 +13,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::flood::Flood;
 use crate::journal::{Counter, Injected, Journal};
 use crate::maintenance::access::Access;
 use crate::maintenance::backups::Backups;
@@ -18,6 +21,7 @@ use crate::members::Cluster;
 use crate::plant::{self, Plant};
 use crate::sampler::Sampler;
 use crate::schedule::{self, Fault, LONG_LIVED, Step};
+use crate::standby::Standby;
 use crate::store::Store;
 use crate::volume::SmallVolume;
 use crate::workload::Workload;
@@ -30,7 +34,7 @@ const GRACE_PERIOD: Duration = Duration::from_secs(30);
 /// Returns the failures of the run, or an error if it cannot be set up.
 pub async fn run(
     options: &Options,
-    binary: PathBuf,
+    binary: &Path,
     seed: &str,
     journal: &Journal,
 ) -> Result<Vec<anyhow::Error>> {
@@ -39,6 +43,9 @@ pub async fn run(
     let parent = std::path::absolute(&options.dir)?;
     let dir = TempDir::with_prefix_in("taskstore-soak-", &parent)
         .with_context(|| format!("cannot use --dir {}", parent.display()))?;
+    // A build during the run must not change what a restarted member runs.
+    let copy = dir.path().join("taskstore");
+    fs::copy(binary, &copy).context("copy the binary")?;
     let small_volume = SmallVolume::mount(dir.path().join("small"));
     if let Err(error) = &small_volume {
         let unavailable = &mut journal.history.borrow_mut().unavailable;
@@ -48,7 +55,11 @@ pub async fn run(
     let backups = Backups::create(dir.path())?;
     let members = TempDir::with_prefix_in("members-", &dir)?;
     let mut driver = Driver {
-        cluster: Cluster::new(binary, members, &access.tokens_dir, small_volume.ok())?,
+        cluster: Cluster::new(copy, members, &access.tokens_dir, small_volume.ok())?,
+        flood: Flood {
+            token_file: access.workload_token_file(),
+            journal,
+        },
         backups,
         access,
         options,
@@ -56,7 +67,7 @@ pub async fn run(
     };
     let mut failures = Vec::new();
     let ended = tokio::select! {
-        ended = driver.soak(seed, &mut failures) => ended,
+        ended = catch_panic(driver.soak(seed, &mut failures)) => ended,
         _ = interrupt.recv() => Err(anyhow!("interrupted")),
         _ = terminate.recv() => Err(anyhow!("terminated")),
     };
@@ -65,8 +76,18 @@ pub async fn run(
     Ok(failures)
 }
 
+/// The overload workloads fail by panicking, and the run must still end with a report.
+async fn catch_panic(work: impl Future<Output = Result<()>>) -> Result<()> {
+    let ended = AssertUnwindSafe(work).catch_unwind().await;
+    ended.map_err(|panic| match panic.downcast::<String>() {
+        Ok(message) => anyhow!(message),
+        Err(_) => anyhow!("an assertion failed; see the output above"),
+    })?
+}
+
 struct Driver<'a> {
     cluster: Cluster,
+    flood: Flood<'a>,
     backups: Backups,
     access: Access,
     options: &'a Options,
@@ -80,8 +101,8 @@ impl Driver<'_> {
         let token_file = self.access.workload_token_file();
         let store = &Store::connect(&self.cluster.endpoints(), token_file)?;
         self.access.set(&self.cluster, store, false).await?;
-        self.backups.until_shipped(&self.cluster).await?;
-        journal.say("three members are ready");
+        let standby = &Standby::start(&self.cluster, &self.backups).await?;
+        journal.say("three members and a standby are ready");
 
         let stop = &CancellationToken::new();
         let workload = Workload {
@@ -91,15 +112,18 @@ impl Driver<'_> {
         };
         let sampler = Sampler {
             pid: self.cluster.local.process(LONG_LIVED)?.pid(),
+            health_address: self.cluster.local.members[LONG_LIVED].address(|ports| ports.health),
+            standby_pid: standby.pid()?,
             volumes: self.cluster.volumes.subscribe(),
             bucket: self.backups.bucket.path(),
+            csv: File::create(options.report_dir.join("samples.csv"))?,
         };
         let mut parts: FuturesUnordered<_> = workload.parts().into_iter().collect();
         parts.push(sampler.run(journal, stop).boxed_local());
         if options.plant == Some(Plant::Leak) {
             parts.push(plant::leak(workload, options.duration()).boxed_local());
         }
-        parts.push(self.follow_schedule(seed, workload).boxed_local());
+        parts.push(self.follow_schedule(seed, workload, standby).boxed_local());
 
         while let Some(ended) = parts.next().await {
             let Err(failure) = ended else { continue };
@@ -115,11 +139,17 @@ impl Driver<'_> {
             return Ok(());
         }
         drop(parts);
-        self.check_members().await
+        self.check_members().await?;
+        standby.compare_hashes(&self.cluster).await
     }
 
     /// Stops the workload when the time is up.
-    async fn follow_schedule(&mut self, seed: &str, workload: Workload<'_>) -> Result<()> {
+    async fn follow_schedule(
+        &mut self,
+        seed: &str,
+        workload: Workload<'_>,
+        standby: &Standby,
+    ) -> Result<()> {
         let (store, journal) = (workload.store, self.journal);
         if self.options.plant == Some(Plant::LostWrite) {
             plant::lose_writes(&mut self.cluster, journal).await?;
@@ -148,6 +178,10 @@ impl Driver<'_> {
             if journal.elapsed() >= end && number >= Fault::ALL.len() {
                 break;
             }
+            if step.fault == Fault::BucketOutage {
+                // An outage while the standby downloads a backup would suspend the bucket's retention for a day.
+                standby.catch_up(&self.cluster).await?;
+            }
             let injected = self.inject(step, store).await;
             injected.with_context(|| format!("during the fault \"{}\"", step.fault))?;
         }
@@ -164,7 +198,8 @@ impl Driver<'_> {
             _ if target == leader => format!("{fault}: {}, the leader", self.cluster.name(target)),
             _ => format!("{fault}: {}", self.cluster.name(target)),
         });
-        faults::inject(step, &mut self.cluster, &self.backups.bucket, store).await?;
+        let bucket = &self.backups.bucket;
+        faults::inject(step, &mut self.cluster, bucket, store, &self.flood).await?;
         self.check_members().await?;
         let to = self.journal.elapsed();
         let injected = Injected { fault, from, to };

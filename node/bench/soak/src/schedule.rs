@@ -25,6 +25,8 @@ pub enum Fault {
     BucketOutage,
     #[display("member replacement")]
     Replace,
+    #[display("overload")]
+    Overload,
 }
 
 /// One of the three positions in the cluster. A replacement takes over the slot of the member that it replaces.
@@ -37,7 +39,7 @@ pub const LONG_LIVED: Slot = 0;
 pub const ON_SMALL_VOLUME: Slot = 2;
 
 impl Fault {
-    pub const ALL: [Fault; 8] = [
+    pub const ALL: [Fault; 9] = [
         Fault::Kill,
         Fault::Restart,
         Fault::Pause,
@@ -46,11 +48,13 @@ impl Fault {
         Fault::FullDisk,
         Fault::BucketOutage,
         Fault::Replace,
+        Fault::Overload,
     ];
 
     fn targets(self) -> &'static [Slot] {
         match self {
             Fault::Kill | Fault::Restart | Fault::Replace => &SLOTS[LONG_LIVED + 1..],
+            Fault::Overload => &[LONG_LIVED],
             Fault::FullDisk => &[ON_SMALL_VOLUME],
             Fault::Pause | Fault::Partition | Fault::PartialPartition | Fault::BucketOutage => {
                 &SLOTS
@@ -91,7 +95,11 @@ pub fn steps(seed: &str, run: Duration) -> impl Iterator<Item = Step> + use<> {
                 quiet,
                 fault,
                 target,
-                hold: Duration::from_millis(rng.u64(1_000..=hold_ms_max)),
+                hold: match fault {
+                    // In a long run, every workload must have its first turn during the warm-up.
+                    Fault::Overload => (run / 30).min(Duration::from_secs(45)),
+                    _ => Duration::from_millis(rng.u64(1_000..=hold_ms_max)),
+                },
             }
         })
     };
@@ -114,7 +122,7 @@ mod tests {
 
     #[test]
     fn every_round_has_every_fault() {
-        for round in first(80, "a").chunks(Fault::ALL.len()) {
+        for round in first(10 * Fault::ALL.len(), "a").chunks(Fault::ALL.len()) {
             let mut faults: Vec<Fault> = round.iter().map(|step| step.fault).collect();
             faults.sort();
             assert_eq!(faults, Fault::ALL);

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use anyhow::{Result, bail};
 use taskstore_api::v1;
 
+use crate::flood;
 use crate::members::Cluster;
 use crate::store::{NAMESPACE, Store, unique_id};
 use crate::wait::eventually;
@@ -68,7 +69,7 @@ fn rule(token: &str, permissions: &[&str]) -> v1::AccessRule {
             ..Default::default()
         }],
         may: permissions.iter().map(|&name| name.into()).collect(),
-        namespaces: vec![NAMESPACE.into()],
+        namespaces: flood::namespaces().chain([NAMESPACE.into()]).collect(),
         ..Default::default()
     }
 }
