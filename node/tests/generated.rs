@@ -43,6 +43,24 @@ fn cli_reference_is_up_to_date() {
     );
 }
 
+/// clap gives the heading of a flattened struct to all the flags after it, which would hide them from the reference.
+#[test]
+fn a_shared_heading_has_the_same_flags_in_every_command() {
+    let root = Cli::command();
+    for heading in SHARED {
+        let nested = root.get_subcommands().flat_map(Command::get_subcommands);
+        let flags = |command: &Command| {
+            let all = command.get_arguments();
+            let shared = all.filter(|arg| arg.get_help_heading() == Some(heading));
+            Vec::from_iter(shared.map(|arg| arg.get_id().clone()))
+        };
+        let mut sets = Vec::from_iter(root.get_subcommands().chain(nested).map(flags));
+        sets.retain(|set| !set.is_empty());
+        sets.dedup();
+        assert_eq!(sets.len(), 1, "{heading}: {sets:?}");
+    }
+}
+
 fn page() -> String {
     let mut root = Cli::command().disable_help_subcommand(true);
     root.build();

@@ -22,8 +22,6 @@ use super::queue::QueueSettings;
 
 #[derive(Debug, Clone, Args)]
 pub struct ApplyArgs {
-    #[command(flatten)]
-    pub common: ClientOptions,
     /// YAML file, or `-` for stdin. Repeatable.
     #[arg(long = "file", short, value_name = "FILE", required = true)]
     pub files: Vec<PathBuf>,
@@ -38,6 +36,8 @@ pub struct ApplyArgs {
     /// even with --prune.
     #[arg(long)]
     pub replace: bool,
+    #[command(flatten)]
+    pub common: ClientOptions,
 }
 
 pub async fn run(args: ApplyArgs) -> anyhow::Result<ExitCode> {
