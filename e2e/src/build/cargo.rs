@@ -21,15 +21,31 @@ pub const PLUGIN: &str = "kubectl-taskstore";
 /// A build profile, each with its own cargo alias.
 #[derive(Clone, Copy, Debug)]
 pub enum Build {
-    /// For the demo and the tests.
+    /// For the demo.
+    Unoptimized,
+    /// For the tests.
     Quick,
     /// For images.
     Image,
 }
 
-/// Builds these binaries with the quick profile, and returns their directory.
+impl Build {
+    /// The profile whose dependencies were already compiled for this process.
+    pub fn own() -> Build {
+        let harness = std::env::current_exe().unwrap_or_default();
+        match harness
+            .parent()
+            .is_some_and(|dir| dir.ends_with("unoptimized"))
+        {
+            true => Build::Unoptimized,
+            false => Build::Quick,
+        }
+    }
+}
+
+/// Builds these binaries with the harness's own profile, and returns their directory.
 pub async fn compile(names: &[&str]) -> Result<PathBuf> {
-    compile_as(Build::Quick, names).await
+    compile_as(Build::own(), names).await
 }
 
 pub async fn compile_as(build: Build, names: &[&str]) -> Result<PathBuf> {
@@ -87,6 +103,7 @@ async fn run<'a>(
     what: impl IntoIterator<Item = &'a str>,
 ) -> Result<PathBuf> {
     let (alias, dir) = match build {
+        Build::Unoptimized => ("unoptimized", "unoptimized"),
         Build::Quick => ("quick", "quick"),
         Build::Image => ("programs", "image"),
     };

@@ -151,7 +151,9 @@ async fn binaries_and_images(
     host::ensure_packages(&[("buildah", "buildah")]).await?;
     let names = [NODE, RELAY, OPERATOR, PLUGIN];
     let built = match build(settings.how) {
-        Build::Quick => cargo::compile_for(Build::Quick, &names, architectures).await?,
+        build @ (Build::Unoptimized | Build::Quick) => {
+            cargo::compile_for(build, &names, architectures).await?
+        }
         Build::Image => pgo::compile_release(&names, architectures).await?,
     };
     let components = components::find(architectures).await?;

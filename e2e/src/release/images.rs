@@ -50,7 +50,7 @@ pub struct Product {
 pub async fn product() -> Result<Product> {
     static PRODUCT: OnceCell<Product> = OnceCell::const_new();
     PRODUCT
-        .get_or_try_init(|| packed(Build::Quick))
+        .get_or_try_init(|| packed(Build::own()))
         .await
         .cloned()
 }

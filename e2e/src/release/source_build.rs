@@ -40,7 +40,7 @@ pub async fn check() -> Result<()> {
         build
             .args(&mounts)
             .arg(format!("--build-arg=RUST_IMAGE={BASE_IMAGE}"))
-            .arg("--build-arg=PROFILE=quick")
+            .arg("--build-arg=PROFILE=unoptimized")
             .args(["--target", name, "--tag", &reference, "--file"])
             .args([images::containerfile().as_path(), workspace()]);
         succeeded(&mut build).await?;

@@ -24,7 +24,7 @@ fn main() -> Result<ExitCode> {
     {
         cargo.env_remove(name);
     }
-    cargo.args(["quick", "--message-format=json-render-diagnostics"]);
+    cargo.args(["unoptimized", "--message-format=json-render-diagnostics"]);
     cargo.args(PROGRAMS.map(|name| format!("--bin={name}")));
     let mut build = cargo.stdout(Stdio::piped()).spawn()?;
     let mut messages = BufReader::new(build.stdout.take().expect("it was just piped")).lines();
