@@ -16,7 +16,7 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/setup
-      - run: sudo --preserve-env env "PATH=$PATH" cargo soak --minutes 120
+      - run: sudo --preserve-env env "PATH=$PATH" cargo soak --minutes 150
       - if: always()
         uses: actions/upload-artifact@v6
         with:

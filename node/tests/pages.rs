@@ -1,4 +1,4 @@
-//! Runs the manual's `sh dev` examples with bash, curl and jq, each page against its own `taskstore dev`.
+//! Runs the manual's `sh dev` examples with bash, curl, jq and Python, each page against its own `taskstore dev`.
 
 use std::fs;
 use std::net::TcpListener;
@@ -55,6 +55,8 @@ fn pages() -> Vec<PathBuf> {
 
 fn run(page: &Path, script: &str) {
     let dir = tempfile::tempdir().expect("a temporary directory");
+    // The README's examples run in a checkout.
+    std::os::unix::fs::symlink(env!("CARGO_MANIFEST_DIR"), dir.path().join("node")).unwrap();
     let (client, health) = (free_port(), free_port());
     let ports = [
         ("localhost:7400", format!("localhost:{client}")),
