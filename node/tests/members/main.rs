@@ -10,6 +10,7 @@ mod bucket;
 mod command_line;
 mod crashes;
 mod damage;
+mod data_directories;
 mod environment;
 mod errors;
 mod fence;

@@ -1,4 +1,4 @@
-//! Tests a rolling update under load, from an earlier release to this one.
+//! Tests rolling updates under load, from earlier releases to this one and back.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,8 +11,9 @@ use taskstore_api::v1;
 use uuid::Uuid;
 
 use crate::levels::until_peers_support;
-use crate::support::{Cluster, TIMEOUT, totals};
+use crate::support::{Cluster, SMALL_LOG, TASKSTORE, TIMEOUT, create_with, get, totals};
 
+const PAYLOAD_BYTES: usize = 2_000;
 const PACE: Pace = Pace {
     producer_rest: Duration::ZERO,
     worker_rest: Duration::ZERO,
@@ -28,7 +29,7 @@ impl Job for Mixed {
         let id = Uuid::now_v7().to_string();
         let mut task = v1::NewTask {
             id: id.clone(),
-            payload: "work".into(),
+            payload: payload_of(&id).into(),
             ..Default::default()
         };
         match id.bytes().last().unwrap() % 3 {
@@ -39,18 +40,127 @@ impl Job for Mixed {
         vec![task]
     }
 
-    fn result(&self, _: &v1::Task) -> Bytes {
+    fn result(&self, task: &v1::Task) -> Bytes {
+        assert_eq!(task.payload, payload_of(&task.id));
         "done".into()
     }
 }
 
-/// Lets each member lead until more tasks are completed.
-async fn each_leads(cluster: &Cluster, work: &mut Work) {
-    for index in 0..3 {
-        cluster.make_leader(index).await;
-        let advanced = work.advance(30, TIMEOUT).await;
-        advanced.unwrap_or_else(|error| panic!("{error:#}\n{}", cluster.log_tails()));
+fn payload_of(id: &str) -> Vec<u8> {
+    id.bytes().cycle().take(PAYLOAD_BYTES).collect()
+}
+
+/// Three members, and what they must hold.
+struct Upgrade {
+    cluster: Cluster,
+    completed: u64,
+    /// The ids of tasks that nobody claims. Each step adds one.
+    waiting: Vec<String>,
+}
+
+impl Upgrade {
+    async fn start(cluster: Cluster) -> Upgrade {
+        let mut upgrade = Upgrade {
+            cluster,
+            completed: 0,
+            waiting: Vec::new(),
+        };
+        upgrade.under_load(async |_, _| {}).await;
+        upgrade
     }
+
+    /// After the step, each member takes a snapshot and leads. Then the load ends, so that their states can be compared.
+    async fn under_load(&mut self, step: impl AsyncFnOnce(&mut Cluster, &mut Work)) {
+        let cluster = &mut self.cluster;
+        let id = format!("waiting-{}", self.waiting.len());
+        let create = v1::CreateRequest {
+            queue: "waiting".into(),
+            ..create_with(&id, payload_of(&id))
+        };
+        cluster.client(&[0]).create(create).await.unwrap();
+        self.waiting.push(id);
+
+        let mut work = Work::start(Arc::new(Mixed), PACE, queues(cluster), queues(cluster));
+        advance(cluster, &mut work, 10).await;
+        step(cluster, &mut work).await;
+        for index in 0..3 {
+            cluster.snapshot(index).await.unwrap();
+            cluster.make_leader(index).await;
+            advance(cluster, &mut work, 30).await;
+            // A leader serves reads from its own files.
+            let client = cluster.client(&[index]);
+            for id in &self.waiting {
+                assert_eq!(client.get(get(id)).await.unwrap().payload, payload_of(id));
+            }
+        }
+        work.finish().await.unwrap();
+
+        assert_eq!(work.ledger.seen().completed_twice().count(), 0);
+        self.completed += work.ledger.progress.borrow().created as u64;
+        assert_eq!(
+            totals(&cluster.client(&[0])).await,
+            (self.completed, self.completed)
+        );
+        let agree = async || {
+            let hash = async |index| cluster.raft(index).await.state_hash;
+            let first = hash(0).await;
+            !first.is_empty() && first == hash(1).await && first == hash(2).await
+        };
+        cluster.until_true("equal state hashes", agree).await;
+    }
+
+    /// The member stays down until `missed` more tasks are completed.
+    async fn restart(&mut self, index: usize, binary: &str, missed: usize) {
+        println!(
+            "restarting member {} with {binary}, {missed} tasks later",
+            index + 1
+        );
+        self.under_load(async |cluster, work| {
+            cluster.terminate(index);
+            assert!(cluster.exit(index, TIMEOUT).await.success());
+            advance(cluster, work, missed).await;
+            cluster.start_binary(index, binary);
+            cluster.until_ready(index).await;
+        })
+        .await;
+    }
+
+    /// Each member starts from its own files, and then misses more than a `SMALL_LOG` holds. So the others reuse
+    /// every segment, and must send it a snapshot.
+    async fn roll(&mut self, binary: &str, expected_level: u32) {
+        let log_tasks = SMALL_LOG.budget_bytes() as usize / PAYLOAD_BYTES;
+        for index in 0..3 {
+            self.restart(index, binary, 0).await;
+            self.restart(index, binary, log_tasks + PACE.backlog).await;
+            assert_eq!(self.cluster.raft(index).await.feature_level, expected_level);
+        }
+    }
+
+    async fn finalize(&mut self) {
+        self.under_load(async |cluster, _| {
+            let (leader, level) = (cluster.leader().await, feature_level_known().0);
+            let before = until_peers_support(cluster, leader, level).await;
+            assert!(before.feature_level < level, "the level has already risen");
+            cluster.raise_feature_level(leader, level).await.unwrap();
+        })
+        .await;
+    }
+}
+
+fn queues(cluster: &Cluster) -> Vec<Queue> {
+    let queue = |first: usize| Queue {
+        client: cluster
+            .client(&[first, (first + 1) % 3, (first + 2) % 3])
+            .with_deadline(TIMEOUT),
+        namespace: "shop".into(),
+        name: "mail".into(),
+    };
+    (0..3).map(queue).collect()
+}
+
+async fn advance(cluster: &Cluster, work: &mut Work, tasks: usize) {
+    let advanced = work.advance(tasks, TIMEOUT).await;
+    advanced.unwrap_or_else(|error| panic!("{error:#}\n{}", cluster.log_tails()));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -59,42 +169,30 @@ async fn clients_without_a_token_keep_working_during_a_rolling_update() {
     let earlier = std::env::var("TASKSTORE_EARLIER").unwrap();
     let mut cluster = Cluster::blank(3);
     for index in 0..3 {
-        cluster.kill(index);
         cluster.start_binary(index, &earlier);
     }
     cluster.bootstrap().await.unwrap();
-    let queues = |cluster: &Cluster| {
-        let queue = |first: usize| Queue {
-            client: cluster
-                .client(&[first, (first + 1) % 3, (first + 2) % 3])
-                .with_deadline(TIMEOUT),
-            namespace: "shop".into(),
-            name: "mail".into(),
-        };
-        (0..3).map(queue).collect()
-    };
-    let mut work = Work::start(Arc::new(Mixed), PACE, queues(&cluster), queues(&cluster));
-    each_leads(&cluster, &mut work).await;
+    let mut upgrade = Upgrade::start(cluster).await;
     for index in 0..3 {
-        cluster.terminate(index);
-        assert!(cluster.exit(index, TIMEOUT).await.success());
-        cluster.start(index);
-        cluster.until_ready(index).await;
-        each_leads(&cluster, &mut work).await;
+        upgrade.restart(index, TASKSTORE, 0).await;
     }
+    upgrade.finalize().await;
+}
 
-    let (leader, level) = (cluster.leader().await, feature_level_known().0);
-    let before = until_peers_support(&cluster, leader, level).await;
-    assert!(before.feature_level < level, "{earlier} is not earlier");
-    cluster.raise_feature_level(leader, level).await.unwrap();
-    each_leads(&cluster, &mut work).await;
-    work.finish().await.unwrap();
-
-    assert_eq!(work.ledger.seen().completed_twice().count(), 0);
-    let tasks = work.ledger.progress.borrow().created as u64;
-    for index in 0..3 {
-        // A leader serves reads from its own rows.
-        cluster.make_leader(index).await;
-        assert_eq!(totals(&cluster.client(&[index])).await, (tasks, tasks));
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "cargo verify upgrade runs this with the binary that TASKSTORE_LEVEL_6 names"]
+async fn an_upgrade_can_be_reverted_until_it_is_finalized() {
+    let earlier = std::env::var("TASKSTORE_LEVEL_6").unwrap();
+    let mut upgrade = Upgrade::start(Cluster::with_small_logs(&earlier, 3).await).await;
+    for binary in [TASKSTORE, &earlier, TASKSTORE] {
+        upgrade.roll(binary, 6).await;
     }
+    upgrade.finalize().await;
+
+    let cluster = &mut upgrade.cluster;
+    cluster.start_binary(0, &earlier);
+    cluster.until_phase(0, v1::MemberPhase::TooOld).await;
+    cluster.start(0);
+    cluster.until_ready(0).await;
+    upgrade.roll(TASKSTORE, feature_level_known().0).await;
 }

@@ -7,11 +7,19 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use cluster::{Network, Signal};
 use limits::LOG_BUDGET_BYTES_MIN;
+use storage::identity::{Identity, Volume};
+use storage::log::Geometry;
+use storage::types::MemberId;
 use taskstore_api::{TaskStoreClient, admin, v1};
 
 use super::{TASKSTORE, TIMEOUT};
 
 pub const CLUSTER: &str = "6b6cbf1e-6f58-4a3c-9d0c-0d4f3c1c2d11";
+/// Far below what the flag allows, so that a few hundred tasks reuse every segment.
+pub const SMALL_LOG: Geometry = Geometry {
+    segment_bytes: 64 << 10,
+    segments: 8,
+};
 
 pub struct Cluster(pub(super) cluster::Cluster);
 
@@ -60,6 +68,32 @@ impl Cluster {
         cluster.add_founders(count).unwrap();
         cluster.bootstrap().await.unwrap();
         cluster
+    }
+
+    /// Starts a store of `binary` on volumes with a `SMALL_LOG`.
+    pub async fn with_small_logs(binary: &str, count: usize) -> Cluster {
+        let mut cluster = Cluster::blank(count as u64);
+        for index in 0..count {
+            cluster.kill(index);
+            let identity = cluster.volume_identity(index);
+            Volume::open(&cluster.data_dir(index))
+                .unwrap()
+                .format(identity, SMALL_LOG)
+                .unwrap();
+            cluster.start_binary(index, binary);
+        }
+        cluster.bootstrap().await.unwrap();
+        cluster
+    }
+
+    pub fn volume_identity(&self, index: usize) -> Identity {
+        let member = &self.members[index];
+        Identity {
+            cluster_id: self.id.clone(),
+            incarnation: member.incarnation() as u16,
+            member_id: MemberId(member.id),
+            volume_uid: member.volume_uid.clone(),
+        }
     }
 
     pub fn start(&mut self, index: usize) {

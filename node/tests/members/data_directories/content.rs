@@ -1,0 +1,121 @@
+//! What each archive holds. The checks do not depend on the date, so they only count finished tasks, which expire.
+
+use state::model::{Feature, Level};
+use taskstore_api::{Records, v1};
+
+use crate::support::{Cluster, claim, complete, create_with, get, lease_of};
+
+const TASKS: usize = 240;
+/// Tasks go to these queues in turn. Completed ones leave gaps in the payload files.
+const QUEUES: [&str; 4] = ["waiting", "running", "failed", "completed"];
+
+/// Each task's id, queue and payload. The first payload is empty.
+fn tasks() -> impl Iterator<Item = (String, &'static str, Vec<u8>)> {
+    (0..TASKS).map(|number| {
+        let id = format!("t{number}");
+        let payload = id.repeat(number * 37 % 1_000).into();
+        (id, QUEUES[number % QUEUES.len()], payload)
+    })
+}
+
+pub async fn write(cluster: &Cluster, level: Level) {
+    let client = cluster.client(&[0]);
+    if level.has(Feature::Records) {
+        Records::new(client.clone(), "shop")
+            .put("key", "value")
+            .await
+            .unwrap();
+    }
+    if level.has(Feature::Budgets) {
+        let quotas = vec![v1::Quota {
+            namespaces: vec!["shop".into()],
+            memory_bytes: 1 << 30,
+            storage_bytes: 0,
+        }];
+        let mut admin = cluster.admin(0).await;
+        admin
+            .set_quotas(v1::SetQuotasRequest { quotas })
+            .await
+            .unwrap();
+    }
+    let mut unfinished = None;
+    for (number, (id, queue, payload)) in tasks().enumerate() {
+        if number % 16 == 8 {
+            cluster.snapshot(0).await.unwrap();
+        }
+        let create = v1::CreateRequest {
+            queue: queue.into(),
+            ..create_with(&id, payload)
+        };
+        client.create(create).await.unwrap();
+        if queue == "waiting" {
+            continue;
+        }
+        let claim = v1::ClaimRequest {
+            queues: vec![queue.into()],
+            lease_ms: 3_600_000,
+            ..claim(0)
+        };
+        let lease = lease_of(client.claim(claim).await.unwrap().tasks.remove(0));
+        if queue == "failed" {
+            let fail = v1::FailRequest {
+                lease: Some(lease),
+                error: id,
+                retry_after_ms: Some(3_600_000),
+                discard: false,
+            };
+            client.fail(fail).await.unwrap();
+        } else if queue == "completed" {
+            // Completes the previous one, which may be in a snapshot by now.
+            if let Some(lease) = unfinished.replace(lease) {
+                client.complete(complete(lease)).await.unwrap();
+            }
+        }
+    }
+    client
+        .complete(complete(unfinished.unwrap()))
+        .await
+        .unwrap();
+    // An empty queue would be removed, with its counters.
+    let create = v1::CreateRequest {
+        queue: "completed".into(),
+        ..create_with("last", Vec::new())
+    };
+    client.create(create).await.unwrap();
+}
+
+pub async fn check(cluster: &Cluster, level: Level) {
+    let client = cluster.client(&[0]);
+    for (id, queue, payload) in tasks().filter(|(_, queue, _)| *queue != "completed") {
+        let task = client.get(get(&id)).await.unwrap();
+        assert!(task.queue == queue && task.payload == payload, "{task:?}");
+        match queue {
+            "waiting" => assert_eq!(task.state(), v1::TaskState::Available),
+            "running" => assert_eq!(task.state(), v1::TaskState::Running),
+            _ => assert_eq!(task.error, id),
+        }
+    }
+    let request = v1::QueueStatsRequest {
+        namespace: "shop".into(),
+        queue: "completed".into(),
+        ..Default::default()
+    };
+    let stats = client.queue_stats(request).await.unwrap();
+    assert_eq!(
+        (stats.completed_total as usize, stats.available),
+        (TASKS / QUEUES.len(), 1)
+    );
+    if level.has(Feature::Records) {
+        let record = Records::new(client, "shop")
+            .get::<String>("key")
+            .await
+            .unwrap();
+        assert_eq!(record.unwrap().value, "value");
+    }
+    if level.has(Feature::Budgets) {
+        let has_quota = |it: &v1::CapacityStatus| it.quota_patterns == 1;
+        cluster
+            .until(0, |status| status.capacity.as_ref().is_some_and(has_quota))
+            .await;
+    }
+}

@@ -1,0 +1,115 @@
+//! Opens the data directories of released versions. Each archive is the volume of a member that was killed, with tasks
+//! both in its snapshots and in the log after them. An archive never changes.
+
+mod content;
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::process::Command;
+
+use state::model::Level;
+use storage::files::paths_in;
+use storage::log::sector::{SECTOR_BYTES, Sector, classify};
+
+use crate::support::{Cluster, create};
+
+fn tar(mode: &str, level: Level, cluster: &Cluster) {
+    let archive = format!("tests/members/data_directories/level-{}.tar.gz", level.0);
+    let mut tar = Command::new("tar");
+    tar.args([
+        mode,
+        "--gzip",
+        "--no-same-owner",
+        "--file",
+        &archive,
+        "--directory",
+    ]);
+    assert!(
+        tar.arg(cluster.data_dir(0))
+            .arg(".")
+            .status()
+            .unwrap()
+            .success()
+    );
+}
+
+/// The member is not running.
+fn unpack(level: Level) -> Cluster {
+    let mut cluster = Cluster::blank(1);
+    cluster.kill(0);
+    tar("--extract", level, &cluster);
+    cluster
+}
+
+fn payload_files(cluster: &Cluster) -> usize {
+    let files = paths_in(&cluster.data_dir(0).join("store-1/snapshots")).unwrap();
+    files
+        .iter()
+        .filter(|path| path.extension() == Some("payloads".as_ref()))
+        .count()
+}
+
+/// Whether a log segment has sectors of an earlier use beside its current ones.
+fn has_stale_sectors(cluster: &Cluster) -> bool {
+    let log = cluster.data_dir(0).join("store-1/log");
+    let salt = cluster.volume_identity(0).salt();
+    let generation = |sector: &[u8]| match classify(sector, salt) {
+        Sector::Good { generation, .. } => Some(generation),
+        Sector::Zero | Sector::Bad => None,
+    };
+    let mut segments = paths_in(&log)
+        .unwrap()
+        .into_iter()
+        .filter(|path| !path.ends_with("synced"));
+    segments.any(|path| {
+        let bytes = fs::read(path).unwrap();
+        BTreeSet::from_iter(bytes.chunks(SECTOR_BYTES).filter_map(generation)).len() > 1
+    })
+}
+
+async fn opens_whole(mut cluster: Cluster, level: Level) {
+    cluster.start(0);
+    let raft = cluster.until_ready(0).await.raft.unwrap();
+    assert!(level < Level::FIRST_HELD || raft.feature_level == level.0);
+    content::check(&cluster, level).await;
+
+    cluster
+        .raise_feature_level(0, Level::LATEST.0)
+        .await
+        .unwrap();
+    // A member keeps two snapshots, so the second round removes the archive's last one.
+    for id in ["first", "second"] {
+        cluster.client(&[0]).create(create(id)).await.unwrap();
+        cluster.snapshot(0).await.unwrap();
+        assert!(payload_files(&cluster) > 0);
+        cluster.start(0);
+        cluster.until_ready(0).await;
+        content::check(&cluster, level).await;
+    }
+}
+
+/// Commit 5619874a wrote the archive.
+#[tokio::test(flavor = "multi_thread")]
+async fn level_6_opens_whole() {
+    let cluster = unpack(Level(6));
+    assert!(payload_files(&cluster) == 0 && !has_stale_sectors(&cluster));
+    opens_whole(cluster, Level(6)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn level_7_opens_whole() {
+    let cluster = unpack(Level(7));
+    assert!(payload_files(&cluster) > 1 && has_stale_sectors(&cluster));
+    opens_whole(cluster, Level(7)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "writes the archive of a new feature level, with the binary that TASKSTORE names"]
+async fn record() {
+    let mut cluster = Cluster::with_small_logs(&std::env::var("TASKSTORE").unwrap(), 1).await;
+    let level = Level(cluster.status(0).await.feature_level_max);
+    content::write(&cluster, level).await;
+    cluster.kill(0);
+    tar("--create", level, &cluster);
+    opens_whole(unpack(level), level).await;
+}
