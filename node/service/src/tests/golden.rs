@@ -7,7 +7,9 @@ use crate::peer::response::{PeerResponse, Task};
 use crate::request::*;
 use state::commands::{Claimed, Command, Condition, Delete, Effect, Outcome, Write, WriteResult};
 use state::legacy::{LegacyCounters, LegacyTask};
-use state::model::{Caller, Carried, Key, Rejection, TaskState, TaskView, Token};
+use state::model::{
+    ByResource, Caller, Carried, Encoded, Key, Rejection, TaskState, TaskView, Token,
+};
 use state::query::{QueueCursor, QueueFilter, Record, Selection, TaskPage};
 use state::testing::golden::Golden;
 use state::testing::{claim_of, id, name};
@@ -302,6 +304,37 @@ fn of_level_5(golden: &mut Golden) {
     golden.line("5/answer/acquired", ok(acquired().into()));
 }
 
+fn of_level_7(golden: &mut Golden) {
+    golden.line("7/request/budgets", Request::GetBudgets);
+    let list = Request::ListNamespaces {
+        from: "n".into(),
+        page_size: 300,
+    };
+    golden.line("7/request/namespaces", list);
+    let budgets = ByResource {
+        memory: 300,
+        storage: 2,
+    };
+    let namespace = Encoded(v1::ListedNamespace {
+        namespace: "ns".into(),
+        ..Default::default()
+    });
+    let deleted = PeerResponse::QueueDeleted {
+        outcome: Box::new(Outcome::Done),
+        tasks: 300,
+    };
+    for (what, response) in [
+        ("budgets", PeerResponse::Budgets(Some(budgets))),
+        (
+            "namespaces",
+            PeerResponse::Namespaces(vec![namespace], Some(name("o"))),
+        ),
+        ("queue-deleted", deleted),
+    ] {
+        golden.line(&format!("7/answer/{what}"), Ok::<_, Error>(response));
+    }
+}
+
 pub(crate) fn acquired() -> Response {
     let written = WriteResult {
         done: true,
@@ -326,5 +359,6 @@ fn forwarded_requests_and_responses_keep_their_encoding() {
     of_level_3(&mut golden);
     of_level_5(&mut golden);
     golden.line("6/error/sealed", Error::sealed());
+    of_level_7(&mut golden);
     golden.check(include_str!("golden.txt"));
 }

@@ -19,6 +19,7 @@ use crate::query::Selection;
 use crate::testing::golden::Golden;
 
 mod level_6;
+mod level_7;
 
 fn new_task() -> NewTask {
     NewTask {
@@ -301,6 +302,7 @@ fn encodings_match_the_golden_file() {
     level_4(&mut golden);
     level_5(&mut golden);
     level_6::encodings(&mut golden);
+    level_7::encodings(&mut golden);
     golden.check(include_str!("golden.txt"));
 }
 

@@ -10,7 +10,6 @@ use taskstore_proto::v1;
 use super::*;
 use crate::commands::{Effect, Write, WriteResult};
 use crate::model::{Budget, ByResource, Creation, Evicted, Feature, Quotas, Resource, Shortage};
-use crate::testing::golden::Golden;
 use crate::testing::records::{put, write};
 
 const BUDGET: u64 = 1 << 20;
@@ -203,32 +202,4 @@ impl Client<'_> {
             .0
             .remove(0)
     }
-}
-
-#[test]
-fn the_encodings_are_stable() {
-    let mut world = world();
-    world.one(quota("n*", 2_000));
-    world
-        .client("ns")
-        .send("first", vec![put("k", "v")])
-        .unwrap();
-    let rejection = world.client("ns").create(plain()).unwrap_err();
-    let mut golden = Golden::default();
-    golden.line("budgets", budgets(300, 7));
-    golden.line("quotas", quota("n*", 300));
-    golden.line("rejection", rejection);
-    for row in world.state.tables().rows().skip(2) {
-        golden.line("row", postcard::to_stdvec(&row).unwrap());
-    }
-    golden.check(
-        "\
-budgets 15ac02010701
-quotas 1601016e0001ac0200
-rejection 19026e7300008403d00f0003fc010000
-row 2c130087808080808040c0aa93ab792effa9afa55a0fac3382f26c847535047e46c84ce6cbbcff87961b000000
-row 1014808040018080800401000000000000
-row 091501016e0001d00f00
-",
-    );
 }

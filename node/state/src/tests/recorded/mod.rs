@@ -7,7 +7,9 @@ use super::*;
 use crate::commands::TaskFilter;
 use crate::model::{Key, Level, TaskState};
 
+mod coverage;
 mod player;
+mod script;
 
 use self::player::Player;
 
@@ -47,6 +49,7 @@ const LOGS: [&[u8]; Level::FROZEN.0 as usize] = [
     include_bytes!("level-4.log"),
     include_bytes!("level-5.log"),
     include_bytes!("level-6.log"),
+    include_bytes!("level-7.log"),
 ];
 
 fn half_hash(state: &State) -> u64 {
@@ -90,6 +93,12 @@ fn recorded_logs_replay_to_the_same_hashes() {
     }
 }
 
+#[test]
+fn the_log_of_level_7_covers_its_features() {
+    let log: Vec<Recorded> = postcard::from_bytes(LOGS[6]).expect("a recorded log");
+    assert_eq!(coverage::missing(&log), [""; 0]);
+}
+
 /// The variable that names a file to record the newest level's log in, once, for its first release.
 const RECORD: &str = "TASKSTORE_RECORD";
 
@@ -108,7 +117,12 @@ fn play(seed: u64, entries: u32) -> Vec<Recorded> {
         let mut commands = player.entry(&mut world);
         match round {
             0 => commands.push(Command::SetLevel(Level(Level::LATEST.0 - 1))),
+            1 => commands.push(script::setup()),
             _ if round == entries / 10 => commands.push(Command::SetLevel(Level::LATEST)),
+            _ if round == entries / 5 => commands.extend(script::fill()),
+            _ if round == entries / 5 + 1 => {
+                commands = script::overflow(Token::new(1, world.index))
+            }
             _ => {}
         }
         let entry = Entry {
@@ -131,7 +145,10 @@ fn random_entries_leave_a_state_that_can_be_loaded() {
         play(seed, 400);
     }
     if let Ok(file) = std::env::var(RECORD) {
-        let log = postcard::to_stdvec(&play(seed, 3_000)).expect("plain values");
+        let mut logs = (seed..seed + 20).map(|seed| play(seed, 3_000));
+        let log = logs.find(|log| coverage::missing(log).is_empty());
+        let log = postcard::to_stdvec(&log.expect("a log that covers every feature"))
+            .expect("plain values");
         std::fs::write(file, log).expect("the file can be written");
     }
 }

@@ -7,8 +7,8 @@ use taskstore_proto::v1;
 use super::*;
 use crate::commands::{
     Acquire, Add, Condition, ConfigureQueue, Delete, Drain, Effect, Evict, ExtendLease, HeldLease,
-    Put, Release, ReserveMembers, ScheduleChange, SetSchedule, SettingsChange, SettleTask,
-    WithCaller, Write,
+    Put, Release, ReportProgress, ReserveMembers, ScheduleChange, SetSchedule, SettingsChange,
+    SettleTask, WithCaller, Write,
 };
 use crate::model::{
     AccessPolicy, AccessRow, AccessRule, Budget, ByResource, Caller, CreateEffect, Creation,
@@ -110,7 +110,7 @@ impl Player {
             3..5 => 100,
             5 => 121,
             6 => 129,
-            7.. => 131,
+            7.. => 165,
         };
         match self.below(kinds) {
             0..2 => Command::Tick,
@@ -173,18 +173,17 @@ impl Player {
             123 => Command::SetTakeover(self.destination()),
             124..126 => self.drain(world),
             126..129 => Command::DeleteNamespace(self.namespace()),
-            129 => Command::SetBudgets(ByResource::from_fn(|_| Budget {
-                bytes: self.one_of(&[40_000, 70_000, 200_000]),
-                member_id: 1,
+            129..132 => Command::SetBudgets(ByResource::from_fn(|resource| {
+                let percent = self.one_of(&[90, 105, 120, 150, 300]);
+                Budget {
+                    bytes: world.state.total_bytes(resource).max(30_000) * percent / 100,
+                    member_id: 1,
+                }
             })),
-            130.. => {
-                let quota = v1::Quota {
-                    namespaces: vec![self.one_of(&["*", "a", "x*"]).into()],
-                    memory_bytes: self.one_of(&[0, 0, 20_000]),
-                    storage_bytes: self.one_of(&[0, 0, 30_000]),
-                };
-                Command::SetQuotas(Quotas::parse(&[quota]).expect("valid"))
-            }
+            132..134 => self.quotas(),
+            134..140 => self.act_on_found(world),
+            140..150 => self.claim(),
+            150.. => self.large_settle(world),
             115..121 => {
                 let extend = Extend {
                     lease: self.lease(),
@@ -193,6 +192,59 @@ impl Player {
                 Command::Report(extend, format!("step {}", self.below(9)))
             }
         }
+    }
+
+    fn quotas(&mut self) -> Command {
+        let quotas = ["a", "x*", "*"].map(|pattern| v1::Quota {
+            namespaces: vec![pattern.into()],
+            memory_bytes: self.one_of(&[0, 0, 0, 20_000]),
+            storage_bytes: self.one_of(&[0, 0, 0, 25_000]),
+        });
+        Command::SetQuotas(Quotas::parse(&quotas[self.below(4)..]).expect("valid"))
+    }
+
+    /// Some of the found tasks are gone, belong to another queue or no longer match.
+    fn act_on_found(&mut self, world: &World) -> Command {
+        let last_seq = world.state.tables().meta.last_seq;
+        let states = self.some(4, |player| player.one_of(&TaskState::ALL));
+        let selection = match self.coin() {
+            true => Selection::of_states(states),
+            false => Selection::default(),
+        };
+        let filter = TaskFilter {
+            after_seq: self.one_of(&[0, 0, last_seq.saturating_sub(20)]),
+            ..TaskFilter::new(self.queue(), selection)
+        };
+        let found = (last_seq.saturating_sub(80)..=last_seq).filter(|_| self.coin());
+        Command::Act(TaskAction {
+            target: Target::Found(Box::new(filter), found.collect()),
+            namespace: self.namespace(),
+            action: self.one_of(&[Action::Run, Action::Run, Action::Cancel, Action::Delete]),
+        })
+    }
+
+    /// Gives a running task a result or an error that is large enough to cause evictions.
+    fn large_settle(&mut self, world: &World) -> Command {
+        let running = self.leases.iter().rev().find(|(namespace, id, _)| {
+            let row = world.state.task(namespace, id);
+            row.is_some_and(|row| row.state() == TaskState::Running)
+        });
+        let Some((namespace, id, token)) = running.cloned() else {
+            return self.claim();
+        };
+        let text = "é".repeat(self.below(1_500));
+        let action = match self.coin() {
+            true => SettleAction::Complete {
+                result: text.into(),
+            },
+            false => retry_after(&text, 0),
+        };
+        let lease = Lease {
+            namespace,
+            id,
+            token,
+        };
+        Command::Settle(vec![Settle { lease, action }])
     }
 
     fn destination(&mut self) -> Option<Box<Encoded<v1::BackupDestination>>> {
@@ -337,7 +389,7 @@ impl Player {
                 0 => (self.made - 1).to_string(),
                 _ => self.made.to_string(),
             },
-            worker: "w".into(),
+            worker: self.one_of(&["w", "w", "w", "v", "", "sqs:w"]).into(),
         })
     }
 
@@ -528,7 +580,8 @@ impl Player {
         let kinds = match world.state.feature_level().0 {
             ..3 => 17,
             3..5 => 20,
-            5.. => 23,
+            5 => 23,
+            6.. => 24,
         };
         match self.below(kinds) {
             0..4 => Effect::Put(Put {
@@ -565,7 +618,16 @@ impl Player {
                 queue: self.queue(),
                 new: (self.task(world), self.unique().into()).into(),
             }),
-            20.. => Effect::CreateTask(CreateEffect {
+            23 => {
+                let Lease { id, token, .. } = self.lease();
+                Effect::Progress(ReportProgress {
+                    id,
+                    token,
+                    lease_ms: self.lease_ms(),
+                    progress: format!("step {}", self.below(9)),
+                })
+            }
+            20..23 => Effect::CreateTask(CreateEffect {
                 queue: self.queue(),
                 new: Creation::new(self.message(world)),
             }),
