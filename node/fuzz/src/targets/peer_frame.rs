@@ -58,6 +58,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
             hop: 1,
         };
         let mut frame = match name.rsplit('/').nth(1) {
+            // Its extension is a placeholder, not a valid message.
+            _ if name == "3/answer/more" => continue,
             Some("request") => seed(Tag::Forward, (CALL_NUMBER, head)),
             Some("answer") => seed(Tag::Reply, CALL_NUMBER),
             _ => continue,

@@ -11,7 +11,7 @@ use state::model::Level;
 use storage::files::paths_in;
 use storage::log::sector::{SECTOR_BYTES, Sector, classify};
 
-use crate::support::{Cluster, create};
+use crate::support::{Cluster, TASKSTORE, create};
 
 fn tar(mode: &str, level: Level, cluster: &Cluster) {
     let archive = format!("tests/members/data_directories/level-{}.tar.gz", level.0);
@@ -88,6 +88,12 @@ async fn opens_whole(mut cluster: Cluster, level: Level) {
     }
 }
 
+/// Commit 8178984 wrote the archive.
+#[tokio::test(flavor = "multi_thread")]
+async fn level_1_opens_whole() {
+    opens_whole(unpack(Level::FIRST), Level::FIRST).await;
+}
+
 /// Commit 5619874a wrote the archive.
 #[tokio::test(flavor = "multi_thread")]
 async fn level_6_opens_whole() {
@@ -103,13 +109,17 @@ async fn level_7_opens_whole() {
     opens_whole(cluster, Level(7)).await;
 }
 
+/// With `TASKSTORE_RECORD=BINARY`, tests that binary's directory instead, and saves it as the archive of its level.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "writes the archive of a new feature level, with the binary that TASKSTORE names"]
-async fn record() {
-    let mut cluster = Cluster::with_small_logs(&std::env::var("TASKSTORE").unwrap(), 1).await;
+async fn a_new_directory_opens_whole() {
+    let recorded = std::env::var("TASKSTORE_RECORD").ok();
+    let mut cluster = Cluster::with_small_logs(recorded.as_deref().unwrap_or(TASKSTORE), 1).await;
     let level = Level(cluster.status(0).await.feature_level_max);
     content::write(&cluster, level).await;
     cluster.kill(0);
-    tar("--create", level, &cluster);
-    opens_whole(unpack(level), level).await;
+    if recorded.is_some() {
+        tar("--create", level, &cluster);
+        cluster = unpack(level);
+    }
+    opens_whole(cluster, level).await;
 }
