@@ -5,11 +5,14 @@ use super::layout::NAME;
 use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
+use std::io;
+use std::io::ErrorKind::{NotFound, ResourceBusy};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 const ROOT: &str = "/sys/fs/cgroup";
 const KILL_TIMEOUT: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Returns the cgroup path for the kubelet, which is the same in every hierarchy.
 pub fn path(name: &str) -> String {
@@ -110,7 +113,7 @@ async fn end(list: impl Fn() -> Result<Vec<i32>>) -> Result<()> {
         if start.elapsed() > KILL_TIMEOUT {
             bail!("processes {alive:?} survived SIGKILL");
         }
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -122,19 +125,29 @@ pub fn signal(processes: &[i32], signal: Signal) {
 }
 
 /// Removes a node's directories, which must hold no process. Without a name it removes those of the whole cluster.
-pub fn remove(name: Option<&str>) -> Result<()> {
+pub async fn remove(name: Option<&str>) -> Result<()> {
     for hierarchy in hierarchies()? {
         let dir = name.map_or(hierarchy.join(NAME), |name| hierarchy.join(NAME).join(name));
         for dir in below(&dir).into_iter().rev() {
-            match fs::remove_dir(&dir) {
-                Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                    return Err(error).with_context(|| format!("remove cgroup {}", dir.display()));
-                }
-                _ => {}
-            }
+            let removed = remove_once_empty(&dir).await;
+            removed.with_context(|| format!("remove cgroup {}", dir.display()))?;
         }
     }
     Ok(())
+}
+
+/// An exiting process leaves `cgroup.procs` before its cgroup can be removed.
+async fn remove_once_empty(dir: &Path) -> io::Result<()> {
+    let start = Instant::now();
+    loop {
+        match fs::remove_dir(dir) {
+            Err(error) if error.kind() == ResourceBusy && start.elapsed() < KILL_TIMEOUT => {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+            Err(error) if error.kind() == NotFound => return Ok(()),
+            removed => return removed,
+        }
+    }
 }
 
 pub fn leftovers() -> Result<Vec<PathBuf>> {

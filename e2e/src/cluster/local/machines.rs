@@ -78,7 +78,7 @@ pub async fn kill(name: &str) -> Result<()> {
     network::unplug(name).await?;
     cgroups::kill(Some(name)).await?;
     network::remove_namespace(name).await?;
-    cgroups::remove(Some(name))
+    cgroups::remove(Some(name)).await
 }
 
 pub fn missing(name: &str, daemons: &[&'static str]) -> Result<Vec<&'static str>> {

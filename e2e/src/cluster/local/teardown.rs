@@ -62,7 +62,7 @@ async fn remove(what: Buckets) -> Result<()> {
         let _ = run(&format!("losetup --detach /dev/{device}")).await;
     }
     remove_netns_dir().await;
-    cgroups::remove(None)?;
+    cgroups::remove(None).await?;
     sysctl::restore()?;
     if state().exists() {
         fs::remove_dir_all(state())?;
