@@ -17,6 +17,7 @@ pub enum ReadError {
 
 /// Returns once a quorum has confirmed this member's leadership and everything committed before the call is applied.
 pub async fn confirm(raft: &Raft) -> Result<(), ReadError> {
+    crate::transport::in_flight::begin_read();
     let read = raft.get_read_linearizer(ReadPolicy::ReadIndex).await?;
     let needed = *read.read_log_id().log_id();
     match read.applied() >= Some(&needed) {

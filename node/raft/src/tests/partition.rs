@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::timeout;
 
 use crate::config::Timings;
 use crate::consensus::{Consensus, Role};
 use crate::failover;
+use crate::read::confirm;
 use crate::testing::cluster::{Cluster, SOON, create, id};
 use crate::testing::links::LinkState;
 use crate::transport::peers::PeerEvent;
@@ -84,10 +84,7 @@ async fn a_partitioned_leader_acknowledges_nothing_and_the_quorum_continues() {
     }
     let raft = cluster.member(old).raft.clone();
     let lost = tokio::spawn(async move { raft.client_write(create("lost")).await });
-    let read = cluster
-        .member(old)
-        .raft
-        .ensure_linearizable(ReadPolicy::ReadIndex);
+    let read = confirm(&cluster.member(old).raft);
     let read = timeout(SOON, read).await.expect("a read does not hang");
     assert!(
         read.is_err(),
@@ -97,7 +94,7 @@ async fn a_partitioned_leader_acknowledges_nothing_and_the_quorum_continues() {
     let new = cluster.leader_among(&others).await;
     let written = cluster.write(new, "meanwhile").await;
     let raft = &cluster.member(new).raft;
-    let read = timeout(SOON, raft.ensure_linearizable(ReadPolicy::ReadIndex)).await;
+    let read = timeout(SOON, confirm(raft)).await;
     assert!(read.expect("a response").is_ok());
     assert!(!lost.is_finished() || lost.await.unwrap().is_err());
 

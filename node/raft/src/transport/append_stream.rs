@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep_until};
 use super::append::put_append;
 use super::dial::DialError;
 use super::frame::{Frame, FrameError, Tag};
+use super::in_flight::InFlight;
 use super::peers::{Leased, Peer};
 use super::wire::{AppendOutcome, AppendReply};
 use super::{COMMIT_WANTED_FOR, Options};
@@ -46,7 +47,7 @@ pub(crate) struct AppendStream<I> {
     /// `None` once the input is exhausted.
     input: Option<I>,
     session: u64,
-    in_flight: usize,
+    in_flight: InFlight,
     /// A delayed request without entries, and its send deadline.
     delayed: Option<(Request, Instant)>,
     commit_delay: Duration,
@@ -72,7 +73,7 @@ pub(crate) async fn open<I>(
         lease,
         input: Some(input),
         session,
-        in_flight: 0,
+        in_flight: InFlight::default(),
         delayed: None,
         commit_delay: options.commit_delay,
         timeout,
@@ -110,7 +111,7 @@ impl<I: Stream<Item = Request> + Send + Unpin> AppendStream<I> {
             return Ok(None);
         };
         loop {
-            if self.input.is_none() && self.in_flight == 0 {
+            if self.input.is_none() && self.in_flight.is_empty() {
                 return Ok(None);
             }
             // A lagging follower keeps replying, so this check runs often enough without its own wake-up.
@@ -120,9 +121,9 @@ impl<I: Stream<Item = Request> + Send + Unpin> AppendStream<I> {
                     return Err(AppendError::LeftBehind { matched, purged });
                 }
             }
-            let room = self.in_flight < APPENDS_IN_FLIGHT_MAX
+            let room = self.in_flight.len() < APPENDS_IN_FLIGHT_MAX
                 && conn.writer.queued_bytes() < QUEUED_BYTES_MAX;
-            let dead_at = (self.in_flight > 0).then_some(self.dead_at);
+            let dead_at = (!self.in_flight.is_empty()).then_some(self.dead_at);
             let due_at = self.delayed.as_ref().map(|(_, due_at)| *due_at);
             let wake_at = dead_at.into_iter().chain(due_at).min();
             let next = tokio::select! {
@@ -136,8 +137,11 @@ impl<I: Stream<Item = Request> + Send + Unpin> AppendStream<I> {
                         if let AppendOutcome::Matched(Some(last)) = outcome {
                             self.matched = Some(last.index);
                         }
-                        self.in_flight = self.in_flight.saturating_sub(1);
                         self.dead_at = Instant::now() + self.timeout;
+                        let is_withheld = self.in_flight.pop();
+                        if is_withheld && matches!(outcome, AppendOutcome::Matched(_)) {
+                            continue;
+                        }
                         return Ok(Some(outcome));
                     }
                     Some(FollowerMessage::CommitWanted) => {
@@ -150,7 +154,9 @@ impl<I: Stream<Item = Request> + Send + Unpin> AppendStream<I> {
                     Some(request) => {
                         let delayed = self.delayed.take();
                         // The first request also probes how much of the log the follower has.
-                        let is_urgent = !request.entries.is_empty() || self.matched.is_none();
+                        let is_urgent = !request.entries.is_empty()
+                            || self.matched.is_none()
+                            || self.in_flight.supersede(last_index(&request));
                         if is_urgent || conn.wants_commits() {
                             Some(request)
                         } else {
@@ -178,13 +184,18 @@ impl<I: Stream<Item = Request> + Send + Unpin> AppendStream<I> {
                 conn.writer.push_with(Tag::Append, |buffer| {
                     put_append(self.session, &request, buffer)
                 })?;
-                if self.in_flight == 0 {
+                if self.in_flight.is_empty() {
                     self.dead_at = Instant::now() + self.timeout;
                 }
-                self.in_flight += 1;
+                self.in_flight.push(last_index(&request));
             }
         }
     }
+}
+
+fn last_index(request: &Request) -> u64 {
+    let last = request.entries.last().map(|entry| entry.log_id);
+    last.or(request.prev_log_id).map_or(0, |last| last.index)
 }
 
 async fn next_request<I: Stream + Unpin>(input: &mut Option<I>) -> Option<I::Item> {

@@ -22,6 +22,7 @@ pub(crate) mod append_stream;
 pub mod dial;
 pub mod frame;
 pub mod handshake;
+pub(crate) mod in_flight;
 pub mod inbox;
 pub mod lagging;
 pub mod mux;

@@ -213,13 +213,24 @@ async fn a_commit_is_sent_with_the_next_entries_unless_the_follower_waits_for_it
 async fn a_commit_without_further_entries_is_sent_after_a_short_delay() {
     let (leader, follower) = pair().await;
     let mut client = leader.factory().new_client(id(2), &follower.name).await;
-    let input = futures::stream::iter([append(0, &Bytes::new()), commit(0)]);
-    let input = input.chain(futures::stream::pending());
+    let (sender, input) = futures::channel::mpsc::unbounded();
     let mut responses = client.stream_append(input, option()).await.unwrap();
-    for _ in 0..2 {
+    for request in [append(0, &Bytes::new()), commit(0)] {
+        sender.unbounded_send(request).unwrap();
         let reply = timeout(SOON, responses.next()).await.unwrap();
         assert_eq!(reply.unwrap().unwrap(), Ok(Some(log_id(1, 0))));
     }
+    assert_eq!(follower.raft.commits.load(Ordering::SeqCst), 1);
+}
+
+#[tokio::test]
+async fn a_reply_from_before_a_read_does_not_count_for_a_later_commit() {
+    let (leader, follower) = pair().await;
+    let mut client = leader.factory().new_client(id(2), &follower.name).await;
+    let input = futures::stream::iter([append(0, &Bytes::new()), commit(0)]);
+    let input = input.inspect(|_| crate::transport::in_flight::begin_read());
+    let replies = send_all(&mut client, input).await;
+    assert!(matches!(replies[..], [Ok(Ok(Some(_)))]), "{replies:?}");
     assert_eq!(follower.raft.commits.load(Ordering::SeqCst), 1);
 }
 
