@@ -72,6 +72,13 @@ class OneMember:
         self._member.kill()
 
 
+def is_ready(host: str) -> bool:
+    """Return whether a Service would send requests to this member."""
+    with suppress(OSError), urllib.request.urlopen(f"http://{host}:7403/ready", timeout=1):
+        return True
+    return False
+
+
 class Cluster:
     """The store of `taskstore bench`: three members, with a load of their own."""
 
@@ -88,6 +95,7 @@ class Cluster:
         )
         until(lambda: self._leader() is not None, "the leader")
         self.hosts = sorted(self._members())
+        until(lambda: all(map(is_ready, self.hosts)), "all members to be ready")
         (self.authority,) = directory.glob("*/m1.tls/ca.crt")
         """Their certificates are for `localhost`."""
 
