@@ -2636,7 +2636,7 @@ spec:
                       maxLength: 64
                       type: string
                     zone:
-                      description: Zone of that node, from the pod's topology label.
+                      description: Zone of that node, from its own or the pod's topology label.
                       maxLength: 63
                       type: string
                   required:
