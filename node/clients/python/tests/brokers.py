@@ -7,7 +7,9 @@ import re
 import signal
 import subprocess
 import urllib.request
-from contextlib import suppress
+from contextlib import closing, suppress
+from http import HTTPStatus
+from http.client import HTTPConnection
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -74,8 +76,9 @@ class OneMember:
 
 def is_ready(host: str) -> bool:
     """Return whether a Service would send requests to this member."""
-    with suppress(OSError), urllib.request.urlopen(f"http://{host}:7403/ready", timeout=1):
-        return True
+    with suppress(OSError), closing(HTTPConnection(host, 7403, timeout=1)) as connection:
+        connection.request("GET", "/ready")
+        return connection.getresponse().status == HTTPStatus.OK
     return False
 
 
