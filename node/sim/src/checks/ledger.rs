@@ -103,10 +103,11 @@ pub fn check_order(history: &History) -> Result<(), Violation> {
     Ok(())
 }
 
-/// A restore to an early time also loses the queue settings. They precede the first response in their namespace.
+/// A restore to an early time also loses the queue settings. They precede the first write in their namespace, but
+/// not always the first read.
 fn has_settings(history: &History, call: &Call) -> bool {
-    let mut calls = history.calls.iter();
-    let first = calls.find(|it| (it.store, it.namespace) == (call.store, call.namespace));
+    let mut writes = history.calls.iter().filter(|it| it.is_write());
+    let first = writes.find(|it| (it.store, it.namespace) == (call.store, call.namespace));
     let configured_in = history.configured_in.get(&(call.store, call.namespace));
     first.is_some_and(|first| {
         configured_in.is_none_or(|it| *it == first.incarnation())

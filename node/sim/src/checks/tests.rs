@@ -123,6 +123,24 @@ fn a_group_waits_for_its_earlier_task() {
 }
 
 #[test]
+fn order_is_required_only_if_a_restore_kept_the_queue_settings() {
+    let restored_to = |revision| {
+        let mut history = history(vec![
+            (0, FIRST + 1, read("", 0)),
+            (2, FIRST + 5, created("x", "")),
+            (4, SECOND + 1, created("a", "g")),
+            (6, SECOND + 2, created("b", "g")),
+            (8, SECOND + 3, claimed("b", 1)),
+        ]);
+        history.calls.iter_mut().for_each(|it| it.store = "east");
+        history.configured_in.insert(("east", "ns"), 1);
+        broken(&taken_over(history, revision, false))
+    };
+    assert_eq!(restored_to(FIRST + 5), Some(Invariant::Order));
+    assert_eq!(restored_to(FIRST + 1), None);
+}
+
+#[test]
 fn records_never_go_back_skip_a_write_or_repeat_one() {
     let after_two_writes = |second, last| {
         let (x, y) = (
