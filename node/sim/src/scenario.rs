@@ -232,9 +232,10 @@ impl Scenario {
         };
         let stalled = if has_full_log { &nodes[..] } else { &[] };
         self.faults.stall_snapshots(stalled, outage).await;
-        store
-            .expect("served with a quorum", Duration::ZERO, || is_written.get())
-            .await
+        match is_written.get() {
+            true => Ok(()),
+            false => Err(store.stalled("served with a quorum", QUORUM_TIMEOUT)),
+        }
     }
 
     /// Waits until every namespace is served and all its tasks are complete, and compares them with the history.

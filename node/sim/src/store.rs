@@ -77,18 +77,15 @@ impl Store {
         self.condition("Ready")["status"] == "True"
     }
 
-    /// The nodes with a pod of this store. That of the last known leader comes first.
+    /// The nodes with a pod of this store, each once. That of the last known leader comes first.
     pub fn nodes(&self) -> Vec<Rc<Node>> {
         let (object, pods) = (self.object(), self.kubernetes.pods.borrow());
-        let mut own = Vec::from_iter(pods.values().filter(|pod| pod.node.site == self.name));
-        own.sort_by_key(|pod| {
-            (
-                pod.key.name != text(&object, "/status/leader"),
-                &pod.node.name,
-            )
-        });
-        own.dedup_by_key(|pod| &pod.node.name);
-        own.into_iter().map(|pod| pod.node.clone()).collect()
+        let leader = text(&object, "/status/leader");
+        let pods_on = |node| pods.values().filter(move |pod| Rc::ptr_eq(&pod.node, node));
+        let mut nodes = Vec::from_iter(&self.kubernetes.nodes);
+        nodes.retain(|node| node.site == self.name && pods_on(node).next().is_some());
+        nodes.sort_by_key(|node| pods_on(node).all(|pod| pod.key.name != leader));
+        nodes.into_iter().cloned().collect()
     }
 
     /// `None` until the operator has published the CA.
@@ -109,23 +106,26 @@ impl Store {
         })
     }
 
-    /// Fails with the store's conditions if `is_done` does not hold in time.
+    /// Fails if `is_done` does not hold in time.
     pub async fn expect(
         &self,
         what: &str,
         within: Duration,
         is_done: impl FnMut() -> bool,
     ) -> Result<(), Violation> {
-        if tokio::time::timeout(within, until(is_done)).await.is_ok() {
-            return Ok(());
-        }
+        let waited = tokio::time::timeout(within, until(is_done)).await;
+        waited.map_err(|_| self.stalled(what, within))
+    }
+
+    /// Returns a violation of liveness, with the store's conditions.
+    pub fn stalled(&self, what: &str, within: Duration) -> Violation {
         let mut detail = format!("{} has not {what} within {within:?}", self.name);
         for it in items(&self.object()["status"]["conditions"]) {
             let [kind, status, reason, message] =
                 ["/type", "/status", "/reason", "/message"].map(|field| text(it, field));
             detail += &format!("\n    {kind}={status} {reason}: {message}");
         }
-        Err(Invariant::Liveness.broken(detail))
+        Invariant::Liveness.broken(detail)
     }
 }
 
