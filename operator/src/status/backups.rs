@@ -44,6 +44,8 @@ pub fn next(cluster: &TaskStoreCluster, observed: &Observed, plan: &Plan) -> Opt
     // Without a TaskStoreBackup, log shipping writes its own base backup, and the log starts there.
     let shipped_from = shipping.and_then(|report| report.from).map(Time);
     let recoverable_from = taken.clone().min();
+    // A base backup counts like any other. The end of the log is rounded down and reported late, so it can precede it.
+    let restorable = taken.chain(shipped).chain(shipped_from.clone());
     let recoverable_from = recoverable_from.or(old.recoverable_from).or(shipped_from);
     let reported = shipping.and_then(|report| report.gap);
     let found_by_test = || {
@@ -59,7 +61,7 @@ pub fn next(cluster: &TaskStoreCluster, observed: &Observed, plan: &Plan) -> Opt
     let success = completed.iter().filter_map(|one| one.completed_at.clone());
     Some(BackupStatus {
         last_success: success.max().or(old.last_success),
-        recoverable_to: taken.chain(shipped).chain(old.recoverable_to).max(),
+        recoverable_to: restorable.chain(old.recoverable_to).max(),
         gaps: gaps::next(known, gap, recoverable_from.as_ref()),
         recoverable_from,
         ..progress.clone()

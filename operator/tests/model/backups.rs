@@ -391,6 +391,22 @@ fn shipping_errors_are_reported_but_short_interruptions_are_not() {
     assert_eq!(words, "log shipping from m2 is failing: no right to write");
 }
 
+#[test]
+fn the_restore_window_never_ends_before_a_base_backup() {
+    let mut world = backed_up();
+    // The log ends at its base backup, within one second.
+    let base = at("2026-11-18T11:30:01Z");
+    let request = world.objects.backups.requests.shipping.as_mut();
+    request.expect("the log is shipped").reply = Reply::Received(Shipping {
+        from: Some(base),
+        to: Some(at("2026-11-18T11:30:00Z")),
+        ..Shipping::default()
+    });
+    world.run();
+    let backup = world.status().backup.expect("it is in status");
+    assert_eq!(backup.recoverable_to, Some(Time(base)));
+}
+
 /// Before the log can be shipped, a member may have to write a whole backup.
 #[test]
 fn an_in_place_restore_waits_for_the_base_backup() {
