@@ -35,11 +35,13 @@ impl Blob {
     }
 }
 
+type Directories = HashMap<u64, BTreeMap<OsString, u64>>;
+
 /// Directories and files by inode.
 #[derive(Clone, Default, PartialEq)]
 struct Content {
     root: u64,
-    directories: HashMap<u64, BTreeMap<OsString, u64>>,
+    directories: Directories,
     files: HashMap<u64, Blob>,
 }
 
@@ -301,27 +303,19 @@ impl State {
             }
         }
         let mut tree = Tree::default();
-        self.gather(&directories, bytes, self.now.root, Path::new(""), &mut tree);
-        tree
-    }
-
-    fn gather(
-        &self,
-        directories: &HashMap<u64, BTreeMap<OsString, u64>>,
-        bytes: Bytes,
-        inode: u64,
-        path: &Path,
-        tree: &mut Tree,
-    ) {
-        for (name, inode) in directories.get(&inode).into_iter().flatten() {
-            let path = path.join(name);
-            if self.durable.directories.contains_key(inode) {
-                tree.0.insert(path.clone(), None);
-                self.gather(directories, bytes, *inode, &path, tree);
+        let mut first_names = HashMap::<u64, PathBuf>::new();
+        for (path, inode) in walk(&directories, self.now.root, Path::new("")) {
+            let entry = if self.durable.directories.contains_key(&inode) {
+                Entry::Directory
+            } else if let Some(first) = first_names.get(&inode) {
+                Entry::HardLink(first.clone())
             } else {
-                tree.0.insert(path, Some(self.bytes_of(*inode, bytes)));
-            }
+                first_names.insert(inode, path.clone());
+                Entry::File(self.bytes_of(inode, bytes))
+            };
+            tree.0.insert(path, entry);
         }
+        tree
     }
 
     fn bytes_of(&self, inode: u64, bytes: Bytes) -> Blob {
@@ -338,6 +332,16 @@ impl State {
             _ => durable.cloned().unwrap_or_else(empty),
         }
     }
+}
+
+/// Returns the paths below a directory, sorted, with their inodes.
+fn walk(directories: &Directories, inode: u64, path: &Path) -> Vec<(PathBuf, u64)> {
+    let mut found = Vec::new();
+    for (name, inode) in directories.get(&inode).into_iter().flatten() {
+        found.push((path.join(name), *inode));
+        found.extend(walk(directories, *inode, &path.join(name)));
+    }
+    found
 }
 
 /// A volume as a crash leaves it.
@@ -382,9 +386,17 @@ impl CrashedVolume {
     }
 }
 
-/// The content of a volume, which can be written to a directory again. `None` is a directory.
+/// The content of a volume, which can be written to a directory again.
 #[derive(Clone, Default)]
-pub struct Tree(BTreeMap<PathBuf, Option<Blob>>);
+pub struct Tree(BTreeMap<PathBuf, Entry>);
+
+#[derive(Clone)]
+enum Entry {
+    Directory,
+    File(Blob),
+    /// Another name of the file at an earlier path. Unlike a copy, it shares that file's durable bytes.
+    HardLink(PathBuf),
+}
 
 pub type ContentId = blake3::Hash;
 
@@ -396,22 +408,25 @@ impl Tree {
     /// Returns an id that is equal for the same names and bytes.
     pub fn id(&self) -> ContentId {
         let mut hasher = blake3::Hasher::new();
-        for (path, blob) in &self.0 {
+        for (path, entry) in &self.0 {
             hasher.update(path.as_os_str().as_encoded_bytes());
-            hasher.update(&[0, u8::from(blob.is_some())]);
-            if let Some(blob) = blob {
-                hasher.update(blob.hash.as_bytes());
-            }
+            let (kind, content): (u8, &[u8]) = match entry {
+                Entry::Directory => (0, &[]),
+                Entry::File(blob) => (1, blob.hash.as_bytes()),
+                Entry::HardLink(to) => (2, to.as_os_str().as_encoded_bytes()),
+            };
+            hasher.update(&[0, kind]).update(content).update(&[0]);
         }
         hasher.finalize()
     }
 
     pub fn write_to(&self, root: &Path) {
-        for (path, blob) in &self.0 {
+        for (path, entry) in &self.0 {
             let path = root.join(path);
-            match blob {
-                None => fs::create_dir(path).unwrap(),
-                Some(blob) => fs::write(path, &blob.bytes).unwrap(),
+            match entry {
+                Entry::Directory => fs::create_dir(path).unwrap(),
+                Entry::File(blob) => fs::write(path, &blob.bytes).unwrap(),
+                Entry::HardLink(to) => fs::hard_link(root.join(to), path).unwrap(),
             }
         }
     }
@@ -419,8 +434,8 @@ impl Tree {
     /// Returns the files whose bytes differ, with their bytes here and in `other`.
     pub fn changed<'a>(&'a self, other: &'a Tree) -> Vec<(&'a Path, &'a [u8], &'a [u8])> {
         let mut changed = Vec::new();
-        for (path, blob) in &self.0 {
-            if let (Some(here), Some(Some(there))) = (blob, other.0.get(path))
+        for (path, entry) in &self.0 {
+            if let (Entry::File(here), Some(Entry::File(there))) = (entry, other.0.get(path))
                 && here.hash != there.hash
             {
                 changed.push((path.as_path(), &*here.bytes, &*there.bytes));
