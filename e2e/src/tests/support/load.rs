@@ -3,7 +3,7 @@
 use anyhow::{Context, Result};
 use jiff::Timestamp;
 use load::echo::{self, Echo};
-use load::ledger::{Call, Progress};
+use load::ledger::Call;
 use load::queue::Queue;
 use load::work::{Pace, Work};
 use std::sync::Arc;
@@ -30,7 +30,8 @@ const QUEUE: &str = "load";
 const LEASE_MS: u64 = 10_000;
 /// Outlasts any fault that a test injects. A call that times out fails the test.
 const CALL_DEADLINE: Duration = Duration::from_secs(90);
-const PROGRESS_TIMEOUT: Duration = Duration::from_secs(90);
+/// Applies to each task, because throughput depends on what else the machine runs.
+const STALL_TIMEOUT: Duration = Duration::from_secs(90);
 /// Time for in-flight calls and the remaining tasks to finish.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(180);
 
@@ -78,9 +79,7 @@ impl Load {
         let queue = queues.remove(0);
         let work = Work::start(Arc::new(Echo::new(LEASE_MS)), PACE, queues, workers);
         let load = Self { work, queue };
-        load.until(|now| now.created > 0)
-            .await
-            .context("the first task")?;
+        load.await_creates(1).await.context("the first task")?;
         Ok(load)
     }
 
@@ -97,14 +96,13 @@ impl Load {
 
     /// Waits until this many more tasks are acknowledged.
     pub async fn await_creates(&self, tasks: usize) -> Result<()> {
-        let goal = self.work.ledger.progress.borrow().created + tasks;
-        self.until(|now| now.created >= goal).await
-    }
-
-    async fn until(&self, met: impl FnMut(&Progress) -> bool) -> Result<()> {
         let mut progress = self.work.ledger.progress.subscribe();
-        let wait = timeout(PROGRESS_TIMEOUT, progress.wait_for(met)).await;
-        wait.context("the store stopped accepting tasks")??;
+        let before = progress.borrow().created;
+        for done in 0..tasks {
+            let next = progress.wait_for(|now| now.created > before + done);
+            let stalled = || format!("the store stopped accepting tasks after {done} of {tasks}");
+            timeout(STALL_TIMEOUT, next).await.with_context(stalled)??;
+        }
         Ok(())
     }
 
