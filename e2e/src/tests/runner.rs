@@ -19,8 +19,8 @@ use std::time::{Duration, Instant};
 const TEST_TIMEOUT: Duration = Duration::from_mins(15);
 /// A full run stops after this many failures, because the rest would probably fail too.
 const FAILED_MAX: usize = 3;
-/// A full run starts no more tests after this long.
-const RUN_TIMEOUT: Duration = Duration::from_mins(65);
+/// A sample starts no more tests after this long. The whole suite can take longer on two cores.
+const SAMPLE_TIMEOUT: Duration = Duration::from_mins(65);
 
 /// Which tests to run, and where.
 #[derive(Args, Debug, Clone)]
@@ -104,6 +104,7 @@ pub async fn run(cluster: &Cluster, selection: &Selection) -> Result<Report> {
         deleting: Mutex::default(),
         needs_repair: AtomicBool::new(false),
     };
+    let mut left = selected.len() * selection.repeat as usize;
     let (alone, shared): (Vec<TestCase>, Vec<TestCase>) = selected
         .into_iter()
         .partition(|entry| entry.needs.is_exclusive());
@@ -112,7 +113,6 @@ pub async fn run(cluster: &Cluster, selection: &Selection) -> Result<Report> {
         for entry in (0..selection.repeat).flat_map(|_| entries.iter().copied()) {
             work.push(run.run_one(entry).boxed());
         }
-        let mut left = work.len();
         let mut ends = futures::stream::iter(work).buffer_unordered(jobs);
         while let Some((name, end)) = ends.next().await {
             left -= 1;
@@ -123,7 +123,8 @@ pub async fn run(cluster: &Cluster, selection: &Selection) -> Result<Report> {
                     report.failed.push(format!("{name}: {error:#}"));
                 }
             }
-            let enough = report.failed.len() >= FAILED_MAX || start.elapsed() > RUN_TIMEOUT;
+            let is_late = selection.sample.is_some() && start.elapsed() > SAMPLE_TIMEOUT;
+            let enough = report.failed.len() >= FAILED_MAX || is_late;
             if is_full_run && enough && left > 0 {
                 report
                     .failed
