@@ -68,9 +68,6 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
-            # The operator's objects are a few KiB each, so 2 MiB huge pages would waste memory.
-            - name: MIMALLOC_ALLOW_THP
-              value: "0"
             # Return freed memory immediately. This saves two thirds of the memory after startup, with no loss of speed.
             - name: MIMALLOC_PURGE_DELAY
               value: "0"

@@ -45,7 +45,6 @@ impl Binary {
             ])
             .env("KUBECONFIG", settings.kubeconfig)
             // The chart sets the same.
-            .env("MIMALLOC_ALLOW_THP", "0")
             .env("MIMALLOC_PURGE_DELAY", "0")
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
