@@ -124,7 +124,7 @@ pub fn signal(processes: &[i32], signal: Signal) {
     }
 }
 
-/// Removes a node's directories, which must hold no process. Without a name it removes those of the whole cluster.
+/// Removes a node's directories, and kills what is left in them. Without a name it removes those of the whole cluster.
 pub async fn remove(name: Option<&str>) -> Result<()> {
     for hierarchy in hierarchies()? {
         let dir = name.map_or(hierarchy.join(NAME), |name| hierarchy.join(NAME).join(name));
@@ -136,12 +136,14 @@ pub async fn remove(name: Option<&str>) -> Result<()> {
     Ok(())
 }
 
-/// An exiting process leaves `cgroup.procs` before its cgroup can be removed.
+/// An exiting process leaves `cgroup.procs` before its cgroup can be removed. And a child of an interrupted `up` may
+/// join the cgroup after the others were killed.
 async fn remove_once_empty(dir: &Path) -> io::Result<()> {
     let start = Instant::now();
     loop {
         match fs::remove_dir(dir) {
             Err(error) if error.kind() == ResourceBusy && start.elapsed() < KILL_TIMEOUT => {
+                signal(&members(vec![dir.to_owned()]), Signal::KILL);
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
             Err(error) if error.kind() == NotFound => return Ok(()),
