@@ -6,7 +6,6 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use clap::ValueEnum;
 use derive_more::Display;
-use taskstore_api::v1;
 use tokio::process::Command;
 
 use crate::journal::{Counter, Journal};
@@ -16,8 +15,9 @@ use crate::wait::eventually;
 use crate::workload::Workload;
 use crate::workload::records::{put, transaction};
 
-/// Stays below the store's limit for records.
-const LEAKED_RECORDS: u32 = 900;
+/// 150 MiB in all: about half of the namespace's share of memory, so that the workload is not rejected.
+const LEAKED_RECORDS: u32 = 600;
+const LEAKED_RECORD_BYTES: usize = 256 << 10;
 
 #[derive(Clone, Copy, Debug, Display, PartialEq, Eq, ValueEnum)]
 pub enum Plant {
@@ -29,9 +29,9 @@ pub enum Plant {
     LostWrite,
 }
 
-/// Leaks 225 MiB, evenly over the run.
+/// Leaks evenly over the run.
 pub async fn leak(workload: Workload<'_>, run: Duration) -> Result<()> {
-    let value = vec![0; v1::bounds::PUT_VALUE_BYTES_MAX];
+    let value = vec![0; LEAKED_RECORD_BYTES];
     for number in 0..LEAKED_RECORDS {
         let due = (run / LEAKED_RECORDS * number).saturating_sub(workload.journal.elapsed());
         if !workload.rest(due).await {
