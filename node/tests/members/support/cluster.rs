@@ -11,6 +11,7 @@ use storage::identity::{Identity, Volume};
 use storage::log::Geometry;
 use storage::types::MemberId;
 use taskstore_api::{TaskStoreClient, admin, v1};
+use tonic::{Code, Status};
 
 use super::{TASKSTORE, TIMEOUT};
 
@@ -149,7 +150,14 @@ impl Cluster {
 
     /// Transfers the leadership, and waits until the member leads.
     pub async fn make_leader(&self, index: usize) {
-        self.transfer_leadership(index).await.unwrap();
+        // The leader refuses a member that is ready but still lags, as after it installed a snapshot.
+        let is_refusal = |status: &Status| status.code() == Code::FailedPrecondition;
+        let transfer = async || match self.transfer_leadership(index).await {
+            Err(error) if error.downcast_ref().is_some_and(is_refusal) => Err(error),
+            outcome => Ok(outcome),
+        };
+        let outcome = self.wait("the member to catch up", transfer).await;
+        outcome.flatten().unwrap();
         self.until_raft(index, |raft| raft.leads).await;
     }
 
