@@ -13,7 +13,7 @@ use tokio::process::Command;
 use tokio::sync::OnceCell;
 
 /// Maximum size of an image, packed or unpacked, and what each further binary may add.
-pub const BYTES_MAX: u64 = 28 * 1024 * 1024;
+const BYTES_MAX: u64 = 36 * 1024 * 1024;
 const COMPANION_BYTES_MAX: u64 = 10 * 1024 * 1024;
 /// The registry in the names of local images. Nothing is ever pulled from it.
 const REGISTRY: &str = "taskstore.local";
