@@ -12,6 +12,9 @@ import (
 const (
 	minBackoff = 20 * time.Millisecond
 	maxBackoff = 500 * time.Millisecond
+	// An overloaded member still receives the requests that it rejects, so their backoff grows with their size.
+	backoffScaleBytes = 128 << 10
+	maxBackoffScale   = 8
 )
 
 // A remedy is what may help after a failed attempt.
@@ -31,7 +34,8 @@ type failure struct {
 	err    *Error
 	remedy remedy
 	// The index of the member that was tried.
-	member int
+	member       int
+	requestBytes int
 	// Whether the request may have taken effect.
 	inDoubt    bool
 	retryAfter time.Duration
@@ -121,6 +125,9 @@ func (a *attempts) next(f *failure, members int, jitter float64) (pause time.Dur
 		return 0, true
 	}
 	backoff := min(minBackoff<<min(a.backoffs, 8), maxBackoff)
+	if f.err != nil && f.err.Reason == "QUOTA" {
+		backoff *= time.Duration(min(max(f.requestBytes/backoffScaleBytes, 1), maxBackoffScale))
+	}
 	a.immediate, a.backoffs = 0, a.backoffs+1
 	return max(min(f.retryAfter, maxBackoff), time.Duration(float64(backoff)*(0.5+jitter))), true
 }

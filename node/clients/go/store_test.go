@@ -52,6 +52,18 @@ func TestBackoffStartsAfterEachMemberWasTried(t *testing.T) {
 	equal(t, pause, maxBackoff)
 }
 
+func TestLargeRequestsBackOffLongerUnderOverload(t *testing.T) {
+	longest := func(reason string, bytes int) time.Duration {
+		history := attempts{backoffs: 10}
+		pause, _ := history.next(&failure{err: &Error{Reason: reason}, remedy: retry, requestBytes: bytes}, 3, 0.5)
+		return pause
+	}
+	equal(t, longest("QUOTA", 100), maxBackoff)
+	equal(t, longest("QUOTA", 1<<20), 4*time.Second)
+	equal(t, longest("QUOTA", 8<<20), 4*time.Second)
+	equal(t, longest("OUTCOME_UNKNOWN", 1<<20), maxBackoff)
+}
+
 func TestExtremeValuesDoNotFailAResponse(t *testing.T) {
 	var task v1.Task
 	const huge = "18446744073709551615"

@@ -221,7 +221,7 @@ func (t *transport) attempt(ctx context.Context, limit time.Duration, method, pa
 	if f == nil {
 		return nil
 	}
-	f.member = int(current)
+	f.member, f.requestBytes = int(current), len(body)
 	if (f.remedy == failOver || f.remedy == failOverOnce) && ctx.Err() == nil {
 		// A concurrent call may have failed over already.
 		t.current.CompareAndSwap(current, (current+1)%int64(len(t.members)))

@@ -37,6 +37,9 @@ const WRITE_DEADLINE_MAX: Duration = Duration::from_secs(60);
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
+/// An overloaded member still receives the requests that it rejects, so their backoff grows with their size.
+const BACKOFF_SCALE_BYTES: usize = 128 << 10;
+const BACKOFF_SCALE_MAX: usize = 8;
 
 /// A client for one store. Clones are cheap and share their connections.
 #[derive(Debug, Clone)]
@@ -337,7 +340,7 @@ impl TaskStoreClient {
                     None => members.fail_over(member, &error),
                 }
             }
-            let delay = backoff.after(&error);
+            let delay = backoff.after(&error, request.encoded_len());
             // One such error may be a truncated response or one bad endpoint. An unbroken series is a misconfiguration.
             protocol_errors = if error.reason() == HTTP2_REQUIRED {
                 protocol_errors + 1
@@ -377,13 +380,17 @@ impl Backoff {
     }
 
     /// An untried member may be ready, so failing over to it ignores the previous member's `retry_after`.
-    fn after(&mut self, error: &CallError) -> Duration {
+    fn after(&mut self, error: &CallError, request_bytes: usize) -> Duration {
         if error.retry_action() == RetryAction::FailOver && self.immediate_left > 0 {
             self.immediate_left -= 1;
             return Duration::ZERO;
         }
         self.immediate_left = self.immediate_max;
-        let jittered = self.next_delay.mul_f64(0.5 + fastrand::f64());
+        let scale = match error.reason() {
+            "QUOTA" => (request_bytes / BACKOFF_SCALE_BYTES).clamp(1, BACKOFF_SCALE_MAX),
+            _ => 1,
+        };
+        let jittered = self.next_delay.mul_f64(0.5 + fastrand::f64()) * scale as u32;
         self.next_delay = (self.next_delay * 2).min(BACKOFF_MAX);
         let retry_after = error.retry_after.unwrap_or_default();
         retry_after.min(BACKOFF_MAX).max(jittered)
@@ -431,6 +438,24 @@ mod tests {
     use super::*;
 
     #[test]
+    fn large_requests_back_off_longer_under_overload() {
+        for (reason, bytes, ms) in [
+            ("QUOTA", 100, 250..750),
+            ("QUOTA", 1 << 20, 2_000..6_000),
+            ("QUOTA", 8 << 20, 2_000..6_000),
+            ("OUTCOME_UNKNOWN", 1 << 20, 250..750),
+        ] {
+            let error = CallError::local(tonic::Code::ResourceExhausted, reason, String::new());
+            let mut backoff = Backoff::new(3);
+            let longest = (0..30).map(|_| backoff.after(&error, bytes)).max();
+            assert!(
+                ms.contains(&longest.unwrap().as_millis()),
+                "{reason} {bytes}"
+            );
+        }
+    }
+
+    #[test]
     fn backoff_starts_after_every_member_was_tried() {
         let mut not_ready = CallError::from(Status::unavailable("not ready"));
         not_ready.retry_after = Some(Duration::from_millis(200));
@@ -438,9 +463,9 @@ mod tests {
             let mut backoff = Backoff::new(members);
             for _ in 0..3 {
                 for _ in 0..immediate {
-                    assert_eq!(backoff.after(&not_ready), Duration::ZERO, "{members}");
+                    assert_eq!(backoff.after(&not_ready, 0), Duration::ZERO, "{members}");
                 }
-                assert!(backoff.after(&not_ready) >= Duration::from_millis(200));
+                assert!(backoff.after(&not_ready, 0) >= Duration::from_millis(200));
             }
         }
     }

@@ -9,6 +9,9 @@ import type { Response } from "./http1.js";
 
 const BACKOFF_MS_MIN = 20;
 const BACKOFF_MS_MAX = 500;
+/** An overloaded member still receives the requests that it rejects, so their backoff grows with their size. */
+const BACKOFF_SCALE_BYTES = 128 << 10;
+const BACKOFF_SCALE_MAX = 8;
 /** The member cannot serve requests now, but another may. */
 const UNAVAILABLE = ["NO_LEADER", "NOT_READY", "WRONG_INCARNATION"];
 /** Errors that also hold for an earlier attempt, because they follow from the request or from the store's state. */
@@ -91,10 +94,11 @@ export class Backoff {
   }
 
   /** Returns the next delay, given a random number from 0 to 1. Failing over to an untried member needs none. */
-  after({ next, retryAfterMs = 0 }: FailedAttempt, random: number): number {
+  after({ error, next, retryAfterMs = 0 }: FailedAttempt, requestBytes: number, random: number): number {
     if (next !== "retry" && this.#untried-- > 0) return 0;
     this.#untried = this.#others;
-    const jittered = this.#delayMs * (0.5 + random);
+    const scale = error.reason === "QUOTA" ? Math.floor(requestBytes / BACKOFF_SCALE_BYTES) : 1;
+    const jittered = this.#delayMs * Math.min(Math.max(scale, 1), BACKOFF_SCALE_MAX) * (0.5 + random);
     this.#delayMs = Math.min(2 * this.#delayMs, BACKOFF_MS_MAX);
     return Math.max(Math.min(retryAfterMs, BACKOFF_MS_MAX), jittered);
   }

@@ -136,11 +136,11 @@ export class Transport {
       const pollMs = Math.min(waitLeftMs, slot.pollMsMax);
       const isShortened = pollMs < waitLeftMs;
       const timeoutMs = Math.max(Math.min(deadline - now, Math.min(ATTEMPT_MS, deadlineMs / 2) + pollMs), 1);
-      let received;
+      let message, received;
       try {
         signal?.throwIfAborted();
         if (!endpoint) throw new Error("there are no endpoints");
-        const message = this.#encode(request, endpoint, pollMs, isShortened);
+        message = this.#encode(request, endpoint, pollMs, isShortened);
         received = await this.#connections.send({ endpoint, message, timeoutMs, deadline, signal });
       } finally {
         slot.lane.release();
@@ -174,7 +174,7 @@ export class Transport {
         // A concurrent request may have failed over already.
         if (this.#current === index) this.#current = (index + 1) % endpoints.length;
       }
-      const pauseMs = backoff.after(failed, Math.random());
+      const pauseMs = backoff.after(failed, Buffer.byteLength(message), Math.random());
       now = performance.now();
       if (tlsFailures.size === endpoints.length || now + pauseMs >= deadline) throw failed.error;
       if (now - start > WARN_AFTER_MS && !hasWarned) {

@@ -42,6 +42,9 @@ REQUEST_BYTES_MAX = 8 << 20
 """The store closes the connection without a response if a request is larger."""
 BACKOFF_SECONDS_MIN = 0.02
 BACKOFF_SECONDS_MAX = 0.5
+BACKOFF_SCALE_BYTES = 128 << 10
+"""An overloaded member still receives the requests that it rejects, so their backoff grows with size."""
+BACKOFF_SCALE_MAX = 8
 WARN_AFTER_SECONDS = 1.0
 """A request that is still failing after this long logs one warning."""
 
@@ -221,13 +224,15 @@ class Backoff:
         self.members = self.left = max(members - 1, 1)
         self.delay = BACKOFF_SECONDS_MIN
 
-    def after(self, failure: RequestFailure) -> float:
+    def after(self, failure: RequestFailure, request_bytes: int) -> float:
         """Return the next delay. Failing over to an untried member needs none."""
         if failure.decision is RetryDecision.FAIL_OVER and self.left > 0:
             self.left -= 1
             return 0.0
         self.left = self.members
         jittered = self.delay * random.uniform(0.5, 1.5)  # noqa: S311
+        if failure.error.reason == "QUOTA":
+            jittered *= min(max(request_bytes // BACKOFF_SCALE_BYTES, 1), BACKOFF_SCALE_MAX)
         self.delay = min(self.delay * 2, BACKOFF_SECONDS_MAX)
         return max(min(failure.retry_after, BACKOFF_SECONDS_MAX), jittered)
 
@@ -321,7 +326,7 @@ class Retrier:
             if failure.decision is RetryDecision.FAIL_OVER and self._current == member:
                 self._current = (member + 1) % len(self._urls)
             backoff = backoff or Backoff(len(self._urls))
-            pause = backoff.after(failure)
+            pause = backoff.after(failure, len(content or b""))
             now = clock.monotonic()
             is_final = failure.decision is RetryDecision.FINAL or tls_failures.issuperset(self._urls)
             if is_final or now + pause >= deadline:
