@@ -84,7 +84,8 @@ impl Image {
         let parent = path.ancestors().skip(1).find(|parent| parent.exists());
         let parent = parent.ok_or(io::ErrorKind::NotFound)?;
         let earlier = self.directories.entry(fs::metadata(parent)?.ino());
-        earlier.or_default().push(list(parent)?);
+        let earlier = earlier.or_default();
+        earlier.push(list(parent, earlier.last())?);
         Ok(())
     }
 
@@ -100,7 +101,7 @@ impl Image {
         let metadata = from.metadata()?;
         let path = PathBuf::from(format!("/proc/self/fd/{}", from.as_raw_fd()));
         if metadata.is_dir() {
-            let (now, earlier) = (list(&path)?, self.directories.get(&metadata.ino()));
+            let (now, earlier) = (list(&path, None)?, self.directories.get(&metadata.ino()));
             // Losing every change is the hardest case, and must not get rarer as changes add up.
             let earlier = earlier.and_then(|all| match rng.bool() {
                 true => all.first(),
@@ -129,10 +130,16 @@ impl Image {
     }
 }
 
-fn list(directory: &Path) -> io::Result<Listing> {
+/// Shares handles with `previous`. Otherwise their number is files times changes, which can exceed the limit.
+fn list(directory: &Path, previous: Option<&Listing>) -> io::Result<Listing> {
     let open = |entry: io::Result<fs::DirEntry>| {
         let entry = entry?;
-        Ok((entry.file_name(), Arc::new(File::open(entry.path())?)))
+        let name = entry.file_name();
+        let handle = match previous.and_then(|previous| previous.get(&name)) {
+            Some(handle) if handle.metadata()?.ino() == entry.metadata()?.ino() => handle.clone(),
+            _ => Arc::new(File::open(entry.path())?),
+        };
+        Ok((name, handle))
     };
     fs::read_dir(directory)?.map(open).collect()
 }
@@ -188,5 +195,26 @@ mod tests {
         let either = [None, written.clone()];
         assert_eq!(outcomes(&renamed[..3], "renamed"), either.into());
         assert_eq!(outcomes(&renamed, "renamed"), [written].into());
+    }
+
+    #[test]
+    fn the_states_of_a_directory_share_one_handle_for_each_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path().canonicalize().unwrap();
+        let paths = Vec::from_iter((0..20).map(|name| root.join(name.to_string())));
+        let mut image = Image::default();
+        for path in &paths {
+            image.before(FileOp::Create(path)).unwrap();
+            fs::write(path, []).unwrap();
+        }
+        // A file that replaces another needs its own handle.
+        image.before(FileOp::Rename(&paths[0])).unwrap();
+        fs::remove_file(&paths[0]).unwrap();
+        fs::write(&paths[0], []).unwrap();
+        image.before(FileOp::Remove(&paths[0])).unwrap();
+
+        let handles = fs::read_dir("/proc/self/fd").unwrap().flatten();
+        let open = handles.filter_map(|handle| fs::read_link(handle.path()).ok());
+        assert_eq!(open.filter(|path| path.starts_with(&root)).count(), 21);
     }
 }
