@@ -369,19 +369,20 @@ async fn overload_is_retried_but_a_full_disk_is_not() {
 /// Otherwise the caller would create the task again under a new id.
 #[tokio::test]
 async fn an_unknown_outcome_is_not_masked_by_a_later_error() {
-    let lost = || Some(Status::unknown("the connection was lost"));
-    let no_leader = vec![Some(rejection(Code::Unavailable, "NO_LEADER")); 100];
-    let full = vec![Some(full("DISK_HIGH_WATER"))];
-    for later in [no_leader, full] {
-        let member = member([vec![lost()], later.clone()].concat(), Vec::new()).await;
-        let client = client(&[&member.address]).with_deadline(Duration::from_millis(200));
+    let lost = vec![Some(Status::unknown("the connection was lost"))];
+    let no_leader = |times| vec![Some(rejection(Code::Unavailable, "NO_LEADER")); times];
+    let later = [no_leader(3), vec![Some(full("DISK_HIGH_WATER"))]].concat();
+    for (first, reason) in [(&lost[..], "OUTCOME_UNKNOWN"), (&[], "DISK_HIGH_WATER")] {
+        let member = member([first, &later].concat(), Vec::new()).await;
+        let client = client(&[&member.address]);
         let error = client.create(create()).await.unwrap_err();
-        assert_eq!(error.reason(), "OUTCOME_UNKNOWN", "{error}");
-        let member = self::member(later, Vec::new()).await;
-        let client = self::client(&[&member.address]).with_deadline(Duration::from_millis(200));
-        let error = client.create(create()).await.unwrap_err();
-        assert_ne!(error.reason(), "OUTCOME_UNKNOWN", "{error}");
+        assert_eq!(error.reason(), reason, "{error}");
     }
+
+    let member = member([lost, no_leader(100)].concat(), Vec::new()).await;
+    let client = client(&[&member.address]).with_deadline(Duration::from_millis(200));
+    let error = client.create(create()).await.unwrap_err();
+    assert_eq!(error.reason(), "OUTCOME_UNKNOWN", "{error}");
 }
 
 /// The listener acts like a Service: clients stay connected to a member that was fenced after they had

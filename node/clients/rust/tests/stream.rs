@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
 use futures::future::join_all;
 use prost::Message;
@@ -26,7 +25,7 @@ enum Behaviour {
     Responds(usize),
     /// Responds to each call with a leader hint.
     Follows,
-    Rejects,
+    Rejects(Code, &'static str),
     /// Receives one call, and ends the stream gracefully.
     ShutsDown,
     /// Receives one call, and fails the stream.
@@ -74,10 +73,10 @@ async fn serve(
                     responses.send(Ok(answer)).await.unwrap();
                 }
             }
-            Behaviour::Rejects => {
+            Behaviour::Rejects(code, reason) => {
                 let details =
-                    ErrorDetails::with_error_info("NO_LEADER", "taskstore.dev", HashMap::new());
-                let rejection = Status::with_error_details(Code::Unavailable, "none", details);
+                    ErrorDetails::with_error_info(reason, "taskstore.dev", HashMap::new());
+                let rejection = Status::with_error_details(code, "rejected", details);
                 let answer = CallAnswer {
                     number: waiting.remove(0).number,
                     error: rejection.details().to_vec().into(),
@@ -188,7 +187,8 @@ async fn concurrent_calls_share_a_stream_and_get_their_own_responses() {
 
 #[tokio::test]
 async fn an_unfinished_call_fails_over_to_another_member() {
-    for behaviour in [Behaviour::ShutsDown, Behaviour::Fails, Behaviour::Rejects] {
+    let no_leader = Behaviour::Rejects(Code::Unavailable, "NO_LEADER");
+    for behaviour in [Behaviour::ShutsDown, Behaviour::Fails, no_leader] {
         let (mut leaving, mut staying) = (
             member(behaviour).await,
             member(Behaviour::Responds(1)).await,
@@ -237,10 +237,12 @@ async fn a_leader_of_another_store_gets_no_calls() {
 
 #[tokio::test]
 async fn only_a_failed_stream_makes_the_outcome_unknown() {
-    let rejects = member(Behaviour::Rejects).await;
+    // A final error ends the call. A deadline could expire during an attempt, which also makes the outcome unknown.
+    let full = Behaviour::Rejects(Code::ResourceExhausted, "DISK_HIGH_WATER");
+    let rejects = member(full).await;
     for (behaviour, is_unknown) in [(Behaviour::ShutsDown, false), (Behaviour::Fails, true)] {
         let member = member(behaviour).await;
-        let client = client(&[&member, &rejects]).with_deadline(Duration::from_millis(300));
+        let client = client(&[&member, &rejects]);
         let error = client.create(create("a")).await.unwrap_err();
         assert_eq!(error.reason() == "OUTCOME_UNKNOWN", is_unknown, "{error}");
     }
