@@ -282,6 +282,11 @@ fn progressing(view: &View<'_>, status: &TaskStoreClusterStatus) -> Condition {
     if let Some(action) = plan.actions.iter().find(|action| action.info().heals) {
         return yes(Reason::Healing, action.to_string());
     }
+    // A blocked rolling update ends its operation, and only the next plan says what it waits for.
+    let outdated = outdated(cluster, observed);
+    if !outdated.is_empty() {
+        return Waiting::PendingUpdates(outdated).info().condition;
+    }
     match settled_note(view, status) {
         Some((reason, message)) => no(reason, format!("nothing to do; {message}")),
         None => no(Reason::Settled, "nothing to do"),

@@ -362,3 +362,32 @@ fn a_bad_app_release_stops_at_one_pod() {
         assert_eq!(world.condition(ConditionType::Degraded).status, "False");
     }
 }
+
+/// One such status is enough to end `kubectl wait --for=condition=Progressing=False`.
+#[test]
+fn an_interrupted_rollout_never_looks_finished() {
+    const STEPS: usize = 40;
+    let mut rolling = World::settled_with(5);
+    rolling.edit(|cluster| cluster.spec.image = Some("taskstore:2".into()));
+    let is_updated = |world: &World| {
+        let mut pods = world.objects.pods.values();
+        pods.all(|pod| pod.image == "taskstore:2")
+    };
+    for step in 0..STEPS {
+        rolling.step();
+        for lagging in 2..=5 {
+            let mut world = rolling.clone();
+            world.raft.slow.insert(m(lagging));
+            for _ in 0..10 {
+                world.step();
+                let said = says(&world, ConditionType::Progressing);
+                assert!(
+                    said.starts_with("True") || is_updated(&world),
+                    "m{lagging} lags from step {step}: {said}"
+                );
+            }
+        }
+    }
+    assert!(is_updated(&rolling));
+    assert_says(&rolling, ConditionType::Progressing, "False Settled", "");
+}
