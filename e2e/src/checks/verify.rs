@@ -381,9 +381,8 @@ async fn e2e(coverage: Coverage) -> Result<()> {
     eprint!("{}", report.measurements.table());
     if !report.failed.is_empty() {
         bail!(
-            "{} of {} e2e tests failed:\n{}",
-            report.failed.len(),
-            report.failed.len() + report.passed,
+            "{} e2e tests passed, but not these:\n{}",
+            report.passed,
             report.failed.join("\n")
         );
     }
