@@ -109,6 +109,17 @@ impl Store {
         self.ready(replicas, limit).await
     }
 
+    /// Waits until every pod has the newest spec. `healed` can also hold while a rolling update waits for a member.
+    pub async fn rolled_out(&self, replicas: i32, limit: Duration) -> Result<TaskStoreCluster> {
+        let is_done = |cluster: &TaskStoreCluster| {
+            settled(cluster, replicas)
+                && has_reason(cluster, ConditionType::Progressing, Reason::Settled)
+        };
+        self.until("the rolling update ends", limit, is_done)
+            .await?;
+        self.healed(replicas, limit).await
+    }
+
     pub async fn pod_ready(&self, pod: &str, limit: Duration) -> Result<()> {
         let ready = |pod: Option<&Pod>| pod.is_some_and(is_ready);
         timeout(limit, await_condition(self.pods_api(), pod, ready))

@@ -31,7 +31,7 @@ pub async fn point_in_time(test: TestContext) -> Result<()> {
         destination(&test)?
     );
     store.patch(&policy).await?;
-    store.healed(3, READY_TIMEOUT).await?;
+    store.rolled_out(3, READY_TIMEOUT).await?;
     let load = Load::start(&store, "before").await?;
     load.await_creates(50).await?;
     take_backup(&store, "first").await?;

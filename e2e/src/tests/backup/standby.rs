@@ -90,7 +90,7 @@ async fn upgrade_and_revert(test: &TestContext, west: &TestContext) -> Result<()
     take_backup(&west.store, "promoted").await?;
 
     west.store.patch(r#"{"image": null}"#).await?;
-    let reverted = west.store.healed(3, READY_TIMEOUT).await?;
+    let reverted = west.store.rolled_out(3, READY_TIMEOUT).await?;
     let image = reverted.status.as_ref().and_then(|it| it.template.as_ref());
     ensure!(
         image.is_some_and(|it| it.image != next.reference) && level(&reverted) == Some(held),

@@ -33,7 +33,7 @@ async fn restore_copy(test: &TestContext, dir: &Path) -> Result<()> {
     create_shared_volume(test, dir).await?;
     let backup = format!(r#"{{"backup": {{"destination": {DESTINATION}}}}}"#);
     store.patch(&backup).await?;
-    store.healed(3, READY_TIMEOUT).await?;
+    store.rolled_out(3, READY_TIMEOUT).await?;
     await_restore_test(&store).await?;
     let ledger = load.finish().await?;
     let client = store.client().await?.with_deadline(READY_TIMEOUT);

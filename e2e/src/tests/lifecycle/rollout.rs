@@ -117,7 +117,7 @@ pub async fn bad_image_then_fix(test: TestContext) -> Result<()> {
     check_rollout_stalls(&store, &cpu("1000"), "Insufficient cpu").await?;
     load.await_creates(100).await?;
     store.patch(&cpu("20m")).await?;
-    store.healed(3, READY_TIMEOUT).await?;
+    store.rolled_out(3, READY_TIMEOUT).await?;
     let bad = "taskstore.local/taskstore:nowhere";
     check_rollout_stalls(&store, &format!(r#"{{"image": "{bad}"}}"#), "Image").await?;
     load.await_creates(100).await?;
@@ -126,7 +126,7 @@ pub async fn bad_image_then_fix(test: TestContext) -> Result<()> {
     ensure!(changed == 1, "{changed} members got the bad image");
     let start = Instant::now();
     store.patch(r#"{"image": null}"#).await?;
-    store.healed(3, READY_TIMEOUT).await?;
+    store.rolled_out(3, READY_TIMEOUT).await?;
     test.measure("bad_image_fixed_seconds", start.elapsed().as_secs_f64());
     for pod in store.pods().await? {
         ensure!(
@@ -172,7 +172,7 @@ async fn rolled(
     let start = Instant::now();
     trigger.await?;
     store
-        .healed(i32::try_from(replicas)?, READY_TIMEOUT)
+        .rolled_out(i32::try_from(replicas)?, READY_TIMEOUT)
         .await?;
     let seconds = start.elapsed().as_secs_f64();
     Ok(Rollout { seconds, history })

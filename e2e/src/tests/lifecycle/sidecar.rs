@@ -55,7 +55,7 @@ pub async fn app_crashes_and_changes(test: TestContext) -> Result<()> {
     store
         .patch(&json!({ "template": template }).to_string())
         .await?;
-    store.healed(3, READY_TIMEOUT).await?;
+    store.rolled_out(3, READY_TIMEOUT).await?;
     test.measure_since("sidecar_app_image_change_seconds", start);
     check_untouched(&store, &members, &voters, "the app's image changed").await?;
     for pod in store.pods().await? {

@@ -81,7 +81,7 @@ pub async fn next_and_back(test: TestContext) -> Result<()> {
 
     let start = Instant::now();
     store.patch(&to_next).await?;
-    store.healed(3, READY_TIMEOUT).await?;
+    store.rolled_out(3, READY_TIMEOUT).await?;
     measurements.add("older_version_fixed_seconds", start.elapsed().as_secs_f64());
     measurements.add("older_version_write_gap_ms", load.take_gap_ms());
     let after = store.get().await?;

@@ -66,7 +66,7 @@ pub async fn under_load(test: TestContext) -> Result<()> {
     apply(&test, CLIENTS, &app).await?;
     let spec = serde_json::json!({"tls": {"clientCaSecretName": CLIENTS}});
     store.patch(&spec.to_string()).await?;
-    store.healed(3, READY_TIMEOUT).await?;
+    store.rolled_out(3, READY_TIMEOUT).await?;
     check_client_certificate_required(&store).await?;
     load.await_creates(50).await?;
     load.finish().await.map(drop)
