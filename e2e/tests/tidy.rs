@@ -77,7 +77,7 @@ const BYPASSES_HOST: &[&str] = &[
     "tokio::net",
     "process::exit",
 ];
-const SEES_OPENRAFT: &[&str] = &["node/fuzz", "node/raft", "node/storage", "node/tests"];
+const SEES_OPENRAFT: &[&str] = &["e2e/fuzz", "node/raft", "node/storage", "node/tests"];
 /// Markers of unfinished code or tests.
 const STUBS: &[&str] = &["todo!(", "unimplemented!(", "#[ignore"];
 /// An ignored test must name the check that runs it.

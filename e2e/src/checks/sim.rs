@@ -1,4 +1,4 @@
-//! Runs the simulator, and tests the simulator itself: it must find each bug of `node/sim/planted.yaml`.
+//! Runs the simulator, and tests the simulator itself: it must find each bug of `e2e/sim/planted.yaml`.
 
 use crate::build::cache;
 use crate::build::cargo::{cargo, workspace};
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const BUGS: &str = "node/sim/planted.yaml";
+const BUGS: &str = "e2e/sim/planted.yaml";
 /// Selects a bug in the copy of the workspace.
 const SELECTED_BUG: &str = "TASKSTORE_BUG";
 /// About ten CPU minutes.

@@ -2,7 +2,7 @@
 //!
 //! `run` starts a `store` of three member processes with TLS, unless it is given an existing store. Each of the
 //! `scenarios` drives a `workload` against it and prints a `report`. The crates in `cluster/` and `load/` provide the
-//! members and the clients. `redis/` compares the results with Redis, and `examples/` measures the state machine alone.
+//! members and the clients. `examples/` measures the state machine alone.
 
 pub mod disk;
 pub mod http;

@@ -1,7 +1,7 @@
 //! What members, the operator and the Rust client need from the operating system: clocks, sockets, threads and ids.
 //!
 //! Normally these are the real ones, at no cost. Under `--cfg simulation` they are those of the deterministic simulator
-//! in `node/sim`. Monotonic time needs no wrapper: use tokio's `Instant`.
+//! in `e2e/sim`. Monotonic time needs no wrapper: use tokio's `Instant`.
 
 pub mod socket;
 #[cfg(not(simulation))]

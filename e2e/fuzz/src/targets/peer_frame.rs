@@ -18,7 +18,7 @@ use service::request::Request;
 use storage::codec::log_id;
 use storage::types::MemberId;
 
-const FORWARDED: &str = include_str!("../../../service/src/tests/golden.txt");
+const FORWARDED: &str = include_str!("../../../../node/service/src/tests/golden.txt");
 const CALL_NUMBER: [u8; 8] = [0; 8];
 
 fn seed(tag: Tag, body: impl Serialize) -> Vec<u8> {
