@@ -26,7 +26,7 @@ use storage::log::disk::SystemDisk;
 use storage::log_store::LogOptions;
 use storage::machine::with_meta;
 use storage::snapshot::SnapshotHandle;
-use storage::types::{Entry, MemberId, MemberName, Membership, TypeConfig};
+use storage::types::{Entry, MemberId, MemberName, Membership, TypeConfig, Vote};
 use tempfile::TempDir;
 use tokio::sync::watch;
 use volume::{Opened, TIMEOUT, blanks};
@@ -229,6 +229,7 @@ async fn full() -> (Member, u64) {
         log_id: log_id(1, 0),
         payload: EntryPayload::Membership(alone),
     };
+    member.log.save_vote(&Vote::new(1, ALONE)).await.unwrap();
     member.append(vec![first]).await.unwrap();
     let next = member.fill(1).await;
     let fatal = member.fatal.lock().unwrap().clone();

@@ -31,7 +31,7 @@ pub fn openraft(cluster_id: &str, timings: Timings) -> Result<Arc<Config>, Confi
         heartbeat_interval: timings.heartbeat_ms,
         election_timeout_min: timings.election_ms_min,
         election_timeout_max: timings.election_ms_max,
-        // The default lets a restarted leader serve without an election, from a state that lags.
+        // By default a restarted leader campaigns at once, even if it is fenced or has a long log to replay.
         enable_leader_restore: Some(false),
         // A partitioned member must not depose a healthy leader when it rejoins.
         enable_pre_vote: Some(true),

@@ -255,15 +255,25 @@ impl Consensus {
         }
     }
 
-    /// Transfers leadership to `to`, a result of `successor`, and waits until this member has stepped down. The engine
-    /// stops accepting proposals and sending heartbeats at once. If `to` fails, the other voters elect a leader.
+    /// Transfers leadership to `to`, a result of `successor`, and returns whether another member now leads. The engine
+    /// stops accepting proposals and sending heartbeats at once. If `to` fails, an election follows, which this member
+    /// may win.
     pub async fn transfer_leadership(&self, to: MemberId, limit: Duration) -> bool {
+        let (me, term) = {
+            let metrics = self.raft.metrics();
+            let metrics = metrics.borrow_watched();
+            (metrics.id, metrics.current_term)
+        };
         if self.raft.trigger().transfer_leader(to).await.is_err() {
             return false;
         }
         let mut role = self.watch_role();
-        let gone = role.wait_for(|role| !role.is_leader());
-        matches!(tokio::time::timeout(limit, gone).await, Ok(Ok(_)))
+        let decided = role.wait_for(|role| match role {
+            Role::Leads { term: now } => *now > term,
+            Role::Follows { leader } => leader.is_some_and(|leader| leader != me),
+        });
+        let decided = tokio::time::timeout(limit, decided).await;
+        matches!(decided, Ok(Ok(role)) if !role.is_leader())
     }
 
     /// Sets the first configuration. Idempotent for the same voters, here or on another founder.

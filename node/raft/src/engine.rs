@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use host::net::TcpListener;
 use openraft::ConfigError;
-use openraft::errors::Fatal;
+use openraft::errors::RaftError;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -27,7 +27,7 @@ pub enum StartError {
     #[error(transparent)]
     Config(#[from] ConfigError),
     #[error(transparent)]
-    Engine(#[from] Fatal<TypeConfig>),
+    Engine(#[from] RaftError<TypeConfig, ConfigError>),
 }
 
 /// Starts Raft on the log and state that `storage::start` has chosen. It votes immediately and replays the log in the
@@ -43,7 +43,7 @@ pub async fn start<D: Disk>(
     let config = config::openraft(&member.cluster_id, timings)?;
     let network = NetworkFactory::new(peers.clone());
     let budget = log.budget().clone();
-    let (log, machine) = (log.with_deferred_replay(), Machine::new(store));
+    let (log, machine) = Machine::with_log(store, log);
     let raft = Raft::new(member.member_id, config, network, log, machine).await?;
     tokio::spawn(failover::watch(
         raft.clone(),

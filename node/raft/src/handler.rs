@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use openraft::Snapshot;
+use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
@@ -42,14 +43,15 @@ impl<F: Fn() -> MemberReport + Send + Sync + 'static> RaftHandler for EngineHand
         (self.report)()
     }
 
+    fn own_vote(&self) -> Vote {
+        self.raft.server_metrics().borrow_watched().vote
+    }
+
     fn has_room(&self, bytes: usize) -> bool {
         self.budget.has_room(bytes)
     }
 
-    async fn append(
-        &self,
-        request: AppendEntriesRequest<C>,
-    ) -> Result<AppendEntriesResponse<C>, Stopped> {
+    async fn append(&self, request: AppendEntriesRequest<C>) -> Result<AppendResult<C>, Stopped> {
         self.raft.append_entries(request).await.map_err(stopped)
     }
 
@@ -81,18 +83,7 @@ impl<F: Fn() -> MemberReport + Send + Sync + 'static> RaftHandler for EngineHand
             meta,
             snapshot: data,
         };
-        let last_log_id = snapshot.meta.last_log_id;
         let installed = self.raft.install_full_snapshot(vote, snapshot);
-        let installed = installed.await.map_err(stopped)?;
-        // The engine skips a snapshot whose entries are already committed here, and responds before they are flushed.
-        // An empty append completes only after the flush.
-        let flushed = self.raft.append_entries(AppendEntriesRequest {
-            vote,
-            prev_log_id: last_log_id,
-            entries: Vec::new(),
-            leader_commit: None,
-        });
-        flushed.await.map_err(stopped)?;
-        Ok(installed)
+        installed.await.map_err(stopped)
     }
 }

@@ -19,7 +19,7 @@ use openraft::network::{
     RPCTypes, RaftNetworkFactory,
 };
 use openraft::raft::{
-    AppendEntriesRequest, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use tokio::time::Instant;
@@ -132,7 +132,7 @@ impl<S: SnapshotSource> Network<S> {
         &self,
         request: AppendEntriesRequest<C>,
         ttl: Duration,
-    ) -> Result<StreamAppendResult<C>, RPCError<C>> {
+    ) -> Result<AppendResult<C>, RPCError<C>> {
         let beat = Heartbeat {
             vote: request.vote.into(),
             prev: request.prev_log_id.map(Into::into),
@@ -161,7 +161,7 @@ impl<S: SnapshotSource> NetStreamAppend<C> for Network<S> {
         &'s mut self,
         input: I,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<C>, RPCError<C>>>, RPCError<C>>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<C>, RPCError<C>>>, RPCError<C>>>
     where
         I: Stream<Item = AppendEntriesRequest<C>> + Send + Unpin + 'static,
     {

@@ -31,7 +31,11 @@ pub fn of(stored: &StoredMembership, committed: bool) -> v1::Membership {
             [outgoing, _] => outgoing.iter().map(|id| id.0).collect(),
             _ => Vec::new(),
         },
-        learners: stored.membership().learner_ids().map(|id| id.0).collect(),
+        learners: stored
+            .membership()
+            .non_write_voter_ids()
+            .map(|id| id.0)
+            .collect(),
         committed,
     }
 }

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use futures::{Stream, TryStreamExt};
 use host::thread::{self, JoinHandle};
-use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
+use openraft::{EntryPayload, OptionalSend};
 use tokio::sync::watch;
 
 use super::background::OnPanic;
@@ -84,8 +84,8 @@ impl LogDisk {
 #[derive(Clone)]
 pub struct LogStore<D: Disk = SystemDisk> {
     owner: Arc<Owner<D>>,
-    /// Hides the stored committed id from openraft; see `with_deferred_replay`.
-    hides_committed: bool,
+    /// See `for_engine`.
+    is_for_engine: bool,
 }
 
 struct Owner<D: Disk> {
@@ -148,16 +148,21 @@ impl<D: Disk> LogStore<D> {
         };
         Ok(LogStore {
             owner: Arc::new(owner),
-            hides_committed: false,
+            is_for_engine: false,
         })
     }
 
-    /// Returns the log to start openraft with. openraft applies all entries it knows to be committed before it votes or
-    /// stops, which can block forever on a full disk. With this log it learns the commit index from the leader instead,
-    /// and applies the entries while running.
-    pub fn with_deferred_replay(self) -> LogStore<D> {
+    /// Returns the log to start openraft with, which differs in two ways.
+    ///
+    /// It hides the committed id. openraft applies all entries it knows to be committed before it votes or stops, which
+    /// can block forever on a full disk. So it learns the commit index from the leader instead, and applies the entries
+    /// while running.
+    ///
+    /// It streams placeholders instead of entries, because openraft collects that stream in memory, even if it is the
+    /// whole log. The state machine reads the entries itself.
+    pub(super) fn for_engine(self) -> LogStore<D> {
         LogStore {
-            hides_committed: true,
+            is_for_engine: true,
             ..self
         }
     }
@@ -262,6 +267,14 @@ fn invalid_data(error: LogError) -> io::Error {
     }
 }
 
+/// Drops the commands. A membership stays, because openraft returns it to the caller that proposed it.
+fn placeholder(mut entry: Entry) -> Entry {
+    if let EntryPayload::Normal(_) = entry.payload {
+        entry.payload = EntryPayload::Blank;
+    }
+    entry
+}
+
 fn half_open(range: &impl RangeBounds<u64>) -> Range<u64> {
     let start = match range.start_bound() {
         Bound::Included(start) => *start,
@@ -296,8 +309,15 @@ impl<D: Disk> RaftLogReader<TypeConfig> for LogStore<D> {
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        let log = self.clone();
-        let pieces = futures::stream::try_unfold(half_open(&range), move |range| {
+        let (log, mut range) = (self.clone(), half_open(&range));
+        let is_for_engine = self.is_for_engine;
+        if is_for_engine {
+            // openraft needs the last entry, and those that a caller may be waiting for.
+            let appended_from = self.owner.shared.lock().appended_from;
+            let last = range.end.saturating_sub(1);
+            range.start = range.start.max(appended_from.min(last));
+        }
+        let pieces = futures::stream::try_unfold(range, move |range| {
             let log = log.clone();
             async move {
                 let entries = log.entries(range.clone(), APPEND_BYTES_MAX).await?;
@@ -307,7 +327,11 @@ impl<D: Disk> RaftLogReader<TypeConfig> for LogStore<D> {
                 )
             }
         });
-        pieces.try_flatten()
+        let entries = pieces.try_flatten();
+        entries.map_ok(move |entry| match is_for_engine {
+            true => placeholder(entry),
+            false => entry,
+        })
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
@@ -343,7 +367,7 @@ impl<D: Disk> RaftLogStorage<TypeConfig> for LogStore<D> {
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
-        if self.hides_committed {
+        if self.is_for_engine {
             return Ok(None);
         }
         let state = self.owner.shared.lock();

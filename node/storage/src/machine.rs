@@ -7,45 +7,85 @@
 //! returned to openraft stops Raft, so errors are reserved for an entry that cannot be applied and a leader's snapshot
 //! that cannot be installed. A failure to take a snapshot only delays it.
 
+use std::collections::VecDeque;
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
-use futures::{FutureExt, Stream, StreamExt};
+use futures::future::BoxFuture;
+use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::storage::{EntryResponder, RaftStateMachine, Snapshot};
-use openraft::{EntryPayload, RaftSnapshotBuilder};
+use openraft::{EntryPayload, LogIdOptionExt, RaftSnapshotBuilder};
 
 use super::files::corrupt;
+use super::log::disk::Disk;
+use super::log_store::LogStore;
 use super::shared_state::{Decoded, DecodedEntry, SharedState};
 use super::snapshot::SnapshotHandle;
 use super::types::{Entry, LogId, Outcomes, StoredMembership, TypeConfig};
+use limits::APPEND_BYTES_MAX;
 
 /// Limits on the entries applied per lock acquisition, which keep the wait of readers short.
 pub(super) const ENTRIES_PER_LOCK: usize = 64;
 const BYTES_PER_LOCK: usize = 256 << 10;
 
+/// Returns the first entries of a range. It hides the type of the log's disk.
+type ReadLog = Box<dyn Fn(Range<u64>) -> BoxFuture<'static, io::Result<Vec<Entry>>> + Send + Sync>;
+
 pub struct Machine {
     store: Arc<SharedState>,
+    /// If set, `apply` gets placeholders, and reads the entries from here.
+    log: Option<ReadLog>,
 }
 
 impl Machine {
+    /// Returns a machine that applies the entries that it is given.
     pub fn new(store: Arc<SharedState>) -> Machine {
-        Machine { store }
-    }
-}
-
-impl RaftStateMachine<TypeConfig> for Machine {
-    type SnapshotData = SnapshotHandle;
-    type SnapshotBuilder = Builder;
-
-    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
-        Ok(self.store.applied_state())
+        Machine { store, log: None }
     }
 
-    async fn apply<S>(&mut self, mut entries: S) -> Result<(), io::Error>
-    where
-        S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + Send,
-    {
+    /// Returns the log and the machine to start openraft with. They only work together: the machine reads committed
+    /// entries from the log, a chunk at a time, so that memory stays bounded however far it lags.
+    pub fn with_log<D: Disk>(store: Arc<SharedState>, log: LogStore<D>) -> (LogStore<D>, Machine) {
+        let engine_log = log.clone().for_engine();
+        let read = move |range| {
+            let log = log.clone();
+            async move { log.entries(range, APPEND_BYTES_MAX).await }.boxed()
+        };
+        let log = Some(Box::new(read) as ReadLog);
+        (engine_log, Machine { store, log })
+    }
+
+    /// Applies the log up to the last placeholder.
+    async fn apply_from_log(
+        &self,
+        read: &ReadLog,
+        mut placeholders: impl Entries,
+    ) -> io::Result<()> {
+        let (mut end, mut responders) = (0, VecDeque::new());
+        while let Some((entry, responder)) = placeholders.try_next().await? {
+            end = entry.log_id.index + 1;
+            responders.extend(responder.map(|responder| (entry.log_id, responder)));
+        }
+        let (applied, ()) = self.store.read_at(|_| ());
+        let mut next = applied.next_index();
+        while next < end {
+            let entries = read(next..end).await?;
+            if entries.first().map(|first| first.log_id.index) != Some(next) {
+                return Err(corrupt(format!("committed entry {next} is not in the log")));
+            }
+            next += entries.len() as u64;
+            let entries = entries.into_iter().map(|entry| {
+                let waiting = responders.pop_front_if(|(log_id, _)| *log_id == entry.log_id);
+                Ok((entry, waiting.map(|(_, responder)| responder)))
+            });
+            self.apply_entries(futures::stream::iter(entries)).await?;
+        }
+        Ok(())
+    }
+
+    async fn apply_entries(&self, mut entries: impl Entries) -> io::Result<()> {
         while let Some(first) = entries.next().await {
             let mut steps = Vec::new();
             let mut responders = Vec::new();
@@ -71,6 +111,29 @@ impl RaftStateMachine<TypeConfig> for Machine {
             self.store.spill().await?;
         }
         Ok(())
+    }
+}
+
+trait Entries: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin {}
+
+impl<S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin> Entries for S {}
+
+impl RaftStateMachine<TypeConfig> for Machine {
+    type SnapshotData = SnapshotHandle;
+    type SnapshotBuilder = Builder;
+
+    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
+        Ok(self.store.applied_state())
+    }
+
+    async fn apply<S>(&mut self, entries: S) -> Result<(), io::Error>
+    where
+        S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + Send,
+    {
+        match &self.log {
+            Some(read) => self.apply_from_log(read, entries).await,
+            None => self.apply_entries(entries).await,
+        }
     }
 
     /// Returns the newest finished snapshot, if any, unless `force` is set. openraft sets `force` only in its

@@ -250,12 +250,13 @@ impl<S: Application> ClusterOf<S> {
             ..Options::default()
         };
         let peers = Peers::new(me, tls, options);
+        let (engine_log, machine) = Machine::with_log(Arc::clone(&store), log.clone());
         let raft = Raft::new(
             id(n),
             openraft(CLUSTER, self.timings).unwrap(),
             NetworkFactory::new(Arc::clone(&peers)),
-            log.clone().with_deferred_replay(),
-            Machine::new(Arc::clone(&store)),
+            engine_log,
+            machine,
         )
         .await
         .unwrap();

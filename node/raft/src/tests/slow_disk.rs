@@ -170,6 +170,8 @@ async fn a_member_on_a_full_disk_votes_and_stops_while_it_replays() {
     }
     let all = Some(log_id(1, entries));
     member.log.save_committed(all).await.unwrap();
+    let vote = storage::types::Vote::new(1, id(1));
+    member.log.save_vote(&vote).await.unwrap();
 
     let consensus = member.start(false).await;
     let elected = consensus.leads_without_serving(Duration::from_millis(200));
@@ -215,7 +217,11 @@ async fn a_snapshot_that_is_not_needed_is_acknowledged_once_the_entries_are_flus
         leader_commit: Some(log_id(1, commit)),
     };
     let first = vec![founded(id(2)), blank(1), blank(2)];
-    handler.append(append(first.clone(), 2)).await.unwrap();
+    handler
+        .append(append(first.clone(), 2))
+        .await
+        .unwrap()
+        .unwrap();
 
     let held = disk.0.lock().await;
     let (later, to) = (append((3..10).map(blank).collect(), 9), handler.clone());

@@ -3,13 +3,11 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use openraft::EntryPayload;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult,
-};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 
 use super::frame::{FrameError, Tag, decode, decode_whole, encode};
 use super::wire::{AppendHead, AppendOutcome, EntryHead, EntryKind, Membership};
-use storage::types::{Entry, EntryBytes, LogId, TypeConfig};
+use storage::types::{Entry, EntryBytes, TypeConfig};
 
 pub fn put_append(
     session: u64,
@@ -120,37 +118,22 @@ fn malformed(reason: impl ToString) -> FrameError {
     Tag::Append.malformed(reason)
 }
 
-/// Returns the last log id that matches if the request succeeds: that of its last entry, or of the entry
-/// before it.
-pub fn last_of(request: &AppendEntriesRequest<TypeConfig>) -> Option<LogId> {
-    let last = request.entries.last();
-    last.map(|entry| entry.log_id).or(request.prev_log_id)
-}
-
-/// `prev` and `last` come from the request.
-pub fn outcome_out(
-    reply: AppendEntriesResponse<TypeConfig>,
-    prev: Option<LogId>,
-    last: Option<LogId>,
-) -> AppendOutcome {
-    match reply {
-        AppendEntriesResponse::Success => AppendOutcome::Matched(last.map(Into::into)),
-        AppendEntriesResponse::PartialSuccess(matched) => {
-            AppendOutcome::Matched(matched.map(Into::into))
-        }
-        AppendEntriesResponse::HigherVote(vote) => AppendOutcome::HigherVote(vote.into()),
-        AppendEntriesResponse::Conflict => match prev {
-            Some(prev) => AppendOutcome::Conflict(prev.into()),
-            // Nothing can conflict with the start of the log.
-            None => AppendOutcome::Matched(None),
-        },
+/// Drops the hint of a conflict, which the protocol does not carry.
+pub fn outcome_out(result: AppendResult<TypeConfig>) -> AppendOutcome {
+    match result {
+        Ok(last) => AppendOutcome::Matched(last.map(Into::into)),
+        Err(AppendError::Conflict { log_id, hint: _ }) => AppendOutcome::Conflict(log_id.into()),
+        Err(AppendError::HigherVote(vote)) => AppendOutcome::HigherVote(vote.into()),
     }
 }
 
-pub fn outcome_in(outcome: AppendOutcome) -> StreamAppendResult<TypeConfig> {
+pub fn outcome_in(outcome: AppendOutcome) -> AppendResult<TypeConfig> {
     match outcome {
         AppendOutcome::Matched(last) => Ok(last.map(Into::into)),
-        AppendOutcome::Conflict(at) => Err(StreamAppendError::Conflict(at.into())),
-        AppendOutcome::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote.into())),
+        AppendOutcome::Conflict(at) => Err(AppendError::Conflict {
+            log_id: at.into(),
+            hint: None,
+        }),
+        AppendOutcome::HigherVote(vote) => Err(AppendError::HigherVote(vote.into())),
     }
 }

@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesOrdered;
-use openraft::raft::AppendEntriesResponse;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::append::{last_of, outcome_out, read_append};
+use super::append::{outcome_out, read_append};
 use super::frame::{Frame, FrameError, Tag};
 use super::peers::Peers;
 use super::server::{RaftHandler, Stopped};
@@ -84,15 +83,13 @@ pub(super) async fn serve<R: RaftHandler>(
         }
         if is_open {
             coming += bytes;
-            let (prev, last) = (request.prev_log_id, last_of(&request));
             let (raft, peers) = (Arc::clone(raft), Arc::clone(peers));
             // The futures are first polled in this order, so Raft sees the requests in this order.
             replies.push_back(async move {
-                let reply = raft.append(request).await?;
-                if matches!(reply, AppendEntriesResponse::Conflict) {
+                let outcome = outcome_out(raft.append(request).await?);
+                if matches!(outcome, AppendOutcome::Conflict(_)) {
                     peers.wait_for_heartbeat().await;
                 }
-                let outcome = outcome_out(reply, prev, last);
                 let reply = AppendReply {
                     session: of,
                     outcome,

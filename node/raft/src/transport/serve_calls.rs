@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::AppendEntriesRequest;
 use tokio::task::{AbortHandle, JoinError, JoinSet, yield_now};
 use tokio::time::{Instant, sleep_until};
 
@@ -17,7 +17,8 @@ use super::mux::take_number;
 use super::peers::{PeerEvent, Peers};
 use super::server::{Forwarded, RaftHandler};
 use super::wire::{
-    ForwardHead, Heartbeat, HeartbeatReply, TransferArgs, TransferReply, VoteArgs, VoteReply,
+    AppendOutcome, ForwardHead, Heartbeat, HeartbeatReply, TransferArgs, TransferReply, VoteArgs,
+    VoteReply,
 };
 use limits::{CONTROL_CALLS_MAX, FORWARDS_MAX};
 use storage::types::MemberId;
@@ -54,9 +55,8 @@ async fn control<R: RaftHandler>(
                 leader_commit: beat.leader_commit.map(Into::into),
                 entries: Vec::new(),
             };
-            let prev = request.prev_log_id;
-            let appended = raft.append(request).await?;
-            if let (AppendEntriesResponse::Conflict, Some(gone)) = (&appended, prev) {
+            let outcome = outcome_out(raft.append(request).await?);
+            if let AppendOutcome::Conflict(gone) = outcome {
                 // A heartbeat names the last entry that this member acknowledged. Do not reply, because the leader must
                 // not continue with a member that has lost it.
                 peers
@@ -64,20 +64,21 @@ async fn control<R: RaftHandler>(
                     .publish(PeerEvent::LogLost { index: gone.index });
                 return Err(std::io::Error::other("the log lost an acknowledged entry").into());
             }
-            if !matches!(appended, AppendEntriesResponse::HigherVote(_)) {
+            if !matches!(outcome, AppendOutcome::HigherVote(_)) {
                 peers.record_leader(from);
             }
-            let outcome = outcome_out(appended, prev, prev);
             let report = raft.report();
             encoded(tag, &HeartbeatReply { outcome, report })
         }
         Tag::Vote => {
             let args: VoteArgs = decode_whole(tag, body)?;
-            encoded(tag, &VoteReply::from(&raft.vote(args.into()).await?))
+            let request = args.into_request(raft.own_vote());
+            encoded(tag, &VoteReply::from(&raft.vote(request).await?))
         }
         Tag::PreVote => {
             let args: VoteArgs = decode_whole(tag, body)?;
-            encoded(tag, &VoteReply::from(&raft.pre_vote(args.into()).await?))
+            let request = args.into_request(raft.own_vote());
+            encoded(tag, &VoteReply::from(&raft.pre_vote(request).await?))
         }
         Tag::TransferLeader => {
             let args: TransferArgs = decode_whole(tag, body)?;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use host::net::{TcpListener, TcpStream};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use tokio::sync::Semaphore;
@@ -41,13 +41,14 @@ pub trait RaftHandler: Send + Sync + 'static {
     type Sink: SnapshotSink;
 
     fn report(&self) -> MemberReport;
+    fn own_vote(&self) -> Vote;
     fn sink(&self) -> &Arc<Self::Sink>;
     /// Returns whether the log has room for entries of this size.
     fn has_room(&self, bytes: usize) -> bool;
     fn append(
         &self,
         request: AppendEntriesRequest<TypeConfig>,
-    ) -> impl Future<Output = RaftResult<AppendEntriesResponse<TypeConfig>>> + Send;
+    ) -> impl Future<Output = RaftResult<AppendResult<TypeConfig>>> + Send;
     fn vote(
         &self,
         args: VoteRequest<TypeConfig>,

@@ -286,17 +286,21 @@ impl From<&VoteRequest<TypeConfig>> for VoteArgs {
         VoteArgs {
             vote: args.vote.into(),
             last: args.last_log_id.map(Into::into),
-            leadership_transfer: args.leadership_transfer,
+            leadership_transfer: args.leadership_transfer_from.is_some(),
         }
     }
 }
 
-impl From<VoteArgs> for VoteRequest<TypeConfig> {
-    fn from(args: VoteArgs) -> VoteRequest<TypeConfig> {
+impl VoteArgs {
+    /// A transfer overrides only the lease of the leader that asked for it. That leader need not be sent: its successor
+    /// campaigns in the next term, and a term has one leader. `own` is the receiver's vote.
+    pub fn into_request(self, own: types::Vote) -> VoteRequest<TypeConfig> {
+        let is_next_term = self.vote.term.checked_sub(1) == Some(own.leader_id.term);
+        let is_authorized = self.leadership_transfer && own.committed && is_next_term;
         VoteRequest {
-            vote: args.vote.into(),
-            last_log_id: args.last.map(Into::into),
-            leadership_transfer: args.leadership_transfer,
+            vote: self.vote.into(),
+            last_log_id: self.last.map(Into::into),
+            leadership_transfer_from: is_authorized.then_some(own),
         }
     }
 }
@@ -365,6 +369,31 @@ impl From<TransferReply> for TransferLeaderResponse<TypeConfig> {
                 expected: expected.map(Into::into),
                 actual: actual.map(Into::into),
             }),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_transfer_overrides_only_the_lease_of_the_previous_term() {
+        let (leader, candidate) = (MemberId(1), MemberId(2));
+        for (own, leadership_transfer, is_authorized) in [
+            (types::Vote::new_committed(4, leader), true, true),
+            (types::Vote::new_committed(4, leader), false, false),
+            (types::Vote::new_committed(3, leader), true, false),
+            (types::Vote::new_committed(5, leader), true, false),
+            (types::Vote::new(4, leader), true, false),
+        ] {
+            let args = VoteArgs {
+                vote: types::Vote::new(5, candidate).into(),
+                last: None,
+                leadership_transfer,
+            };
+            let from = args.into_request(own).leadership_transfer_from;
+            assert_eq!(from, is_authorized.then_some(own), "{own}");
         }
     }
 }

@@ -137,6 +137,8 @@ enum Phase {
 pub struct State {
     /// The range of all appended entries, including those not flushed yet.
     pub range: LogRange,
+    /// The lowest index appended since the log was opened, or `u64::MAX`.
+    pub appended_from: u64,
     /// The last durable vote.
     pub vote: Option<Vote>,
     pub committed: Option<LogId>,
@@ -178,6 +180,7 @@ impl Shared {
     pub fn new<D>(log: Recovered<D>, ring_bytes_max: usize, quiet: Duration) -> Shared {
         let state = State {
             range: log.range,
+            appended_from: u64::MAX,
             vote: log.vote,
             committed: log.committed,
             committed_written: log.committed,
@@ -222,6 +225,7 @@ impl Shared {
                 return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
             }
             state.range.append(entry.log_id);
+            state.appended_from = state.appended_from.min(entry.log_id.index);
             state.waiting_bytes += queued.bytes();
             state.ring_bytes += ring_entry_bytes(&entry);
             state.ring.push_back(entry);

@@ -4,18 +4,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use bytes::Bytes;
+use openraft::storage::{RaftLogReader, RaftLogStorageExt};
 
 use super::*;
 use crate::identity::{Identity, Lineage, Volume};
-use crate::log::Geometry;
+use crate::log::disk::SystemDisk;
+use crate::log::recovery::recover;
+use crate::log::{Geometry, LogHooks, end_process, segment};
+use crate::log_store::LogOptions;
 use crate::snapshot::{installing, list};
 use crate::types::{EntryBytes, MemberId, MemberName, Membership};
 use crate::version::feature_level_known;
-use state::commands;
 use state::commands::{Command, Outcome};
 use state::legacy::LegacyCreate;
 use state::model::{Level, Limits};
 use state::testing::{START_MS, claim_of, id, name, task};
+use state::{State, commands};
 
 fn identity() -> Lineage {
     Lineage {
@@ -29,7 +33,7 @@ fn open(dir: &Path, from: Option<&Path>) -> (Machine, Arc<SharedState>) {
     (Machine::new(store.clone()), store)
 }
 
-fn entry(index: u64, payload: EntryPayload<EntryBytes, MemberId, MemberName>) -> Entry {
+fn entry(index: u64, payload: EntryPayload<EntryBytes, Membership>) -> Entry {
     Entry {
         log_id: LogId::new_term_index(1, index),
         payload,
@@ -102,6 +106,54 @@ async fn applied_entries_are_read_with_their_log_id_and_payload() {
         store.next_gained().await,
         BTreeSet::from([(name("ns"), name("q"))])
     );
+}
+
+#[tokio::test]
+async fn openraft_never_holds_the_commands_that_it_applies() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let geometry = Geometry {
+        segment_bytes: 64 << 10,
+        segments: 4,
+    };
+    let log_dir = dir.path().join("log");
+    segment::format(&log_dir, geometry, segment::Space::All).expect("formatted");
+    let open_log = || {
+        let recovered = recover(&log_dir, geometry, 7, SystemDisk).expect("recovered");
+        let hooks = LogHooks::only_fatal(end_process());
+        LogStore::start(recovered, LogOptions::default(), hooks).expect("started")
+    };
+    let mut entries = vec![entry(0, EntryPayload::Membership(members()))];
+    entries.extend((1..200).map(|n| create(n, &format!("t{n}"))));
+    entries.push(entry(200, EntryPayload::Membership(members())));
+    let mut log = open_log();
+    log.blocking_append(entries[..198].to_vec())
+        .await
+        .expect("appended");
+    drop(log);
+
+    let (_, store) = open(dir.path(), None);
+    let (mut log, mut machine) = Machine::with_log(store.clone(), open_log());
+    log.blocking_append(entries[198..].to_vec())
+        .await
+        .expect("appended");
+    let blank = |index| entry(index, EntryPayload::Blank);
+    // Nobody waits for an entry from before the restart.
+    for (range, expected) in [
+        (0..100, vec![blank(99)]),
+        (100..201, vec![blank(198), blank(199), entries[200].clone()]),
+    ] {
+        let streamed = log.entries_stream(range.clone()).await.try_collect().await;
+        let streamed: Vec<Entry> = streamed.expect("read");
+        assert_eq!(streamed, expected);
+        apply(&mut machine, streamed).await.expect("applied");
+        assert_eq!(store.applied_state().0.next_index(), range.end);
+    }
+    let other_dir = tempfile::tempdir().expect("a directory");
+    let (mut other, other_store) = open(other_dir.path(), None);
+    apply(&mut other, entries).await.expect("applied");
+    assert_eq!(store.read(State::hash), other_store.read(State::hash));
+    let missing = apply(&mut machine, vec![blank(201)]).await;
+    assert!(missing.is_err_and(|error| error.to_string().contains("201 is not in the log")));
 }
 
 /// The numbers of the first members were never reserved, and a removed member is in no configuration any

@@ -10,6 +10,7 @@ use std::fs::{self, File};
 use std::time::Duration;
 
 use anyhow::ensure;
+use cluster::Signal;
 use overload::connections::{expired_calls, result_waits, stalled_streams, unread_responses};
 use overload::tenant::{BALLAST_BYTES, MIB, Tenant, put, task};
 use overload::workloads::*;
@@ -284,6 +285,32 @@ async fn a_lowered_memory_limit() {
         resize(&[follower], 2 * LIMIT_BYTES).await;
         tenant.round_trip().await;
         resize(&[0, 1, 2], LIMIT_BYTES).await;
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "cargo verify memory runs this as root"]
+async fn a_restart_replays_more_log_than_fits_in_memory() {
+    run(LIMIT_BYTES, async |limited, tenant, _| {
+        let cluster = &limited.cluster;
+        let follower = cluster.follower().await.unwrap();
+        // Without its directory, the follower writes no checkpoint, and so keeps its whole log.
+        let volume = limited.volume(follower);
+        let current = fs::read_to_string(volume.join("CURRENT")).unwrap();
+        let snapshots = volume.join(current.trim()).join("snapshots");
+        let hidden = snapshots.with_extension("hidden");
+        fs::rename(&snapshots, &hidden).unwrap();
+        let log_bytes = async || metric(cluster, follower, "taskstore_log_live_bytes").await;
+        while log_bytes().await.unwrap() < LIMIT_BYTES * 5 / 4 {
+            for _ in 0..16 {
+                assert!(tenant.write([put("overwritten".into(), MIB)]).await);
+            }
+        }
+        cluster.signal(follower, Signal::STOP).unwrap();
+        fs::rename(&hidden, &snapshots).unwrap();
+        limited.cluster.kill(follower);
+        restart(limited, follower).await;
     })
     .await;
 }

@@ -8,7 +8,7 @@ use futures::{Stream, StreamExt};
 use openraft::RaftNetworkFactory;
 use openraft::errors::RPCError;
 use openraft::network::{NetStreamAppend, RPCOption};
-use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use tokio::time::timeout;
 
 use super::rig::{CLUSTER, Member, SOON, append, id, log_id, options, pair};
@@ -25,7 +25,7 @@ fn option() -> RPCOption {
 async fn send_all(
     client: &mut Network<Bytes>,
     input: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
-) -> Vec<Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>> {
+) -> Vec<Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>> {
     let responses = client.stream_append(input, option()).await.unwrap();
     responses.collect().await
 }
@@ -77,7 +77,13 @@ async fn a_conflict_ends_the_stream_and_the_next_one_starts_clean() {
     let responses = send_all(&mut client, from(0, payload.clone())).await;
     let responses: Vec<_> = responses.into_iter().map(Result::unwrap).collect();
     assert_eq!(responses.len(), 4);
-    assert_eq!(responses[3], Err(StreamAppendError::Conflict(log_id(1, 2))));
+    assert_eq!(
+        responses[3],
+        Err(AppendError::Conflict {
+            log_id: log_id(1, 2),
+            hint: None
+        })
+    );
     *follower.raft.conflicts_at.lock().unwrap() = None;
     let responses = send_all(&mut client, from(3, payload)).await;
     let expected: Vec<_> = (3..13)

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use openraft::alias::SnapshotOf;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use tempfile::TempDir;
@@ -186,6 +186,11 @@ impl RaftHandler for ScriptedRaft {
         }
     }
 
+    fn own_vote(&self) -> Vote {
+        let follows = *self.follows.lock().unwrap();
+        follows.unwrap_or(Vote::new(0, MemberId(0)))
+    }
+
     fn sink(&self) -> &Arc<MemorySink> {
         &self.sink
     }
@@ -197,15 +202,16 @@ impl RaftHandler for ScriptedRaft {
     async fn append(
         &self,
         request: AppendEntriesRequest<TypeConfig>,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, Stopped> {
+    ) -> Result<AppendResult<TypeConfig>, Stopped> {
         let follows = *self.follows.lock().unwrap();
         if let Some(follows) = follows.filter(|follows| request.vote < *follows) {
-            return Ok(AppendEntriesResponse::HigherVote(follows));
+            return Ok(Err(AppendError::HigherVote(follows)));
         }
+        let (prev, last) = (request.prev_log_id, request.last_log_id());
         if request.entries.is_empty() {
             self.commits.fetch_add(1, Ordering::SeqCst);
             self.append_arrived.notify_waiters();
-            return Ok(AppendEntriesResponse::Success);
+            return Ok(Ok(last));
         }
         let first = request.entries[0].log_id.index;
         self.appended.lock().unwrap().push(request);
@@ -216,9 +222,10 @@ impl RaftHandler for ScriptedRaft {
             .map_err(|e| Stopped(e.to_string()))?
             .forget();
         if *self.conflicts_at.lock().unwrap() == Some(first) {
-            return Ok(AppendEntriesResponse::Conflict);
+            let log_id = prev.unwrap();
+            return Ok(Err(AppendError::Conflict { log_id, hint: None }));
         }
-        Ok(AppendEntriesResponse::Success)
+        Ok(Ok(last))
     }
 
     async fn vote(
