@@ -2,33 +2,25 @@
 //! request), runs the startup checks and loads the state.
 
 use std::io;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
 
-use limits::{BufferPlan, SPILL_FREE_BYTES_MIN};
 use member::config::Config;
 use member::{Member, Phase};
 use service::metrics::Metrics;
 use storage::background::blocking;
-use storage::codec::log_id;
 use storage::compaction::compact_if_full;
-use storage::files::is_damage;
-use storage::identity::{Content, Identity, Lineage, StoreDir, Volume};
+use storage::identity::{Content, StoreDir, Volume};
 use storage::log::disk::SystemDisk;
-use storage::log::{self, Geometry, LogHooks, PurgedHook, end_process};
+use storage::log::{Geometry, LogHooks, end_process};
 use storage::log_store::{LogOptions, LogStore};
+use storage::open::{load, purge_hook};
 use storage::rewrite::Successor;
-use storage::shared_state::{AppliedState, SharedState};
-use storage::snapshot::{self, ScannedSnapshot, SnapshotHandle, Snapshots, Verification};
-use storage::spill::Scratch;
-use storage::start::{
-    Base, Decision, FoundOnDisk, LogRead, SnapshotFacts, StartError, StartOptions, begin, decide,
-    facts_of, read_log,
-};
-use storage::version::{bounds, feature_level_known};
+use storage::shared_state::SharedState;
+use storage::start::{StartError, StartOptions};
+use storage::version::feature_level_known;
 
 const LOCK_RETRY: Duration = Duration::from_millis(100);
 
@@ -118,94 +110,6 @@ async fn open_disk(member: &Arc<Member>, metrics: &Arc<Metrics>) -> Result<Disk,
     })
 }
 
-pub struct Loaded<D: log::disk::Disk> {
-    pub log: LogStore<D>,
-    pub store: Arc<SharedState>,
-    pub base: Base,
-    pub torn_frames: u32,
-}
-
-/// Reads the log and the snapshots, decides what to start from, and loads the state.
-pub async fn load<D: log::disk::Disk>(
-    home: &StoreDir,
-    identity: &Identity,
-    options: StartOptions<D>,
-    buffers: BufferPlan,
-) -> Result<Loaded<D>, StartError> {
-    let read = read_log(home, options.disk.clone()).await?;
-    let chosen = match choose(home, identity, &read, Verification::HeaderOnly).await {
-        // The quick check reads only both ends of a snapshot, and misses corruption in between.
-        Err(StartError::Damaged(_))
-        | Ok(Chosen {
-            decision: Decision::Damaged(_),
-            ..
-        }) => choose(home, identity, &read, Verification::Full).await?,
-        chosen => chosen?,
-    };
-    let fatal = options.hooks.fatal.clone();
-    let started = begin(home, read, chosen.decision, options).await?;
-    let clear = started.clear_installing;
-    let (dir, scratch) = (home.snapshots_directory(), home.scratch_directory());
-    let (lineage, stamped) = (identity.lineage(), home.clone());
-    let store = blocking(move || {
-        let snapshots = Snapshots::open(&dir, lineage, chosen.scanned)?;
-        let mut scratch = Scratch::open(&scratch, SPILL_FREE_BYTES_MIN)?;
-        scratch.buffers = buffers;
-        let store = SharedState::with(snapshots, scratch, chosen.applied, bounds(), fatal)?;
-        if clear {
-            store.snapshots().clear_installing()?;
-        }
-        store.stamp_feature_level_in(stamped);
-        Ok::<_, StartError>(store)
-    });
-    Ok(Loaded {
-        log: started.log,
-        store: store.await?,
-        base: started.base,
-        torn_frames: started.torn_frames,
-    })
-}
-
-/// The startup decision and the state loaded for it.
-struct Chosen {
-    decision: Decision,
-    applied: AppliedState,
-    scanned: Vec<ScannedSnapshot>,
-}
-
-/// Decides what to start from and loads it, without writing to the volume.
-async fn choose<D: log::disk::Disk>(
-    home: &StoreDir,
-    identity: &Identity,
-    read: &LogRead<D>,
-    verification: Verification,
-) -> Result<Chosen, StartError> {
-    let (mut scanned, found) = scan(home, identity.lineage(), verification).await?;
-    let decision = decide(&home.stamp(), identity, facts_of(read), found);
-    let snapshot = decision.base().and_then(|base| base_of(&scanned, base));
-    blocking(move || {
-        let applied = match snapshot {
-            None => AppliedState::new(bounds()),
-            Some(snapshot) => {
-                let classify = |error| classify_read_error("reading the snapshot", error);
-                let loaded = snapshot::load(&snapshot, bounds()).map_err(classify)?;
-                let is_loaded =
-                    |one: &&mut ScannedSnapshot| one.file.position == snapshot.position();
-                if let Some(one) = scanned.iter_mut().find(is_loaded) {
-                    one.good = Some(loaded.snapshot.clone());
-                }
-                AppliedState::of(loaded).map_err(classify)?
-            }
-        };
-        Ok(Chosen {
-            decision,
-            applied,
-            scanned,
-        })
-    })
-    .await
-}
-
 /// Returns the volume's active directory, or `None` if it is blank. Every start calls this first, because it rejects a
 /// feature level above this build's, whose formats may differ.
 pub async fn stamped(volume: &Arc<Volume>) -> Result<Option<StoreDir>, StartError> {
@@ -242,13 +146,6 @@ pub async fn open_volume(member: &Member) -> Result<Arc<Volume>, StartError> {
     }
 }
 
-pub fn classify_read_error(context: &str, error: io::Error) -> StartError {
-    match is_damage(&error) {
-        true => StartError::Damaged(format!("{context}: {error}")),
-        false => error.into(),
-    }
-}
-
 /// Describes this member as the new owner of a restored or rewritten volume.
 pub fn successor(config: &Config, log: Geometry) -> Successor {
     Successor {
@@ -256,45 +153,4 @@ pub fn successor(config: &Config, log: Geometry) -> Successor {
         name: config.name.clone(),
         log,
     }
-}
-
-pub fn base_of(scanned: &[ScannedSnapshot], base: Base) -> Option<SnapshotHandle> {
-    match base {
-        Base::Empty | Base::LogFromStart => None,
-        Base::Snapshot(index) => scanned.get(index)?.good.clone(),
-    }
-}
-
-/// Checks which of the two newest snapshots are intact.
-pub async fn scan(
-    home: &StoreDir,
-    lineage: Lineage,
-    verification: Verification,
-) -> Result<(Vec<ScannedSnapshot>, FoundOnDisk), StartError> {
-    let dir = home.snapshots_directory();
-    blocking(move || {
-        let scanned = snapshot::scan(&dir, &lineage, verification)?;
-        let installing = snapshot::installing(&dir)
-            .map_err(|error| classify_read_error("the installing marker", error))?;
-        let facts = |one: &ScannedSnapshot| SnapshotFacts {
-            log_id: log_id(one.file.position.term, one.file.position.index),
-            good: one.good.is_some(),
-        };
-        let found = FoundOnDisk {
-            snapshots: scanned.iter().map(facts).collect(),
-            installing: installing.map(|at| log_id(at.term, at.index)),
-        };
-        Ok((scanned, found))
-    })
-    .await
-}
-
-/// A snapshot install is complete once the older log is purged, so this hook then removes the install marker.
-pub fn purge_hook(dir: PathBuf) -> PurgedHook {
-    Arc::new(move |to| {
-        if snapshot::installing(&dir)?.is_some_and(|at| at.index <= to.index) {
-            snapshot::clear_installing_in(&dir)?;
-        }
-        Ok(())
-    })
 }

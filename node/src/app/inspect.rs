@@ -12,6 +12,7 @@ use member::{Inspected, Member, Phase};
 use raft::inspect;
 use storage::identity::{Stamp, StoreDir, Volume};
 use storage::log::disk::ReadOnlyDisk;
+use storage::open;
 use storage::snapshot::Verification;
 use storage::start::{Decision, StartError, decide, facts_of, read_log};
 
@@ -61,7 +62,7 @@ pub async fn inspect_volume(member: &Member, volume: &Arc<Volume>) -> Result<Pha
 /// Returns the Raft status of the stamped member, and whether it has no membership yet.
 async fn read(home: &StoreDir, stamp: &Stamp) -> Result<(v1::RaftStatus, bool), StartError> {
     let lineage = stamp.identity.lineage();
-    let (scanned, found) = disk::scan(home, lineage, Verification::Full).await?;
+    let (scanned, found) = open::scan(home, lineage, Verification::Full).await?;
     let read = read_log(home, ReadOnlyDisk).await?;
     let decision = decide(stamp, &stamp.identity, facts_of(&read), found);
     let (recovered, base) = match (decision, read) {
@@ -71,7 +72,7 @@ async fn read(home: &StoreDir, stamp: &Stamp) -> Result<(v1::RaftStatus, bool), 
         }
         (Decision::Start { base, .. }, Ok(recovered)) => (recovered, base),
     };
-    let from = disk::base_of(&scanned, base);
+    let from = open::base_of(&scanned, base);
     let raft = inspect::read(recovered, from.as_ref()).await?;
     let is_empty = raft
         .membership

@@ -17,7 +17,7 @@
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
-use super::disk::{self, classify_read_error, stamped};
+use super::disk::{self, stamped};
 use super::inspect;
 use member::{Member, Phase};
 use storage::background::blocking;
@@ -25,6 +25,7 @@ use storage::identity::{Identity, Stamp, StoreDir, Volume};
 use storage::log::disk::ReadOnlyDisk;
 use storage::log::{LogHooks, end_process};
 use storage::log_store::LogOptions;
+use storage::open::{self, classify_read_error};
 use storage::rewrite::replay::replay;
 use storage::rewrite::rewrite;
 use storage::snapshot::{ScannedSnapshot, SnapshotHandle, Verification};
@@ -124,7 +125,7 @@ impl FormerMember {
         }
         let read = read_log(home, ReadOnlyDisk).await?;
         let log = facts_of(&read)?;
-        let (scanned, found) = disk::scan(home, before.lineage(), Verification::Full).await?;
+        let (scanned, found) = open::scan(home, before.lineage(), Verification::Full).await?;
         if log.range.last.is_none() && scanned.is_empty() {
             return Err(empty_log());
         }
@@ -140,7 +141,7 @@ impl FormerMember {
     /// The snapshot that the former member would start from, if any.
     fn snapshot(&self) -> Option<SnapshotHandle> {
         let base = self.decision.base()?;
-        disk::base_of(&self.scanned, base)
+        open::base_of(&self.scanned, base)
     }
 
     async fn rewrite_for(self, member: &Member, volume: &Arc<Volume>) -> Result<(), StartError> {

@@ -19,6 +19,7 @@ pub mod identity;
 pub mod log;
 pub mod log_store;
 pub mod machine;
+pub mod open;
 pub mod replica;
 pub mod rewrite;
 pub mod shared_state;

@@ -20,6 +20,7 @@ mod ipv6;
 mod levels;
 mod lists;
 mod lock_command;
+mod log_exit;
 mod memory;
 mod proxy;
 mod queue_command;

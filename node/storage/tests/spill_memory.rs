@@ -4,7 +4,7 @@
 use std::sync::mpsc::channel;
 
 use bytes::Bytes;
-use storage::spill::Spill;
+use taskstore_storage::spill::Spill;
 use tempfile::TempDir;
 
 #[test]

@@ -8,17 +8,17 @@ use std::time::Duration;
 use openraft::EntryPayload;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage, RaftStateMachine};
 use openraft::type_config::TypeConfigExt;
-use storage::codec::log_id;
-use storage::compaction::compact_if_full;
-use storage::identity::{Content, Identity, StoreDir, Volume};
-use storage::log::disk::Disk;
-use storage::log::{FatalHook, Geometry, LogHooks};
-use storage::log_store::{LogOptions, LogStore};
-use storage::machine::Machine;
-use storage::shared_state::SharedState;
-use storage::start::{Base, StartError, StartOptions};
-use storage::types::{Entry, LogId, TypeConfig};
-use taskstore::app::disk::{load, purge_hook};
+use taskstore_storage::codec::log_id;
+use taskstore_storage::compaction::compact_if_full;
+use taskstore_storage::identity::{Content, Identity, StoreDir, Volume};
+use taskstore_storage::log::disk::Disk;
+use taskstore_storage::log::{FatalHook, Geometry, LogHooks};
+use taskstore_storage::log_store::{LogOptions, LogStore};
+use taskstore_storage::machine::Machine;
+use taskstore_storage::open::{load, purge_hook};
+use taskstore_storage::shared_state::SharedState;
+use taskstore_storage::start::{Base, StartError, StartOptions};
+use taskstore_storage::types::{Entry, LogId, TypeConfig};
 
 /// The limit for every wait, far longer than any step takes. Only a deadlock uses it up.
 pub const TIMEOUT: Duration = Duration::from_secs(60);

@@ -1,5 +1,7 @@
 //! Tests the client port in process, over gRPC, the call stream, HTTP/JSON and SQS.
 
+extern crate taskstore_server as server;
+
 mod access;
 mod backpressure;
 mod errors;

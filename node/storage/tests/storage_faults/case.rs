@@ -3,8 +3,8 @@
 use std::fmt::Debug;
 
 use openraft::storage::{RaftLogReader, RaftLogStorage};
-use storage::start::StartError;
-use storage::types::{MemberId, Vote};
+use taskstore_storage::start::StartError;
+use taskstore_storage::types::{MemberId, Vote};
 
 use crate::fixture::{self, End, Files, Fixture, Kind, TERM};
 use crate::tally::Tally;

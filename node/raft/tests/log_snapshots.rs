@@ -1,7 +1,10 @@
 //! Tests the log and the snapshots of one member together: a snapshot cut during an install, after a restart,
 //! and in a log that has no room left.
 
-#[path = "support/volume.rs"]
+extern crate storage as taskstore_storage;
+extern crate taskstore_raft as raft;
+
+#[path = "../../storage/tests/support/volume.rs"]
 #[allow(dead_code, reason = "the damage trials use the rest")]
 mod volume;
 

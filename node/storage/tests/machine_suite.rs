@@ -13,13 +13,13 @@ use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::testing::log::{StoreBuilder, Suite};
 use state::model::Limits;
-use storage::identity::Lineage;
-use storage::log_store::LogStore;
-use storage::machine::{Builder, Machine};
-use storage::shared_state::SharedState;
-use storage::snapshot::{SnapshotHandle, list};
-use storage::types::{LogId, StoredMembership, TypeConfig};
 use support::{Reopening, formatted};
+use taskstore_storage::identity::Lineage;
+use taskstore_storage::log_store::LogStore;
+use taskstore_storage::machine::{Builder, Machine};
+use taskstore_storage::shared_state::SharedState;
+use taskstore_storage::snapshot::{SnapshotHandle, list};
+use taskstore_storage::types::{LogId, StoredMembership, TypeConfig};
 use tempfile::TempDir;
 
 fn store(directory: &Path, from: Option<&Path>) -> Arc<SharedState> {

@@ -9,12 +9,12 @@ use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
-use storage::codec::log_id;
-use storage::log::disk::SystemDisk;
-use storage::log::recovery::recover;
-use storage::log::{Geometry, LogError, LogHooks, segment};
-use storage::log_store::{LogOptions, LogStore};
-use storage::types::{Entry, EntryBytes, LogId, MemberId, TypeConfig, Vote};
+use taskstore_storage::codec::log_id;
+use taskstore_storage::log::disk::SystemDisk;
+use taskstore_storage::log::recovery::recover;
+use taskstore_storage::log::{Geometry, LogError, LogHooks, segment};
+use taskstore_storage::log_store::{LogOptions, LogStore};
+use taskstore_storage::types::{Entry, EntryBytes, LogId, MemberId, TypeConfig, Vote};
 
 use crate::faults::FaultDisk;
 

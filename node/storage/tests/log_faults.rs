@@ -22,17 +22,17 @@ use log_model::{Driver, End, GEOMETRY, Model, Operation, SALT, open_and_compare}
 use openraft::EntryPayload;
 use openraft::storage::RaftLogStorage;
 use start::start;
-use storage::codec::log_id;
-use storage::identity::{Identity, Volume};
-use storage::log::LogHooks;
-use storage::log::disk::SystemDisk;
-use storage::log::frame::{FrameCheck, check, sectors_at};
-use storage::log::recovery::recover;
-use storage::log::sector::{SECTOR_BYTES, SECTOR_DATA_BYTES, Sector, classify};
-use storage::log_store::{LogOptions, LogStore};
-use storage::start::{FoundOnDisk, StartOptions};
-use storage::types::{Entry, EntryBytes, MemberId, Vote};
 use tally::Tally;
+use taskstore_storage::codec::log_id;
+use taskstore_storage::identity::{Identity, Volume};
+use taskstore_storage::log::LogHooks;
+use taskstore_storage::log::disk::SystemDisk;
+use taskstore_storage::log::frame::{FrameCheck, check, sectors_at};
+use taskstore_storage::log::recovery::recover;
+use taskstore_storage::log::sector::{SECTOR_BYTES, SECTOR_DATA_BYTES, Sector, classify};
+use taskstore_storage::log_store::{LogOptions, LogStore};
+use taskstore_storage::start::{FoundOnDisk, StartOptions};
+use taskstore_storage::types::{Entry, EntryBytes, MemberId, Vote};
 
 /// The test purges above this, so that a log of this size never fills up.
 const USED_BYTES_MAX: u64 = 4 * (8 << 10);

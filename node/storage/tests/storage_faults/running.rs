@@ -6,10 +6,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
-use storage::codec::log_id;
-use storage::log::disk::SystemDisk;
-use storage::machine::{Machine, with_meta};
-use storage::snapshot::{SnapshotHandle, SnapshotReceiver};
+use taskstore_storage::codec::log_id;
+use taskstore_storage::log::disk::SystemDisk;
+use taskstore_storage::machine::{Machine, with_meta};
+use taskstore_storage::snapshot::{SnapshotHandle, SnapshotReceiver};
 use tempfile::TempDir;
 
 use crate::case::{self, Row, name};

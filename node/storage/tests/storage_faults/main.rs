@@ -1,5 +1,5 @@
 //! Fault injection for everything but the log. Whatever happens to the snapshots, the install marker or the identity,
-//! at rest or while a member runs, the next start follows the table in `storage::start` and never loses data silently.
+//! at rest or while a member runs, the next start follows the table in `taskstore_storage::start` and never loses data silently.
 
 #[path = "../support/faults.rs"]
 #[allow(dead_code, reason = "the log's own trials use the rest")]

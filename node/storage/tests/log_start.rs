@@ -12,13 +12,15 @@ use openraft::EntryPayload;
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
 use start::start;
-use storage::codec::log_id;
-use storage::identity::{Identity, StoreDir, Volume};
-use storage::log::disk::SystemDisk;
-use storage::log::{FatalHook, Geometry, LogHooks};
-use storage::log_store::{LogOptions, LogStore};
-use storage::start::{Base, FoundOnDisk, SnapshotFacts, StartError, StartOptions, Started};
-use storage::types::{Entry, EntryBytes, MemberId, TypeConfig, Vote};
+use taskstore_storage::codec::log_id;
+use taskstore_storage::identity::{Identity, StoreDir, Volume};
+use taskstore_storage::log::disk::SystemDisk;
+use taskstore_storage::log::{FatalHook, Geometry, LogHooks};
+use taskstore_storage::log_store::{LogOptions, LogStore};
+use taskstore_storage::start::{
+    Base, FoundOnDisk, SnapshotFacts, StartError, StartOptions, Started,
+};
+use taskstore_storage::types::{Entry, EntryBytes, MemberId, TypeConfig, Vote};
 use tempfile::TempDir;
 
 const GEOMETRY: Geometry = Geometry {

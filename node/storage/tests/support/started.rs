@@ -1,8 +1,8 @@
 //! Starts a member's log with the findings on disk that the test specifies.
 
-use storage::identity::{Identity, StoreDir};
-use storage::log::disk::Disk;
-use storage::start::{
+use taskstore_storage::identity::{Identity, StoreDir};
+use taskstore_storage::log::disk::Disk;
+use taskstore_storage::start::{
     FoundOnDisk, StartError, StartOptions, Started, begin, decide, facts_of, read_log,
 };
 

@@ -7,8 +7,8 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use storage::log::disk::{Disk, SegmentFile};
-use storage::log::sector::SECTOR_BYTES;
+use taskstore_storage::log::disk::{Disk, SegmentFile};
+use taskstore_storage::log::sector::SECTOR_BYTES;
 use tempfile::TempDir;
 
 /// Creates a directory, in memory if possible, because thousands of cases need no real fsync.

@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
-use storage::log::recovery::recover;
-use storage::log::{FatalHook, Geometry, LogHooks, disk::SystemDisk, segment};
-use storage::log_store::{LogOptions, LogStore};
-use storage::types::{Entry, LogId, TypeConfig, Vote};
+use taskstore_storage::log::recovery::recover;
+use taskstore_storage::log::{FatalHook, Geometry, LogHooks, disk::SystemDisk, segment};
+use taskstore_storage::log_store::{LogOptions, LogStore};
+use taskstore_storage::types::{Entry, LogId, TypeConfig, Vote};
 use tempfile::TempDir;
 use tokio::sync::Mutex;
 

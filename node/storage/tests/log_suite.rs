@@ -9,9 +9,9 @@ use futures::{Stream, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
 use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::{EntryPayload, OptionalSend, StorageError};
-use storage::log_store::LogStore;
-use storage::types::{LogId, StoredMembership, TypeConfig};
 use support::{Reopening, formatted};
+use taskstore_storage::log_store::LogStore;
+use taskstore_storage::types::{LogId, StoredMembership, TypeConfig};
 use tempfile::TempDir;
 
 type Meta = openraft::alias::SnapshotMetaOf<TypeConfig>;
