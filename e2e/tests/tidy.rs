@@ -47,13 +47,13 @@ const IMPURE: &[&str] = &[
 ];
 /// Code that `cargo sim` runs.
 const SIMULATED: &[&str] = &[
+    "node/app/src",
     "node/backup/src",
     "node/clients/rust/src",
     "node/member/src",
     "node/raft/src",
     "node/server/src",
     "node/service/src",
-    "node/src/app",
     "node/storage/src",
     "node/wire/src",
     "operator/src",
@@ -77,7 +77,13 @@ const BYPASSES_HOST: &[&str] = &[
     "tokio::net",
     "process::exit",
 ];
-const SEES_OPENRAFT: &[&str] = &["e2e/fuzz", "node/raft", "node/storage", "node/tests"];
+const SEES_OPENRAFT: &[&str] = &[
+    "e2e/fuzz",
+    "node/app/tests",
+    "node/raft",
+    "node/server/tests",
+    "node/storage",
+];
 /// Markers of unfinished code or tests.
 const STUBS: &[&str] = &["todo!(", "unimplemented!(", "#[ignore"];
 /// An ignored test must name the check that runs it.
@@ -172,7 +178,7 @@ fn members_and_the_operator_do_not_depend_on_the_client() {
     let dependents = String::from_utf8_lossy(&output.stdout);
     let depends = |name: &str| dependents.contains(&format!("taskstore-{name} "));
     assert!(depends("api"), "{output:?}");
-    for name in "state storage raft backup service member server operator".split(' ') {
+    for name in "state storage raft backup service member server app operator".split(' ') {
         assert!(!depends(name), "{name} depends on it:\n{dependents}");
     }
 }

@@ -1,5 +1,4 @@
-//! The `taskstore` binary's library: `cli` parses commands, `app` starts and stops a member, and `background` holds a
-//! member's background jobs. A write flows through a member like this:
+//! The `taskstore` binary's library: `cli` parses and runs its commands. A write flows through a member like this:
 //!
 //! ```text
 //! clients ─▶ server ─▶ service ─▶ raft ─▶ storage/log ──fsync──▶ disk
@@ -15,8 +14,8 @@
 //! snapshot and replays the log after it. Payloads stay in the snapshot file; newer ones are in memory, or spill to
 //! sled. A snapshot never contains an entry that the local log could still lose.
 //!
-//! Each layer is a crate, so imports run one way: this crate ▶ `server` ▶ `member` ▶ `service`, `backup` ▶ `raft` ▶
-//! `storage` ▶ `state`.
+//! Each layer is a crate, so imports run one way: this crate ▶ `app` ▶ `server` ▶ `member` ▶ `service`, `backup` ▶
+//! `raft` ▶ `storage` ▶ `state`.
 //!
 //! Invariants:
 //! - I1 nothing is acknowledged before it is fsynced on a quorum.
@@ -32,6 +31,4 @@
 //! - I9 every queue, page, payload, batch, connection count and buffer has a limit; the shared ones are in `limits`.
 //! - I10 reads are linearizable unless the caller asks otherwise.
 
-pub mod app;
-pub mod background;
 pub mod cli;

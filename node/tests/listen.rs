@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use member::Readiness;
+use raft::transport::tls::{CLIENT_CERTIFICATE_FILE, CLIENT_KEY_FILE};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use rustls::server::WebPkiClientVerifier;
 use server::auth::origin_check::OriginCheck;
 use server::handlers::dispatch::Dispatcher;
 use server::health::Health;
 use server::net::listen::{AtLimit, Security, Settings, serve};
-use server::net::tls::{CERTIFICATE_FILE, ClientTls, KEY_FILE, client_port_tls};
+use server::net::tls::{ClientTls, client_port_tls};
 use service::metrics::Metrics;
 use service::request::{Error, Request, Response};
 use service::testing::FakeBackend;
@@ -187,8 +188,8 @@ async fn mutual_tls_accepts_a_client_only_while_its_ca_is_trusted() {
     let dir = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
     let (certificate, key) = own.issue();
-    write(CERTIFICATE_FILE, &certificate);
-    write(KEY_FILE, &key);
+    write(CLIENT_CERTIFICATE_FILE, &certificate);
+    write(CLIENT_KEY_FILE, &key);
     let clients_ca = dir.path().join(CLIENTS_CA_FILE);
     let load = || ClientTls::load(dir.path(), Some(&clients_ca));
     let rejected = load().err().unwrap().to_string();
@@ -247,7 +248,7 @@ async fn mutual_tls_accepts_a_client_only_while_its_ca_is_trusted() {
     tls.reload().unwrap_err();
     known.create(create()).await.unwrap();
     // A new CA list takes effect even if the new key does not fit the certificate.
-    write(KEY_FILE, &own.issue().1);
+    write(CLIENT_KEY_FILE, &own.issue().1);
     write(CLIENTS_CA_FILE, &second.pem);
     tls.reload().unwrap_err();
     let message = rejection(&known).await;
@@ -262,8 +263,8 @@ async fn a_client_certificate_is_optional_while_the_store_has_access_rules() {
     let dir = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| std::fs::write(dir.path().join(name), text).unwrap();
     let (certificate, key) = own.issue();
-    write(CERTIFICATE_FILE, &certificate);
-    write(KEY_FILE, &key);
+    write(CLIENT_CERTIFICATE_FILE, &certificate);
+    write(CLIENT_KEY_FILE, &key);
     write(CLIENTS_CA_FILE, &clients.pem);
     let clients_ca = dir.path().join(CLIENTS_CA_FILE);
     let tls = Arc::new(ClientTls::load(dir.path(), Some(&clients_ca)).unwrap());

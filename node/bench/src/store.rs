@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use anyhow::Context;
 use cluster::Cluster;
+use host::unix_ms;
 use serde_json::json;
 use server::auth::signer::Signer;
-use service::clock::now_ms;
 use taskstore_api::v1;
 use tempfile::TempDir;
 use uuid::Uuid;
@@ -77,7 +77,7 @@ pub fn token_file(cluster: &Cluster) -> PathBuf {
 /// Writes the clients' token, and returns rules that grant it only what an application needs on its own queues.
 fn create_access(token_file: &Path) -> anyhow::Result<v1::Access> {
     let signer = Signer::new("bench");
-    let now = now_ms() / 1_000;
+    let now = unix_ms() / 1_000;
     let token = signer.sign(&json!({
         "iss": ISSUER, "aud": [AUDIENCE], "iat": now, "exp": now + TOKEN_TTL_SECONDS,
         "sub": format!("system:serviceaccount:{ACCOUNT}:{ACCOUNT}"),

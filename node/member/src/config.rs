@@ -14,29 +14,10 @@ use raft::config::Timings;
 use state::model::{AccessRow, Level, Namespaces, Quotas};
 use storage::identity::Identity;
 use storage::types::{MemberId, MemberName};
+use taskstore_wire::ports::Ports;
 
 /// The cluster id of every store that `taskstore dev` created before it chose random ones.
 pub const SHARED_CLUSTER_ID: &str = "dev";
-
-/// The ports of a member (`taskstore.dev` reserves 7400 to 7403).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Ports {
-    pub client: u16,
-    pub admin: u16,
-    pub peer: u16,
-    pub health: u16,
-}
-
-impl Default for Ports {
-    fn default() -> Ports {
-        Ports {
-            client: 7400,
-            admin: 7401,
-            peer: 7402,
-            health: 7403,
-        }
-    }
-}
 
 /// A restore into a blank volume.
 #[derive(Debug, Clone, PartialEq, Eq)]

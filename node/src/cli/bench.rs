@@ -4,9 +4,9 @@ use std::process::ExitCode;
 
 use clap::Args;
 
-use super::connection::Connection;
 use super::output::stdout_line;
 use bench::ExistingStore;
+use taskstore_connection::Connection;
 
 #[derive(Debug, Clone, Args)]
 pub struct BenchArgs {

@@ -15,12 +15,13 @@ use anyhow::{Context, anyhow, bail};
 
 use super::DevArgs;
 use super::member::serve;
-use crate::app::ports::is_in_use;
-use crate::app::standby;
-use member::config::{Config, Ports, SHARED_CLUSTER_ID};
+use app::ports::is_in_use;
+use app::standby;
+use member::config::{Config, SHARED_CLUSTER_ID};
 use raft::certs::Authority;
 use storage::identity::{Content, Identity, Volume};
 use storage::types::MemberId;
+use taskstore_wire::ports::Ports;
 
 /// Without this file, the store has `SHARED_CLUSTER_ID`.
 const CLUSTER_ID_FILE: &str = "cluster-id";

@@ -4,7 +4,6 @@
 pub mod duration;
 pub mod flags;
 pub mod names;
-pub mod size;
 
 use anyhow::anyhow;
 use base64::Engine;
@@ -13,6 +12,7 @@ use prost::{Message, Name};
 use serde_json::{Map, Value};
 use taskstore_api::v1;
 
+use app::args::size::{self, InvalidSize};
 use server::json::{self, JsonMessage};
 use server::protocol::{self, Field, Kind};
 
@@ -28,8 +28,8 @@ pub enum InvalidValue {
     Duration,
     #[error("must be a duration such as 24h, or a timestamp such as 2026-01-31T08:00Z")]
     Time,
-    #[error("must be an integer with an optional unit, such as 4096, 200MiB or 5GB")]
-    Size,
+    #[error(transparent)]
+    Size(#[from] InvalidSize),
     #[error("must be an integer from 0 to {max}")]
     Integer { max: u64 },
     #[error("must be true or false")]
@@ -146,13 +146,6 @@ fn expand_cron(text: &str) -> &str {
         "@yearly" | "@annually" => "0 0 1 1 *",
         _ => text,
     }
-}
-
-/// Uses the largest unit that needs no fraction, so that parsing returns the same value.
-fn in_largest_unit(value: u64, units: &[(u64, &str)], base: &str) -> String {
-    let is_exact = |(size, _): &(u64, &str)| value > 0 && value.is_multiple_of(*size);
-    let (size, unit) = units.iter().copied().find(is_exact).unwrap_or((1, base));
-    format!("{}{unit}", value / size)
 }
 
 /// Returns all values of a message, including those of unset fields.

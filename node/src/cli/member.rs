@@ -7,14 +7,10 @@ use std::time::Duration;
 
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::MemberArgs;
-use crate::app::{self, Shutdown};
-use member::backups::Target;
-use member::config::{Config, Ports};
+use app::Shutdown;
+use app::args::{MemberArgs, config};
+use member::config::Config;
 use member::process::{disable_huge_pages, raise_open_files};
-use raft::config::Timings;
-use storage::identity::Identity;
-use storage::types::MemberId;
 
 /// Limit for a graceful shutdown, excluding the shutdown delay. Exiting after it is safe, because a member tolerates a
 /// kill at any time.
@@ -25,51 +21,6 @@ const BLOCKING_TIMEOUT: Duration = Duration::from_secs(1);
 /// Runs a member of a cluster until SIGTERM.
 pub fn run(args: MemberArgs) -> anyhow::Result<ExitCode> {
     serve(config(args)?)
-}
-
-pub fn config(args: MemberArgs) -> anyhow::Result<Config> {
-    let identity = Identity {
-        cluster_id: args.cluster_id,
-        incarnation: args.incarnation,
-        member_id: MemberId(args.member_id),
-        volume_uid: args.volume_uid,
-    };
-    let mut config = Config::new(args.data_dir, identity, args.name, args.tls_dir);
-    config.clients_ca_file = args.clients_ca_file;
-    config.tokens_dir = args.tokens_dir;
-    config.listen = args.listen.listen_ip;
-    config.internal = args.listen.listen_ip;
-    config.ports = Ports {
-        client: args.listen.client_port,
-        admin: args.listen.admin_port,
-        peer: args.listen.peer_port,
-        health: args.listen.health_port,
-    };
-    config.log_budget_bytes = args.log_budget_bytes;
-    config.memory_limit_bytes = args.memory.memory_limit;
-    config.feature_level = args.level.feature_level.map(Into::into);
-    config.backup_credentials_dir = args.backup_credentials_dir;
-    config.shutdown_delay_ms = args.shutdown_delay_ms;
-    config.inspect = args.inspect;
-    config.rewrite_from = args.rewrite_from.map(MemberId);
-    config.rewrite_any = args.rewrite_any;
-    let dir = config.backup_credentials_dir.as_deref();
-    let request = args.restore.map(|request| request.validate(dir));
-    config.restore = request.transpose()?;
-    config.allow_takeover = args.allow_takeover.map(|spec| spec.0);
-    if let Some(destination) = &config.allow_takeover {
-        Target::of(destination.clone(), dir)?;
-    }
-    if let Some(request) = &mut config.restore {
-        request.is_closed = args.restore_closed;
-        request.allow_takeover = config.allow_takeover.take();
-    }
-    config.raft = Timings {
-        heartbeat_ms: args.heartbeat_ms,
-        election_ms_min: args.election_ms_min,
-        election_ms_max: args.election_ms_max,
-    };
-    Ok(config)
 }
 
 pub fn serve(config: Config) -> anyhow::Result<ExitCode> {

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use clap::Args;
 use serde_json::json;
 
-use super::restore::RestoreSpec;
+use app::args::restore::RestoreSpec;
 use backup::error::Error;
 use backup::layout::Archive;
 use backup::progress::ProgressReporter;

@@ -3,10 +3,10 @@
 use std::io::pipe;
 use std::time::{Duration, Instant};
 
-use member::config::Ports;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use raft::loopback::own_address;
 use serde_json::json;
+use taskstore_wire::ports::Ports;
 
 use crate::support::{Cluster, Output, Store, TIMEOUT, new_bucket, run};
 

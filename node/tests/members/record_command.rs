@@ -3,8 +3,8 @@
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
 
-use member::config::Ports;
 use raft::loopback::own_address;
+use taskstore_wire::ports::Ports;
 
 use crate::support::{Store, run};
 

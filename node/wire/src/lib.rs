@@ -1,10 +1,12 @@
 //! The networking code that members, the operator and the Rust client share: gRPC stubs, stream framing, TLS and the
-//! client for the admin port. `taskstore-api` re-exports all but `codec` and `dial`, so the rest is public API.
+//! client for the admin port. `taskstore-api` re-exports all but `codec`, `dial` and `ports`, so the rest is public
+//! API.
 
 pub mod admin;
 pub mod codec;
 pub mod dial;
 pub mod frames;
+pub mod ports;
 pub mod quiet;
 pub mod tls;
 #[allow(missing_docs, clippy::all)]

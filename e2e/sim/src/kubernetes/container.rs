@@ -8,6 +8,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use app::Shutdown;
+use app::args::{self, MemberArgs};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use clap::Parser;
@@ -16,8 +18,6 @@ use object_store::ObjectStore;
 use serde_json::Value;
 use sim_os::net::TcpStream;
 use sim_os::{Command, Process, now};
-use taskstore::app::{self, Shutdown};
-use taskstore::cli::{self, Cli};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
@@ -31,6 +31,12 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const PROBE_FAILURES_MAX: u32 = 3;
 /// After this long the real binary exits, whether or not its shutdown is complete.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(14);
+
+/// A pod with a PVC is always a member.
+#[derive(Parser)]
+enum Arguments {
+    Member(MemberArgs),
+}
 
 pub struct Container {
     pub process: Process,
@@ -47,10 +53,8 @@ impl Container {
         project_secrets(cluster, object, &tls_dir)?;
         let arguments = items(&object["spec"]["containers"][0]["args"]).iter();
         let arguments = std::iter::once("taskstore").chain(arguments.filter_map(Value::as_str));
-        let cli::Command::Member(arguments) = Cli::parse_from(arguments).command else {
-            unreachable!("a pod with a PVC is a member")
-        };
-        let mut config = cli::member::config(*arguments).expect("the arguments are valid");
+        let Arguments::Member(arguments) = Arguments::parse_from(arguments);
+        let mut config = args::config(arguments).expect("the arguments are valid");
         (config.data_dir, config.tls_dir) = (pod.volume.root.clone(), tls_dir);
         config.log_budget_bytes = limits::LOG_BUDGET_BYTES_MIN;
         config.memory_limit_bytes = Some(cluster.hardware.memory_limit_bytes());

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::Result;
-use member::config::Ports;
 use raft::loopback::own_address;
 use taskstore_api::{Endpoints, Trust};
+use taskstore_wire::ports::Ports;
 use tempfile::TempDir;
 
 use crate::process::Process;

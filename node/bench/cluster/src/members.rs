@@ -7,10 +7,10 @@ use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use member::config::Ports;
 use raft::certs::Authority;
-use server::net::tls::{CERTIFICATE_FILE, KEY_FILE};
+use raft::transport::tls::{CLIENT_CERTIFICATE_FILE, CLIENT_KEY_FILE};
 use taskstore_api::v1;
+use taskstore_wire::ports::Ports;
 use tempfile::TempDir;
 
 use crate::clients::SERVER_NAME;
@@ -130,7 +130,7 @@ impl Cluster {
         self.authority.member(member.id)?.write_to(&tls_dir)?;
         let names = vec![SERVER_NAME.into(), member.ip.to_string()];
         let issued = self.authority.issue(names)?;
-        issued.write_pair(&tls_dir, CERTIFICATE_FILE, KEY_FILE)?;
+        issued.write_pair(&tls_dir, CLIENT_CERTIFICATE_FILE, CLIENT_KEY_FILE)?;
         let credentials_dir = self.credentials_dir();
         command.arg("member").args([
             format!("--data-dir={}", data_dir.display()),

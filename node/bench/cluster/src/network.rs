@@ -4,8 +4,8 @@ use std::net::{IpAddr, Ipv6Addr, TcpListener};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU16, Ordering};
 
-use member::config::Ports;
 use raft::loopback::own_address;
+use taskstore_wire::ports::Ports;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Network {

@@ -20,8 +20,8 @@ use crate::report::Report;
 use crate::store::start_standby;
 use crate::usage;
 use crate::workload::{Kind, NAMESPACE};
+use host::unix_ms;
 use limits::{LOG_BUDGET_BYTES, LOG_BUDGET_BYTES_MIN};
-use service::clock::now_ms;
 
 /// Together with `PACE`, a little over 1,000 tasks a second.
 const CLIENTS: usize = 4;
@@ -141,7 +141,7 @@ impl Runner {
         work: &Work,
         report: &mut Report,
     ) -> anyhow::Result<()> {
-        let (began, began_ms) = (Instant::now(), now_ms());
+        let (began, began_ms) = (Instant::now(), unix_ms());
         let time = Duration::from_secs(self.options.seconds);
         let (mut lag_ms_max, mut parts) = (0, Vec::new());
         for part in 1..=PARTS {
@@ -153,7 +153,7 @@ impl Runner {
                     .await?
                     .wall_time_ms
                     .max(began_ms);
-                lag_ms_max = now_ms().saturating_sub(applied_ms).max(lag_ms_max);
+                lag_ms_max = unix_ms().saturating_sub(applied_ms).max(lag_ms_max);
             }
             parts.push(Part {
                 primary_resident_bytes: usage::memory(primary, 0)?.resident_bytes,
@@ -182,7 +182,7 @@ impl Runner {
         let mut standby = start_standby(&primary, follow, LOG_BUDGET_BYTES).await?;
         let (mut work, queue) = self.work(NAMESPACE, &endpoints(&[&primary, &standby]))?;
         sleep(BEFORE_FAILOVER).await;
-        let killed_ms = now_ms();
+        let killed_ms = unix_ms();
         primary.kill(0);
         work.stop().await;
         let requested = Instant::now();

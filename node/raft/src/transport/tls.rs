@@ -18,6 +18,9 @@ use tokio_util::sync::CancellationToken;
 pub const CA_FILE: &str = "ca.crt";
 pub const CERTIFICATE_FILE: &str = "peer.crt";
 pub const KEY_FILE: &str = "peer.key";
+/// For the client port, in the same directory.
+pub const CLIENT_CERTIFICATE_FILE: &str = "client.crt";
+pub const CLIENT_KEY_FILE: &str = "client.key";
 
 pub fn member_name(cluster_id: &str, member_id: impl Into<MemberId>) -> String {
     let member_id = member_id.into();

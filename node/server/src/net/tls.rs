@@ -13,8 +13,7 @@ use rustls::server::{NoServerSessionStorage, VerifierBuilderError, WebPkiClientV
 use rustls::{RootCertStore, ServerConfig};
 use tokio_util::sync::CancellationToken;
 
-pub const CERTIFICATE_FILE: &str = "client.crt";
-pub const KEY_FILE: &str = "client.key";
+use raft::transport::tls::{CLIENT_CERTIFICATE_FILE, CLIENT_KEY_FILE};
 
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
@@ -149,8 +148,8 @@ impl Current {
 impl KeyPair {
     fn read(dir: &Path) -> Result<KeyPair, TlsError> {
         Ok(KeyPair {
-            certificate: read(&dir.join(CERTIFICATE_FILE))?,
-            key: read(&dir.join(KEY_FILE))?,
+            certificate: read(&dir.join(CLIENT_CERTIFICATE_FILE))?,
+            key: read(&dir.join(CLIENT_KEY_FILE))?,
         })
     }
 

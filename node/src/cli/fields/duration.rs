@@ -5,6 +5,7 @@ use std::time::Duration;
 use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp, Zoned};
 
 use super::InvalidValue;
+use app::args::size::in_largest_unit;
 
 /// Rejects a number without a unit as ambiguous.
 pub fn parse(text: &str) -> Result<Duration, InvalidValue> {
@@ -48,7 +49,7 @@ const UNITS: [(u64, &str); 5] = [
 ];
 
 pub fn format(ms: u64) -> String {
-    super::in_largest_unit(ms, &UNITS, "ms")
+    in_largest_unit(ms, &UNITS, "ms")
 }
 
 #[cfg(test)]

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use clap::Args;
 
-use crate::cli::connection::Connection;
 use crate::cli::fields::duration;
+use taskstore_connection::Connection;
 
 const EXIT_CODES: &str = "\
 Exit codes: that of the command, 128 + N if signal N killed it, 126 or 127 if it cannot be run";

@@ -10,11 +10,12 @@ use clap::{Args, ValueEnum};
 use taskstore_api::v1;
 use tokio::sync::watch;
 
-use super::{RestoreArgs, blank_volume, namespaces};
-use crate::app::{disk, standby};
+use super::{RestoreArgs, blank_volume};
 use crate::cli::backup::{BucketArgs, matching_archives, restored};
 use crate::cli::dev;
 use crate::cli::fields::duration;
+use app::args::restore::namespaces;
+use app::{disk, standby};
 use backup::error::Error;
 use backup::layout::lineage;
 use backup::log::replay::RecoveryTarget;

@@ -8,7 +8,10 @@ pub const COMPONENTS: [(&str, &[&str]); 15] = [
     ("state", &["taskstore_state::", "imbl", "xxhash"]),
     ("BLAKE3", &["blake3"]),
     ("service", &["taskstore_service::", "prometheus_client::"]),
-    ("server", &["taskstore_server::", "taskstore::"]),
+    (
+        "server",
+        &["taskstore_server::", "taskstore_app::", "taskstore::"],
+    ),
     (
         "client, bench",
         &[

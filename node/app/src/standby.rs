@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::{fs, io};
 
-use taskstore_api::v1;
+use taskstore_proto::v1;
 use tokio::sync::watch;
 
 use super::restore::{configure, restore_dir, write_receipt};

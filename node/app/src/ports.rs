@@ -9,7 +9,7 @@ use anyhow::Context;
 use futures::future::join_all;
 use host::net::TcpListener;
 use prometheus_client::metrics::counter::Counter;
-use taskstore_api::v1::admin_server::AdminServer;
+use taskstore_wire::v1::admin_server::AdminServer;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -174,7 +174,7 @@ impl Ports {
     }
 }
 
-pub(crate) fn is_in_use(error: &anyhow::Error) -> bool {
+pub fn is_in_use(error: &anyhow::Error) -> bool {
     let cause = error.downcast_ref::<std::io::Error>();
     cause.is_some_and(|cause| cause.kind() == ErrorKind::AddrInUse)
 }

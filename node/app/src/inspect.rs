@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use super::disk;
 use member::{Inspected, Member, Phase};

@@ -8,6 +8,8 @@
 //! `CRASH_SCENARIO=load` runs one scenario. `CRASH_WITHOUT_SYNC=CutSync` ignores the fsyncs of one step, to check that
 //! a test notices.
 
+extern crate taskstore_app as app;
+
 mod crash_test;
 mod expected;
 mod history;

@@ -9,12 +9,12 @@ use crate::history::{MEMBER, SECOND_TERM};
 use crate::member::{Driver, GEOMETRY, Rig};
 use crate::rewrites::{NEW_MEMBER, is_rewritten};
 use crate::volume::Tree;
+use app::{inspect, rewrite};
 use member::Phase;
 use storage::identity::Volume;
 use storage::snapshot::list;
 use storage::step::Step;
 use storage::types::{MemberId, Vote};
-use taskstore::app::{inspect, rewrite};
 
 const SNAPSHOTS: &str = "store-1/snapshots";
 

@@ -397,7 +397,7 @@ async fn a_member_reports_its_restore_also_after_a_restart() {
         config.validate().unwrap();
         let member = rig.member(config.clone());
         let order = config.restore.clone().unwrap();
-        taskstore::app::restore::run(&member, &order).await.unwrap();
+        app::restore::run(&member, &order).await.unwrap();
         (member.phase(), member.status())
     };
     let (phase, status) = run(&config).await;
@@ -435,9 +435,7 @@ async fn a_restore_is_rejected_if_the_store_already_has_that_incarnation() {
     let mut config = rig.config_of(volume.path(), NEW_MEMBER);
     config.restore = Some(written.latest());
     let member = rig.member(config.clone());
-    taskstore::app::restore::run(&member, &written.latest())
-        .await
-        .unwrap();
+    app::restore::run(&member, &written.latest()).await.unwrap();
     let reported = member.status().restore.unwrap();
     assert_eq!(
         (reported.refused, reported.outlived_by),

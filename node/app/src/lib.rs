@@ -10,6 +10,8 @@
 //!
 //! If the disk is rejected, the process stays up without Raft, so that the operator can query the reason.
 
+pub mod args;
+mod background;
 pub mod disk;
 pub mod inspect;
 pub mod ports;
@@ -29,9 +31,11 @@ use host::net::TcpListener;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use self::background::{
+    access, capacity, disk_usage, fence, lagging_leader, lost_log, reload, removal,
+};
 use self::disk::Opened;
 use self::ports::Ports;
-use crate::background::{access, disk_usage, fence, lagging_leader, lost_log, reload, removal};
 use member::config::Config;
 use member::running::{Running, SILENT_FOR};
 use member::{Member, Phase, takeover};
@@ -156,10 +160,7 @@ async fn run_lifecycle(
         member.pool.clone(),
         member.buffers.long_polls,
     ));
-    service.monitor_capacity(
-        metrics.clone(),
-        crate::background::capacity::measure(&member.config, &log),
-    );
+    service.monitor_capacity(metrics.clone(), capacity::measure(&member.config, &log));
     if let Some(client_tls) = ports.client_tls.clone() {
         tokio::spawn(access::run(opened.store.rules(), client_tls));
     }

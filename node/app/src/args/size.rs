@@ -1,6 +1,8 @@
 //! Parses and formats byte sizes such as `4096`, `200MiB` and `5GB`.
 
-use super::InvalidValue;
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("must be an integer with an optional unit, such as 4096, 200MiB or 5GB")]
+pub struct InvalidSize;
 
 /// Largest first.
 const UNITS: [(u64, &str); 8] = [
@@ -15,7 +17,7 @@ const UNITS: [(u64, &str); 8] = [
 ];
 
 /// Units ignore case. The final `B` is optional, as in the Kubernetes quantity `200Mi`.
-pub fn parse(text: &str) -> Result<u64, InvalidValue> {
+pub fn parse(text: &str) -> Result<u64, InvalidSize> {
     let number = text.trim_end_matches(char::is_alphabetic);
     let prefix = |unit: &str| unit.strip_suffix(['B', 'b']).unwrap_or(unit).to_lowercase();
     let given = prefix(&text[number.len()..]);
@@ -23,11 +25,18 @@ pub fn parse(text: &str) -> Result<u64, InvalidValue> {
     let unit = units.find(|(_, unit)| prefix(unit) == given);
     let number: Option<u64> = number.trim_end().parse().ok();
     let bytes = unit.and_then(|(size, _)| number?.checked_mul(size));
-    bytes.ok_or(InvalidValue::Size)
+    bytes.ok_or(InvalidSize)
 }
 
 pub fn format(bytes: u64) -> String {
-    super::in_largest_unit(bytes, &UNITS, "")
+    in_largest_unit(bytes, &UNITS, "")
+}
+
+/// Uses the largest unit that needs no fraction, so that parsing returns the same value.
+pub fn in_largest_unit(value: u64, units: &[(u64, &str)], base: &str) -> String {
+    let is_exact = |(size, _): &(u64, &str)| value > 0 && value.is_multiple_of(*size);
+    let (size, unit) = units.iter().copied().find(is_exact).unwrap_or((1, base));
+    format!("{}{unit}", value / size)
 }
 
 #[cfg(test)]
@@ -48,7 +57,7 @@ mod tests {
             assert_eq!(parse(text), Ok(bytes), "{text}");
         }
         for text in ["", "MiB", "-1", "1.5GiB", "5s", "1BB", "16777216TiB"] {
-            assert_eq!(parse(text), Err(InvalidValue::Size), "{text}");
+            assert_eq!(parse(text), Err(InvalidSize), "{text}");
         }
     }
 

@@ -10,6 +10,7 @@ use openraft::type_config::TypeConfigExt;
 
 use super::expected::{Expected, VolumeState};
 use super::history::{self, History, MEMBER};
+use app::disk::{self, Disk, Opened};
 use member::config::Config;
 use member::{Member, Phase};
 use raft::certs::Authority;
@@ -23,7 +24,6 @@ use storage::machine::{Machine, with_meta};
 use storage::shared_state::position;
 use storage::snapshot::{Cleanup, Position, SnapshotHandle, SnapshotReceiver};
 use storage::types::{Entry, LogId, MemberId, TypeConfig, Vote};
-use taskstore::app::disk::{self, Disk, Opened};
 
 /// The log is small, because it is copied at every step.
 pub const GEOMETRY: Geometry = Geometry {

@@ -12,6 +12,8 @@ use super::history::History;
 use super::member::{GEOMETRY, Rig};
 use super::rewrites::{NEW_MEMBER, is_begun};
 use super::volume::CrashedVolume;
+use app::disk;
+use app::restore::fill;
 use backup::bucket::credentials::Credentials;
 use backup::bucket::destination::Destination;
 use backup::error::Error;
@@ -25,8 +27,6 @@ use backup::write::{BackupSpec, write};
 use member::config::RestoreRequest;
 use storage::identity::{Content, Lineage, Volume};
 use storage::types::Entry;
-use taskstore::app::disk;
-use taskstore::app::restore::fill;
 
 const SEGMENT_ENTRIES: usize = 7;
 

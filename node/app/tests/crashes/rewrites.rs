@@ -12,11 +12,11 @@ use super::expected::{Expected, VolumeState};
 use super::history::MEMBER;
 use super::member::{Driver, Rig};
 use super::volume::CrashedVolume;
+use app::rewrite;
 use member::config::Config;
 use member::{Member, Phase};
 use storage::step::Step;
 use storage::types::{LogId, MemberId, Vote};
-use taskstore::app::rewrite;
 
 pub const NEW_MEMBER: MemberId = MemberId::new(2, 1);
 /// A term above all those of the history.

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use taskstore_api::v1;
+use taskstore_proto::v1;
 
 use super::{disk, inspect, standby};
 use backup::error::Error;
