@@ -5,6 +5,7 @@ mod imports;
 #[path = "tidy/paths.rs"]
 mod paths;
 
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -283,6 +284,29 @@ fn has_word(code: &str, word: &str) -> bool {
         let extends_right = word.ends_with(is_name) && code[at + word.len()..].starts_with(is_name);
         !extends_left && !extends_right
     })
+}
+
+/// Otherwise a test of one crate, or the harness, compiles libraries a second time.
+#[test]
+fn one_crate_enables_every_feature_of_every_library() {
+    let libraries = |selection: &str| {
+        let tree = format!(
+            "tree --frozen --target=host-tuple --prefix=none --format={{p}}/{{f}} {selection}"
+        );
+        let mut cargo = Command::new(env!("CARGO"));
+        cargo.args(tree.split(' ')).current_dir(root());
+        let output = cargo.env("RUSTFLAGS", "--cfg=tokio_unstable").output();
+        let output = String::from_utf8(output.expect("cargo runs").stdout).expect("text");
+        let lines = output.lines().map(|line| line.trim_end_matches(" (*)"));
+        let lines = lines.filter(|line| !line.is_empty() && !line.starts_with("taskstore-"));
+        BTreeSet::from_iter(lines.map(String::from))
+    };
+    let (all, own) = (
+        libraries("--workspace"),
+        libraries("--package=taskstore-features"),
+    );
+    assert!(all.len() > 100, "{all:?}");
+    assert_eq!(&all - &own, BTreeSet::new(), "add these to e2e/features");
 }
 
 /// Without an entry, the `quick` profile compiles a crate slowly and without debug assertions.

@@ -69,7 +69,10 @@ struct Options {
 
 fn main() -> Result<ExitCode> {
     let options = Options::parse();
-    ensure!(cfg!(simulation), "run the simulator with `cargo sim`");
+    ensure!(
+        cfg!(feature = "simulation"),
+        "run the simulator with `cargo sim`"
+    );
     let first = options.seed.unwrap_or_else(|| fastrand::u32(..).into());
     if options.child {
         run::run(first, options.verbose);

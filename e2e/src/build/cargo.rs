@@ -18,6 +18,10 @@ pub const RELAY: &str = "taskstore-relay";
 pub const OPERATOR: &str = "taskstore-operator";
 pub const PLUGIN: &str = "kubectl-taskstore";
 
+/// Tests enable these, so the binaries do too, and the member's crates are compiled once. They only add idle hooks.
+const TEST_FEATURES: &str =
+    "--features=taskstore-backup/testing,taskstore-raft/testing,taskstore-service/testing";
+
 /// A build profile, each with its own cargo alias.
 #[derive(Clone, Copy, Debug)]
 pub enum Build {
@@ -107,7 +111,11 @@ async fn run<'a>(
         Build::Quick => ("quick", "quick"),
         Build::Image => ("programs", "image"),
     };
-    step(name, output(cargo(&[alias]).args(what))).await?;
+    let mut command = cargo(&[alias]);
+    if let Build::Quick = build {
+        command.arg(TEST_FEATURES);
+    }
+    step(name, output(command.args(what))).await?;
     let target = target_dir().await?.join(host_triple().await?);
     Ok(target.join(dir))
 }

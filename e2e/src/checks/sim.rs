@@ -1,7 +1,7 @@
 //! Runs the simulator, and tests the simulator itself: it must find each bug of `e2e/sim/planted.yaml`.
 
 use crate::build::cache;
-use crate::build::cargo::{cargo, workspace};
+use crate::build::cargo::{cargo, target_dir, workspace};
 use crate::process::{output, succeeded};
 use crate::progress::{say, step};
 use anyhow::{Context, Result, ensure};
@@ -35,11 +35,14 @@ pub async fn search(minutes: &str) -> Result<()> {
 
 pub async fn find_planted_bugs() -> Result<()> {
     let bugs = read_bugs()?;
-    let copy = cache::root()?.join("planted");
+    let (copy, target) = (cache::root()?.join("planted"), target_dir().await?);
     copy_tree(workspace(), &copy, &plant(&bugs)?)?;
     let sim = |arguments: &[&str]| {
         let mut sim = cargo(&[&["sim"], arguments].concat());
-        sim.current_dir(&copy).env_remove("CARGO_TARGET_DIR");
+        // The copy shares the checkout's dependencies. Any wrapper makes cargo keep its own crates apart.
+        sim.current_dir(&copy)
+            .env("CARGO_TARGET_DIR", &target)
+            .env("RUSTC_WORKSPACE_WRAPPER", "env");
         sim
     };
     step(

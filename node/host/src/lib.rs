@@ -1,15 +1,15 @@
 //! What members, the operator and the Rust client need from the operating system: clocks, sockets, threads and ids.
 //!
-//! Normally these are the real ones, at no cost. Under `--cfg simulation` they are those of the deterministic simulator
-//! in `e2e/sim`. Monotonic time needs no wrapper: use tokio's `Instant`.
+//! Normally these are the real ones, at no cost. With the feature `simulation` they are those of the deterministic
+//! simulator in `e2e/sim`. Monotonic time needs no wrapper: use tokio's `Instant`.
 
 pub mod socket;
-#[cfg(not(simulation))]
+#[cfg(not(feature = "simulation"))]
 mod system;
-#[cfg(not(simulation))]
+#[cfg(not(feature = "simulation"))]
 pub use self::system::*;
 
-#[cfg(simulation)]
+#[cfg(feature = "simulation")]
 pub use sim_os::{exit, net, provided, random::*, since_boot, thread, wall_time};
 
 /// The wall clock in Unix milliseconds.

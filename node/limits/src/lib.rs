@@ -11,7 +11,11 @@ pub use taskstore_proto::v1::bounds::*;
 
 /// The simulator shrinks buffers and files, so that snapshots, purges and spills happen within seconds.
 pub const fn scaled(bytes: usize) -> usize {
-    if cfg!(simulation) { bytes / 64 } else { bytes }
+    if cfg!(feature = "simulation") {
+        bytes / 64
+    } else {
+        bytes
+    }
 }
 
 pub const PAYLOAD_BYTES_MAX: usize = NEW_TASK_PAYLOAD_BYTES_MAX;

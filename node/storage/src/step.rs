@@ -6,9 +6,9 @@
 
 use std::path::Path;
 
-#[cfg(simulation)]
+#[cfg(feature = "simulation")]
 pub use simulated::run_step;
-#[cfg(all(any(test, feature = "testing"), not(simulation)))]
+#[cfg(all(any(test, feature = "testing"), not(feature = "simulation")))]
 pub use watch::run_step;
 
 pub mod simulated;
@@ -162,7 +162,7 @@ impl FileOp<'_> {
     }
 }
 
-#[cfg(not(any(test, feature = "testing", simulation)))]
+#[cfg(not(any(test, feature = "testing", feature = "simulation")))]
 #[inline(always)]
 pub fn run_step<T>(
     _: Step,

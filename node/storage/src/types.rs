@@ -24,9 +24,9 @@ openraft::declare_raft_types!(
         AsyncRuntime = Runtime,
 );
 
-#[cfg(not(simulation))]
+#[cfg(not(feature = "simulation"))]
 type Runtime = openraft::impls::TokioRuntime;
-#[cfg(simulation)]
+#[cfg(feature = "simulation")]
 type Runtime = SeededRuntime;
 type SeededRuntime = openraft_rt::deterministic_rng::DeterministicRng<openraft::TokioRuntime>;
 

@@ -68,7 +68,7 @@ async fn catch_up(process: Process, origin: Instant) {
     }
 }
 
-#[cfg(simulation)]
+#[cfg(tokio_unstable)]
 fn paused_runtime() -> Runtime {
     let seed = tokio::runtime::RngSeed::from_bytes(&fastrand::u64(..).to_le_bytes());
     let mut builder = tokio::runtime::Builder::new_current_thread();
@@ -76,15 +76,15 @@ fn paused_runtime() -> Runtime {
     builder.build().expect("a runtime without I/O can be built")
 }
 
-#[cfg(simulation)]
+#[cfg(tokio_unstable)]
 async fn jump(by: Duration) {
     tokio::time::advance(by).await
 }
 
-#[cfg(not(simulation))]
+#[cfg(not(tokio_unstable))]
 fn paused_runtime() -> Runtime {
     unreachable!("only `cargo sim` can start a process")
 }
 
-#[cfg(not(simulation))]
+#[cfg(not(tokio_unstable))]
 async fn jump(_: Duration) {}

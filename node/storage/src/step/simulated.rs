@@ -17,7 +17,7 @@ pub struct Disk {
     pub volume_bytes: u64,
 }
 
-#[cfg(simulation)]
+#[cfg(feature = "simulation")]
 pub fn run_step<T>(
     step: Step,
     act: FileOp<'_>,
