@@ -9,8 +9,9 @@ use state::format::{RowCounts, RowsHash};
 use storage::codec::log_id;
 use storage::files::is_damage;
 use storage::shared_state::AppliedState;
-use storage::snapshot::format::{self, FileEntry, HASH_BYTES, LENGTH_BYTES, Record};
-use storage::snapshot::{Frozen, Header, SnapshotHandle, Snapshots};
+use storage::snapshot::Export;
+use storage::snapshot::format::{self, HASH_BYTES, LENGTH_BYTES, Record};
+use storage::snapshot::{Frozen, Header, Kind, SnapshotHandle, Snapshots};
 use storage::types::StoredMembership;
 
 /// The magic, the format and the header's length.
@@ -22,7 +23,7 @@ const RECORDS_PER_BLOCK: usize = 16;
 /// The content of a snapshot or checkpoint, without its framing.
 pub struct Content<'a> {
     pub header: Header,
-    pub files: Option<Vec<FileEntry>>,
+    pub kind: Kind,
     pub records: Vec<Record<'a>>,
 }
 
@@ -30,10 +31,10 @@ impl<'a> Content<'a> {
     /// Reads a file of one block up to its first malformed record, ignoring lengths and hashes.
     pub fn of(file: &'a [u8]) -> Option<Content<'a>> {
         let (header, rest) = postcard::take_from_bytes(file.get(PREFIX_BYTES..)?).ok()?;
-        let (files, rest) = match u32::from(file[format::MAGIC.len()]) {
-            format::FORMAT => (None, rest),
+        let (kind, rest) = match u32::from(file[format::MAGIC.len()]) {
+            format::FORMAT => (Kind::Snapshot, rest),
             _ => postcard::take_from_bytes(rest)
-                .map(|(files, rest)| (Some(files), rest))
+                .map(|(files, rest)| (Kind::Checkpoint(files), rest))
                 .ok()?,
         };
         let mut rest =
@@ -45,7 +46,7 @@ impl<'a> Content<'a> {
         }
         Some(Content {
             header,
-            files,
+            kind,
             records,
         })
     }
@@ -61,7 +62,7 @@ impl<'a> Content<'a> {
             header.payload_bytes += row.payload().map_or(0, |it| it.bytes as u64);
         }
         header.state_hash = hash.sum();
-        let (mut file, mut chain) = format::start(header, self.files.as_deref()).unwrap();
+        let (mut file, mut chain) = format::start(header, &self.kind).unwrap();
         let blocks = self.records.chunks(RECORDS_PER_BLOCK);
         for records in blocks.clone() {
             let block = records
@@ -90,7 +91,7 @@ pub fn written() -> impl Iterator<Item = SnapshotHandle> {
 pub fn checkpoints() -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
     let useful = written().filter(|it| it.is_checkpoint() && it.header.payload_bytes > 0);
     useful.map(|handle| {
-        let file = bytes_of(&handle);
+        let file = handle.read_at(0, usize::MAX).unwrap();
         let records = Content::of(&file).unwrap().records;
         let wanted = records.iter().filter_map(|it| it.row.payload());
         let payloads = wanted
@@ -100,8 +101,8 @@ pub fn checkpoints() -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
     })
 }
 
-pub fn bytes_of(handle: &SnapshotHandle) -> Vec<u8> {
-    handle.read_at(0, usize::MAX).unwrap()
+pub fn bytes_of(export: &Export) -> Vec<u8> {
+    export.read_at(0, usize::MAX).unwrap()
 }
 
 /// Payload files are numbered from 1.

@@ -24,8 +24,8 @@ use limits::{BACKUP_MS_MAX, BACKUP_PART_BYTES, BACKUP_PARTS_IN_FLIGHT, BACKUP_PA
 use raft::transport::tls::sha256_hex;
 use storage::background;
 use storage::files::corrupt;
-use storage::snapshot::SnapshotHandle;
 use storage::snapshot::format::FORMAT as SNAPSHOT_FORMAT;
+use storage::snapshot::{Export, SnapshotHandle};
 
 #[derive(Debug, Clone)]
 pub struct BackupSpec {
@@ -96,7 +96,7 @@ pub async fn write(
 async fn upload(
     archive: &Archive,
     manifest: &Manifest,
-    snapshot: &SnapshotHandle,
+    snapshot: &Export,
     key: Option<Key>,
     rate_limit: &RateLimit,
     reporter: &ProgressReporter,
@@ -140,12 +140,8 @@ async fn upload(
 }
 
 /// Returns the manifest without its parts and checksum.
-fn describe(
-    snapshot: &SnapshotHandle,
-    spec: &BackupSpec,
-    key: Option<&Key>,
-) -> Result<Manifest, Error> {
-    let described = Described::of(&snapshot.header, key.is_some()).map_err(corrupt)?;
+fn describe(snapshot: &Export, spec: &BackupSpec, key: Option<&Key>) -> Result<Manifest, Error> {
+    let described = Described::of(&snapshot.source.header, key.is_some()).map_err(corrupt)?;
     let id = match key {
         None => snapshot.id.clone(),
         // The same snapshot encrypted again gives different bytes, so each attempt needs its own parts. The
@@ -158,7 +154,7 @@ fn describe(
     Ok(Manifest {
         format: Manifest::format_of(encryption.as_ref(), spec.asked_by.as_ref()),
         name: spec.name.clone(),
-        lineage: snapshot.header.identity.clone(),
+        lineage: snapshot.source.header.identity.clone(),
         created_at_ms: spec.created_at_ms,
         created_by: spec.created_by.clone(),
         log_id: described.log_id,

@@ -29,7 +29,7 @@ use super::transport::append_stream;
 use super::transport::frame::{FrameError, Tag, decode_whole, encoded};
 use super::transport::mux::CallError;
 use super::transport::peers::{Peer, Peers};
-use super::transport::snapshot::{SendError, SnapshotSource};
+use super::transport::snapshot::{SendError, SnapshotData};
 use super::transport::wire::{
     Heartbeat, HeartbeatReply, TransferArgs, TransferReply, VoteArgs, VoteReply,
 };
@@ -44,7 +44,7 @@ pub struct NetworkFactory<S> {
     data: PhantomData<fn() -> S>,
 }
 
-impl<S: SnapshotSource> NetworkFactory<S> {
+impl<S: SnapshotData> NetworkFactory<S> {
     pub fn new(peers: Arc<Peers>) -> NetworkFactory<S> {
         NetworkFactory {
             peers,
@@ -73,7 +73,7 @@ pub struct Network<S> {
     retries: Option<Box<dyn Iterator<Item = Duration> + Send + Sync>>,
 }
 
-impl<S: SnapshotSource> RaftNetworkFactory<C> for NetworkFactory<S> {
+impl<S: SnapshotData> RaftNetworkFactory<C> for NetworkFactory<S> {
     type Network = Network<S>;
 
     async fn new_client(&mut self, target: MemberId, node: &MemberName) -> Network<S> {
@@ -85,7 +85,7 @@ impl<S: SnapshotSource> RaftNetworkFactory<C> for NetworkFactory<S> {
     }
 }
 
-impl<S: SnapshotSource> Network<S> {
+impl<S: SnapshotData> Network<S> {
     async fn control<A: serde::Serialize, B: serde::de::DeserializeOwned>(
         &self,
         tag: Tag,
@@ -150,13 +150,13 @@ fn network(error: FrameError) -> RPCError<C> {
     NetworkError::new(&error).into()
 }
 
-impl<S: SnapshotSource> NetBackoff<C> for Network<S> {
+impl<S: SnapshotData> NetBackoff<C> for Network<S> {
     fn backoff(&self) -> Option<Backoff> {
         Some(Backoff::new(backoff_delays(self.peers.options())))
     }
 }
 
-impl<S: SnapshotSource> NetStreamAppend<C> for Network<S> {
+impl<S: SnapshotData> NetStreamAppend<C> for Network<S> {
     fn stream_append<'s, I>(
         &'s mut self,
         input: I,
@@ -203,7 +203,7 @@ impl<S: SnapshotSource> NetStreamAppend<C> for Network<S> {
     }
 }
 
-impl<S: SnapshotSource> NetVote<C> for Network<S> {
+impl<S: SnapshotData> NetVote<C> for Network<S> {
     async fn vote(
         &mut self,
         rpc: VoteRequest<C>,
@@ -221,7 +221,7 @@ impl<S: SnapshotSource> NetVote<C> for Network<S> {
     }
 }
 
-impl<S: SnapshotSource> NetTransferLeader<C> for Network<S> {
+impl<S: SnapshotData> NetTransferLeader<C> for Network<S> {
     async fn transfer_leader(
         &mut self,
         req: TransferLeaderRequest<C>,
@@ -235,7 +235,7 @@ impl<S: SnapshotSource> NetTransferLeader<C> for Network<S> {
     }
 }
 
-impl<S: SnapshotSource> NetSnapshot<C> for Network<S> {
+impl<S: SnapshotData> NetSnapshot<C> for Network<S> {
     type SnapshotData = S;
 
     /// Ignores `option`, whose single timeout would have to cover the whole snapshot. Each chunk has its own timeout
@@ -249,8 +249,7 @@ impl<S: SnapshotSource> NetSnapshot<C> for Network<S> {
     ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
         let last = snapshot.meta.last_log_id.map_or(0, |last| last.index);
         let _sending = self.peers.lagging().sending(self.peer.link.to, last);
-        let source = Arc::new(snapshot.snapshot);
-        let sending = snapshot::send(&self.peer.link, &vote, &snapshot.meta, source);
+        let sending = snapshot::send(&self.peer.link, &vote, &snapshot.meta, snapshot.snapshot);
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             sent = sending => match sent {

@@ -4,11 +4,17 @@ use std::io;
 use std::sync::Arc;
 
 use super::transport::inbox::SnapshotSink;
-use super::transport::snapshot::{Preparation, SnapshotSource};
+use super::transport::snapshot::{SnapshotData, SnapshotSource};
 use storage::shared_state::SharedState;
-use storage::snapshot::{SnapshotHandle, SnapshotReceiver};
+use storage::snapshot::{Export, SnapshotHandle, SnapshotReceiver};
 
-impl SnapshotSource for SnapshotHandle {
+impl SnapshotData for SnapshotHandle {
+    fn to_source(&self) -> io::Result<Arc<dyn SnapshotSource>> {
+        Ok(Arc::new(self.export()?))
+    }
+}
+
+impl SnapshotSource for Export {
     fn id(&self) -> String {
         self.id.clone()
     }
@@ -18,12 +24,7 @@ impl SnapshotSource for SnapshotHandle {
     }
 
     fn read_at(&self, offset: u64, length: usize) -> io::Result<Vec<u8>> {
-        SnapshotHandle::read_at(self, offset, length)
-    }
-
-    fn preparation(&self) -> Option<Preparation> {
-        let checkpoint = self.is_checkpoint().then(|| self.clone())?;
-        Some(Box::new(move || Ok(Arc::new(checkpoint.export()?))))
+        Export::read_at(self, offset, length)
     }
 }
 

@@ -36,7 +36,9 @@ pub(crate) mod write;
 
 pub use audit::audit;
 pub use checkpoint::Cleanup;
+pub use export::Export;
 pub use format::{Header, Position};
+pub(crate) use handle::Content;
 use handle::ReceivedFiles;
 pub use handle::{SnapshotHandle, Verification};
 use read::PayloadOffsets;
@@ -103,9 +105,7 @@ pub fn scan(
     let scanned = |file: SnapshotFile| {
         let opened = SnapshotHandle::open_with(&file.path, identity, verification);
         let opened = opened.and_then(|handle| match handle.position() == file.position {
-            true if handle.is_checkpoint() && reads_payloads => {
-                handle.verify_payloads().map(|()| handle)
-            }
+            true if reads_payloads => handle.verify_payload_files().map(|()| handle),
             true => Ok(handle),
             // `start::decide` relies on the position in the name.
             false => Err(corrupt("its position does not match its file name")),
@@ -310,15 +310,7 @@ impl Snapshots {
         if let Err(error) = remove_others() {
             tracing::warn!(%error, "cannot remove old snapshots; the next snapshot will");
         }
-        let has_payloads =
-            !handle.is_checkpoint() && handle.header.meta.feature_level.has(Feature::Checkpoints);
-        let next_bytes = handle.bytes
-            - if has_payloads {
-                handle.header.payload_bytes
-            } else {
-                0
-            };
-        if let Err(error) = self.reserve_ballast(next_bytes) {
+        if let Err(error) = self.reserve_ballast(handle.next_bytes()) {
             tracing::warn!(%error, "cannot reserve disk space for the next snapshot");
         }
         Ok(handle)

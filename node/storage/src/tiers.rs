@@ -169,7 +169,13 @@ impl Cold {
 
     /// Verifies one round's share of the payload files, because a payload may wait for weeks before anything reads it.
     pub fn scrub(&self, tables: Tables, round: u64) -> io::Result<()> {
-        let Some(checkpoint) = self.snapshot.as_ref().filter(|it| it.is_checkpoint()) else {
+        let Some(
+            checkpoint @ SnapshotHandle {
+                content: Content::Checkpoint { .. },
+                ..
+            },
+        ) = &self.snapshot
+        else {
             return Ok(());
         };
         let in_files = tables

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use serde::{Deserialize, Serialize};
 
 use crate::snapshot_files::{Content, checkpoints, open, unless_damaged};
-use storage::snapshot::format::FileEntry;
+use storage::snapshot::format::{FileEntry, Kind};
 
 const FILES_MAX: usize = 8;
 
@@ -64,7 +64,7 @@ fn export_id(input: &[u8]) -> Option<String> {
             bytes: file.len() as u64,
             created_ms: 0,
         });
-    content.files = Some(entries.collect());
+    content.kind = Kind::Checkpoint(entries.collect());
     let files = Vec::from_iter(files.iter().map(|(_, file)| *file));
     let dir = tempfile::tempdir().unwrap();
     let checkpoint = open(dir.path(), &content.seal(), &files)?;

@@ -213,7 +213,7 @@ impl History {
         };
         let store = SharedState::open(directory, identity, None, Limits::default()).unwrap();
         apply(&mut Machine::new(store.clone()), self.slice(0..index + 1)).await;
-        cut(&store).await.expect("something new").export().unwrap()
+        cut(&store).await.expect("something new")
     }
 }
 

@@ -22,7 +22,7 @@ use storage::identity::{Content, Identity, Lineage, Volume};
 use storage::log::Geometry;
 use storage::machine::{Machine, with_meta};
 use storage::shared_state::position;
-use storage::snapshot::{Cleanup, Position, SnapshotHandle, SnapshotReceiver};
+use storage::snapshot::{Cleanup, Export, Position, SnapshotHandle, SnapshotReceiver};
 use storage::types::{Entry, LogId, MemberId, TypeConfig, Vote};
 
 /// The log is small, because it is copied at every step.
@@ -324,6 +324,7 @@ impl Driver {
     /// Receives the missing part of the leader's snapshot in chunks. Returns `None` if it stopped after
     /// `chunks_max`.
     pub fn receive(&self, from: &SnapshotHandle, chunks_max: usize) -> Option<SnapshotHandle> {
+        let from = &from.export().unwrap();
         let snapshots = self.disk.store.snapshots();
         let mut receiver = SnapshotReceiver::begin(snapshots, &from.id, from.bytes).unwrap();
         for _ in 0..chunks_max {
@@ -341,7 +342,7 @@ impl Driver {
         None
     }
 
-    fn receive_anew(&self, from: &SnapshotHandle) -> Option<SnapshotHandle> {
+    fn receive_anew(&self, from: &Export) -> Option<SnapshotHandle> {
         let snapshots = self.disk.store.snapshots();
         let mut receiver = SnapshotReceiver::begin(snapshots, &from.id, from.bytes).unwrap();
         assert_eq!(

@@ -36,14 +36,13 @@ pub trait SnapshotSource: Send + Sync + 'static {
     fn bytes(&self) -> u64;
     /// Reads up to `length` bytes. Returns fewer only at the end.
     fn read_at(&self, offset: u64, length: usize) -> io::Result<Vec<u8>>;
-
-    /// Returns the blocking work that produces the source to send, unless this one can be sent as it is.
-    fn preparation(&self) -> Option<Preparation> {
-        None
-    }
 }
 
-pub type Preparation = Box<dyn FnOnce() -> io::Result<Arc<dyn SnapshotSource>> + Send>;
+/// What the state machine hands to openraft as a snapshot.
+pub trait SnapshotData: Send + Sync + 'static {
+    /// Blocks, and may read gigabytes.
+    fn to_source(&self) -> io::Result<Arc<dyn SnapshotSource>>;
+}
 
 #[derive(Debug, thiserror::Error)]
 pub enum SendError {
@@ -65,14 +64,13 @@ pub(crate) async fn send(
     link: &Link,
     vote: &Vote,
     meta: &SnapshotMeta,
-    mut source: Arc<dyn SnapshotSource>,
+    data: impl SnapshotData,
 ) -> Result<Vote, SendError> {
     let chunk_timeout = link.local.options.chunk_timeout;
-    if let Some(prepare) = source.preparation() {
-        // This may read gigabytes: too much for a member that is down, and too long to hold a connection idle.
-        drop(link.dial(Lane::Snapshot).await?);
-        source = blocking(prepare).await.map_err(SendError::Read)?;
-    }
+    // The export is too much work for a member that is down, and takes too long to hold a connection idle.
+    drop(link.dial(Lane::Snapshot).await?);
+    let source = blocking(move || data.to_source()).await;
+    let source = source.map_err(SendError::Read)?;
     let conn = &mut link.dial(Lane::Snapshot).await?;
     let bytes = source.bytes();
     let begin = SnapshotBegin {

@@ -4,6 +4,7 @@
 
 use std::io::{self, Read};
 
+use super::format::Kind;
 use super::read::{Blocks, Checked};
 use crate::files::bail_corrupt;
 use state::format::RowsHash;
@@ -11,7 +12,7 @@ use state::format::RowsHash;
 /// Verifies a snapshot. This takes seconds for a large state, so it must not run on an async thread.
 pub fn audit(input: impl Read + Send) -> io::Result<Checked> {
     let blocks = Blocks::begin(input)?;
-    if blocks.files.is_some() {
+    if blocks.kind != Kind::Snapshot {
         bail_corrupt!("expected a snapshot, found a checkpoint");
     }
     let mut rows = RowsHash::default();

@@ -18,7 +18,7 @@ use super::format::FileEntry;
 use super::payload_files::{self, PayloadFile};
 use super::read::PayloadOffsets;
 use super::write::encode_checkpoint;
-use super::{Frozen, PayloadSource, SnapshotHandle, Snapshots};
+use super::{Content, Frozen, PayloadSource, SnapshotHandle, Snapshots};
 use crate::files::{corrupt, free_bytes, link, remove_if_exists, sync_directory};
 use crate::step::Step;
 use limits::{ERASE_AFTER_MS, PAYLOAD_FILE_BYTES};
@@ -35,7 +35,7 @@ impl Cleanup {
     /// Whether a file that was due for erasure is gone. A cleanup copies a limited amount, so others may remain.
     pub fn has_erased(self, before: &SnapshotHandle, after: &SnapshotHandle) -> bool {
         let kept = after.file_numbers();
-        let mut files = before.payload_files.iter();
+        let mut files = before.payload_files().iter();
         files.any(|file| self.erases(file) && !kept.contains(&file.entry.number))
     }
 
@@ -47,12 +47,15 @@ impl Cleanup {
 impl SnapshotHandle {
     /// The paths of this file and of its payload files.
     pub fn paths(&self) -> BTreeSet<PathBuf> {
-        let payloads = self.payload_files.iter().map(|file| file.path(&self.path));
+        let payloads = self
+            .payload_files()
+            .iter()
+            .map(|file| file.path(&self.path));
         payloads.chain([self.path.to_path_buf()]).collect()
     }
 
     fn file_numbers(&self) -> BTreeSet<u64> {
-        self.payload_files
+        self.payload_files()
             .iter()
             .map(|file| file.entry.number)
             .collect()
@@ -67,7 +70,7 @@ impl Snapshots {
         base: &SnapshotHandle,
         cleanup: Option<Cleanup>,
     ) -> io::Result<Vec<bool>> {
-        let mut files = Vec::from_iter(base.payload_files.iter().map(|file| FileUse {
+        let mut files = Vec::from_iter(base.payload_files().iter().map(|file| FileUse {
             bytes: file.entry.bytes,
             live_bytes: 0,
             is_overdue: cleanup.is_some_and(|cleanup| cleanup.erases(file)),
@@ -133,11 +136,14 @@ impl Snapshots {
             return Ok(());
         };
         let own = &older.file_numbers() - &newest.file_numbers();
-        let must_go = |file: &PayloadFile| {
-            (own.contains(&file.entry.number) || !older.is_checkpoint())
-                && (cleanup.is_short_of_space || cleanup.erases(file))
+        let is_own = |file: &PayloadFile| match older.content {
+            Content::Snapshot(_) => true,
+            Content::Checkpoint { .. } => own.contains(&file.entry.number),
         };
-        if older.payload_files.iter().any(must_go) {
+        let must_go = |file: &PayloadFile| {
+            is_own(file) && (cleanup.is_short_of_space || cleanup.erases(file))
+        };
+        if older.payload_files().iter().any(must_go) {
             self.kept().truncate(1);
             remove_if_exists(Step::FallbackRemove, &older.path)?;
             payload_files::remove(&self.dir, own)?;
@@ -164,7 +170,7 @@ impl Layout<'_> {
         let (base, mut kept) = (source.base(), Vec::new());
         if let Some(base) = &base {
             let keeps = self.snapshots.plan(frozen, base, cleanup)?;
-            for (file, keeps) in base.payload_files.iter().zip(keeps) {
+            for (file, keeps) in base.payload_files().iter().zip(keeps) {
                 kept.push(keeps.then(|| self.share(base, file)).flatten());
             }
         }
@@ -226,7 +232,9 @@ impl Layout<'_> {
 
     /// A snapshot, or a file of another directory, gets a hard link. Without one, its payloads are copied.
     fn share(&mut self, base: &SnapshotHandle, file: &PayloadFile) -> Option<FileEntry> {
-        if base.is_checkpoint() && base.path.parent() == Some(&self.snapshots.dir) {
+        if let Content::Checkpoint { .. } = base.content
+            && base.path.parent() == Some(&self.snapshots.dir)
+        {
             return Some(file.entry);
         }
         // A restore unlinks its snapshot, and a failed cleanup may have put a checkpoint in its place.

@@ -11,7 +11,7 @@ use rustix::fs::{Advice, fadvise};
 
 use super::SnapshotHandle;
 use super::format::Record;
-use super::handle::Kind;
+use super::handle::Content;
 use super::read::{Blocks, FileAt};
 use crate::files::{WritableFile, corrupt, is_damage, remove_if_exists};
 use crate::step::Step;
@@ -35,7 +35,7 @@ impl SnapshotHandle {
     pub(crate) fn report_damage<T>(&self, read: io::Result<T>) -> io::Result<T> {
         if let Err(error) = &read
             && is_damage(error)
-            && !matches!(self.kind, Kind::Snapshot)
+            && let Content::Checkpoint { .. } = self.content
         {
             tracing::error!(path = %self.path.display(), %error, "a checkpoint or one of its payload files is damaged");
             // If the marker is lost, the damage is found again.
@@ -44,7 +44,10 @@ impl SnapshotHandle {
         read
     }
 
-    pub(super) fn verify_payloads(&self) -> io::Result<()> {
+    pub(super) fn verify_payload_files(&self) -> io::Result<()> {
+        if let Content::Snapshot(_) = self.content {
+            return Ok(());
+        }
         let blocks = Blocks::begin(FileAt::new(&self.file))?;
         blocks
             .each(|record, _| self.verified_payload(&record).map(drop))
@@ -68,7 +71,7 @@ impl SnapshotHandle {
 
     /// Makes the next reads of payloads come from the disk.
     pub(crate) fn drop_cached_payloads(&self) -> io::Result<()> {
-        let mut files = self.payload_files.iter();
+        let mut files = self.payload_files().iter();
         Ok(files.try_for_each(|it| fadvise(&it.file, 0, None, Advice::DontNeed))?)
     }
 }

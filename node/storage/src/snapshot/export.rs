@@ -5,17 +5,27 @@
 
 use std::io;
 use std::os::unix::fs::FileExt;
-use std::sync::Arc;
+use std::sync::OnceLock;
 
 use super::SnapshotHandle;
-use super::format::{self, BLOCK_BYTES, HASH_BYTES, LENGTH_BYTES, Record, chained, id_of};
-use super::handle::Kind;
+use super::format::{self, BLOCK_BYTES, HASH_BYTES, Kind, LENGTH_BYTES, Record, chained, id_of};
+use super::handle::{Content, buffer};
 use super::read::{Block, Blocks, FileAt};
 use super::write::encoded_bytes;
 use crate::files::{bail_corrupt, corrupt};
 
-#[derive(Debug)]
+/// The bytes of a state's snapshot, whether its file is a snapshot or a checkpoint.
+#[derive(Debug, Clone)]
 pub struct Export {
+    /// The same id means the same bytes.
+    pub id: String,
+    pub bytes: u64,
+    pub source: SnapshotHandle,
+}
+
+/// How to build a checkpoint's snapshot.
+#[derive(Debug)]
+pub(crate) struct Parts {
     id: String,
     /// Each part, with the offset at which it ends.
     parts: Vec<(u64, Part)>,
@@ -35,12 +45,12 @@ enum Part {
 impl SnapshotHandle {
     /// The size of this state's snapshot. For a checkpoint, this reads the rows.
     pub fn export_bytes(&self) -> io::Result<u64> {
-        if !self.is_checkpoint() {
+        if let Content::Snapshot(_) = self.content {
             return Ok(self.bytes);
         }
         let blocks = Blocks::begin(FileAt::new(&self.file))?;
-        let start = |files| format::start(&self.header, files).map(|(start, _)| start.len());
-        let mut bytes = self.bytes as usize + start(None)? - start(blocks.files.as_deref())?;
+        let start = |kind| format::start(&self.header, kind).map(|(start, _)| start.len());
+        let mut bytes = self.bytes as usize + start(&Kind::Snapshot)? - start(&blocks.kind)?;
         blocks.each(|record, _| {
             if let Some(payload) = record.row.payload() {
                 bytes = bytes + encoded_bytes(payload.bytes) - encoded_bytes(size_of::<u64>());
@@ -50,31 +60,46 @@ impl SnapshotHandle {
         Ok(bytes as u64)
     }
 
-    /// Returns a handle on this state's snapshot. For a checkpoint, the first call reads and verifies every payload, so
-    /// it must not run on an async thread.
-    pub fn export(&self) -> io::Result<SnapshotHandle> {
-        let Kind::Checkpoint(known) = &self.kind else {
-            return Ok(self.clone());
-        };
-        let export = match known.get() {
-            Some(export) => export,
-            None => {
-                let export = self.report_damage(Export::of(self))?;
-                known.get_or_init(|| export.into())
+    /// For a checkpoint, the first call reads and verifies every payload, so it must not run on an async thread.
+    pub fn export(&self) -> io::Result<Export> {
+        let (id, bytes) = match &self.content {
+            Content::Snapshot(_) => (self.id.clone(), self.bytes),
+            Content::Checkpoint { parts, .. } => {
+                let Parts { id, parts } = self.parts(parts)?;
+                (id.clone(), parts.last().map_or(0, |(end, _)| *end))
             }
         };
-        Ok(SnapshotHandle {
-            id: export.id.clone(),
-            bytes: export.parts.last().map_or(0, |(end, _)| *end),
-            kind: Kind::Export(Arc::clone(export)),
-            ..self.clone()
-        })
+        let source = self.clone();
+        Ok(Export { id, bytes, source })
+    }
+
+    fn parts<'a>(&self, known: &'a OnceLock<Parts>) -> io::Result<&'a Parts> {
+        if let Some(parts) = known.get() {
+            return Ok(parts);
+        }
+        let parts = self.report_damage(Parts::of(self))?;
+        Ok(known.get_or_init(|| parts))
     }
 }
 
 impl Export {
-    fn of(checkpoint: &SnapshotHandle) -> io::Result<Export> {
-        let (start, mut hash) = format::start(&checkpoint.header, None)?;
+    /// Reads up to `length` bytes. Returns fewer only at the end.
+    pub fn read_at(&self, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+        let source = &self.source;
+        match &source.content {
+            Content::Snapshot(_) => source.read_at(offset, length),
+            Content::Checkpoint { parts, .. } => {
+                let mut bytes = buffer(self.bytes, offset, length);
+                source.report_damage(source.parts(parts)?.read(source, offset, &mut bytes))?;
+                Ok(bytes)
+            }
+        }
+    }
+}
+
+impl Parts {
+    fn of(checkpoint: &SnapshotHandle) -> io::Result<Parts> {
+        let (start, mut hash) = format::start(&checkpoint.header, &Kind::Snapshot)?;
         let (mut end, mut record_count) = (start.len() as u64, 0);
         let mut parts = vec![(end, Part::Literal(start))];
         let mut blocks = Blocks::begin(FileAt::new(&checkpoint.file))?;
@@ -89,14 +114,14 @@ impl Export {
         blocks.end(Some(record_count))?;
         let (trailer, hash) = format::end(&hash, parts.len() as u64 - 1, record_count);
         parts.push((end + trailer.len() as u64, Part::Literal(trailer)));
-        Ok(Export {
+        Ok(Parts {
             id: id_of(&hash),
             parts,
         })
     }
 
     /// The range must lie within the snapshot.
-    pub(super) fn read(
+    fn read(
         &self,
         checkpoint: &SnapshotHandle,
         mut offset: u64,

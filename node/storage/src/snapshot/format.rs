@@ -70,6 +70,15 @@ pub struct Header {
     pub meta: Meta,
 }
 
+/// The two kinds of file, which differ in where they keep payloads.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Kind {
+    /// After their rows.
+    Snapshot,
+    /// In these payload files.
+    Checkpoint(Vec<FileEntry>),
+}
+
 /// A payload file in a checkpoint's list, which is sorted by `last_seq`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileEntry {
@@ -127,14 +136,11 @@ impl Header {
     }
 }
 
-/// Encodes all that precedes the first block, and also returns its hash. Only a checkpoint has `files`.
-pub fn start(
-    header: &Header,
-    files: Option<&[FileEntry]>,
-) -> io::Result<(Vec<u8>, [u8; HASH_BYTES])> {
-    let (format, header) = match files {
-        None => (FORMAT, postcard::to_stdvec(header)),
-        Some(files) => (CHECKPOINT_FORMAT, postcard::to_stdvec(&(header, files))),
+/// Encodes all that precedes the first block, and also returns its hash.
+pub fn start(header: &Header, kind: &Kind) -> io::Result<(Vec<u8>, [u8; HASH_BYTES])> {
+    let (format, header) = match kind {
+        Kind::Snapshot => (FORMAT, postcard::to_stdvec(header)),
+        Kind::Checkpoint(files) => (CHECKPOINT_FORMAT, postcard::to_stdvec(&(header, files))),
     };
     let header = header.map_err(io::Error::other)?;
     let length = (header.len() as u32).to_le_bytes();

@@ -8,14 +8,14 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 
-use super::export::Export;
-use super::format::{Header, Position};
+use super::export::Parts;
+use super::format::{Header, Kind, Position};
 use super::payload_files::PayloadFile;
 use super::read::{PayloadOffsets, peek, verify};
 use crate::files::{corrupt, remove_if_exists};
 use crate::identity::Lineage;
 use crate::step::Step;
-use state::model::PayloadFacts;
+use state::model::{Feature, PayloadFacts};
 
 /// A finished snapshot or checkpoint, open for reading. It stays readable after its files are removed.
 #[derive(Debug, Clone)]
@@ -31,19 +31,19 @@ pub struct SnapshotHandle {
     pub(super) payload_offsets: Arc<PayloadOffsets>,
     /// Whether every byte was checked. If not, whoever receives or loads the snapshot checks it.
     pub(super) is_verified: bool,
-    pub(super) kind: Kind,
-    /// A snapshot is its own payload file.
-    pub(super) payload_files: Arc<[PayloadFile]>,
+    pub(crate) content: Content,
 }
 
-/// What the handle's `id`, `bytes` and `read_at` refer to.
 #[derive(Debug, Clone)]
-pub(super) enum Kind {
-    Snapshot,
-    /// The rows alone. The export is kept once it is computed.
-    Checkpoint(Arc<OnceLock<Arc<Export>>>),
-    /// The snapshot that a checkpoint and its payload files add up to.
-    Export(Arc<Export>),
+pub(crate) enum Content {
+    /// Rows and payloads. The file is its own payload file.
+    Snapshot(PayloadFile),
+    /// The rows alone.
+    Checkpoint {
+        files: Arc<[PayloadFile]>,
+        /// Set by the first export.
+        parts: Arc<OnceLock<Parts>>,
+    },
 }
 
 /// The files of a received snapshot. Dropping the last handle removes them unless the snapshot was
@@ -84,24 +84,22 @@ impl SnapshotHandle {
         checked.header.check_identity(identity)?;
         let bytes = file.metadata()?.len();
         let file = Arc::new(file);
-        let (kind, payload_files) = match checked.files {
-            None => (
-                Kind::Snapshot,
-                [PayloadFile::of_snapshot(&checked.header, &file, bytes)].into(),
-            ),
-            Some(files) => {
-                let files = files
+        let content = match checked.kind {
+            Kind::Snapshot => {
+                Content::Snapshot(PayloadFile::of_snapshot(&checked.header, &file, bytes))
+            }
+            Kind::Checkpoint(entries) => {
+                let files = entries
                     .into_iter()
                     .map(|entry| PayloadFile::open(path, entry));
-                (
-                    Kind::Checkpoint(Arc::default()),
-                    files.collect::<io::Result<_>>()?,
-                )
+                Content::Checkpoint {
+                    files: files.collect::<io::Result<_>>()?,
+                    parts: Arc::default(),
+                }
             }
         };
         Ok(SnapshotHandle {
-            kind,
-            payload_files,
+            content,
             header: Arc::new(checked.header),
             id: checked.id,
             bytes,
@@ -129,8 +127,21 @@ impl SnapshotHandle {
         &self.path
     }
 
-    pub fn is_checkpoint(&self) -> bool {
-        matches!(self.kind, Kind::Checkpoint(_))
+    pub(super) fn payload_files(&self) -> &[PayloadFile] {
+        match &self.content {
+            Content::Snapshot(file) => std::slice::from_ref(file),
+            Content::Checkpoint { files, .. } => files,
+        }
+    }
+
+    /// The size of the next file of this state that this member would write.
+    pub(super) fn next_bytes(&self) -> u64 {
+        match self.content {
+            Content::Snapshot(_) if self.header.meta.feature_level.has(Feature::Checkpoints) => {
+                self.bytes - self.header.payload_bytes
+            }
+            Content::Snapshot(_) | Content::Checkpoint { .. } => self.bytes,
+        }
     }
 
     /// Reads a payload without verifying it. Returns `None` if the files do not have it, or if this process has
@@ -149,7 +160,7 @@ impl SnapshotHandle {
         }
         let missing = || corrupt(format!("no file has the payload of task {}", wanted.seq));
         let slot = self.file_of(wanted.seq).ok_or_else(missing)?;
-        let PayloadFile { entry, file } = &self.payload_files[slot];
+        let PayloadFile { entry, file } = &self.payload_files()[slot];
         if offset.saturating_add(wanted.bytes as u64) > entry.bytes {
             return Err(missing());
         }
@@ -161,21 +172,22 @@ impl SnapshotHandle {
     /// Returns an index into `payload_files`.
     pub(super) fn file_of(&self, seq: u64) -> Option<usize> {
         let slot = self
-            .payload_files
+            .payload_files()
             .partition_point(|file| file.entry.last_seq < seq);
-        (slot < self.payload_files.len()).then_some(slot)
+        (slot < self.payload_files().len()).then_some(slot)
     }
 
-    /// Reads up to `length` bytes from `offset`. Returns fewer only at the end of the file.
+    /// Reads up to `length` bytes of the file itself. Returns fewer only at its end.
     pub fn read_at(&self, offset: u64, length: usize) -> io::Result<Vec<u8>> {
-        let rest = self.bytes.saturating_sub(offset);
-        let mut bytes = vec![0; length.min(usize::try_from(rest).unwrap_or(usize::MAX))];
-        match &self.kind {
-            Kind::Export(export) => self.report_damage(export.read(self, offset, &mut bytes))?,
-            Kind::Snapshot | Kind::Checkpoint(_) => self.file.read_exact_at(&mut bytes, offset)?,
-        }
+        let mut bytes = buffer(self.bytes, offset, length);
+        self.file.read_exact_at(&mut bytes, offset)?;
         Ok(bytes)
     }
+}
+
+pub(super) fn buffer(file_bytes: u64, offset: u64, length: usize) -> Vec<u8> {
+    let rest = usize::try_from(file_bytes.saturating_sub(offset));
+    vec![0; length.min(rest.unwrap_or(usize::MAX))]
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -18,7 +18,7 @@ use crate::step::Step;
 
 const EXTENSION: &str = ".payloads";
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct PayloadFile {
     pub entry: FileEntry,
     pub file: Arc<File>,

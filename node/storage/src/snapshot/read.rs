@@ -12,8 +12,8 @@ use rustix::fs::{Advice, fadvise};
 use serde::de::DeserializeOwned;
 
 use super::format::{
-    BLOCK_BYTES, BLOCK_BYTES_MAX, CHECKPOINT_FORMAT, FORMAT, FileEntry, HASH_BYTES,
-    HEADER_BYTES_MAX, Header, MAGIC, Record, chained, id_of,
+    BLOCK_BYTES, BLOCK_BYTES_MAX, CHECKPOINT_FORMAT, FORMAT, HASH_BYTES, HEADER_BYTES_MAX, Header,
+    Kind, MAGIC, Record, chained, id_of,
 };
 use super::{SnapshotHandle, corrupt};
 use crate::files::bail_corrupt;
@@ -48,8 +48,7 @@ impl Read for FileAt<'_> {
 pub struct Checked {
     pub header: Header,
     pub id: String,
-    /// `None` for a snapshot, which holds its payloads itself.
-    pub(super) files: Option<Vec<FileEntry>>,
+    pub(super) kind: Kind,
 }
 
 /// Checks that the file is complete and unchanged, without decoding its rows. Read-ahead is off, so that a
@@ -66,12 +65,12 @@ pub fn verify(file: &File) -> io::Result<Checked> {
 
 /// Reads the header and the id. The rest of the file is not verified.
 pub fn peek(file: &File) -> io::Result<Checked> {
-    let Blocks { header, files, .. } = Blocks::begin(FileAt::new(file))?;
+    let Blocks { header, kind, .. } = Blocks::begin(FileAt::new(file))?;
     let mut last_hash = [0; HASH_BYTES];
     let end = file.metadata()?.len();
     file.read_exact_at(&mut last_hash, end.saturating_sub(HASH_BYTES as u64))?;
     let id = id_of(&last_hash);
-    Ok(Checked { header, id, files })
+    Ok(Checked { header, id, kind })
 }
 
 pub struct Loaded {
@@ -140,16 +139,13 @@ struct Tally {
 
 impl Tally {
     /// Counts a record. Fails unless its payload has the length given in its row.
-    fn note(&mut self, record: &Record<'_>, is_checkpoint: bool) -> io::Result<()> {
+    fn note(&mut self, record: &Record<'_>, kind: &Kind) -> io::Result<()> {
         self.records += 1;
         self.rows.add(&record.row);
         let bytes = record.row.payload().map(|expected| expected.bytes);
-        let stored = |bytes| {
-            if is_checkpoint {
-                size_of::<u64>()
-            } else {
-                bytes
-            }
+        let stored = |bytes| match kind {
+            Kind::Snapshot => bytes,
+            Kind::Checkpoint(_) => size_of::<u64>(),
         };
         if record.payload.map(<[u8]>::len) != bytes.map(stored) {
             let number = self.records;
@@ -172,7 +168,7 @@ impl Tally {
 pub(super) struct Blocks<R> {
     input: BufReader<R>,
     pub(super) header: Header,
-    pub(super) files: Option<Vec<FileEntry>>,
+    pub(super) kind: Kind,
     /// Where the next block begins in the file.
     at: u64,
     chain: [u8; HASH_BYTES],
@@ -206,14 +202,15 @@ impl<R: Read> Blocks<R> {
         start.resize(16 + length, 0);
         input.read_exact(&mut start[16..])?;
         let chain = chained(&[0; HASH_BYTES], &start);
-        let (header, files) = match format {
-            FORMAT => (decode_header(&start[16..])?, None),
-            _ => decode_header(&start[16..]).map(|(header, files)| (header, Some(files)))?,
+        let (header, kind) = match format {
+            FORMAT => (decode_header(&start[16..])?, Kind::Snapshot),
+            _ => decode_header(&start[16..])
+                .map(|(header, files)| (header, Kind::Checkpoint(files)))?,
         };
         let mut blocks = Blocks {
             input,
             header,
-            files,
+            kind,
             at: (start.len() + HASH_BYTES) as u64,
             chain,
             blocks: 0,
@@ -231,17 +228,19 @@ impl<R: Read> Blocks<R> {
     where
         R: Send,
     {
-        let (mut tally, is_checkpoint) = (Tally::default(), self.files.is_some());
+        let (mut tally, kind) = (Tally::default(), self.kind.clone());
         self.read_ahead(|Block { records, at }| {
             let mut rest: &[u8] = &records;
             while !rest.is_empty() {
                 let (record, after) = Record::decode(rest)
                     .map_err(|error| corrupt(format!("cannot decode a record: {error}")))?;
-                tally.note(&record, is_checkpoint)?;
-                let offset = match record.payload {
-                    None => 0,
-                    Some(_) if is_checkpoint => record.payload_offset()?,
-                    Some(payload) => at + (records.len() - after.len() - payload.len()) as u64,
+                tally.note(&record, &kind)?;
+                let offset = match (record.payload, &kind) {
+                    (None, _) => 0,
+                    (Some(payload), Kind::Snapshot) => {
+                        at + (records.len() - after.len() - payload.len()) as u64
+                    }
+                    (Some(_), Kind::Checkpoint(_)) => record.payload_offset()?,
                 };
                 take(record, offset)?;
                 rest = after;
@@ -318,8 +317,8 @@ impl<R: Read> Blocks<R> {
         if self.input.read(&mut [0])? != 0 {
             bail_corrupt!("unexpected bytes after the trailer");
         }
-        let (header, files, id) = (self.header, self.files, id_of(&self.chain));
-        Ok(Checked { header, id, files })
+        let (header, kind, id) = (self.header, self.kind, id_of(&self.chain));
+        Ok(Checked { header, id, kind })
     }
 
     fn check_hash(&mut self, of: &str) -> io::Result<()> {

@@ -78,7 +78,7 @@ impl SnapshotReceiver {
         let opened = SnapshotHandle::open(&self.path, snapshots.identity());
         let checked = opened.and_then(|handle| {
             let (found, announced) = (&handle.id, &self.id);
-            if handle.is_checkpoint() {
+            if let super::Content::Checkpoint { .. } = handle.content {
                 bail_corrupt!("expected a snapshot, received a checkpoint");
             }
             if found != announced {

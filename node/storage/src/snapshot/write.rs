@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::SnapshotHandle;
 use super::format::{
-    self, BLOCK_BYTES, FileEntry, HASH_BYTES, Header, LENGTH_BYTES, Position, Record, chained,
+    self, BLOCK_BYTES, FileEntry, HASH_BYTES, Header, Kind, LENGTH_BYTES, Position, Record, chained,
 };
 use super::read::PayloadOffsets;
 use crate::codec::put_stored_membership;
@@ -62,7 +62,11 @@ pub fn encode(
     file: impl Write,
 ) -> io::Result<PayloadOffsets> {
     let header = header(frozen, identity)?;
-    let mut out = Blocks::begin(BufWriter::with_capacity(BLOCK_BYTES, file), &header, None)?;
+    let mut out = Blocks::begin(
+        BufWriter::with_capacity(BLOCK_BYTES, file),
+        &header,
+        &Kind::Snapshot,
+    )?;
     let mut payload_offsets = PayloadOffsets::default();
     for row in frozen.tables.rows() {
         payloads.check_wanted()?;
@@ -92,7 +96,7 @@ pub fn encode_checkpoint(
     let mut out = Blocks::begin(
         BufWriter::with_capacity(BLOCK_BYTES, file),
         &header,
-        Some(files),
+        &Kind::Checkpoint(files.to_vec()),
     )?;
     let mut offsets = offsets.in_order().map(u64::to_le_bytes);
     for row in frozen.tables.rows() {
@@ -142,8 +146,8 @@ struct Blocks<W: Write> {
 }
 
 impl<W: Write> Blocks<W> {
-    fn begin(mut out: W, header: &Header, files: Option<&[FileEntry]>) -> io::Result<Blocks<W>> {
-        let (start, chain) = format::start(header, files)?;
+    fn begin(mut out: W, header: &Header, kind: &Kind) -> io::Result<Blocks<W>> {
+        let (start, chain) = format::start(header, kind)?;
         out.write_all(&start)?;
         Ok(Blocks {
             out,

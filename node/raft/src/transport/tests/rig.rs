@@ -23,7 +23,7 @@ use crate::network::NetworkFactory;
 use crate::transport::inbox::SnapshotSink;
 use crate::transport::peers::Peers;
 use crate::transport::server::{Forwarded, PeerServer, RaftHandler, Stopped};
-use crate::transport::snapshot::{SnapshotMeta, SnapshotSource};
+use crate::transport::snapshot::{SnapshotData, SnapshotMeta, SnapshotSource};
 use crate::transport::tls::TlsStore;
 use crate::transport::wire::MemberReport;
 use crate::transport::{LocalMember, Options};
@@ -317,6 +317,12 @@ impl SnapshotSink for MemorySink {
 }
 
 /// A snapshot in memory.
+impl SnapshotData for Bytes {
+    fn to_source(&self) -> io::Result<Arc<dyn SnapshotSource>> {
+        Ok(Arc::new(self.clone()))
+    }
+}
+
 impl SnapshotSource for Bytes {
     fn id(&self) -> String {
         blake3::hash(self).to_hex().to_string()

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use super::*;
 use crate::snapshot::write::encode;
-use crate::snapshot::{Cleanup, Frozen, audit};
+use crate::snapshot::{Cleanup, Content, Export, Frozen, audit};
 use limits::ERASE_AFTER_MS;
 use state::commands::{Action, Target};
 use state::testing::action_of;
@@ -87,7 +87,7 @@ fn flip(path: &std::path::Path, offset: usize) {
     fs::write(path, bytes).unwrap();
 }
 
-fn read_all(snapshot: &SnapshotHandle, chunk: usize) -> Vec<u8> {
+fn read_all(snapshot: &Export, chunk: usize) -> Vec<u8> {
     let offsets = (0..snapshot.bytes).step_by(chunk);
     Vec::from_iter(offsets.map(|offset| snapshot.read_at(offset, chunk).unwrap())).concat()
 }
@@ -168,11 +168,14 @@ async fn a_snapshot_becomes_a_payload_file_once_the_level_allows() {
     member.apply(vec![Command::SetLevel(Level(6))]).await;
     member.create(0..100, 1_000).await;
     let snapshot = member.cut().await.unwrap();
-    assert!(!snapshot.is_checkpoint() && !member.clean_up(URGENT).await.unwrap());
+    assert!(
+        matches!(snapshot.content, Content::Snapshot(_)) && !member.clean_up(URGENT).await.unwrap()
+    );
     let inode = snapshot.path().metadata().unwrap().ino();
     for command in [Command::SetLevel(Level::LATEST), Command::Tick] {
         member.apply(vec![command]).await;
-        assert!(member.cut().await.unwrap().is_checkpoint());
+        let taken = member.cut().await.unwrap();
+        assert!(matches!(taken.content, Content::Checkpoint { .. }));
     }
     let inodes = member
         .payload_files()
